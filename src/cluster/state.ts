@@ -82,7 +82,7 @@ export interface ClusterState {
   readonly wayBack?: WayBack | null;
   /** The system identifiers from before major upgrades and rollbacks, oldest first, up to a limit. Absent: there was none. */
   readonly formerSystems?: readonly string[];
-  /** Hashes of the `archive_command` of each, where that was replaced. Absent: none was. */
+  /** Hashes of the commands for their archives. Absent: no change of the major has replaced these. */
   readonly formerArchives?: readonly string[];
   /** Long operations, newest last, up to a limit. */
   readonly operations: readonly Operation[];

@@ -21,8 +21,6 @@ import {
 import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";
 import { type UpgradeRequest, WAY_BACK_SECONDS } from "./upgrade-documents.ts";
 
-const WAITING_WAL_MAX = 8;
-
 /** @throws {ApiProblem} 409 `upgrade-refused` with every reason, or 422. */
 export function planUpgrade(
   snapshot: ClusterSnapshot,
@@ -101,8 +99,6 @@ function* aboutCluster(snapshot: ClusterSnapshot, from: number, to: number) {
   const primary = state.reign === null ? null : statusOf(snapshot, state.reign.primaryId);
   if (primary?.archiveFailure !== undefined)
     yield `the archive does not take ${primary.archiveFailure.wal}, and would never get the old major's last WAL`;
-  else if ((primary?.archive?.waiting ?? 0) > WAITING_WAL_MAX)
-    yield `${primary?.archive?.waiting} WAL files wait for the archive, and writes would pause until it has them. Wait until it has caught up`;
   if ((primary?.declared?.pausedSubscriptions ?? []).length > 0)
     yield "subscriptions are paused after a restore. Resume or drop them first";
 }

@@ -1,7 +1,7 @@
 /** Checks a change of parameters with the servers that it is for, before it is proposed. */
 
-import { hashJson } from "../../base/json-hash.ts";
 import { err } from "../../base/result.ts";
+import { whyFormerArchive } from "../../cluster/major/former-archives.ts";
 import type { Member } from "../../cluster/member.ts";
 import { READ_SETTINGS, TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import {
@@ -93,18 +93,21 @@ function refuseMasks(change: ParameterLayersChange): void {
   });
 }
 
-/** An old version of the spec names it. @throws {ApiProblem} 422 */
-function refuseFormerArchive({ formerArchives = [] }: ClusterState, change: ParameterLayersChange): void {
-  const isFormer = ([name, value]: readonly [string, unknown]) =>
-    name === "archive_command" && formerArchives.includes(hashJson(value));
-  if (!valuesIn(change).some(isFormer)) return;
-  throw new ApiProblem({
-    status: 422,
-    code: "parameter-refused",
-    detail:
-      "archive_command: with this command another major version of PostgreSQL has archived, and their WAL would mix. Nothing was changed.",
-    hint: "Keep the present archive_command and restore_command. If that place is empty now, write the command differently, such as with ' # emptied' at its end.",
-  });
+/** @throws {ApiProblem} 422 */
+function refuseFormerArchive(
+  state: ClusterState,
+  { cluster, primary, standby, members }: ParameterLayersChange,
+): void {
+  for (const layer of [cluster, primary, standby, ...Object.values(members ?? {})]) {
+    const why = whyFormerArchive(state, layer ?? {}, layer === cluster);
+    if (why === null) continue;
+    throw new ApiProblem({
+      status: 422,
+      code: "parameter-refused",
+      detail: `${why}, and their WAL would mix. Nothing was changed.`,
+      hint: "Keep the present archive_command and restore_command, or set archive_mode=off. If that place is empty now, end the command with ' # emptied'.",
+    });
+  }
 }
 
 /** @throws {ApiProblem} 403 */

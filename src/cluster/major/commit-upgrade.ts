@@ -4,7 +4,6 @@
  */
 
 import type { Generation, MemberId, TimelineId } from "../../base/ids.ts";
-import { hashJson } from "../../base/json-hash.ts";
 import type { Command } from "../command.ts";
 import { followingEpoch } from "../failover/following-epoch.ts";
 import { withTimeline } from "../failover/timelines.ts";
@@ -16,12 +15,12 @@ import { beginPause } from "../replication/paused-subscriptions.ts";
 import { declaredLogicalSlots } from "../roles/declared.ts";
 import { isLeased, synchronousStandbysOf } from "../spec/spec.ts";
 import { type ClusterState, memberById, type Reign } from "../state.ts";
+import { ARCHIVE_PARAMETERS, formerArchivesAfter } from "./former-archives.ts";
 import { KEEPS_REPLICATION_FROM, type MajorUpgrade, type WayBack } from "./major-upgrade.ts";
 
 /** `pg_upgrade` begins there again. */
 const FIRST_TIMELINE = 1 as TimelineId;
 const FORMER_SYSTEMS_MAX = 8;
-const ARCHIVE_PARAMETERS = ["archive_command", "restore_command"];
 
 /** Null: the state lacks what it needs. */
 export function commitUpgrade(
@@ -165,16 +164,14 @@ function withSystem(
 
 /** The new data's WAL files have names that the old archive has already. */
 function withArchive(state: ClusterState, cluster: ParameterChanges): ClusterState {
-  const { spec, members, generation, formerArchives = [] } = state;
+  const { spec, members, generation } = state;
   const present = spec.postgres?.parameters?.cluster ?? {};
   if (Object.entries(cluster).every(([name, value]) => value === (present[name] ?? null))) return state;
   const ids = members.map(({ id }) => id);
   const parameters = changedLayers(spec.postgres?.parameters ?? {}, { cluster }, ids);
-  const left = present["archive_command"] ? [hashJson(present["archive_command"])] : [];
-  const next = hashJson(cluster["archive_command"] ?? null);
   return {
     ...state,
-    formerArchives: [...formerArchives, ...left].filter((each) => each !== next).slice(-FORMER_SYSTEMS_MAX),
+    formerArchives: formerArchivesAfter(state, cluster),
     generation: (generation + 1) as Generation,
     spec: { ...spec, postgres: { ...spec.postgres, parameters } },
   };

@@ -2,7 +2,7 @@
  * Which entries of a data directory an upgrade replaces, and which it takes along: the configuration, logs, and all else that people have
  * put there. Those are moved when the data changes places, so their last state counts, and their size does not.
  */
-import { readdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { accessSync, constants, lstatSync, readdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import { MARKER } from "../data-directory.ts";
@@ -21,6 +21,20 @@ function takenAlong(dataDirectory: string): readonly string[] {
   return readdirSync(dataDirectory).filter(
     (name) => !isPostgresOwn(name) && !OF_ONE_RUN.test(name) && name !== MARKER,
   );
+}
+
+/** Linux gives a directory another parent only if it may be written. @throws {Error} for people. */
+export function requireMovable(dataDirectory: string): void {
+  for (const path of takenAlong(dataDirectory).map((name) => join(dataDirectory, name))) {
+    try {
+      if (lstatSync(path).isDirectory()) accessSync(path, constants.W_OK);
+    } catch (cause) {
+      throw new Error(
+        `${path} cannot be moved into the new data. Let PostgreSQL's user write it, or move it out`,
+        { cause },
+      );
+    }
+  }
 }
 
 /** By symbolic links, for the servers that `pg_upgrade` starts on the new data. */

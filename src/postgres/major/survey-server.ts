@@ -17,6 +17,7 @@ export interface LocalServer {
 
 export interface Survey {
   readonly facts: UpgradeFacts;
+  readonly isPrimary: boolean;
   readonly extensions: readonly string[];
   /** Of the catalogs, which are made anew. */
   readonly catalogBytes: number;
@@ -28,17 +29,21 @@ export interface Survey {
 
 const NAMED_MAX = 20;
 
+/** Options of a program, without another command. */
+const OPTIONS = '(?:[^;&|"]|"[^"]*")*';
 /** An `archive_command` that does nothing but call pgBackRest. JavaScript and PostgreSQL read it alike. */
-export const PGBACKREST_ALONE = "^\\s*(\\S*/)?pgbackrest\\s[^;&|`$]*archive-push[^;&|`$]*$";
+export const PGBACKREST_ALONE = `^\\s*(\\S*/)?pgbackrest\\s${OPTIONS}archive-push${OPTIONS}$`;
 
 /** `vacuumdb` and autovacuum pass over partitioned tables. */
 const ANALYZE_PARTITIONED = `SELECT format('ANALYZE %s', c.oid::regclass) FROM pg_class AS c
-  WHERE relkind = 'p' AND NOT relispartition AND NOT EXISTS (SELECT FROM pg_statistic WHERE starelid = c.oid) \\gexec`;
+  WHERE relkind = 'p' AND NOT relispartition AND (NOT EXISTS (SELECT FROM pg_statistic WHERE starelid = c.oid)
+    OR EXISTS (SELECT FROM pg_statistic_ext WHERE stxrelid = c.oid)) \\gexec`;
 
 const DATABASES = "SELECT json_agg(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
 
 const SERVER_QUERY = `SELECT json_build_object(
   'databases', (${DATABASES}),
+  'isPrimary', NOT pg_is_in_recovery(),
   'lastArchived', (SELECT last_archived_wal FROM pg_stat_archiver),
   'slots', (SELECT coalesce(json_agg(slot), '[]') FROM (
     SELECT slot_name AS name, active AS "isActive",
@@ -73,8 +78,8 @@ export function superuserAt({ major, socketDirectory, port }: LocalServer): Read
 
 /** @throws {Error} with the message of `psql`. */
 export async function surveyServer(server: LocalServer): Promise<Survey> {
-  const { databases, lastArchived, ownSubscriptions, ...facts } = await ask<
-    UpgradeFacts & Pick<Survey, "lastArchived" | "ownSubscriptions"> & { databases: string[] }
+  const { databases, isPrimary, lastArchived, ownSubscriptions, ...facts } = await ask<
+    UpgradeFacts & Pick<Survey, "isPrimary" | "lastArchived" | "ownSubscriptions"> & { databases: string[] }
   >(server, "template1", SERVER_QUERY);
   const extensions = new Set<string>();
   let catalogBytes = 0;
@@ -83,7 +88,14 @@ export async function surveyServer(server: LocalServer): Promise<Survey> {
     for (const name of found.extensions) extensions.add(name);
     catalogBytes += found.bytes;
   }
-  return { facts, extensions: [...extensions].sort(), catalogBytes, lastArchived, ownSubscriptions };
+  return {
+    facts,
+    isPrimary,
+    extensions: [...extensions].sort(),
+    catalogBytes,
+    lastArchived,
+    ownSubscriptions,
+  };
 }
 
 /** In each database, those that have no statistics. @throws {Error} with the message of `psql`. */

@@ -1,12 +1,41 @@
 /** The old major's last WAL. A planned stop does not wait for a slow archiver, and no server of that major runs afterwards. */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { formatDuration } from "../../base/duration.ts";
 import { WAL_FILE } from "../../cluster/backup/archive.ts";
 import { USED_BY_GUACAMOLE } from "../../cluster/parameters/parameter-rules.ts";
 import { readArchiveMarks } from "../../postgres/backup/archive-status.ts";
 import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
 import { runProgram, serverEnvironment } from "../../postgres/program.ts";
 import type { UpgradeJob } from "./upgrade-job.ts";
+
+const WAITING_MAX = 8;
+
+/** Beside the running server. @throws {Error} if writes would pause for long, or if only this host has WAL that the archive lacks. */
+export async function requireArchiveNear(job: UpgradeJob, isPrimary: boolean): Promise<void> {
+  const { length } = isPrimary ? (await waitingWal(job)).waiting : [];
+  if (length > WAITING_MAX)
+    throw new Error(
+      `${length} WAL files wait for the archive, and writes would pause until it has them. Wait until it has caught up`,
+    );
+  const [kept] = (await job.inherited.unarchived.list()).files;
+  if (kept !== undefined)
+    throw new Error(
+      `${kept.wal} from its time as primary is not known to be in the archive. Try again when that has taken a later file`,
+    );
+}
+
+/** Of a primary, in their order. `earlier`: those among them that it has from an earlier one. */
+async function waitingWal({ paths, inherited }: UpgradeJob) {
+  const walDirectory = join(paths.dataDirectory, "pg_wal");
+  const earlier = (await inherited.list()).map(({ wal }) => wal);
+  const ready = [...readArchiveMarks(walDirectory)].flatMap(([wal, mark]) =>
+    mark === "ready" && WAL_FILE.test(wal) ? wal : [],
+  );
+  const waiting = [...new Set([...earlier, ...ready])].filter((wal) => existsSync(join(walDirectory, wal)));
+  return { earlier, waiting: waiting.sort() };
+}
 
 /**
  * Call it for the stopped primary.
@@ -15,19 +44,15 @@ import type { UpgradeJob } from "./upgrade-job.ts";
  * @throws {Error} if the archive lacks a file, and does not take it.
  */
 export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
-  const { paths, inherited, configuration, signal } = job;
+  const { paths, inherited, configuration, clock, signal } = job;
   const { dataDirectory, postgresLogFile: logFile } = paths;
-  const walDirectory = join(dataDirectory, "pg_wal");
-  const earlier = (await inherited.list()).map(({ wal }) => wal);
-  const ready = [...readArchiveMarks(walDirectory)].flatMap(([wal, mark]) =>
-    mark === "ready" && WAL_FILE.test(wal) ? wal : [],
-  );
-  const waiting = [...new Set([...earlier, ...ready])].filter((wal) => existsSync(join(walDirectory, wal)));
+  const { earlier, waiting } = await waitingWal(job);
   const archiveCommand = waiting.length === 0 ? "" : await commandInForce(job);
   if (archiveCommand === "") return [];
   const restoreCommand = configuration.effective?.parameters?.[USED_BY_GUACAMOLE];
-  const doubtful: string[] = [];
-  for (const wal of waiting.sort()) {
+  const fromMs = clock.nowMs();
+  const notes: string[] = [];
+  for (const wal of waiting) {
     signal.throwIfAborted();
     const answer = restoreCommand === undefined ? null : await inherited.ask({ wal, restoreCommand });
     const failure =
@@ -38,14 +63,12 @@ export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
           : await runArchiveCommand({ dataDirectory, archiveCommand, wal, logFile });
     if (failure === null) inherited.mark({ kind: "mark-wal", wal, as: "archived" });
     // Many commands refuse a file that an earlier primary has archived.
-    else if (answer !== "absent" && earlier.includes(wal)) doubtful.push(wal);
+    else if (answer !== "absent" && earlier.includes(wal))
+      notes.push(`of an earlier primary's WAL, ${failure}`);
     else throw new Error(`the old major's last WAL is not archived: ${failure}`);
   }
-  return doubtful.length === 0
-    ? []
-    : [
-        `the old archive did not take ${doubtful.join(", ")} of an earlier primary. It may have these already`,
-      ];
+  const took = formatDuration(Math.round(clock.nowMs() - fromMs));
+  return [...notes, `the old archive was given the last WAL in ${took}`];
 }
 
 /** Wherever it is set. Empty: there is none. */

@@ -1,11 +1,14 @@
 /** The checks of one host, beside its running server. */
+
 import { existsSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { renderBytes } from "../../base/byte-size.ts";
 import { KEEPS_REPLICATION_FROM } from "../../cluster/major/major-upgrade.ts";
+import { requireMovable } from "../../postgres/major/own-entries.ts";
 import { askAlone, initdbLike, pgUpgrade, type UpgradeRun } from "../../postgres/major/pg-upgrade.ts";
 import { surveyServer } from "../../postgres/major/survey-server.ts";
 import { tablespacesOf, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
+import { requireArchiveNear } from "./archive-rest.ts";
 import { checkArchive } from "./check-archive.ts";
 import {
   controlOf,
@@ -28,8 +31,11 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
   const server = serverOf(job);
   data.requireRenamable();
   requireLinksOutside(paths.dataDirectory);
+  requireMovable(paths.dataDirectory);
   requireFreePlaces(job);
-  const { facts, extensions, catalogBytes, lastArchived, ownSubscriptions } = await surveyServer(server);
+  const { facts, isPrimary, extensions, catalogBytes, lastArchived, ownSubscriptions } =
+    await surveyServer(server);
+  if (facts.archive !== "none") await requireArchiveNear(job, isPrimary);
   await requireRoom(paths.dataDirectory, CATALOG_COPIES * catalogBytes + SPARE_BYTES);
   const wal = presentWalOf(paths);
   await initdbLike(run, await controlOf(installation, paths.dataDirectory), wal && upgradeWalOf(wal));

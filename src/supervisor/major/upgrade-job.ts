@@ -4,6 +4,7 @@ import type { Clock } from "../../base/clock.ts";
 import { formatLsn } from "../../base/lsn.ts";
 import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
 import { type ControlData, readControlData } from "../../postgres/control-data.ts";
+import { requireMovable } from "../../postgres/major/own-entries.ts";
 import type { UpgradeRun } from "../../postgres/major/pg-upgrade.ts";
 import type { LocalServer } from "../../postgres/major/survey-server.ts";
 import { isWithin, tablespacesOf } from "../../postgres/tablespaces.ts";
@@ -95,6 +96,7 @@ export async function requireEnded({ request, paths, installation, data }: Upgra
   data.requireTrusted("it is not upgraded");
   data.refuseOther("it is not upgraded");
   requireLinksOutside(paths.dataDirectory);
+  requireMovable(paths.dataDirectory);
   const control = await controlOf(installation, paths.dataDirectory);
   const { state, checkpointLsn } = control;
   if (!state.startsWith("shut down") || checkpointLsn !== request.endLsn)

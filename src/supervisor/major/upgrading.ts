@@ -14,7 +14,7 @@ import type { PiecePlace } from "../../cluster/major/calls.ts";
 import { holdsData, type UpgradeReport } from "../../cluster/major/major-upgrade.ts";
 import { removeDurably, renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
-import { moveEntries, removeLent } from "../../postgres/major/own-entries.ts";
+import { moveEntries, removeLent, requireMovable } from "../../postgres/major/own-entries.ts";
 import { removeConfigurations } from "../../postgres/major/pg-upgrade.ts";
 import { type FencingStore, withNewData, withPledge, withWal } from "../failover/fencing-state.ts";
 import { readJson } from "../json-file.ts";
@@ -260,6 +260,7 @@ export class Upgrading {
         await this.discard({ kind: "discard-upgrade", operationId });
         throw new RequestRefused("unavailable", why);
       }
+      requireMovable(paths.dataDirectory);
       removeLent(newDirectory);
       markDataDirectory(newDirectory, data.requireOurs("replace"));
       switching = { epoch, dataId: randomUUID(), walDirectory: presentWalOf(paths) };

@@ -1,6 +1,6 @@
 /** A whole cluster changes its major under a writer, and back. */
 import { expect } from "bun:test";
-import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describeStory } from "../../support/cluster-story.ts";
 import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
@@ -54,6 +54,10 @@ for (const from of [15, 17]) {
             new RegExp(`on ${standby.name}: .*vacuum_defer_cleanup_age`),
           );
           writeFileSync(file, before);
+          const closed = join(primary.dataDirectory, "certificates");
+          mkdirSync(closed, { mode: 0o555 });
+          expect((await life.upgrade("--dry-run")).stderr).toContain(`${closed} cannot be moved`);
+          rmdirSync(closed);
         }
         const rehearsed = await life.upgrade("--rehearse");
         expect(rehearsed).toMatchObject({

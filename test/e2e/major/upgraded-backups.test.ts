@@ -144,9 +144,12 @@ describeStory(
         stderr: expect.stringContaining("wal-dir under [backup]"),
       });
       expect(readdirSync(archiveOf(life))).toContain(lastWal);
-      expect((await life.ask(life.anyMember, "config", "set", `archive_command=${slow}`)).stderr).toContain(
-        "their WAL would mix",
-      );
+      for (const change of [
+        ["set", `archive_command=${slow}`],
+        ["rollback", "2"],
+        ["reset", "archive_command"],
+      ])
+        expect((await life.ask(life.anyMember, "config", ...change)).stderr).toContain("their WAL would mix");
       await expectBackups(life, [false, true]);
       expect(await life.command("backup", "list")).toContain("full, other major");
       expect(readdirSync(place)).toContain((await life.now()).archive?.lastWal ?? "");

@@ -1,0 +1,39 @@
+/** The commands of archives that another major has filled. Old versions of the spec, and old spec files, still name them. */
+import { hashJson } from "../../base/json-hash.ts";
+import type { ParameterChanges } from "../parameters/parameters.ts";
+import { leavesOf } from "../spec/spec-history.ts";
+import type { ClusterState } from "../state.ts";
+
+export const ARCHIVE_PARAMETERS: readonly string[] = ["archive_command", "restore_command"];
+const FORMER_MAX = 64;
+
+/** When `next` replaces them: each spelling that the history of the spec has. */
+export function formerArchivesAfter(state: ClusterState, next: ParameterChanges): readonly string[] {
+  const { spec, specHistory = [], formerArchives = [] } = state;
+  const earlier = specHistory.flatMap(({ changes }) =>
+    changes.flatMap(({ path, before }) => leavesOf(before, path)),
+  );
+  const left = [...earlier, ...leavesOf(spec.postgres?.parameters)]
+    .filter(({ path }) => ARCHIVE_PARAMETERS.includes(path.at(-1) ?? ""))
+    .map(({ value }) => hashJson(value));
+  const inUse = Object.values(next).map(hashJson);
+  return [...new Set([...formerArchives, ...left])]
+    .filter((each) => !inUse.includes(each))
+    .slice(-FORMER_MAX);
+}
+
+/** Null: this change of one layer leads to none of them. */
+export function whyFormerArchive(
+  { formerArchives }: ClusterState,
+  layer: ParameterChanges,
+  isForAll: boolean,
+): string | null {
+  if (formerArchives === undefined) return null;
+  const former = ARCHIVE_PARAMETERS.find(
+    (name) => layer[name] != null && formerArchives.includes(hashJson(layer[name])),
+  );
+  if (former !== undefined) return `${former}: this names the archive of another major version of PostgreSQL`;
+  return isForAll && layer["archive_command"] === null && layer["archive_mode"] !== "off"
+    ? "archive_command: without it a line in postgresql.conf may name the archive of another major version of PostgreSQL"
+    : null;
+}
