@@ -81,7 +81,7 @@ describeLife(
       }
       expect(reads.length).toBeGreaterThan(70);
       expect(reads.filter(({ name }) => !api.answers.seen.has(name))).toEqual([]);
-      // This cluster has no retention, has taken no server over, has no shared secret, and is not from a backup.
+      // This cluster has no retention, has taken no server over, has no shared secret and no other site, and is not from a backup.
       // A token has no session.
       expect(refused.toSorted()).toEqual([
         "/v1/backups/expiry",
@@ -89,6 +89,8 @@ describeLife(
         "/v1/console/session",
         "/v1/members/meet",
         "/v1/recover",
+        "/v1/site/handover",
+        "/v1/site/promotion",
       ]);
     });
   },
