@@ -132,7 +132,7 @@ describeStory(
   "a major upgrade whose kept standby is damaged",
   () => new UpgradedLife(15, 2),
   (part) => {
-    part("it is cloned when the way back ends", async (life) => {
+    part("it keeps its old data when the way back ends, until it is told to clone", async (life) => {
       await life.bringUp();
       await life.command("topology", "set", "--durability", "async", "--yes");
       await life.fill();
@@ -141,6 +141,9 @@ describeStory(
       const kept = life.cluster.member((await life.major()).wayBack?.member ?? "");
       rmSync(`${kept.dataDirectory}.upgrade`, { recursive: true });
       await life.command("postgres", "finish");
+      await life.until("it gives up", async () => life.countEvents(kept, "supervisor.upgrade.given-up") > 0);
+      expect(life.clones).toEqual([0, 1]);
+      await life.command("member", "reinit", kept.name);
       await life.untilWhole();
       expect(await life.contentsOf(kept)).toBe(before);
       expect(life.clones).toEqual([0, 2]);
