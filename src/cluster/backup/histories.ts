@@ -53,7 +53,7 @@ export function laterThan(
   givenUp: TimelineId | null | undefined,
   backups: readonly Backup[],
 ): readonly Backup[] {
-  return backups.filter(({ startWal }) => timelineOfWal(startWal) > (givenUp ?? 0));
+  return givenUp == null ? backups : backups.filter(({ startWal }) => timelineOfWal(startWal) > givenUp);
 }
 
 /** The history that had this moment. Null: the present one. */
