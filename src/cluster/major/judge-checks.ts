@@ -9,6 +9,8 @@ const LAG_BYTES_MAX = 16 * 2 ** 20;
 export interface Surveyed {
   readonly primary: UpgradeFacts;
   readonly standbys: readonly UpgradeFacts[];
+  /** The physical slots of the spec, which are made again. */
+  readonly declaredSlots: readonly string[];
 }
 
 /** Each is a clause with its way out. */
@@ -37,10 +39,15 @@ function* aboutReplication(plan: UpgradePlan, surveyed: Surveyed) {
 }
 
 /** A clause. Null: all is kept. */
-export function notKept({ from }: UpgradePlan, { primary, standbys }: Surveyed): string | null {
+export function notKept(
+  { from }: UpgradePlan,
+  { primary, standbys, declaredSlots }: Surveyed,
+): string | null {
   const all = (kind: string, names: readonly string[]) =>
     names.length === 0 ? [] : [`${kind} ${names.join(", ")}`];
   const namesOf = ({ slots }: UpgradeFacts) => slots.map(({ name }) => name);
+  const physical = new Set([primary, ...standbys].flatMap(({ physicalSlots = [] }) => physicalSlots));
+  const undeclared = [...physical].filter((name) => !declaredSlots.includes(name));
   const parts = [
     ...(from >= KEEPS_REPLICATION_FROM
       ? []
@@ -49,7 +56,8 @@ export function notKept({ from }: UpgradePlan, { primary, standbys }: Surveyed):
           ...all("the positions of the subscriptions", primary.subscriptions),
         ]),
     ...all("the standbys' own logical slots", standbys.flatMap(namesOf)),
-    ...new Set([primary, ...standbys].flatMap(({ positions = [] }) => positions)),
+    ...all("the physical slots", undeclared),
+    ...all("the replication origins", primary.origins ?? []),
   ];
   return parts.length === 0
     ? null

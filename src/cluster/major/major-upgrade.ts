@@ -112,8 +112,9 @@ export interface UpgradeReport {
 export interface UpgradeFacts {
   readonly slots: readonly { readonly name: string; readonly isActive: boolean; readonly lagBytes: number }[];
   readonly subscriptions: readonly string[];
-  /** Physical slots and replication origins of other programs, each with its kind. No major keeps them. Absent: none. */
-  readonly positions?: readonly string[];
+  /** Those of other programs, which no major keeps. Absent: none. */
+  readonly physicalSlots?: readonly string[];
+  readonly origins?: readonly string[];
   /** `fixed`: by a library or ALTER SYSTEM, which the spec does not change. */
   readonly archive: "none" | "command" | "pgbackrest" | "fixed";
 }

@@ -12,6 +12,7 @@ import {
   type UpgradeStep,
 } from "../../cluster/major/major-upgrade.ts";
 import type { UpgradeAdvance } from "../../cluster/major/upgrade-changes.ts";
+import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import { memberById, memberName, type Reign } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
@@ -157,7 +158,7 @@ function decideChecked(view: ClusterView, upgrade: MajorUpgrade): ClusterDecisio
   const facts = doneBy(view, upgrade, primaryId, "check")?.facts;
   if (facts === undefined || ids.some((id) => doneBy(view, upgrade, id, "check") === null)) return null;
   const standbys = standbyIds.flatMap((id) => doneBy(view, upgrade, id, "check")?.facts ?? []);
-  const surveyed = { primary: facts, standbys };
+  const surveyed = { primary: facts, standbys, declaredSlots: declaredSlots(view.state.spec) };
   const objections = objectionsTo(upgrade, surveyed);
   if (objections.length > 0) return undo(upgrade, objections.join(". Also, "));
   const lost = notKept(upgrade, surveyed);

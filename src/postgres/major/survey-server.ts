@@ -50,11 +50,9 @@ const SERVER_QUERY = `SELECT json_build_object(
       CASE WHEN pg_is_in_recovery() THEN 0 ELSE coalesce(pg_current_wal_lsn() - confirmed_flush_lsn, 0) END AS "lagBytes"
     FROM pg_replication_slots AS each WHERE slot_type = 'logical' AND NOT temporary
       AND NOT (pg_is_in_recovery() AND to_jsonb(each) @> '{"synced": true}') ORDER BY 2, 3 DESC LIMIT ${NAMED_MAX}) slot),
-  'positions', to_json(ARRAY(
-    SELECT 'the physical slot ' || slot_name FROM pg_replication_slots
-      WHERE slot_type = 'physical' AND NOT temporary AND NOT starts_with(slot_name, '${MEMBER_SLOT_PREFIX}')
-    UNION SELECT 'the replication origin ' || roname FROM pg_replication_origin WHERE roname !~ '^(guacamole|pg_\\d)'
-    ORDER BY 1 LIMIT ${NAMED_MAX})),
+  'physicalSlots', to_json(ARRAY(SELECT slot_name FROM pg_replication_slots
+    WHERE slot_type = 'physical' AND NOT temporary AND NOT starts_with(slot_name, '${MEMBER_SLOT_PREFIX}') ORDER BY 1)),
+  'origins', to_json(ARRAY(SELECT roname FROM pg_replication_origin WHERE roname !~ '^(guacamole|pg_\\d)' ORDER BY 1 LIMIT ${NAMED_MAX})),
   'subscriptions', to_json(ARRAY(SELECT subname FROM pg_subscription ORDER BY 1 LIMIT ${NAMED_MAX})),
   'ownSubscriptions', to_json(ARRAY(SELECT subname FROM pg_subscription
     WHERE subenabled AND subconninfo ~ '^host=''?/' AND subslotname IN (SELECT slot_name FROM pg_replication_slots) ORDER BY 1 LIMIT ${NAMED_MAX})),

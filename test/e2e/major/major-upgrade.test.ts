@@ -40,7 +40,7 @@ for (const from of [15, 17]) {
         await life.sql(primary, "DROP TABLE odd");
 
         await life.sql(primary, "SELECT pg_create_physical_replication_slot('barman')");
-        expect((await life.upgrade("--dry-run")).stderr).toContain("does not keep the physical slot barman");
+        expect((await life.upgrade("--dry-run")).stderr).toContain("does not keep the physical slots barman");
         await life.sql(primary, "SELECT pg_drop_replication_slot('barman')");
         await life.sql(primary, "CREATE UNLOGGED SEQUENCE numbers");
 
