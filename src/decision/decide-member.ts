@@ -471,6 +471,8 @@ function isOnPrimarysTimeline(
   reign: Reign,
   own: StandbyStatus,
 ): boolean {
+  // It has changed to the timeline, and has no record of it yet.
+  if (timelineMark == null && own.receivedLsn === reign.lineage?.ancestors.at(-1)?.endLsn) return true;
   if (state.following != null) return timelineMark != null && timelineMark === state.following.history.mark;
   const theirs = primary?.status.postgres;
   if (timelineMark == null || theirs?.kind !== "primary") return false;
@@ -484,8 +486,11 @@ function decideFollow(view: MemberView, reign: Reign, postgres: StandbyStatus): 
   if (other !== null) return decideClone(view, other);
   const own = { timeline: postgres.timeline, replayedLsn: postgres.replayedLsn, promises: view.promises };
   const byBooks = relate(own, reign);
-  const hasFollowedAlone = mayHaveFollowedAlone(own, reign) && isOnPrimarysTimeline(view, reign, postgres);
-  const relation = byBooks.kind === "alien" && hasFollowedAlone ? BEHIND : byBooks;
+  const isOpen = byBooks.kind === "alien" && mayHaveFollowedAlone(own, reign);
+  const relation = isOpen && isOnPrimarysTimeline(view, reign, postgres) ? BEHIND : byBooks;
+  // Without a mark, only the end of its WAL tells.
+  const isEndUnknown = postgres.isReplayingOwnWal === true && postgres.late === undefined;
+  if (isOpen && view.timelineMark == null && isEndUnknown) return decideReplay(postgres);
   switch (relation.kind) {
     case "unknown":
       return wait("waiting-for-lineage");
