@@ -3,7 +3,7 @@ import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { followingEpoch } from "../failover/following-epoch.ts";
-import { withTimeline } from "../failover/timelines.ts";
+import { epochOfTimeline, withTimeline } from "../failover/timelines.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
@@ -16,7 +16,7 @@ import {
   sharedTimeline,
   withMarks,
 } from "./following.ts";
-import { NO_STANDING, nextTerm, openOffer } from "./link.ts";
+import { type Link, NO_STANDING, nextTerm, openOffer } from "./link.ts";
 
 /** Instead of `initialize`: the head copies the source, and the others copy the head. */
 export function follow(state: ClusterState, command: Command, change: ChangeOf<"follow">): Applied {
@@ -192,22 +192,46 @@ export function endFollowing(
 export function afterFollowing(
   state: ClusterState,
   command: Command,
-  { memberId, position }: ChangeOf<"appoint">,
+  change: ChangeOf<"appoint">,
 ): ClusterState {
-  const { following } = state;
-  const marks = (following == null ? (state.link?.marks ?? []) : marksOf(following.history)).filter(
-    ({ timeline }) => timeline <= (position?.timeline ?? 0),
+  const { following, link } = state;
+  const linked = link == null ? state : { ...state, link: linkAfter(link, following ?? null, change) };
+  if (following?.ending == null) return linked;
+  const appointed = line("switchover.appointed", { member: memberName(state, change.memberId) });
+  const logged = logOperation(linked, command, following.ending.operationId, "promoting", appointed);
+  return { ...logged, following: null };
+}
+
+/** A failover with a loss may go back behind the takeover, and number its timelines from there. */
+function linkAfter(link: Link, following: Following | null, change: ChangeOf<"appoint">): Link {
+  const start = change.position?.timeline ?? null;
+  const shared = following === null ? start : lastOfSource(link, following, change);
+  const before = following === null ? link.own.tookFrom : shared;
+  const tookFrom = before === null || shared === null ? before : (Math.min(before, shared) as TimelineId);
+  const known = following === null ? (link.marks ?? []) : marksOf(following.history);
+  // Until the source is recorded, the history is this site's own.
+  const markedUpTo = following?.address === null ? start : shared;
+  const marks = known.filter(({ timeline }) => timeline <= (markedUpTo ?? 0));
+  return { ...link, marks, own: { ...link.own, tookFrom } };
+}
+
+/** The newest timeline of the appointed member that the other site has too. It may still have a history that this site had given up. */
+function lastOfSource(
+  { theirs }: Link,
+  { address, epoch, history, timelines }: Following,
+  { position, timelines: own }: ChangeOf<"appoint">,
+): TimelineId | null {
+  if (position === null) return null;
+  const earlier = [...history.ancestors, history].map(({ timeline }) => timeline);
+  const chain = [...earlier.filter((timeline) => timeline < position.timeline), position.timeline];
+  const writerOf = (list: Following["timelines"], timeline: TimelineId) =>
+    epochOfTimeline({ timelines: list, walEpoch: epoch }, timeline);
+  const partedAt = chain.findIndex(
+    (timeline) =>
+      writerOf(own, timeline) !== writerOf(timelines, timeline) ||
+      (address === null && timeline > (theirs.tookFrom ?? timeline)),
   );
-  const link = state.link == null ? null : { ...state.link, marks };
-  if (following?.ending == null) return link === null ? state : { ...state, link };
-  const appointed = line("switchover.appointed", { member: memberName(state, memberId) });
-  return {
-    ...logOperation(state, command, following.ending.operationId, "promoting", appointed),
-    following: null,
-    ...(link == null
-      ? {}
-      : { link: { ...link, own: { ...link.own, tookFrom: position?.timeline ?? null } } }),
-  };
+  return partedAt < 0 ? position.timeline : (chain[partedAt - 1] ?? (0 as TimelineId));
 }
 
 /** A site that gives way compares the marks of its timelines with the other's. */

@@ -23,7 +23,7 @@ export interface Standing {
   readonly tookAt: number;
   /** In that term it took an offer, so nothing was lost. */
   readonly wasOffered: boolean;
-  /** The timeline from which its own ones have grown since. Null: it has not appointed a primary in that term, or began with the data. */
+  /** Its later timelines are not the other site's, whatever their numbers. Null: it has not appointed a primary in that term, or began with the data. */
   readonly tookFrom: TimelineId | null;
   /** It will never take an offer up to this term. */
   readonly refused: number;
@@ -108,7 +108,9 @@ export function openOffer({ own, theirs }: Link): Offer | null {
 
 /** What is known after another report, which may be older than the last. */
 export function withReport(known: SiteReport, heard: SiteReport): SiteReport {
-  const isNewer = heard.tookAt > known.tookAt || (heard.tookAt === known.tookAt && heard.tookFrom !== null);
+  // Within a term it is told once, and then only falls.
+  const isLower = heard.tookFrom !== null && heard.tookFrom < (known.tookFrom ?? Number.POSITIVE_INFINITY);
+  const isNewer = heard.tookAt > known.tookAt || (heard.tookAt === known.tookAt && isLower);
   const { tookAt, wasOffered, tookFrom } = isNewer ? heard : known;
   return {
     tookAt,

@@ -55,7 +55,7 @@ export function awaitOperator(view: MemberView, reign: Reign): Plan | null {
  */
 export function forkToKeep(view: MemberView, reign: Reign): Position | null {
   const end = positionOf(view.postgres) ?? view.reach;
-  const isLossy = view.state.following != null || isLeased(view.state.spec) || mayLackCommits(reign);
+  const isLossy = hasOtherSite(view) || isLeased(view.state.spec) || mayLackCommits(reign);
   if (!isLossy || end === undefined || ownDoubt(view) !== null || isGivenUp(view, reign)) return null;
   const relation = relate({ timeline: end.timeline, replayedLsn: end.lsn, promises: view.promises }, reign);
   if (relation.kind === "alien" || whyOtherTimeline(view, end.timeline) !== null)
@@ -63,9 +63,15 @@ export function forkToKeep(view: MemberView, reign: Reign): Position | null {
   return relation.kind === "forked" ? { timeline: relation.timeline, lsn: relation.atLsn } : null;
 }
 
-/** Where the source left the last timeline that this member shares. Another site may have acknowledged commits on each one since. */
-function sharedEnd({ state, promises }: MemberView, reign: Reign, end: Position): Position | null {
-  if (state.following == null) return null;
+/** Also a site that writes: a member that was away may still have the history that this site gave up. */
+function hasOtherSite({ state }: MemberView): boolean {
+  return state.following != null || state.link != null;
+}
+
+/** Where the primary left the last timeline that this member shares. A site may have acknowledged commits on each one since. */
+function sharedEnd(view: MemberView, reign: Reign, end: Position): Position | null {
+  if (!hasOtherSite(view)) return null;
+  const { promises } = view;
   const earlier = reign.lineage?.ancestors.filter(({ timeline }) => timeline < end.timeline) ?? [];
   const isShared = ({ timeline }: Pick<Position, "timeline">) =>
     relate({ timeline, replayedLsn: LSN_ZERO, promises }, reign).kind !== "alien";

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { ClusterId } from "../../../../src/base/ids.ts";
 import type { ChangeOf } from "../../../../src/cluster/applied.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
+import { afterFollowing } from "../../../../src/cluster/site/apply-following.ts";
 import { siteOf } from "../../../../src/cluster/site/exchange.ts";
 import { openOffer } from "../../../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -126,6 +127,31 @@ test("a site that gives way does not take the other's timeline for its own of th
     return state.following?.timelines.at(-1)?.timeline;
   };
   expect([sharedWith("ours"), sharedWith("theirs")]).toEqual([timeline(3), HISTORY.timeline]);
+});
+
+describe("a promoted site tells which of its timelines are the other's", () => {
+  const at = (number: number) => ({ position: { timeline: timeline(number), lsn: lsn(100) } });
+
+  test("not one that the appointed member has from another epoch", () => {
+    const timelines = [
+      { timeline: timeline(1), epoch: epoch(1) },
+      { timeline: timeline(2), epoch: epoch(0) },
+    ];
+    const state = changed(secondSite(), FORCE, { ...appointment(1), timelines } as Change);
+    expect(state.link?.own.tookFrom).toBe(timeline(1));
+  });
+
+  test("fewer, after a failover that goes back behind the takeover", () => {
+    const promoted = changed(secondSite(), FORCE, appointment(1));
+    expect(promoted.link?.own.tookFrom).toBe(timeline(2));
+    const command = { id: "c", atMs: 0, by: "test", change: appointment(2) };
+    const failedOver = (number: number) =>
+      afterFollowing(promoted, command, { ...appointment(2), ...at(number) } as ChangeOf<"appoint">);
+    expect([failedOver(1), failedOver(3)].map(({ link }) => link?.own.tookFrom)).toEqual([
+      timeline(1),
+      timeline(2),
+    ]);
+  });
 });
 
 describe("a recovery", () => {

@@ -49,6 +49,7 @@ test("reports add up to the same in any order", () => {
   const reports = [
     report({ tookAt: 1, servedAt: 1, offer: OFFER }),
     report({ tookAt: 3 }),
+    report({ tookAt: 3, tookFrom: timeline(4) }),
     report({ tookAt: 3, tookFrom: timeline(2), servedAt: 3 }),
     report({ tookAt: 3, tookFrom: timeline(2), refused: 5 }),
   ];
