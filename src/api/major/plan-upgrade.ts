@@ -38,7 +38,7 @@ export function planUpgrade(
   const standbys = state.members.filter(
     (member) => member.kind === "data" && member.id !== primaryId && !cloned.includes(member),
   );
-  const from = statusOf(snapshot, primaryId)?.postgresMajor ?? 0;
+  const from = isUnreachable(snapshot, primaryId) ? 0 : (statusOf(snapshot, primaryId)?.postgresMajor ?? 0);
   const archive = archiveIn(state, request);
   const needed = isLeased(state.spec)
     ? 0
@@ -91,6 +91,7 @@ function* aboutCluster(snapshot: ClusterSnapshot, from: number, to: number) {
   const { state } = snapshot;
   const { isWritable, reason } = writability(snapshot);
   if (!isWritable) yield `it accepts no writes (${reason})`;
+  else if (from === 0) yield "guacamole does not report on the primary now";
   else if (to <= from) yield `it runs PostgreSQL ${from}, and ${to} is not newer`;
   const untested = whyUntested(to);
   if (untested !== null) yield untested;

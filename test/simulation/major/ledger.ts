@@ -58,8 +58,14 @@ export class Ledger {
     this.#invariants.recovered(kept);
   }
 
-  acts({ id, name }: Host, action: MemberAction): void {
-    if (action.kind === "clone" && this.#tookPart.includes(id) && !this.isStormy)
+  acts({ id, name, postgres }: Host, action: MemberAction): void {
+    if (action.kind !== "clone" || !this.#tookPart.includes(id) || this.isStormy) return;
+    // As after any failover: it was promoted, died before anybody followed it, and its successor took the same number.
+    const hasTwin = this.#world.hosts.some(
+      ({ postgres: { kind, timeline, timelineMark } }) =>
+        kind === "primary" && timeline === postgres.timeline && timelineMark !== postgres.timelineMark,
+    );
+    if (!hasTwin || postgres.timelineMark === null)
       this.#world.broken("Z3", `${name} took part, and is cloned: ${action.replace}`);
   }
 

@@ -291,7 +291,10 @@ export class UpgradedCluster {
   /** No operation runs, one server accepts writes, the others stream from it, and only the way back is left of an upgrade. */
   isWhole(): boolean {
     const { hosts, latest, lost } = this.world;
-    if (latest.upgrade != null || latest.operations.some(({ status }) => status === "running")) return false;
+    // The rebuild of a lost member waits for it.
+    const running = latest.operations.filter(({ status }) => status === "running");
+    const isBusy = running.some(({ memberId }) => ![...lost].some(({ id }) => id === memberId));
+    if (latest.upgrade != null || isBusy) return false;
     const primary = this.writer?.postgres;
     if (primary?.system !== latest.systemIdentifier) return false;
     return hosts.every((host) => {
