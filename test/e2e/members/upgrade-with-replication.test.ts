@@ -119,8 +119,9 @@ describeStory(
         members.some(({ name, detail }) => name === late.name && detail === "1h late"),
       );
       expect(await life.sql(late, "SELECT to_regclass('after_delay')")).toBe("");
+      // A later release may add fields.
       await life.until("every member sees the backup", async () =>
-        Bun.deepEquals(await listedBackups(life), backups),
+        Bun.deepMatch(backups, await listedBackups(life)),
       );
       expect(await life.command("spec", "export")).toBe(exported);
       expect(await old(life, "spec", "export")).toBe(exported);
