@@ -137,6 +137,7 @@ describeManual(import.meta.path, {}, (part) => {
     expect(await succeed(story.host("m1"), `guacamole ${show}`)).toContain("PostgreSQL cluster");
     expect(await type(story, "consensus")).toContain("leader");
     expect(await type(story, "member list")).toContain("10.0.0.3");
+    expect(await type(story, "member hosts")).toContain("m3");
   });
 
   part("parameters are set", async (story) => {
