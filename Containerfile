@@ -5,14 +5,14 @@
 #
 # In a pod the two share the volume /run/guacamole (the supervisor's socket) and the directory of PostgreSQL's own socket.
 # Both run as the same user, which is that of the stock image.
-# Base images are build arguments. They need glibc (2.17 or newer) and a shell.
+# Base images are build arguments. They need a shell and glibc (2.17 or newer), which Alpine lacks.
 
 ARG BASE_IMAGE=debian:bookworm-slim
 ARG POSTGRES_IMAGE=postgres:18
 
 FROM ${BASE_IMAGE} AS sidecar
 ARG VERSION=unknown
-# The user of the stock PostgreSQL image (999 in Debian's flavour, 70 in Alpine's): the socket's mode is 0660.
+# The user of the stock PostgreSQL image: the socket's mode is 0660.
 ARG USER_ID=999
 LABEL org.opencontainers.image.title="guacamole" \
       org.opencontainers.image.description="The member: control plane of a PostgreSQL cluster" \
@@ -32,14 +32,22 @@ USER ${USER_ID}:${USER_ID}
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/usr/local/bin/guacamole", "run"]
 
+FROM ${BASE_IMAGE} AS empty
+RUN mkdir /empty
+
 FROM ${POSTGRES_IMAGE} AS postgres
 ARG VERSION=unknown
+# More Debian packages, such as "pgbouncer pgbackrest".
+ARG PACKAGES=""
 LABEL org.opencontainers.image.title="guacamole-postgres" \
       org.opencontainers.image.description="PostgreSQL under guacamole's supervisor" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}"
+RUN install -d -m 0750 -o postgres -g postgres /run/guacamole && if [ -n "${PACKAGES}" ]; then \
+    apt-get update && apt-get install --yes --no-install-recommends ${PACKAGES} && rm -rf /var/lib/apt/lists/*; fi
 # The supervisor keeps its own files beside the data directory, so the volume is the directory above both.
-RUN install -d -m 0750 -o postgres -g postgres /run/guacamole /var/lib/postgresql/guacamole
+# That is inside a volume of the stock image, where some builders discard all changes of RUN.
+COPY --from=empty --chown=postgres:postgres /empty /var/lib/postgresql/guacamole
 COPY guacamole /usr/local/bin/guacamole
 ENV PGDATA=/var/lib/postgresql/guacamole/data
 EXPOSE 5432

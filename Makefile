@@ -167,13 +167,14 @@ package: build $(ARM64_BUN) ## Packages for Debian (amd64, arm64) and npm, with 
 	@$(BUN) src/packaging/make-package.ts $(PACKAGE_VERSION) dist/packages amd64=dist/guacamole arm64=dist/arm64/guacamole
 	@cat dist/packages/SHA256SUMS
 
-image: build ## Container images: the sidecar, and PostgreSQL with our supervisor (BASE_IMAGE, POSTGRES_IMAGE, BUILDER)
+image: build ## Container images: the sidecar, and PostgreSQL with our supervisor (BASE_IMAGE, POSTGRES_IMAGE, PACKAGES, BUILDER)
 	@test -n "$(BUILDER)" || { echo "make image: none of buildah, podman, docker is here; install one" >&2; exit 1; }
 	@echo "image: $(IMAGE)-sidecar on $(BASE_IMAGE), by $(BUILDER)"
 	@$(BUILDER) build $(BUILDER_ARGS) -f Containerfile --target sidecar --build-arg BASE_IMAGE=$(BASE_IMAGE) \
 	  --build-arg VERSION=$(VERSION) -t $(IMAGE)-sidecar dist
 	@echo "image: $(IMAGE)-postgres on $(POSTGRES_IMAGE), by $(BUILDER)"
 	@$(BUILDER) build $(BUILDER_ARGS) -f Containerfile --target postgres --build-arg POSTGRES_IMAGE=$(POSTGRES_IMAGE) \
+	  --build-arg BASE_IMAGE=$(BASE_IMAGE) --build-arg PACKAGES="$(PACKAGES)" \
 	  --build-arg VERSION=$(VERSION) -t $(IMAGE)-postgres dist
 
 clean: ## Remove what was built (distclean: what was downloaded too)

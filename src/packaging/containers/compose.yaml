@@ -1,5 +1,14 @@
 # Three members on one machine, to try the images: `GUACAMOLE_SECRET=$(openssl rand -hex 32) docker compose up`.
-# Each member is a pair: PostgreSQL, and guacamole beside it in the same network. kubernetes.yaml has the same settings.
+# Each member is a pair: PostgreSQL, and guacamole beside it in the same network.
+
+# It only holds a pair's network, which would otherwise end with each restart of the container that has it.
+x-network: &network
+  image: ${GUACAMOLE_IMAGE:-guacamole:0.4.0}-sidecar
+  entrypoint: [sleep, infinity]
+  init: true
+  user: "999:999"
+  read_only: true
+  restart: always
 
 x-postgres: &postgres
   image: ${GUACAMOLE_IMAGE:-guacamole:0.4.0}-postgres
@@ -7,8 +16,15 @@ x-postgres: &postgres
   read_only: true
   tmpfs: [/tmp]
   restart: always
+  # Parallel queries and VACUUM need more than the usual 64 MB.
+  shm_size: 1gb
   # PostgreSQL ends cleanly, with a checkpoint.
   stop_grace_period: 2m
+  command:
+    - --container
+    - --socket=/run/guacamole/supervisor.sock
+    - --data-dir=/var/lib/postgresql/guacamole/data
+    - --stop-seconds=110
 
 x-member: &member
   image: ${GUACAMOLE_IMAGE:-guacamole:0.4.0}-sidecar
@@ -26,13 +42,17 @@ x-settings: &settings
   GUACAMOLE_API_HEALTH_LISTEN: 0.0.0.0:8007
 
 services:
+  db1-network:
+    <<: *network
+    hostname: db1
+    networks: { default: { aliases: [db1] } }
   db1:
     <<: *postgres
-    hostname: db1
+    network_mode: service:db1-network
     volumes: [data1:/var/lib/postgresql/guacamole, sockets1:/run/postgresql, supervisor1:/run/guacamole]
   db1-member:
     <<: *member
-    network_mode: service:db1
+    network_mode: service:db1-network
     environment:
       <<: *settings
       GUACAMOLE_NAME: db1
@@ -44,13 +64,17 @@ services:
       - sockets1:/run/postgresql
       - supervisor1:/run/guacamole
       - member1:/var/lib/guacamole
+  db2-network:
+    <<: *network
+    hostname: db2
+    networks: { default: { aliases: [db2] } }
   db2:
     <<: *postgres
-    hostname: db2
+    network_mode: service:db2-network
     volumes: [data2:/var/lib/postgresql/guacamole, sockets2:/run/postgresql, supervisor2:/run/guacamole]
   db2-member:
     <<: *member
-    network_mode: service:db2
+    network_mode: service:db2-network
     environment:
       <<: *settings
       GUACAMOLE_NAME: db2
@@ -62,13 +86,17 @@ services:
       - sockets2:/run/postgresql
       - supervisor2:/run/guacamole
       - member2:/var/lib/guacamole
+  db3-network:
+    <<: *network
+    hostname: db3
+    networks: { default: { aliases: [db3] } }
   db3:
     <<: *postgres
-    hostname: db3
+    network_mode: service:db3-network
     volumes: [data3:/var/lib/postgresql/guacamole, sockets3:/run/postgresql, supervisor3:/run/guacamole]
   db3-member:
     <<: *member
-    network_mode: service:db3
+    network_mode: service:db3-network
     environment:
       <<: *settings
       GUACAMOLE_NAME: db3

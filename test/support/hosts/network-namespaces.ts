@@ -93,7 +93,7 @@ export class NamespaceNetwork {
     const device = this.#device(this.hosts.indexOf(host));
     // As few commands as there are places: it shall happen at one moment.
     batch(host.name, [
-      `neighbour replace ${this.#ownAddress} lladdr ${NOBODY} dev tests nud permanent`,
+      `neighbour replace ${this.ownAddress} lladdr ${NOBODY} dev tests nud permanent`,
       ...others.map((other) => this.#neighbour(other, NOBODY)),
     ]);
     batch(null, [`neighbour replace ${host.address} lladdr ${NOBODY} dev ${device} nud permanent`]);
@@ -107,7 +107,7 @@ export class NamespaceNetwork {
     // Forgotten, not named: it is found out again as at the start.
     const device = this.#device(this.hosts.indexOf(host));
     batch(null, [`neighbour delete ${host.address} dev ${device}`]);
-    batch(host.name, [`neighbour delete ${this.#ownAddress} dev tests`]);
+    batch(host.name, [`neighbour delete ${this.ownAddress} dev tests`]);
     for (const other of this.hosts) {
       if (other === host || this.#unplugged.has(other)) continue;
       this.#setNeighbour(host, other, hardwareAddress(this.hosts.indexOf(other)));
@@ -140,9 +140,9 @@ export class NamespaceNetwork {
       const device = this.#device(index);
       run(["ip", "link", "add", device, "type", "veth", "peer", "name", "tests", "netns", host.name]);
       batch(null, [
-        `address add ${this.#ownAddress}/32 dev ${device}`,
+        `address add ${this.ownAddress}/32 dev ${device}`,
         `link set ${device} up`,
-        `route add ${host.address}/32 dev ${device} src ${this.#ownAddress}`,
+        `route add ${host.address}/32 dev ${device} src ${this.ownAddress}`,
       ]);
       for (const [other, { name }] of this.hosts.entries()) {
         if (other <= index) continue;
@@ -161,7 +161,7 @@ export class NamespaceNetwork {
       "link set lo up",
       `address add ${host.address}/32 dev lo`,
       "link set tests up",
-      `route add ${this.#ownAddress}/32 dev tests src ${host.address}`,
+      `route add ${this.ownAddress}/32 dev tests src ${host.address}`,
       ...others.flatMap((other) => [
         `link set ${linkTo(other)} address ${hardwareAddress(index)}`,
         `link set ${linkTo(other)} up`,
@@ -180,7 +180,8 @@ export class NamespaceNetwork {
     return `neighbour replace ${to.address} lladdr ${hardware} dev ${device} nud permanent`;
   }
 
-  get #ownAddress(): string {
+  /** Where the hosts reach this process. */
+  get ownAddress(): string {
     return `${this.#subnet}.${THIS_PROCESS}`;
   }
 

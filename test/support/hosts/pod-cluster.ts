@@ -1,11 +1,10 @@
 /** Three members as containers: the pairs of src/packaging/containers/compose.yaml, each on a network address of its own. */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import { ApiClient } from "../../../src/cli/client/client.ts";
-import { mountPointsUnder } from "../../../src/disk/mount-point.ts";
 import { createLedgerDatabase } from "../../../src/postgres/ledger-writer.ts";
 import { ClusterStory, LOGIN } from "../cluster-story.ts";
 import { remember, removed } from "../runner/left-behind.ts";
@@ -15,15 +14,15 @@ import { PodImages } from "./pod-images.ts";
 
 const FILE = join(ROOT, "src/packaging/containers/compose.yaml");
 const POSTGRES_PORT = 5432;
-const CGROUPS = "guacamole-pods";
 
 interface Service {
   readonly image: string;
   readonly user: string;
   readonly read_only: boolean;
   readonly tmpfs: readonly string[];
-  readonly hostname?: string;
-  readonly network_mode?: string;
+  readonly network_mode: string;
+  readonly shm_size?: string;
+  readonly command?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
   readonly volumes: readonly string[];
 }
@@ -47,7 +46,8 @@ export class PodCluster extends ClusterStory {
   run(name: string, image: string): void {
     const service = this.#services(image)[name];
     if (service === undefined) throw new Error(`the file has no service '${name}'`);
-    const host = service.network_mode?.replace("service:", "") ?? name;
+    // A namespace stands for the container that holds the network.
+    const host = service.network_mode.replace(/^service:|-network$/g, "");
     const namespace = this.#network.hosts[this.names.indexOf(host)]?.name;
     this.images.podman(
       ...[
@@ -55,15 +55,17 @@ export class PodCluster extends ClusterStory {
         "--detach",
         "--name",
         name,
-        `--cgroup-parent=/${CGROUPS}`,
+        `--cgroup-parent=${this.images.cgroup}`,
         `--network=ns:/run/netns/${namespace}`,
       ],
       ...["--user", service.user, ...(service.read_only ? ["--read-only"] : [])],
+      ...(service.shm_size === undefined ? [] : [`--shm-size=${service.shm_size}`]),
       ...service.tmpfs.map((place) => `--tmpfs=${place}`),
       ...service.volumes.map((volume) => `--volume=${volume}`),
       ...Object.entries(service.environment ?? {}).map(([key, value]) => `--env=${key}=${value}`),
       ...this.#network.hosts.map(({ address }, index) => `--add-host=${this.names[index]}:${address}`),
       service.image,
+      ...(service.command ?? []),
     );
   }
 
@@ -117,28 +119,7 @@ export class PodCluster extends ClusterStory {
   }
 
   protected async removeCluster(): Promise<void> {
-    this.images.podman("rm", "--all", "--force", "--time=0");
-    // For each container that ended podman cleans up once more, on its own, and mounts its storage for that.
-    await this.until("podman has cleaned up", async () => !this.images.isBusy());
-    // One in each hierarchy of the kernel's.
-    const cgroups = [
-      "find",
-      "/sys/fs/cgroup",
-      "-depth",
-      "-type",
-      "d",
-      "-path",
-      `*/${CGROUPS}*`,
-      "-exec",
-      "rmdir",
-      "{}",
-      ";",
-    ];
-    Bun.spawnSync(cgroups, { stderr: "ignore" });
-    // podman leaves its storage mounted if it was at work when its containers went.
-    for (const place of mountPointsUnder(this.directory).toReversed())
-      Bun.spawnSync(["umount", "--lazy", place]);
-    rmSync(this.directory, { recursive: true, force: true });
+    await this.images.remove();
     this.#network.remove();
     removed(this);
   }
