@@ -10,6 +10,7 @@ import type { ReturnWait } from "./failover/placement.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
 import type { AuthorityStep } from "./identity/authority-change.ts";
 import type { OwnTlsInUse } from "./identity/own-tls.ts";
+import type { PodStatus } from "./kubernetes/pod.ts";
 import type { UpgradeReport } from "./major/major-upgrade.ts";
 import type { ReceiverStatus } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
@@ -150,6 +151,8 @@ export interface MemberStatus {
   readonly upgrade?: UpgradeReport;
   /** Absent: the host's file has no `[pooler]`. */
   readonly pooler?: PoolerStatus;
+  /** Absent: the host's file has no `[kubernetes]`. */
+  readonly pod?: PodStatus;
   /** The host's file has this tag. Absent: it has not, or an older release. */
   readonly isNoLoadBalance?: true;
   /** When the certificates expire. Absent: an older release. */

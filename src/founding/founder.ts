@@ -40,7 +40,7 @@ export interface FounderOptions {
   readonly member: () => null | "entering" | FoundMember;
   /** Sends a request to this member's own API, with all rights. The error is the refusal. */
   readonly asOwner: (
-    method: "GET" | "POST" | "DELETE",
+    method: "GET" | "POST" | "PUT" | "DELETE",
     path: string,
     body?: object,
   ) => Promise<Result<Readonly<Record<string, unknown>>, string>>;

@@ -1,4 +1,5 @@
 /** What the API asks of its member. */
+
 import { randomBytes } from "node:crypto";
 import type { ApiPorts } from "../api/http/ports.ts";
 import { err } from "../base/result.ts";
@@ -8,6 +9,7 @@ import type { ControlPlane } from "./control-plane.ts";
 import { explain, reasonOf } from "./failover/explain.ts";
 import type { SyslogForwarder } from "./history/syslog-forwarder.ts";
 import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
+import { readWantedPods } from "./kubernetes/wanted-secret.ts";
 import type { MemberProcessOptions } from "./member-options.ts";
 import { newId, newSecret } from "./process/system-random.ts";
 
@@ -55,6 +57,7 @@ export function apiPorts(
     ask: async (to, call, request) =>
       (await plane()?.ask(to, call, request)) ?? err("this member is starting"),
     measureHost: async () => (await plane()?.measureHost()) ?? null,
+    wantedPods: () => readWantedPods(config.kubernetes),
     signRole: ({ csrPem, role, expiresAtMs }) => {
       const authority = plane()?.consensus.state.authority;
       if (authority === undefined) return Promise.resolve(err("this member belongs to no cluster yet"));

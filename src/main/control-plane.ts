@@ -36,7 +36,7 @@ import { CertificateKeeper } from "./identity/certificate-keeper.ts";
 import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
 import type { OwnCertificateFiles } from "./identity/own-certificate.ts";
 import { linkSupervisor, ownPostgres, ownSettingsHere, supervisorStart } from "./local-postgres.ts";
-import { declareLoops, type Loop } from "./loops.ts";
+import { declareLoops, type Loop, type LoopParts } from "./loops.ts";
 import { answerMember, askFrom, type CalledMember } from "./member-calls.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { beginIncarnation } from "./members/incarnation.ts";
@@ -83,6 +83,7 @@ export interface Dependencies {
   /** Reads this member's own API, as `Api.view` does. */
   readonly view: (path: string) => Promise<Response>;
   readonly planJob: PlanJob;
+  readonly asOwner: LoopParts["asOwner"];
   /** Where client certificates are taken. Null: the host's file names no port. */
   readonly certificateListener: ClientCertificateListener | null;
   /** The owner's certificate for the API; null: there is none. */
@@ -218,6 +219,7 @@ async function startLoops(
     consensus,
     memberLoop,
     planJob: dependencies.planJob,
+    asOwner: dependencies.asOwner,
     local,
     ask: (...call) => ask(...call),
   });

@@ -24,8 +24,10 @@ import type { MemberId } from "../base/ids.ts";
 import type { Change } from "../cluster/command.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { Ask } from "../cluster/host-calls.ts";
+import type { FounderOptions } from "../founding/founder.ts";
 import { whyUnresolved } from "../postgres/resolve-name.ts";
 import { checkedWalFile } from "./backup/checked-wal-file.ts";
+import { KubernetesLoops } from "./kubernetes/kubernetes-loops.ts";
 import type { OwnPostgres } from "./local-postgres.ts";
 import type { CalledMember } from "./member-calls.ts";
 import type { MemberProcessOptions } from "./member-options.ts";
@@ -53,12 +55,14 @@ export interface LoopParts {
   /** Null: a witness. */
   readonly local: OwnPostgres | null;
   readonly ask: Ask;
+  /** Sends requests to this member's own API. */
+  readonly asOwner: FounderOptions["asOwner"];
 }
 
 /** The loops stop in this order. They start in it too, except that `memberLoop` starts first. */
 export function declareLoops(
   { config, clock, log }: MemberProcessOptions,
-  { selfId, consensus, memberLoop, planJob, local, ask }: LoopParts,
+  { selfId, consensus, memberLoop, planJob, local, ask, asOwner }: LoopParts,
 ): {
   readonly loops: readonly Loop[];
   readonly catalogLoop: CatalogLoop | null;
@@ -81,6 +85,9 @@ export function declareLoops(
     new WarningWatch(common),
     reporting("link", new LinkLoop({ ...common, exchange: exchangeWith, newId })),
     ...(notifier === null ? [] : [reporting("receivers", notifier)]),
+    ...(config.kubernetes === null
+      ? []
+      : [reporting("pod", new KubernetesLoops(common, config.kubernetes, asOwner))]),
   ];
   if (local === null) {
     const obstacles = reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local: null }));

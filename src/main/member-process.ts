@@ -274,6 +274,7 @@ export class MemberProcess {
       listener: defined(this.#listener, "the API listens before the control plane starts"),
       view: (path) => api.view(path),
       planJob: defined(this.#planJob, "the API listens before the control plane starts"),
+      asOwner: ownerOf(api, "as the chart asks"),
       certificateListener: this.#certificateListener,
       own: this.#own,
       syslogForwarder: this.#syslogForwarder,

@@ -23,6 +23,7 @@ export async function supervise({
   dataDir,
   binDir,
   isContainer,
+  stopSeconds,
   watchdog,
   isReplacement,
 }: SuperviseOptions): Promise<number> {
@@ -39,6 +40,7 @@ export async function supervise({
       log: openLog({ supervisor: dataDir }),
       shutdown: shutdownSignal,
       isContainer: isContainer || process.pid === 1,
+      stopMs: stopSeconds * 1_000,
       watchdog: { mode, device: watchdog.device },
       release: RELEASE,
       rehearsalCommand: rehearsalCommand(),

@@ -36,6 +36,8 @@ export interface RunSupervisorOptions {
   readonly shutdown: AbortSignal;
   /** This is the first process of a container, which ends with it. So PostgreSQL is stopped cleanly first, and orphans are reaped. */
   readonly isContainer: boolean;
+  /** How long that stop may take. An immediate stop follows, which takes at most six seconds. */
+  readonly stopMs: number;
   readonly watchdog: { readonly mode: WatchdogMode; readonly device: string };
   /** Version and commit of this binary. */
   readonly release: string;
@@ -52,8 +54,6 @@ interface Connection {
   readonly writer: SocketWriter;
 }
 
-/** Below the 30 s that Kubernetes grants. An immediate stop follows, which takes at most six more. */
-const CONTAINER_STOP_MS = 20_000;
 /** Any client of this socket can make PostgreSQL load code. A member in another container connects as one of the group. */
 const OWNER_UMASK = 0o177;
 const CONTAINER_UMASK = 0o117;
@@ -168,7 +168,7 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
   health.close();
   rmSync(socketPath, { force: true });
   if (options.isContainer) {
-    const stopped = await supervisor.handle({ kind: "stop", mode: "fast", deadlineMs: CONTAINER_STOP_MS });
+    const stopped = await supervisor.handle({ kind: "stop", mode: "fast", deadlineMs: options.stopMs });
     if (!stopped.ok) options.log.error("supervisor.stop.failed", { message: stopped.message });
   }
   await supervisor.pooler.rest();

@@ -29,6 +29,7 @@ const SUBJECTS: readonly string[] = [
   "site",
   "major",
   "console",
+  "kubernetes",
 ];
 const KEBAB = /^[a-z0-9]+(?:-[a-z0-9]+)*(?:\.[a-z0-9-]+)*$/;
 /** Names that say where a thing lies instead of what it is. */

@@ -8,6 +8,7 @@ import type { Consensus } from "../../cluster/consensus.ts";
 import type { ExplainedLoss } from "../../cluster/failover/explained-loss.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
 import type { CertificateAuthority } from "../../cluster/identity/authority-change.ts";
+import type { WantedPods } from "../../cluster/kubernetes/pod.ts";
 import type { Member, MemberTags } from "../../cluster/member.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
@@ -77,6 +78,8 @@ export interface ApiPorts {
   /** Null: writes are accepted, or there is no initialized cluster. */
   outage(): Outage | null;
   readonly ask: Ask;
+  /** Asks Kubernetes. Null: no chart names them. The error is a clause. */
+  wantedPods(): Promise<Result<WantedPods | null, string>>;
   /** Answers within a second. Null until this member formed or joined. */
   measureHost(): Promise<HostMeasures | null>;
   /** Called for refusals, reads of secrets and uncommitted entries, which only this member records. */

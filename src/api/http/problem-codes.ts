@@ -37,6 +37,7 @@ export const PROBLEM_MEANINGS = {
   "identity-provider-unavailable": "The token cannot be checked now: its issuer's keys could not be loaded.",
   "internal-error": "A bug in guacamole. The member's log has the details.",
   "invalid-request": "A field, a parameter or a header is wrong, or contradicts other settings.",
+  "kubernetes-unavailable": "Kubernetes' API does not answer the member, or refuses it.",
   "link-invalid": "The link to the console is wrong, used, too old, or from another member.",
   "link-refused": "The first site refuses the link token, or does not answer.",
   "local-only": "This request is accepted only over the member's Unix socket.",

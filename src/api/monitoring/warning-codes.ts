@@ -37,6 +37,14 @@ export const STATUS_WARNINGS = {
     "The site that is to follow receives no WAL, or is not heard. If the writing site were lost, so would be all commits since.",
     "`guacamole site show` on both sites says why. If the writing site is lost, `guacamole site promote` on the other says what would be lost.",
   ),
+  "service-astray": critical(
+    "The primary's Service in Kubernetes may not lead to the primary, so applications may not reach it. Commits are safe.",
+    "`guacamole status` has the answer of Kubernetes' API. The leader writes the Service as soon as it can. Until then, connect with `guacamole dsn`.",
+  ),
+  "kubernetes-not-kept": warning(
+    "A Service would not follow the next change, or the cluster is not as the Helm chart asks.",
+    "`guacamole status` says why: Kubernetes' API is away, a right is missing, the chart's spec is refused, or a pod has the volume of a removed member.",
+  ),
   "disk-low": warning(
     "A disk is nearly full.",
     "Enlarge it, or free space: `guacamole status` names the disk and its largest contents. If that is WAL, look at `guacamole slot list` and at the archive.",

@@ -23,6 +23,7 @@ import type { IdentityGate } from "../identity/identity-gate.ts";
 import { identityRoutes } from "../identity/identity-routes.ts";
 import { tokenRoutes } from "../identity/token-routes.ts";
 import type { TokenUse } from "../identity/token-use.ts";
+import { kubernetesRoutes } from "../kubernetes/kubernetes-routes.ts";
 import { majorRoutes } from "../major/major-routes.ts";
 import { consensusRoutes } from "../members/consensus-routes.ts";
 import { initializeRoutes } from "../members/initialize-routes.ts";
@@ -83,6 +84,7 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     linkExchangeRoutes,
     memberRoutes,
     hostRoutes(),
+    kubernetesRoutes,
     existingServerRoutes,
     takeoverCompletionRoutes,
     historyRoutes,

@@ -17,6 +17,7 @@ import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeAuthorityChange } from "../identity/describe-authority.ts";
 import { describeDifferentTls } from "../identity/describe-own-tls.ts";
+import { describeKubernetesTroubles } from "../kubernetes/describe-kubernetes.ts";
 import { describeKeptData } from "../members/describe-kept-data.ts";
 import { describeStop } from "../members/describe-member.ts";
 import { describeReleases } from "../members/describe-releases.ts";
@@ -50,6 +51,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] 
     ...describeLostMajority(snapshot),
     ...describeDisks(snapshot),
     ...describeSiteTroubles(snapshot, Date.parse(now)),
+    ...describeKubernetesTroubles(snapshot),
     ...describeUnguarded(snapshot),
     ...describeReadOnly(snapshot),
     ...describeObstacles(snapshot),

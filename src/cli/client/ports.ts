@@ -93,6 +93,7 @@ export interface SuperviseOptions {
   readonly binDir: string | null;
   /** The supervisor is the entry point of a container, which ends together with it. */
   readonly isContainer: boolean;
+  readonly stopSeconds: number;
   readonly watchdog: { readonly mode: string; readonly device: string };
   /** Replaces a supervisor of another release. */
   readonly isReplacement: boolean;

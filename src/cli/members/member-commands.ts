@@ -6,6 +6,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { seconds } from "../client/typed-values.ts";
 import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
+import { awaitRemovalCommand } from "../kubernetes/await-removal-command.ts";
 import { replayCommand } from "../replication/replay-command.ts";
 import { changeCommand, demoteCommand, promoteCommand } from "./member-change-commands.ts";
 import { renderHosts } from "./render-hosts.ts";
@@ -24,6 +25,7 @@ export function memberCommand(ports: CliPorts) {
     .addCommand(hostsCommand(ports))
     .addCommand(addCommand(ports))
     .addCommand(removeCommand(ports))
+    .addCommand(awaitRemovalCommand(ports))
     .addCommand(replaceCommand(ports))
     .addCommand(promoteCommand(ports))
     .addCommand(demoteCommand(ports))

@@ -31,6 +31,12 @@ export function superviseCommand(ports: CliPorts, finish: Finish) {
     .requiredOption("--data-dir <dir>", "PostgreSQL's data directory")
     .option("--bin-dir <dir>", "directory of PostgreSQL's programs (default: found by itself)")
     .option("--container", "stop PostgreSQL when this process stops (default for process 1)")
+    .option(
+      "--stop-seconds <number>",
+      "how long that stop may take, before PostgreSQL is stopped at once",
+      secondsToStop,
+      20,
+    )
     .option("--watchdog <mode>", "watchdog for a primary with a lease: off, automatic, required", "off")
     .option("--watchdog-device <path>", "the watchdog device", "/dev/watchdog")
     .option("--replace", "replace a running supervisor of another release; PostgreSQL keeps running")
@@ -38,18 +44,26 @@ export function superviseCommand(ports: CliPorts, finish: Finish) {
       "after",
       "\nExample:\n  guacamole supervise --socket /run/guacamole/supervisor.sock --data-dir /data --container",
     )
-    .action(async ({ socket, dataDir, binDir, container, watchdog, watchdogDevice, replace }) =>
+    .action(async ({ socket, dataDir, binDir, container, stopSeconds, watchdog, watchdogDevice, replace }) =>
       finish(
         await ports.supervise({
           socketPath: socket,
           dataDir,
           binDir: binDir ?? null,
           isContainer: container === true,
+          stopSeconds,
           watchdog: { mode: watchdog, device: watchdogDevice },
           isReplacement: replace === true,
         }),
       ),
     );
+}
+
+const STOP_SECONDS_MAX = 3_600;
+
+function secondsToStop(text: string): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= STOP_SECONDS_MAX) return Number(text);
+  throw new InvalidArgumentError(`Must be a whole number from 1 to ${STOP_SECONDS_MAX}.`);
 }
 
 /** `guacamole demo` */

@@ -1,23 +1,15 @@
 /** Decides where a host's pooler leads, and whether it holds new transactions (`roadmap/0023-pooler.md`). */
+
 import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { hasPhase, recordOf } from "../../cluster/failover/failover-history.ts";
-import { type Member, shouldRun } from "../../cluster/member.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import type { PauseRequest } from "../../cluster/pooler/calls.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
-import { delayOf } from "../../cluster/replication/delays.ts";
 import type { Following } from "../../cluster/site/following.ts";
-import {
-  type ClusterState,
-  inPlaceStep,
-  memberById,
-  type Reign,
-  restartStepOf,
-  standbyNameOf,
-} from "../../cluster/state.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { type ClusterState, inPlaceStep, memberById, type Reign } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
+import { isSilent, servesReaders } from "../replication/serves-readers.ts";
 import { plannedStopOf } from "./planned-stop.ts";
 
 export interface PoolerView {
@@ -42,9 +34,6 @@ export interface PoolerDecision {
   readonly isPrimaryAway: boolean;
   readonly reason: "steady" | "primary-asks" | "primary-stopped" | "primary-changes" | "following";
 }
-
-/** A follower hears of the others twice a second. */
-const SILENT_MS_MAX = 3_000;
 
 /** As long as PgBouncer lets a client wait (`query_wait_timeout`). */
 const UPGRADE_PAUSE_MS_MAX = 120_000;
@@ -121,32 +110,4 @@ function chooseStandby(view: PoolerView, primaryId: MemberId | null, isPaused: b
     able[Math.max(0, place) % able.length] ??
     null
   );
-}
-
-/** @param isPaused the primary is away, so no standby streams. */
-function servesReaders(view: PoolerView, member: Member, isPaused: boolean): boolean {
-  const { state } = view;
-  const observation = view.observations.get(member.id);
-  if (observation === undefined || !shouldRun(member) || member.isLeaving || member.data !== "ready")
-    return false;
-  const { status } = observation;
-  if (isSilent(view, member.id)) return false;
-  if (restartStepOf(state, member.id) !== null || delayOf(state.spec, member.name) !== null) return false;
-  if (member.tags.isNoLoadBalance === true || status.isNoLoadBalance === true) return false;
-  const { postgres } = status;
-  if (postgres.kind !== "standby" || postgres.late !== undefined || postgres.isPaused === true) return false;
-  if (whyUnfit(view, status) !== null) return false;
-  return isPaused || postgres.walReceiver?.status === "streaming" || !isLeftOut(view, member);
-}
-
-/** A standby is the first to notice a dead primary. Its readers go there only if the primary itself says that it serves without it. */
-function isLeftOut({ state, observations }: PoolerView, { id }: Member): boolean {
-  const primary = state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.postgres;
-  return (
-    primary?.kind === "primary" && primary.standbys.every(({ name }) => name !== standbyNameOf(state, id))
-  );
-}
-
-function isSilent({ selfId, observations, nowMs }: PoolerView, id: MemberId): boolean {
-  return id !== selfId && nowMs - (observations.get(id)?.heardAtMs ?? nowMs) > SILENT_MS_MAX;
 }

@@ -13,6 +13,7 @@ import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../../supe
 import { defaultSocketPath } from "../../supervisor/supervise.ts";
 import { buildBackupTool } from "../backup/backup-config.ts";
 import { FACILITIES, parseSyslogTarget, type SyslogConfig } from "../history/syslog-target.ts";
+import { buildKubernetes, type KubernetesConfig } from "../kubernetes/kubernetes-config.ts";
 import { buildNotify, type NotifyConfig } from "../monitoring/notify-config.ts";
 import {
   buildCertificateFiles,
@@ -44,6 +45,8 @@ export interface MemberConfig {
   readonly postgres: PostgresConfig | null;
   /** Null: this host has none. */
   readonly pooler: PoolerHost | null;
+  /** Null: it keeps nothing there. */
+  readonly kubernetes: KubernetesConfig | null;
   readonly supervisorSocket: string;
   readonly watchdog: WatchdogConfig;
   /** Null: there are none. */
@@ -148,7 +151,7 @@ export function parseMemberConfig(
   const values = new Map<string, Value>();
   readFile(tree.value, text, values, problems);
   const warnings = readEnvironment(env, values, problems);
-  const config = build(new Reader(values, problems, placesIn(text, env)), facts, warnings);
+  const config = build(new Reader(values, problems, placesIn(text, env)), facts, env, warnings);
   return problems.length === 0 ? ok(config) : err(problems.map(shortened));
 }
 
@@ -388,7 +391,12 @@ function placesIn(text: string, env: Environment): (key: string) => string {
   return (key) => (env[environmentName(key)] === undefined ? at(text, key) : "");
 }
 
-function build(reader: Reader, facts: HostFacts, warnings: readonly string[]): MemberConfig {
+function build(
+  reader: Reader,
+  facts: HostFacts,
+  env: Environment,
+  warnings: readonly string[],
+): MemberConfig {
   const dataDir = reader.path("data-dir", DEFAULT_DATA_DIR);
   const api = reader.endpoint("api", "0.0.0.0:8008", facts.firstAddress);
   const peer = reader.endpoint("peer", "0.0.0.0:8009", facts.firstAddress);
@@ -418,6 +426,7 @@ function build(reader: Reader, facts: HostFacts, warnings: readonly string[]): M
     peer,
     postgres,
     pooler,
+    kubernetes: buildKubernetes(reader, env),
     supervisorSocket: reader.path("supervisor.socket", supervisorSocketPath(dataDir, postgres)),
     watchdog: buildWatchdog(reader),
     hooks: buildHooks(reader),

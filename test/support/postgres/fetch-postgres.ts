@@ -23,7 +23,12 @@ export function canFetchPostgres(): boolean {
  * @throws {Error} saying what could not be had and what to do.
  */
 export function fetchPostgres(major: string, toolsDirectory: string): string {
-  const target = join(toolsDirectory, `postgresql-${major}`);
+  return fetchFromConda(`postgresql-${major}`, [`postgresql=${major}`], toolsDirectory);
+}
+
+/** The same for any packages of conda-forge, in the directory `name`. */
+export function fetchFromConda(name: string, packages: readonly string[], toolsDirectory: string): string {
+  const target = join(toolsDirectory, name);
   const binDirectory = join(target, "bin");
   if (existsSync(join(target, STAMP))) return binDirectory;
 
@@ -32,19 +37,16 @@ export function fetchPostgres(major: string, toolsDirectory: string): string {
     "micromamba",
     [
       ...["create", "--yes", "--quiet", "--root-prefix", join(toolsDirectory, "micromamba")],
-      ...["--prefix", target, "--override-channels", "--channel", "conda-forge", `postgresql=${major}`],
+      ...["--prefix", target, "--override-channels", "--channel", "conda-forge", ...packages],
     ],
     // Nothing is written into the user's home.
     { encoding: "utf8", env: { ...process.env, MAMBA_REGISTER_ENVS: "false" } },
   );
-  if (result.error !== undefined) {
-    throw new Error(
-      `micromamba could not be started (${result.error.message}); install it, or PostgreSQL with the system's package manager`,
-    );
-  }
+  if (result.error !== undefined)
+    throw new Error(`micromamba could not be started (${result.error.message}); install it to get ${name}`);
   if (result.status !== 0) {
     throw new Error(
-      `micromamba could not install PostgreSQL ${major}; is conda.anaconda.org reachable?\n${result.stderr}${result.stdout}`,
+      `micromamba could not install ${packages.join(" ")}; is conda.anaconda.org reachable?\n${result.stderr}${result.stdout}`,
     );
   }
   writeFileSync(join(target, STAMP), "");

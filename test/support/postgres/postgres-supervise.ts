@@ -31,6 +31,7 @@ try {
     log: stderrLog,
     shutdown: shutdown.signal,
     isContainer: false,
+    stopMs: 20_000,
     watchdog: {
       mode: parseWatchdogMode(values.watchdog ?? "off") ?? "off",
       device: values["watchdog-device"] ?? "/dev/null",

@@ -121,7 +121,7 @@ export const TEST: Lanes = [
     ...paths("test/tidy", "test/transcripts", "test/scenarios"),
     { path: RAFT_HISTORIES, environment: { SEEDS: "100" } },
     ...paths("test/simulation/raft/disk.test.ts", "test/simulation/raft/config-rules.test.ts"),
-    ...paths("test/simulation/founding", "test/simulation/backup"),
+    ...paths("test/simulation/founding", "test/simulation/backup", "test/simulation/kubernetes"),
     ...paths(
       "test/simulation/control-plane/windows.test.ts",
       "test/simulation/control-plane/preferred-zone.test.ts",
@@ -221,6 +221,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     e2e("remedies", "sick-servers", "host-changes", "cut-off", "full-disks", "trouble", "hosts"),
   ],
   packages: [[...onHosts(PACKAGES, "containers"), ...onHosts(MANUAL, "install")].flat()],
+  kubernetes: onHosts(PACKAGES, "kubernetes"),
 
   // The manual: from the installation to daily work.
   "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "first-day", "api", "monitoring"),
@@ -309,6 +310,14 @@ export function needsDebian({ path }: TestRun): boolean {
 /** Whether a run includes the test that starts Patroni on this machine. */
 export function needsPatroni({ path }: TestRun): boolean {
   return "test/e2e/site/follow-patroni.test.ts".startsWith(path.replace(/^\.\//, ""));
+}
+
+/** Whether a run includes the tests of the Helm chart. */
+export function needsKubernetes({ path }: TestRun): boolean {
+  const own = path.replace(/^\.\//, "");
+  return [`${PACKAGES}/kubernetes.test.ts`, "test/unit/packaging/chart.test.ts"].some((each) =>
+    each.startsWith(own),
+  );
 }
 
 export function startsServers({ path }: TestRun): boolean {

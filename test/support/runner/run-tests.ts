@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
+import { fetchKubernetes } from "../kubernetes/programs.ts";
 import { fetchPgBouncers } from "../pooler/pgbouncer.ts";
 import { whyNotAllMajors } from "../postgres/find-postgres.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
@@ -23,6 +24,7 @@ import {
   LONG_PARTS,
   lanesOf,
   needsDebian,
+  needsKubernetes,
   needsPatroni,
   partOfCommit,
   runsOf,
@@ -102,6 +104,7 @@ async function main(args: string[]): Promise<number> {
   if (all.flat(2).some(startsServers)) prepare(fetchPgBouncers);
   if (all.flat(2).some(startsServers)) prepare(fetchLaterPgBackRest);
   if (all.flat(2).some(needsPatroni)) prepare(fetchPatroni);
+  if (all.flat(2).some(needsKubernetes)) prepare(fetchKubernetes);
   const clone = all.flat(2).some(startsServers) ? openClone() : ownClone;
   if (process.env["RECORD"] === "1" && clone !== ownClone)
     throw new Error(

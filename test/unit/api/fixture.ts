@@ -308,6 +308,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       explain: (lost) => (fake.state === null ? null : explain(consensus, fake.selfId, clock, lost, null)),
       reasonOf,
       outage: () => null,
+      wantedPods: async () => ({ ok: true, value: null }),
       ask: async (memberId, { method, answer }, request) => {
         const host = fake.hosts[method];
         if (host === undefined) throw new Error(`the fake has no answer to '${method}'`);

@@ -245,6 +245,7 @@ test.each([
       local,
       planJob: () => expect.unreachable(),
       ask: () => expect.unreachable(),
+      asOwner: () => expect.unreachable(),
     }).loops,
     leaderLoop,
   ];

@@ -130,6 +130,7 @@ describe("a valid configuration", () => {
         certificateNames: ["orders-db.example", "10.0.0.100"],
         user: "pg",
       },
+      kubernetes: null,
       supervisorSocket: "/run/guacamole/supervisor.sock",
       watchdog: { mode: "required", device: "/dev/watchdog0" },
       notify: null,

@@ -172,6 +172,7 @@ describe("processes", () => {
         dataDir: "/d",
         binDir: "/b",
         isContainer: false,
+        stopSeconds: 20,
         watchdog: { mode: "off", device: "/dev/watchdog" },
         isReplacement: false,
       },

@@ -1,0 +1,28 @@
+import { memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import type { Warning } from "../status/warning.ts";
+
+/** What the leader cannot keep in Kubernetes. */
+export function describeKubernetesTroubles(snapshot: ClusterSnapshot): Warning[] {
+  const { leaderId } = snapshot.raft;
+  if (leaderId === null || isUnreachable(snapshot, leaderId)) return [];
+  const leader = memberName(snapshot.state, leaderId);
+  const status = statusOf(snapshot, leaderId);
+  const pods = snapshot.state.members.filter(({ id }) => statusOf(snapshot, id)?.pod !== undefined);
+  if (status !== null && status.pod === undefined && pods.length > 0)
+    return [
+      {
+        code: "kubernetes-not-kept",
+        reporters: [],
+        text: `The Raft leader ${leader} is no pod, so no Service follows a change of the primary.`,
+        hint: `'guacamole member demote-voter ${leader}' lets a pod lead.`,
+      },
+    ];
+  return (status?.pod?.troubles ?? []).map(({ about, isAstray, text, hint }) => ({
+    code: isAstray === true ? "service-astray" : "kubernetes-not-kept",
+    about,
+    reporters: [],
+    text,
+    hint,
+  }));
+}

@@ -1,0 +1,28 @@
+import { t } from "elysia";
+import { isSurplus } from "../../cluster/kubernetes/pod.ts";
+import { read } from "../http/endpoint.ts";
+import { ApiProblem } from "../http/problem.ts";
+
+export const kubernetesRoutes = [
+  read("GET /v1/kubernetes/pod", {
+    scope: "operator",
+    group: "members",
+    summary: "Show whether the Helm chart still asks for this member",
+    description: "The member asks Kubernetes now. The leader removes a member that is surplus.",
+    answers: { 200: t.Object({ member: t.String(), isSurplus: t.Boolean() }) },
+    async show({ ports }) {
+      const wanted = await ports.wantedPods();
+      if (wanted.ok)
+        return {
+          member: ports.name,
+          isSurplus: wanted.value !== null && isSurplus(wanted.value, ports.name),
+        };
+      throw new ApiProblem({
+        status: 503,
+        code: "kubernetes-unavailable",
+        detail: `The number of members cannot be read: ${wanted.error}.`,
+        hint: "'guacamole status' says what the leader finds.",
+      });
+    },
+  }),
+];

@@ -1,0 +1,38 @@
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { waitUntil } from "../client/wait.ts";
+
+/** Half of the chart's time for a pod to end. */
+const REMOVAL_MS_MAX = 90_000;
+
+/** `guacamole member await-removal` */
+export function awaitRemovalCommand(ports: CliPorts) {
+  return clientCommand("await-removal")
+    .summary("in a pod that ends: wait until the member is removed, if the Helm chart has fewer now")
+    .description(
+      "For the hook preStop of the Helm chart. If the chart no longer asks for this member, it waits up to 90 s until the leader has removed it, so that the others keep a majority. Otherwise it ends at once. It changes nothing.",
+    )
+    .addHelpText("after", "\nExample:\n  guacamole member await-removal")
+    .action(async (options) => {
+      const client = await openClient(ports, options);
+      const pod = await client.get("/v1/kubernetes/pod");
+      const { member, isSurplus } = pod;
+      if (!isSurplus) {
+        printResult(ports, options.output, pod, () => `${member} stays a member.\n`);
+        return;
+      }
+      const isMember = () =>
+        client.get("/v1/cluster").then(
+          ({ members }) => members.some(({ name }) => name === member),
+          (error: unknown) => {
+            // A member ends when it is removed.
+            if (error instanceof CliError && error.exitCode === EXIT.unreachable) return false;
+            throw error;
+          },
+        );
+      if (await waitUntil(ports, REMOVAL_MS_MAX, isMember, (is) => !is))
+        throw new CliError(EXIT.failed, `${member} is still a member`, "'guacamole status' says why.");
+      printResult(ports, options.output, pod, () => `${member} has ended, or is no member any more.\n`);
+    });
+}

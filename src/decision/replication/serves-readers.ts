@@ -1,0 +1,45 @@
+/** Which standbys readers are sent to, by a pooler or by a Service in Kubernetes. */
+import type { MemberId } from "../../base/ids.ts";
+import { type Member, shouldRun } from "../../cluster/member.ts";
+import type { Observation } from "../../cluster/observation.ts";
+import { delayOf } from "../../cluster/replication/delays.ts";
+import { type ClusterState, restartStepOf, standbyNameOf } from "../../cluster/state.ts";
+import { whyUnfit } from "../../cluster/status/fitness.ts";
+
+export interface ReaderView {
+  readonly state: ClusterState;
+  readonly selfId: MemberId;
+  readonly observations: ReadonlyMap<MemberId, Observation>;
+  readonly nowMs: number;
+}
+
+/** A follower hears of the others twice a second. */
+const SILENT_MS_MAX = 3_000;
+
+/** @param isPaused the primary is away, so no standby streams. */
+export function servesReaders(view: ReaderView, member: Member, isPaused: boolean): boolean {
+  const { state } = view;
+  const observation = view.observations.get(member.id);
+  if (observation === undefined || !shouldRun(member) || member.isLeaving || member.data !== "ready")
+    return false;
+  const { status } = observation;
+  if (isSilent(view, member.id)) return false;
+  if (restartStepOf(state, member.id) !== null || delayOf(state.spec, member.name) !== null) return false;
+  if (member.tags.isNoLoadBalance === true || status.isNoLoadBalance === true) return false;
+  const { postgres } = status;
+  if (postgres.kind !== "standby" || postgres.late !== undefined || postgres.isPaused === true) return false;
+  if (whyUnfit(view, status) !== null) return false;
+  return isPaused || postgres.walReceiver?.status === "streaming" || !isLeftOut(view, member);
+}
+
+/** A standby is the first to notice a dead primary. Its readers go there only if the primary itself says that it serves without it. */
+function isLeftOut({ state, observations }: ReaderView, { id }: Member): boolean {
+  const primary = state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.postgres;
+  return (
+    primary?.kind === "primary" && primary.standbys.every(({ name }) => name !== standbyNameOf(state, id))
+  );
+}
+
+export function isSilent({ selfId, observations, nowMs }: ReaderView, id: MemberId): boolean {
+  return id !== selfId && nowMs - (observations.get(id)?.heardAtMs ?? nowMs) > SILENT_MS_MAX;
+}

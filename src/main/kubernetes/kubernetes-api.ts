@@ -1,0 +1,110 @@
+/** Reads and replaces single objects in Kubernetes, as the pod's service account. */
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { messageOf } from "../../base/message-of.ts";
+import { parseJson } from "../../base/nesting.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { shortened } from "../../base/shortened.ts";
+import type { KubernetesConfig } from "./kubernetes-config.ts";
+
+const COLLECTIONS = {
+  EndpointSlice: (namespace: string) => `/apis/discovery.k8s.io/v1/namespaces/${namespace}/endpointslices`,
+  Secret: (namespace: string) => `/api/v1/namespaces/${namespace}/secrets`,
+};
+
+export interface KubernetesObject {
+  readonly kind: keyof typeof COLLECTIONS;
+  readonly metadata: {
+    readonly name: string;
+    readonly namespace: string;
+    readonly resourceVersion: string;
+    readonly annotations?: Readonly<Record<string, string | undefined>>;
+  };
+  readonly data?: Readonly<Record<string, string | undefined>>;
+  readonly endpoints?:
+    | readonly { readonly addresses: readonly string[]; readonly targetRef?: { readonly name?: string } }[]
+    | null;
+}
+
+export interface KubernetesFailure {
+  /** Null: there was no answer. */
+  readonly status: number | null;
+  /** A clause. */
+  readonly why: string;
+}
+
+export type Answered = Promise<Result<KubernetesObject, KubernetesFailure>>;
+
+export interface KubernetesApi {
+  get(kind: KubernetesObject["kind"], name: string): Answered;
+  /** Fails with 409 if the object has changed since it was read. */
+  replace(object: KubernetesObject): Answered;
+}
+
+/** A change of the primary waits behind a request that hangs. */
+const DEADLINE_MS = 3_000;
+const ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount";
+
+export function kubernetesApi({ apiAddress }: KubernetesConfig): KubernetesApi {
+  const send = async (
+    kind: KubernetesObject["kind"],
+    name: string,
+    body: KubernetesObject | null,
+  ): Answered => {
+    try {
+      // Kubernetes replaces the token before it expires.
+      const [token, ca, namespace] = await Promise.all(
+        ["token", "ca.crt", "namespace"].map(async (file) =>
+          (await readFile(join(ACCOUNT_DIR, file), "utf8")).trim(),
+        ),
+      );
+      const response = await fetch(`https://${apiAddress}${COLLECTIONS[kind](namespace ?? "")}/${name}`, {
+        method: body === null ? "GET" : "PUT",
+        headers: {
+          authorization: `Bearer ${token}`,
+          "content-type": "application/json",
+          "user-agent": "guacamole",
+        },
+        body: body === null ? null : JSON.stringify(body),
+        redirect: "error",
+        signal: AbortSignal.timeout(DEADLINE_MS),
+        tls: { ca: ca ?? "" },
+      });
+      const text = await response.text();
+      const object = response.ok ? (parseJson(text) as Partial<KubernetesObject> | null) : null;
+      if (object?.kind === kind && object.metadata?.name === name) return ok(object as KubernetesObject);
+      const { status } = response;
+      return err({ status, why: `Kubernetes' API answers ${status} (${shortened(messageIn(text))})` });
+    } catch (error) {
+      return err({
+        status: null,
+        why: `Kubernetes' API at ${apiAddress} cannot be used (${causeOf(error)})`,
+      });
+    }
+  };
+  return {
+    get: (kind, name) => send(kind, name, null),
+    replace: (object) => send(object.kind, object.metadata.name, object),
+  };
+}
+
+/** Only the message: anything else may be the contents of a Secret. */
+function messageIn(text: string): string {
+  return /"message":\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1]?.replaceAll('\\"', "'") ?? "no message";
+}
+
+/** The runtime's messages about connections talk about URLs and typos. */
+function causeOf(error: unknown): string {
+  if (!(error instanceof Error)) return messageOf(error);
+  if (error.name === "TimeoutError") return `no answer within ${DEADLINE_MS / 1_000} s`;
+  return "code" in error && !("syscall" in error) ? String(error.code) : error.message;
+}
+
+/** What a person can do about it. */
+export function hintOn({ status }: KubernetesFailure): string {
+  if (status === 404)
+    return "'helm upgrade' makes it again. A tool that deploys the chart must not leave out EndpointSlices.";
+  if (status === 401 || status === 403)
+    return "The pod's service account needs 'get' and 'update' on it: 'helm upgrade' makes the Role again.";
+  return "It is tried again by itself. Commits are safe meanwhile, and failover works.";
+}

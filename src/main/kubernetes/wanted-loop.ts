@@ -1,0 +1,191 @@
+/** On the leader: applies the chart's spec once for each change of it, and removes the members that the chart no longer wants. */
+import { type Pause, WakeableLoop } from "../../agent/wakeable-loop.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { CliError } from "../../cli/client/exit-code.ts";
+import { parseSpecFile } from "../../cli/spec/read-spec.ts";
+import { type KubernetesTrouble, namesOf, type WantedPods } from "../../cluster/kubernetes/pod.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { decideShrink } from "../../decision/kubernetes/decide-shrink.ts";
+import type { FounderOptions } from "../../founding/founder.ts";
+import { snapshotOf, type Watcher } from "../monitoring/watcher.ts";
+import { hintOn, type KubernetesApi, type KubernetesObject } from "./kubernetes-api.ts";
+import { textIn, wantedPodsIn } from "./wanted-secret.ts";
+
+type Trouble = Omit<KubernetesTrouble, "about">;
+
+const LOOK_MS = 5_000;
+/** Pods that are to go wait for it. */
+const SHRINKING_MS = 500;
+/** A refused spec may have started PostgreSQL for a trial, and has an entry in the audit trail. */
+const SPEC_RETRY_MS = 60_000;
+const APPLIED_ANNOTATION = "guacamole/applied";
+
+export class WantedLoop {
+  readonly #watcher: Watcher;
+  readonly #api: KubernetesApi;
+  readonly #name: string;
+  readonly #asOwner: FounderOptions["asOwner"];
+  readonly #loop: WakeableLoop;
+  #troubles: readonly Trouble[] = [];
+  #wasUnread = false;
+  #refused: { readonly attempt: string; readonly atMs: number; readonly trouble: Trouble } | null = null;
+
+  constructor(watcher: Watcher, api: KubernetesApi, name: string, asOwner: FounderOptions["asOwner"]) {
+    this.#watcher = watcher;
+    this.#api = api;
+    this.#name = name;
+    this.#asOwner = asOwner;
+    this.#loop = new WakeableLoop(watcher.clock, () => this.#turn());
+  }
+
+  start(): void {
+    this.#loop.startWith(this.#watcher.consensus);
+  }
+
+  stop(): Promise<void> {
+    return this.#loop.stop();
+  }
+
+  get troubles(): readonly KubernetesTrouble[] {
+    return this.#leads() ? this.#troubles.map((each) => ({ ...each, about: this.#name })) : [];
+  }
+
+  #leads(): boolean {
+    const { role, isReady } = this.#watcher.consensus.raft;
+    return role === "leader" && isReady;
+  }
+
+  async #turn(): Promise<Pause> {
+    if (!this.#leads()) {
+      [this.#troubles, this.#refused] = [[], null];
+      return { until: () => this.#leads() };
+    }
+    const found = await this.#api.get("Secret", this.#name);
+    const wasUnread = this.#wasUnread;
+    this.#wasUnread = !found.ok;
+    if (!found.ok) {
+      const text = `A change of the chart's spec or members would not be seen: ${found.error.why}.`;
+      if (wasUnread) this.#tell([{ text, hint: hintOn(found.error) }]);
+      return LOOK_MS;
+    }
+    const pods = wantedPodsIn(found.value);
+    const ofPods = pods.ok
+      ? await this.#keepPods(pods.value, found.value.metadata.namespace)
+      : {
+          isBusy: false,
+          troubles: [
+            {
+              text: `In the Secret ${this.#name}, ${pods.error}.`,
+              hint: "Correct it: no member is removed until then.",
+            },
+          ],
+        };
+    const ofSpec = await this.#applySpec(found.value);
+    this.#tell([...ofPods.troubles, ...(ofSpec === null ? [] : [ofSpec])]);
+    return ofPods.isBusy ? SHRINKING_MS : LOOK_MS;
+  }
+
+  async #keepPods(
+    wanted: WantedPods | null,
+    namespace: string,
+  ): Promise<{ readonly isBusy: boolean; readonly troubles: readonly Trouble[] }> {
+    if (wanted === null) return { isBusy: false, troubles: [] };
+    const snapshot = snapshotOf(this.#watcher);
+    const step = decideShrink(snapshot, wanted);
+    const stuck = (why: string) => ({
+      isBusy: false,
+      troubles: [
+        {
+          text: `The chart asks for ${wanted.count} members, and the others are not removed: ${why}`,
+          hint: "It is tried again by itself. Their volumes stay, so the former number of members brings them back.",
+        },
+      ],
+    });
+    switch (step.reason) {
+      case "as-wanted":
+        return { isBusy: false, troubles: describeRemoved(snapshot.state, wanted, namespace) };
+      case "under-way":
+        return { isBusy: true, troubles: [] };
+      case "too-few-left":
+        return stuck(`${step.lacking.join(", ")} must be a member with data first.`);
+      case "primary-surplus": {
+        const refusals: string[] = [];
+        for (const to of step.successors) {
+          const begun = await this.#asOwner("POST", "/v1/switchover", { to });
+          if (begun.ok) return { isBusy: true, troubles: [] };
+          refusals.push(begun.error);
+        }
+        return stuck(`one of them is the primary. ${refusals[0]}`);
+      }
+      case "surplus": {
+        const begun = await this.#asOwner("DELETE", `/v1/members/${step.name}`, {});
+        return begun.ok ? { isBusy: true, troubles: [] } : stuck(begun.error);
+      }
+    }
+  }
+
+  /** The note on the Secret is conditional, so it never covers a spec that came meanwhile. */
+  async #applySpec(secret: KubernetesObject): Promise<Trouble | null> {
+    const { consensus, clock, log } = this.#watcher;
+    const text = textIn(secret, "spec.yaml");
+    if (text === null) return null;
+    const mark = new Bun.CryptoHasher("sha256").update(`${consensus.state.clusterId}\n${text}`).digest("hex");
+    const { metadata } = secret;
+    if (metadata.annotations?.[APPLIED_ANNOTATION] === mark) return null;
+    // Some specs need a primary.
+    const attempt = `${mark} ${consensus.state.reign?.lineage?.timeline}`;
+    if (this.#refused?.attempt === attempt && clock.nowMs() - this.#refused.atMs < SPEC_RETRY_MS)
+      return this.#refused.trouble;
+    const refusal = await this.#put(text);
+    if (refusal !== null) {
+      const hint = "Nothing of it was applied. Correct the value 'spec', and run 'helm upgrade'.";
+      const trouble = { text: `The chart's spec is refused: ${refusal}`, hint };
+      this.#refused = { attempt, atMs: clock.nowMs(), trouble };
+      return trouble;
+    }
+    log.info("kubernetes.spec-applied", { secret: this.#name });
+    const annotations = { ...metadata.annotations, [APPLIED_ANNOTATION]: mark };
+    const noted = await this.#api.replace({ ...secret, metadata: { ...metadata, annotations } });
+    if (noted.ok || noted.error.status === 409) return null;
+    const trouble = {
+      text: `The chart's spec is applied again and again, because that cannot be noted: ${noted.error.why}.`,
+      hint: hintOn(noted.error),
+    };
+    this.#refused = { attempt, atMs: clock.nowMs(), trouble };
+    return trouble;
+  }
+
+  /** @returns why it is refused. Null: it is the cluster's. */
+  async #put(text: string): Promise<string | null> {
+    try {
+      const applied = await this.#asOwner("PUT", "/v1/spec?declare=true", parseSpecFile(text, "spec.yaml"));
+      return applied.ok ? null : applied.error;
+    } catch (error) {
+      if (error instanceof CliError) return messageOf(error);
+      throw error;
+    }
+  }
+
+  #tell(troubles: readonly Trouble[]): void {
+    for (const { text } of troubles)
+      if (!this.#troubles.some((told) => told.text === text))
+        this.#watcher.log.warn("kubernetes.not-as-wanted", { why: text });
+    this.#troubles = troubles;
+  }
+}
+
+/** A pod that comes back with the volume of a removed member ends at once, so it cannot say that itself. */
+function describeRemoved(
+  { members, removed = [] }: ClusterState,
+  wanted: WantedPods,
+  namespace: string,
+): Trouble[] {
+  const isIn = (list: readonly { readonly name: string }[], name: string) =>
+    list.some((each) => each.name === name);
+  return namesOf(wanted)
+    .filter((name) => isIn(removed, name) && !isIn(members, name))
+    .map((name) => ({
+      text: `The chart asks for ${name}, which was removed from the cluster. It joins again only with an empty volume.`,
+      hint: `If its pod still has the old one, this deletes that copy of the data: 'kubectl -n ${namespace} delete pvc/data-${name} pod/${name}'.`,
+    }));
+}

@@ -1,0 +1,186 @@
+{{- $name := include "guacamole.name" . }}
+{{- $domain := include "guacamole.domain" . }}
+{{- $any := ternary "[::]" "0.0.0.0" (eq .Values.service.ipFamily "IPv6") }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "guacamole.metadata" (list . "") | nindent 2 }}
+spec:
+  serviceName: {{ $name }}-members
+  replicas: {{ .Values.members }}
+  # The first start needs three pods, and after an outage none is ready alone.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      {{- include "guacamole.selector" . | nindent 6 }}
+  # Nothing in here depends on the number of members or on the spec, so those change without a restart.
+  template:
+    metadata:
+      labels:
+        {{- include "guacamole.selector" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      serviceAccountName: {{ $name | quote }}
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- $own := dict "matchLabels" (include "guacamole.selector" . | fromYaml) }}
+      {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $own }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.spreading.nodes "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {{ toJson $apart }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - { weight: 100, podAffinityTerm: {{ toJson $apart }} }
+          {{- end }}
+      {{- if ne .Values.spreading.zones "none" }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ ternary "DoNotSchedule" "ScheduleAnyway" (eq .Values.spreading.zones "required") }}
+          labelSelector: {{ toJson $own }}
+      {{- end }}
+      initContainers:
+        # A native sidecar: it ends after PostgreSQL.
+        - name: member
+          restartPolicy: Always
+          {{- include "guacamole.container" (list . "sidecar") | nindent 10 }}
+          resources: {{ toJson .Values.member.resources }}
+          ports:
+            - { name: health, containerPort: 8007 }
+            - { name: api, containerPort: 8008 }
+            - { name: peer, containerPort: 8009 }
+          env:
+            - name: GUACAMOLE_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            - { name: GUACAMOLE_DATA_DIR, value: /var/lib/postgresql/guacamole/member }
+            - { name: GUACAMOLE_SOCKET, value: /var/lib/postgresql/guacamole/member/api.sock }
+            - { name: GUACAMOLE_INIT, value: auto }
+            - { name: GUACAMOLE_CLUSTER_NAME, value: {{ $name | quote }} }
+            # A new cluster forms only if the first three pods, and all others that run, are empty.
+            - name: GUACAMOLE_CLUSTER_MEMBERS
+              value: "{{ range until 3 }}{{ $name }}-{{ . }}.{{ $domain }},{{ end }}{{ $domain }}"
+            - { name: GUACAMOLE_CLUSTER_SIZE, value: "3" }
+            - name: GUACAMOLE_CLUSTER_SECRET
+              valueFrom:
+                secretKeyRef:
+                  name: {{ required (printf "Set existingSecret. To make one: kubectl -n %s create secret generic %s --from-literal cluster-secret=$(openssl rand -hex 32)" .Release.Namespace $name) .Values.existingSecret | quote }}
+                  key: cluster-secret
+            - { name: GUACAMOLE_API_HEALTH_LISTEN, value: "{{ $any }}:8007" }
+            - { name: GUACAMOLE_API_LISTEN, value: "{{ $any }}:8008" }
+            - { name: GUACAMOLE_PEER_LISTEN, value: "{{ $any }}:8009" }
+            - { name: GUACAMOLE_POSTGRES_LISTEN, value: "{{ $any }}:5432" }
+            - { name: GUACAMOLE_API_ADVERTISE, value: "$(GUACAMOLE_NAME).{{ $domain }}:8008" }
+            - { name: GUACAMOLE_PEER_ADVERTISE, value: "$(GUACAMOLE_NAME).{{ $domain }}:8009" }
+            - { name: GUACAMOLE_POSTGRES_ADVERTISE, value: "$(GUACAMOLE_NAME).{{ $domain }}:5432" }
+            - { name: GUACAMOLE_POSTGRES_CERTIFICATE_NAMES, value: {{ include "guacamole.certificateNames" . | quote }} }
+            - { name: GUACAMOLE_POOLER_ENABLED, value: {{ quote .Values.pooler.enabled }} }
+            - name: GUACAMOLE_KUBERNETES_POD_IP
+              valueFrom:
+                fieldRef: { fieldPath: status.podIP }
+            - { name: GUACAMOLE_KUBERNETES_PRIMARY_SERVICE, value: {{ $name }}-primary }
+            - { name: GUACAMOLE_KUBERNETES_STANDBY_SERVICE, value: {{ $name }}-standbys }
+            - { name: GUACAMOLE_KUBERNETES_WANTED_SECRET, value: {{ $name }}-wanted }
+            {{- range .Values.member.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+          livenessProbe:
+            httpGet: { path: /liveness, port: 8007 }
+            initialDelaySeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # Twice in a row: a standby that has just started passes until it has heard of the primary.
+          readinessProbe:
+            httpGet: { path: /readiness, port: 8007 }
+            periodSeconds: 2
+            timeoutSeconds: 5
+            successThreshold: 2
+          volumeMounts:
+            {{- include "guacamole.sharedMounts" . | nindent 12 }}
+            - { name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true }
+            {{- range .Values.member.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      containers:
+        - name: postgres
+          {{- include "guacamole.container" (list . "postgres") | nindent 10 }}
+          args:
+            - --container
+            - --socket=/run/guacamole/supervisor.sock
+            - --data-dir=/var/lib/postgresql/guacamole/data
+            - --stop-seconds={{ sub .Values.terminationGracePeriodSeconds 10 }}
+          resources: {{ toJson .Values.postgres.resources }}
+          ports:
+            - { name: postgres, containerPort: 5432 }
+          env:
+            - { name: GUACAMOLE_SOCKET, value: /var/lib/postgresql/guacamole/member/api.sock }
+            {{- range .Values.postgres.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+          lifecycle:
+            preStop:
+              exec:
+                # A switchover is refused while another one runs, or no standby streams yet.
+                command:
+                  - sh
+                  - -c
+                  - |
+                    export GUACAMOLE_REASON="the pod ends"
+                    guacamole member await-removal
+                    for attempt in 1 2 3 4 5; do
+                      guacamole switchover --if-here && exit
+                      [ $? = 4 ] && exit
+                      sleep 2
+                    done
+                    exit 1
+          volumeMounts:
+            {{- include "guacamole.sharedMounts" . | nindent 12 }}
+            - { name: shm, mountPath: /dev/shm }
+            {{- range .Values.postgres.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      volumes:
+        - { name: sockets, emptyDir: {} }
+        - { name: supervisor, emptyDir: {} }
+        - { name: tmp, emptyDir: {} }
+        - { name: shm, emptyDir: { medium: Memory, sizeLimit: {{ quote .Values.postgres.sharedMemory }} } }
+        # Only the member gets it.
+        - name: account
+          projected:
+            sources:
+              - serviceAccountToken: { path: token, expirationSeconds: 86400 }
+              - configMap: { name: kube-root-ca.crt, items: [{ key: ca.crt, path: ca.crt }] }
+              - downwardAPI: { items: [{ path: namespace, fieldRef: { fieldPath: metadata.namespace } }] }
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: { requests: { storage: {{ quote .Values.storage.size }} } }
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}

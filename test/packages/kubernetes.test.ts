@@ -1,0 +1,243 @@
+/** The Helm chart against a real control plane. One writer knows only the primary's Service, from the first part to the last. */
+import { expect } from "bun:test";
+import { X509Certificate } from "node:crypto";
+import postgres from "postgres";
+import { describeStory, LOGIN } from "../support/cluster-story.ts";
+import { ChartCluster, IMAGE, NAMESPACE } from "../support/kubernetes/chart-cluster.ts";
+import type { PlayedService } from "../support/kubernetes/played-service.ts";
+
+const declared = { roles: { ledger: { login: true } }, databases: { ledger: { owner: "ledger" } } };
+const specWith = (parameters: object) => ({ declared, postgres: { parameters: { cluster: parameters } } });
+const FIRST = { spec: specWith({ work_mem: "5MB" }) };
+const LATER = { ...FIRST, image: { ...IMAGE, tag: "second" }, pooler: { enabled: true } };
+
+async function guacamole(story: ChartCluster, ...args: readonly string[]): Promise<string> {
+  const { raft } = await story.now();
+  const { exitCode, output } = await story.pod(raft.leader ?? "").exec("postgres", "guacamole", ...args);
+  if (exitCode !== 0) throw new Error(`guacamole ${args.join(" ")}: ${output}`);
+  return output;
+}
+
+/** Oldest first. */
+async function changesOfPrimary(story: ChartCluster): Promise<readonly { kind: string; from: string }[]> {
+  return JSON.parse(await guacamole(story, "history", "list", "--output=json")).toReversed();
+}
+
+async function query(service: PlayedService, text: string): Promise<unknown> {
+  const sql = postgres({ ...LOGIN, host: "127.0.0.1", port: service.port, ssl: "require", max: 1 });
+  try {
+    return (await sql.unsafe(text).values())[0]?.[0];
+  } finally {
+    await sql.end();
+  }
+}
+
+/** The pods are ready, the Services name them by role, nothing is wrong, and no row is lost. @returns the primary. */
+async function settle(story: ChartCluster, size = 3): Promise<string> {
+  let primary = "";
+  await story.until(`${size} members are whole, and in their Services`, async () => {
+    const { reign, members, warnings } = await story.untilWhole();
+    primary = reign?.primary ?? "";
+    const standbys = members.map(({ name }) => name).filter((name) => name !== primary);
+    const named = [story.service("orders-primary").names, story.service("orders-standbys").names];
+    const ready = await story.run(
+      "kubectl get statefulset orders -o jsonpath='{.status.readyReplicas} {.status.replicas}'",
+    );
+    const isCalm = warnings.length === 0 && story.nodes.pods.every(({ isEnding }) => !isEnding);
+    return (
+      isCalm &&
+      ready === `${size} ${size}` &&
+      members.length === size &&
+      Bun.deepEquals(named, [[primary], standbys.toSorted()])
+    );
+  });
+  await story.untilWritesGoOn();
+  await story.expectNothingLost();
+  return primary;
+}
+
+const untilWarned = async (story: ChartCluster, code: string, words: string) => {
+  const find = ({ warnings }: Awaited<ReturnType<ChartCluster["now"]>>) =>
+    warnings.find((each) => each.code === code && each.text.includes(words));
+  return find(await story.seen(`status warns: ${words}`, (seen) => find(seen) !== undefined));
+};
+
+const uidsOf = (story: ChartCluster) => story.nodes.pods.map(({ pod }) => pod.metadata.uid);
+
+describeStory(
+  "the Helm chart",
+  () => new ChartCluster(),
+  (part) => {
+    part("gives three members with the spec, on three nodes, under the profile restricted", async (story) => {
+      await story.prepare();
+      expect(await story.helm(FIRST)).not.toContain("Warning");
+      expect(new Set(story.nodes.pods.map(({ pod }) => pod.spec.nodeName)).size).toBe(3);
+      const set = `echo ${LOGIN.password} | guacamole role password ledger --stdin`;
+      expect(await story.pod("orders-0").exec("postgres", "sh", "-c", set)).toMatchObject({ exitCode: 0 });
+      await story.writeTo([
+        { name: "orders-primary", host: "127.0.0.1", port: story.service("orders-primary").port },
+      ]);
+      await settle(story);
+      expect(await query(story.service("orders-primary"), "SHOW work_mem")).toBe("5MB");
+      expect(await query(story.service("orders-standbys"), "SELECT pg_is_in_recovery()")).toBe(true);
+      const shown = await story.run(
+        `openssl s_client -starttls postgres -connect 127.0.0.1:${story.service("orders-primary").port} </dev/null | openssl x509`,
+      );
+      const certificate = new X509Certificate(shown.slice(shown.indexOf("-----BEGIN")));
+      expect(certificate.checkHost(`orders-primary.${NAMESPACE}.svc`)).toBeDefined();
+    });
+
+    part("lets members read and write three objects, and gives PostgreSQL no token", async (story) => {
+      const may = async (what: string) =>
+        (await story.api.shell(`kubectl auth can-i ${what} --as system:serviceaccount:${NAMESPACE}:orders`))
+          .exitCode === 0;
+      expect(await may("update endpointslices/orders-primary")).toBe(true);
+      for (const what of ["create endpointslices", "list endpointslices", "get secrets/orders", "patch pods"])
+        expect([what, await may(what)]).toEqual([what, false]);
+      expect(
+        await story.pod("orders-0").exec("postgres", "test", "-e", "/var/run/secrets/kubernetes.io"),
+      ).toMatchObject({ exitCode: 1 });
+    });
+
+    part("leads the writer through a killed pod", async (story) => {
+      const lost = await settle(story);
+      await story.pod(lost).kill();
+      await story.until("the Service has another pod", async () =>
+        story.service("orders-primary").names.some((name) => name !== lost),
+      );
+      await story.untilWritesGoOn();
+      await story.run(`kubectl delete pod ${lost} --force`);
+      expect(await settle(story)).not.toBe(lost);
+    });
+
+    part(
+      "hands over when the primary's node is drained, and lets no second pod go meanwhile",
+      async (story) => {
+        const primary = await settle(story);
+        const before = await changesOfPrimary(story);
+        const node = story.pod(primary).pod.spec.nodeName;
+        const other = story.nodes.pods.find(({ pod }) => pod.metadata.name !== primary)?.pod.spec.nodeName;
+        await story.run(`kubectl cordon node{1..6}; kubectl drain ${node} --delete-emptydir-data`);
+        expect(
+          (await story.api.shell(`kubectl drain ${other} --delete-emptydir-data --timeout 2s`)).output,
+        ).toContain("disruption budget");
+        await story.run("kubectl uncordon node{1..6}");
+        await settle(story);
+        expect((await changesOfPrimary(story)).slice(before.length)).toMatchObject([
+          { kind: "switchover", from: primary },
+        ]);
+      },
+    );
+
+    part("is upgraded with one switchover at most for each pod, and gets poolers", async (story) => {
+      const [before, pods] = [await changesOfPrimary(story), uidsOf(story)];
+      for (const kind of ["sidecar", "postgres"])
+        story.images.podman("tag", ...["first", "second"].map((tag) => `${IMAGE.repository}:${tag}-${kind}`));
+      await story.helm(LATER);
+      await story.run("kubectl rollout status statefulset orders");
+      await settle(story);
+      expect(uidsOf(story).filter((uid) => pods.includes(uid))).toEqual([]);
+      const changes = (await changesOfPrimary(story)).slice(before.length);
+      expect(new Set(changes.map(({ kind }) => kind))).toEqual(new Set(["switchover"]));
+      expect(new Set(changes.map(({ from }) => from)).size).toBe(changes.length);
+      const pooler = story.service("orders-pooler");
+      await story.until("the poolers' Service has all pods", async () => pooler.names.length === 3);
+      for (const _ of pooler.names) expect(await query(pooler, "SELECT pg_is_in_recovery()")).toBe(false);
+    });
+
+    part("applies a changed spec without a restart, and says why one is refused", async (story) => {
+      const pods = uidsOf(story);
+      const untilWorkMem = (value: string) =>
+        story.until(
+          `work_mem is ${value}`,
+          async () => (await query(story.service("orders-primary"), "SHOW work_mem")) === value,
+        );
+      await story.helm({ ...LATER, spec: specWith({ work_mem: "much" }) });
+      expect((await untilWarned(story, "kubernetes-not-kept", "spec is refused"))?.text).toContain(
+        "work_mem",
+      );
+      await story.helm({ ...LATER, spec: specWith({ work_mem: "6MB" }) });
+      await untilWorkMem("6MB");
+      await story.until("that is noted", async () => (await story.now()).warnings.length === 0);
+      await guacamole(story, "config", "set", "work_mem=7MB");
+      await settle(story);
+      expect(uidsOf(story)).toEqual(pods);
+    });
+
+    part(
+      "writes a slice again that somebody has emptied, and leaves one of another cluster",
+      async (story) => {
+        const patch = (change: object) =>
+          story.run(`kubectl patch endpointslice orders-primary --type merge -p '${JSON.stringify(change)}'`);
+        await patch({ endpoints: [] });
+        await story.until("it is written", async () =>
+          (await story.run("kubectl get endpointslice orders-primary -o jsonpath={.endpoints}")).includes(
+            "orders-",
+          ),
+        );
+        await patch({
+          metadata: { annotations: { "guacamole/cluster": "other", "guacamole/writer": "other-0" } },
+        });
+        const warning = await untilWarned(story, "kubernetes-not-kept", "another cluster");
+        await story.run(/'(kubectl .*)'/.exec(warning?.hint ?? "")?.[1] ?? "false");
+        await settle(story);
+      },
+    );
+
+    part("fails over while Kubernetes' API is away, says so, and loses nothing", async (story) => {
+      const primary = await settle(story);
+      story.api.freezeApi(true);
+      await untilWarned(story, "kubernetes-not-kept", "orders-primary would not follow");
+      await story.untilWritesGoOn();
+      await story.pod(primary).crash("postgres");
+      await untilWarned(story, "service-astray", "no answer");
+      story.api.freezeApi(false);
+      expect(await settle(story)).not.toBe(primary);
+      // The leader has read the chart's spec again by now, and has left this later change alone.
+      expect(await query(story.service("orders-primary"), "SHOW work_mem")).toBe("7MB");
+    });
+
+    part("replaces a lost volume by itself", async (story) => {
+      const primary = await settle(story);
+      await story.pod(primary).kill();
+      await story.run(
+        `kubectl delete pvc data-${primary} --wait=false; kubectl delete pod ${primary} --force`,
+      );
+      await settle(story);
+    });
+
+    part("grows to five, and shrinks to three while the primary is one that goes", async (story) => {
+      const pods = uidsOf(story);
+      await story.helm({ ...LATER, members: 5 });
+      await settle(story, 5);
+      await guacamole(story, "switchover", "--to", "orders-4");
+      const before = await changesOfPrimary(story);
+      await story.helm(LATER);
+      await settle(story);
+      expect((await changesOfPrimary(story)).slice(before.length)).toMatchObject([
+        { kind: "switchover", from: "orders-4" },
+      ]);
+      expect(uidsOf(story)).toEqual(pods);
+    });
+
+    part(
+      "grows again by the printed command, where a pod has the volume of a removed member",
+      async (story) => {
+        await story.helm({ ...LATER, members: 4 }, "");
+        const warning = await untilWarned(story, "kubernetes-not-kept", "orders-3, which was removed");
+        await story.run(/'(kubectl .*)'/.exec(warning?.hint ?? "")?.[1] ?? "false");
+        await settle(story, 4);
+      },
+    );
+
+    part("comes back with its data after helm uninstall, and never had an older epoch", async (story) => {
+      await story.run("helm uninstall orders --wait");
+      await story.until("no pod runs", async () => story.nodes.pods.length === 0);
+      await story.helm({ ...LATER, members: 4 });
+      await settle(story, 4);
+      const { epochs } = story.service("orders-primary");
+      expect(epochs).toEqual(epochs.toSorted((one, other) => one - other));
+    });
+  },
+  ChartCluster.refusal(),
+);

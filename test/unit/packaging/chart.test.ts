@@ -1,0 +1,89 @@
+/** The Helm chart as Helm renders it. `test/packages/kubernetes.test.ts` runs it. */
+import { describe, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { parse, parseAllDocuments } from "yaml";
+import { parseMemberConfig } from "../../../src/main/config/config.ts";
+import { CHART, programPath, whyNoKubernetes } from "../../support/kubernetes/programs.ts";
+import { ROOT } from "../../support/source-tree.ts";
+
+const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
+
+function render(values: object, name = "orders") {
+  const stdin = Buffer.from(JSON.stringify({ existingSecret: "orders", ...values }));
+  const run = Bun.spawnSync([programPath("helm"), "template", name, CHART, "--values=-"], { stdin });
+  const objects = parseAllDocuments(run.stdout.toString()).map((each) => each.toJSON());
+  return { find: (kind: string) => objects.find((each) => each.kind === kind), error: run.stderr.toString() };
+}
+
+test("the chart and compose.yaml name the images of this version", () => {
+  const { version } = JSON.parse(read("package.json"));
+  expect(parse(read("src/packaging/helm/guacamole/Chart.yaml"))).toMatchObject({
+    version,
+    appVersion: version,
+  });
+  const images = read("src/packaging/containers/compose.yaml").match(/(?<=:-guacamole:)[^}]*/g);
+  expect(new Set(images)).toEqual(new Set([version]));
+});
+
+describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "by Helm"})`, () => {
+  test("renders the same pods each time, whatever the spec and the number of members are", () => {
+    const podOf = (values: object) => render(values).find("StatefulSet").spec.template;
+    expect(podOf({ members: 5, spec: { timing: {} } })).toEqual(podOf({}));
+  });
+
+  test.each([
+    [{ existingSecret: "" }, "kubectl -n default create secret generic orders"],
+    [{ members: 2 }, "/members"],
+    [{ replicas: 5 }, "replicas"],
+  ])("refuses %j", (values, words) => {
+    expect(render(values).error).toContain(words);
+  });
+
+  test("refuses a name that no Service can have", () => {
+    expect(render({}, "1.orders").error).toContain("a letter first");
+  });
+
+  test("passes a spec that is text as it is", () => {
+    const spec = "postgres:\n  parameters: { cluster: { jit: off } } # {{ x }}\n";
+    expect(atob(render({ spec }).find("Secret").data["spec.yaml"])).toBe(spec);
+  });
+
+  test.each(["IPv4", "IPv6"])(
+    "gives the member a valid configuration, with %s and the longest name",
+    (ipFamily) => {
+      const name = "o".repeat(37);
+      const { env } = render({ service: { ipFamily }, pooler: { enabled: true } }, name).find("StatefulSet")
+        .spec.template.spec.initContainers[0];
+      const given = {
+        ...Object.fromEntries(
+          env.map(({ name: key, value = "" }: Record<string, string>) => [
+            key,
+            value.replace("$(GUACAMOLE_NAME)", `${name}-98`),
+          ]),
+        ),
+        GUACAMOLE_NAME: `${name}-98`,
+        GUACAMOLE_CLUSTER_SECRET: "s".repeat(64),
+        GUACAMOLE_KUBERNETES_POD_IP: ipFamily === "IPv4" ? "10.1.2.3" : "fd00::3",
+        GUACAMOLE_POSTGRES_DATA_DIR: "/var/lib/postgresql/guacamole/data",
+      };
+      const facts = { hostName: "pod", firstAddress: null };
+      expect(parseMemberConfig("", { ...given, KUBERNETES_SERVICE_HOST: "fd00::1" }, facts)).toMatchObject({
+        value: { warnings: [], kubernetes: { apiAddress: "[fd00::1]:443" }, pooler: {} },
+      });
+      expect(parseMemberConfig("", given, facts)).toEqual({
+        ok: false,
+        error: [expect.stringContaining("KUBERNETES_SERVICE_HOST is not set")],
+      });
+    },
+  );
+
+  test("has a PodMonitor and a disruption budget as options", () => {
+    const kinds = (values: object) =>
+      ["PodMonitor", "PodDisruptionBudget"].map((kind) => render(values).find(kind) !== undefined);
+    expect(kinds({})).toEqual([false, true]);
+    expect(
+      kinds({ monitoring: { enabled: true, labels: { team: "db" } }, disruptionBudget: { enabled: false } }),
+    ).toEqual([true, false]);
+  });
+});
