@@ -38,7 +38,7 @@ function viewOf(world: World, host: Host): SliceView | null {
 
 /** @returns whether the slice has ever gone back. */
 function live(seed: number, isConditional: boolean): boolean {
-  const simulation = new Simulation(seed, 3, "none");
+  const simulation = new Simulation(seed, 3, "none", "all");
   const { world } = simulation;
   const chance = new Chance(seed);
   let slice: Slice = { stamp: null, endpoints: [] };
