@@ -146,7 +146,8 @@ describe("each check finds what was planted", () => {
 });
 
 function isWellNamed(path: string): boolean {
-  if (!/^(?:src|test)\//.test(path)) return true;
+  // Helm prescribes the names in a chart.
+  if (!/^(?:src|test)\//.test(path) || path.startsWith("src/packaging/helm/")) return true;
   const name = basename(path);
   return path.split("/").every((part) => KEBAB.test(part)) && !NAMELESS.includes(name);
 }

@@ -60,7 +60,9 @@ describe("the parts of the tests", () => {
     const chosen = (hasDebian: boolean) => new Set(hashes.map((hash) => partOfCommit(hash, hasDebian)));
     const filled = Object.keys(LONG_PARTS).filter((name) => pathsOf(LONG_PARTS[name] ?? []).length > 0);
     expect(chosen(true)).toEqual(new Set(filled));
-    expect(chosen(false)).toEqual(new Set(filled.filter((name) => !/^(packages|manual-)/.test(name))));
+    expect(chosen(false)).toEqual(
+      new Set(filled.filter((name) => !/^(packages|kubernetes|manual-)/.test(name))),
+    );
     expect(() => partOfCommit("unknown", true)).toThrow("no hash");
   });
 

@@ -24,8 +24,8 @@ const BANS: readonly Ban[] = [
     // `/master` is a path that load balancers ask.
     word: /(?<!\/)\bmasters?\b/i,
     instead: "primary (PostgreSQL) or leader (Raft)",
-    // And `ip link` calls a bridge so.
-    outside: /^(docs\/from-patroni\.md|test\/support\/hosts\/debian-hosts\.ts)$/,
+    // And `ip link` calls a bridge so, and Kubernetes its administrators.
+    outside: /^(docs\/from-patroni\.md|test\/support\/(hosts\/debian-hosts|kubernetes\/control-plane)\.ts)$/,
     sample: "the old master",
   },
   { word: /\bslaves?\b/i, instead: "standby", sample: "const slave = 1" },
@@ -33,8 +33,8 @@ const BANS: readonly Ban[] = [
     word: /\bnode(?:Id|Name|Count)s?\b|\bnodes\b/,
     instead: "member",
     within: CODE,
-    // axe-core's word for elements.
-    outside: /^test\/support\/console\/judge-page\.ts$/,
+    // axe-core's word for elements, and Kubernetes' for hosts.
+    outside: /^test\/(support\/console\/judge-page\.ts|support\/kubernetes\/|packages\/kubernetes)/,
     sample: "nodes.map(f)",
   },
   {

@@ -28,6 +28,7 @@ export function isSurplus({ prefix, count }: WantedPods, name: string): boolean 
   return /^(?:0|[1-9]\d*)$/.test(ordinal) && Number(ordinal) >= count;
 }
 
+/** Of the pods, and so of their members. */
 export function namesOf({ prefix, count }: WantedPods): readonly string[] {
   return Array.from({ length: count }, (_, ordinal) => `${prefix}-${ordinal}`);
 }

@@ -40,6 +40,7 @@ function isLeftOut({ state, observations }: ReaderView, { id }: Member): boolean
   );
 }
 
+/** A member that was never heard is not silent. */
 export function isSilent({ selfId, observations, nowMs }: ReaderView, id: MemberId): boolean {
   return id !== selfId && nowMs - (observations.get(id)?.heardAtMs ?? nowMs) > SILENT_MS_MAX;
 }

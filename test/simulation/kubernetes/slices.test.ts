@@ -68,15 +68,18 @@ function live(seed: number, isConditional: boolean): boolean {
     slice.endpoints.map(({ name }) => name).join() === memberName(latest, latest.reign.primaryId);
   for (let count = 0; !(simulation.isWhole() && writes.length === 0 && namesPrimary()); count += 1) {
     if (count === STEPS_MAX)
-      throw new Error(`K2: the slice never names the primary: ${JSON.stringify(slice)}`);
+      throw new Error(`K20: the slice never names the primary: ${JSON.stringify(slice)}`);
     step(false);
   }
   return hasGoneBack;
 }
 
-test.each(SEEDS)("K1, K2: the slice never goes back, and names the primary in the end (seed %d)", (seed) => {
-  expect(live(seed, true)).toBe(false);
-});
+test.each(SEEDS)(
+  "K19, K20: the slice never goes back, and names the primary in the end (seed %d)",
+  (seed) => {
+    expect(live(seed, true)).toBe(false);
+  },
+);
 
 test("finds the planted bug: a write without the condition", () => {
   expect(SEEDS.some((seed) => live(seed, false))).toBe(true);

@@ -94,7 +94,7 @@ describe("a cluster that is to shrink", () => {
     });
   });
 
-  test("K3: loses nobody while one that stays lacks data, or a change runs", () => {
+  test("K21: loses nobody while one that stays lacks data, or a change runs", () => {
     const lacking = pods.map((each, at) => (at === 1 ? { ...each, data: "replace" as const } : each));
     expect(step({ members: lacking })).toEqual({ reason: "too-few-left", lacking: ["db-1"] });
     expect(step({ members: pods.slice(1) })).toEqual({ reason: "too-few-left", lacking: ["db-0"] });

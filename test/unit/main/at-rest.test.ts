@@ -234,7 +234,7 @@ test.each([
     reports: () => [],
   });
   const options = {
-    config: { dataDir: root, notify: null, pooler: null },
+    config: { dataDir: root, notify: null, pooler: null, kubernetes: null },
     clock,
     log,
   } as unknown as MemberProcessOptions;
