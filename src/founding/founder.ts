@@ -38,12 +38,12 @@ export interface FounderOptions {
   readonly log: Log;
   /** This member's present state. `entering`: it is forming, joining or starting. */
   readonly member: () => null | "entering" | FoundMember;
-  /** Sends a request to this member's own API, with all rights. The error is the refusal. */
+  /** Sends a request to this member's own API, with all rights. */
   readonly asOwner: (
     method: "GET" | "POST" | "PUT" | "DELETE",
     path: string,
     body?: object,
-  ) => Promise<Result<Readonly<Record<string, unknown>>, string>>;
+  ) => Promise<Result<Readonly<Record<string, unknown>>, { readonly status: number; readonly why: string }>>;
 }
 
 /** A member whose control plane runs. */
@@ -135,11 +135,12 @@ export class Founder {
       name: this.#options.config.clusterName,
       requireTls: true,
     });
-    if (!formed.ok) return this.#tell("founding.needs-a-person", formed.error);
+    if (!formed.ok) return this.#tell("founding.needs-a-person", formed.error.why);
     // Nobody has seen the admin token of the new cluster, so it is revoked.
     const id = /^gcm_([^_]+)_/.exec(String(formed.value["token"]))?.[1];
     const revoked = await this.#options.asOwner("DELETE", `/v1/tokens/${id}`, {});
-    if (!revoked.ok) this.#options.log.warn("founding.token-not-revoked", { token: id, why: revoked.error });
+    if (!revoked.ok)
+      this.#options.log.warn("founding.token-not-revoked", { token: id, why: revoked.error.why });
   }
 
   async #join(addresses: readonly string[]): Promise<void> {
@@ -157,7 +158,7 @@ export class Founder {
       this.#lastAttempt = join;
       const joined = await join();
       if (joined.ok) return;
-      problems.push(`${through}: ${joined.error}`);
+      problems.push(`${through}: ${joined.error.why}`);
       if (this.#options.member() !== null) break;
     }
     this.#tell("founding.not-let-in", problems.join("; "));
@@ -183,7 +184,7 @@ export class Founder {
     if (step.kind === "ask") this.#tell("founding.needs-a-person", step.why);
     if (step.kind !== "initialize") return step.kind === "done";
     const begun = await this.#options.asOwner("POST", "/v1/cluster/initialize", {});
-    if (!begun.ok) this.#tell("founding.needs-a-person", begun.error);
+    if (!begun.ok) this.#tell("founding.needs-a-person", begun.error.why);
     return false;
   }
 
@@ -242,7 +243,7 @@ export class Founder {
     });
     return made.ok
       ? { kind: "join-token", token: String(made.value["token"]) }
-      : { kind: "refused", why: made.error };
+      : { kind: "refused", why: made.error.why };
   }
 
   /** Reports the same state only once. */

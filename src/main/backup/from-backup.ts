@@ -129,7 +129,7 @@ export class FromBackup {
     if (isAwaited) {
       this.#tell("starting PostgreSQL with the recovered data");
       const adopted = await this.#host.asOwner("POST", "/v1/restore/adopt", { member: config.name });
-      if (!adopted.ok) throw new NotRecovered(adopted.error, AGAIN);
+      if (!adopted.ok) throw new NotRecovered(adopted.error.why, AGAIN);
     }
     await this.#untilWritable();
     const described = describeNewCluster(
@@ -154,7 +154,7 @@ export class FromBackup {
       const own = cluster?.members.find(({ name }) => name === this.#options.config.name);
       const why = answer.ok
         ? [cluster?.writableReason, own?.detail].filter((each) => each != null)
-        : [answer.error];
+        : [answer.error.why];
       this.#tell(`not writable yet: ${why.join("; ")}`);
       await this.#options.clock.sleep(POLL_MS);
     }

@@ -28,7 +28,7 @@ export class WantedLoop {
   readonly #loop: WakeableLoop;
   #troubles: readonly Trouble[] = [];
   #wasUnread = false;
-  #refused: { readonly attempt: string; readonly atMs: number; readonly trouble: Trouble } | null = null;
+  #refused: { readonly attempt: string; readonly untilMs: number; readonly trouble: Trouble } | null = null;
 
   constructor(watcher: Watcher, api: KubernetesApi, name: string, asOwner: FounderOptions["asOwner"]) {
     this.#watcher = watcher;
@@ -113,13 +113,13 @@ export class WantedLoop {
         for (const to of step.successors) {
           const begun = await this.#asOwner("POST", "/v1/switchover", { to });
           if (begun.ok) return { isBusy: true, troubles: [] };
-          refusals.push(begun.error);
+          refusals.push(begun.error.why);
         }
         return stuck(`one of them is the primary. ${refusals[0]}`);
       }
       case "surplus": {
         const begun = await this.#asOwner("DELETE", `/v1/members/${step.name}`, {});
-        return begun.ok ? { isBusy: true, troubles: [] } : stuck(begun.error);
+        return begun.ok ? { isBusy: true, troubles: [] } : stuck(begun.error.why);
       }
     }
   }
@@ -134,34 +134,40 @@ export class WantedLoop {
     if (metadata.annotations?.[APPLIED_ANNOTATION] === mark) return null;
     // Some specs need a primary.
     const attempt = `${mark} ${consensus.state.reign?.lineage?.timeline}`;
-    if (this.#refused?.attempt === attempt && clock.nowMs() - this.#refused.atMs < SPEC_RETRY_MS)
+    if (this.#refused?.attempt === attempt && clock.nowMs() < this.#refused.untilMs)
       return this.#refused.trouble;
-    const refusal = await this.#put(text);
-    if (refusal !== null) {
-      const hint = "Nothing of it was applied. Correct the value 'spec', and run 'helm upgrade'.";
-      const trouble = { text: `The chart's spec is refused: ${refusal}`, hint };
-      this.#refused = { attempt, atMs: clock.nowMs(), trouble };
+    const waitWith = (pauseMs: number, trouble: Trouble) => {
+      this.#refused = { attempt, untilMs: clock.nowMs() + pauseMs, trouble };
       return trouble;
-    }
+    };
+    const refusal = await this.#put(text);
+    if (refusal !== null)
+      return refusal.status >= 500
+        ? waitWith(LOOK_MS, {
+            text: `The chart's spec is not known to be applied yet: ${refusal.why}`,
+            hint: "It is tried again by itself.",
+          })
+        : waitWith(SPEC_RETRY_MS, {
+            text: `The chart's spec is refused: ${refusal.why}`,
+            hint: "Nothing of it was applied, and it is tried again each minute. If it is wrong, correct the value 'spec', and run 'helm upgrade'.",
+          });
     log.info("kubernetes.spec-applied", { secret: this.#name });
     const annotations = { ...metadata.annotations, [APPLIED_ANNOTATION]: mark };
     const noted = await this.#api.replace({ ...secret, metadata: { ...metadata, annotations } });
     if (noted.ok || noted.error.status === 409) return null;
-    const trouble = {
+    return waitWith(SPEC_RETRY_MS, {
       text: `The chart's spec is applied again and again, because that cannot be noted: ${noted.error.why}.`,
       hint: hintOn(noted.error),
-    };
-    this.#refused = { attempt, atMs: clock.nowMs(), trouble };
-    return trouble;
+    });
   }
 
   /** @returns why it is refused. Null: it is the cluster's. */
-  async #put(text: string): Promise<string | null> {
+  async #put(text: string): Promise<{ readonly status: number; readonly why: string } | null> {
     try {
       const applied = await this.#asOwner("PUT", "/v1/spec?declare=true", parseSpecFile(text, "spec.yaml"));
       return applied.ok ? null : applied.error;
     } catch (error) {
-      if (error instanceof CliError) return messageOf(error);
+      if (error instanceof CliError) return { status: 400, why: messageOf(error) };
       throw error;
     }
   }

@@ -39,6 +39,6 @@ export function ownerOf(api: Api, reason: string): FounderOptions["asOwner"] {
     const answer = parseJson(await response.text());
     if (response.ok) return ok(answer as Readonly<Record<string, unknown>>);
     const { detail, hint } = answer as ProblemDocument;
-    return err(hint === undefined ? detail : `${detail} ${hint}`);
+    return err({ status: response.status, why: hint === undefined ? detail : `${detail} ${hint}` });
   };
 }
