@@ -217,13 +217,14 @@ function judgeServing(
   primary: PrimaryStatus,
 ): Judgement {
   const name = nameOf(view, reign.primaryId);
-  const trouble =
-    judgeFrozen(status, name) ??
-    judgeDisks(view, status, name) ??
-    judgeChecks(status, name) ??
-    judgeCommits(view, reign, primary, name);
-  if (trouble === null) return judgeRefusal(view, reign, status) ?? HEALTHY;
-  return withSuccessor(view, reign, trouble);
+  // With one of these a new server might not start there, so the primary is not restarted for a refusal.
+  const trouble = judgeFrozen(status, name) ?? judgeDisks(view, status, name) ?? judgeChecks(status, name);
+  if (trouble !== null) return withSuccessor(view, reign, trouble);
+  const refusal = judgeRefusal(view, reign, status);
+  // A server that refuses sessions refuses standbys, too. Commits wait because of that, and must not hold up what cures it.
+  if (refusal?.kind === "lost") return refusal;
+  const stall = judgeCommits(view, reign, primary, name);
+  return stall === null ? (refusal ?? HEALTHY) : withSuccessor(view, reign, stall);
 }
 
 /** Standbys that have lost the same are restarted first. After this time the primary is restarted without one. */

@@ -69,6 +69,37 @@ describe("a primary that refuses new sessions", () => {
     expect(serving(refusing("memory", 15_000), refusing("memory"))).toMatchObject(FENCED);
   });
 
+  describe("and that no other member could follow", () => {
+    const decide = (more: More) =>
+      decideCluster(
+        clusterView(clusterState(), {
+          m1: { postgres: primary(1, ["m2", "m3"], { standbys: [], commitWaitMs: 20_000 }), more },
+          m2: { postgres: standby({ walReceiver: null }), more: admitting() },
+        }),
+      );
+
+    test("is restarted although its commits wait: it refuses its standbys, too", () => {
+      expect(decide(refusing("memory", 14_000))).toMatchObject({ kind: "hold" });
+      expect(decide(refusing("memory", 15_000))).toMatchObject(FENCED);
+      expect(decide(refusing("fault", 600_000))).toMatchObject({ kind: "hold", reason: "commits-stalled" });
+    });
+
+    test("stays while its disk is full, because it might not start again", () => {
+      const full = {
+        place: "data",
+        lastSyncMs: 1,
+        pendingMs: null,
+        freeBytes: 0,
+        totalBytes: 1,
+        isFull: true,
+      } as const;
+      expect(decide({ ...refusing("memory", 600_000), disks: [full] })).toMatchObject({
+        kind: "hold",
+        reason: "disk-full",
+      });
+    });
+  });
+
   test("keeps serving without its socket unless the others could do without it", () => {
     expect(serving(refusing("socket", 600_000), admitting(), refusing("socket"))).toMatchObject({
       reason: "steady",
