@@ -52,7 +52,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "crash-loop":
     "Find out why each primary crashes: see the last lines of its log. The next attempt comes by itself; 'guacamole failover' starts it now.",
   "waiting-for-pledges":
-    "Start one of the missing members; its supervisor is enough. If they are lost for good, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
+    "Start one of the missing members; its supervisor is enough. If 'guacamole status' finds other data on one, put the right data back. If they are lost for good, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
   "standbys-recovering": "It continues by itself when they have, or after a minute.",
   "switchover-undoing":
     "It continues by itself when the old primary has replayed its WAL. If it never does, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",

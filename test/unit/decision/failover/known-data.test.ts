@@ -159,6 +159,26 @@ describe("a failover", () => {
     expect(next({ m1: pledged(100), m3: starting(100) }, undefined, 3_600_000).kind).toBe("chosen");
   });
 
+  test("waits for the right data of a primary that was set back, if a rewound standby has the only other copy of earlier commits", () => {
+    const before = { ...cohort(1, "m3"), isOfBefore: true } as const;
+    const appointedAt = { timeline: timeline(2), lsn: lsn(90) };
+    const state = clusterState({
+      reign: { ...FENCED, appointedAt, cohort: cohort(1, "m2"), inheritedRules: [before] },
+    });
+    const m3: Seen = {
+      postgres: { kind: "starting", detail: "" },
+      promises: OWN,
+      more: { reach: { ...at(8_192), wholeLsn: lsn(120) } },
+    };
+    const withPrimaryAt = (position: number) =>
+      next({ m1: pledged(position), m2: pledged(70), m3 }, state, 3_600_000);
+    expect(withPrimaryAt(100)).toMatchObject({
+      kind: "waiting",
+      missing: expect.arrayContaining([id("m1"), id("m3")]),
+    });
+    expect(withPrimaryAt(130)).toMatchObject({ memberId: id("m1"), loss: null });
+  });
+
   test("nor of one that has less than was noted of a standby that is off", () => {
     expect(next({ m1: pledged(89) }).kind).toBe("waiting");
     expect(next({ m1: pledged(90) }).kind).toBe("chosen");
