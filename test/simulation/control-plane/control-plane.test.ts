@@ -150,6 +150,11 @@ test(`F7 and F12 with data volumes that come late or from a snapshot: ${someSeed
     expect(Math.min(late, setBack)).toBeGreaterThan(someSeeds.length / 10);
 });
 
+test("F1 and F12: a failover that only a primary with a volume from a snapshot could end waits for the right volume", () => {
+  // In this history one standby is behind, and the other one has just been rewound.
+  liveWhole(273, "volumes");
+});
+
 test(`U4 and U9 with a backup tool, slots for members, and little WAL kept: ${someSeeds.length} histories`, () => {
   let continued = 0;
   for (const seed of someSeeds) continued += liveWhole(seed, "slots").backupsContinued;

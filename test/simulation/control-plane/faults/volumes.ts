@@ -3,8 +3,10 @@
  * log is as it was. Such data must not count (F12), and must stay until an operator decides (F7).
  */
 
+import { doubtOfMember } from "../../../../src/cluster/failover/known-data.ts";
 import { epochOfTimeline } from "../../../../src/cluster/failover/timelines.ts";
 import { memberById, rulesOf } from "../../../../src/cluster/state.ts";
+import { areEnoughPledged } from "../../../../src/decision/failover/quorum.ts";
 import type { Group } from "../group.ts";
 import type { Host } from "../host.ts";
 import type { Volume } from "../model-supervisor.ts";
@@ -122,7 +124,7 @@ export class Volumes {
     }
     away.atMs = nowMs + chance.share() * THINKING_MS_MAX;
     const isUnnoticed = supervisor.otherVolume === "unnoticed";
-    if (isUnnoticed || (!away.isLate && chance.is(0.4))) {
+    if (isUnnoticed ? !this.#isIndispensable(host) : !away.isLate && chance.is(0.4)) {
       const isAsked = !isUnnoticed || host.process?.reason === "restored";
       const reinit = {
         kind: "reinitialize-member",
@@ -137,6 +139,23 @@ export class Volumes {
     supervisor.mount(away.volume);
     supervisor.otherVolume = null;
     this.#world.note(`${host.name} has the right volume again`);
+  }
+
+  /**
+   * The primary's data was found unknown, and its standbys cannot end the epoch however long they take: one that was rewound does not start
+   * without a primary, and others may still lack what the epoch began with. To wait is right then (F1, F12), so somebody fetches the volume.
+   */
+  #isIndispensable(host: Host): boolean {
+    const { latest: state, hosts, leader } = this.#world;
+    const { reign } = state;
+    if (reign?.primaryId !== host.id || reign.fence === null) return false;
+    const seen = leader.process?.board.observations(0) ?? [];
+    const observations = new Map(seen.map((each) => [each.status.memberId, each]));
+    if (doubtOfMember({ state, observations }, host.id) === null) return false;
+    const able = hosts.filter((each) => each !== host && each.postgres.consistentAt === null);
+    const last = (reign.appointedAt?.lsn ?? 0) - 1;
+    const hasBeginning = able.some(({ postgres }) => postgres.wal[last] === host.postgres.wal[last]);
+    return !areEnoughPledged(reign, new Set(able.map(({ id }) => id)), true, hasBeginning);
   }
 
   #isInOrder({ id, postgres, supervisor }: Host): boolean {
