@@ -663,10 +663,8 @@ test("no clone starts on a full disk, whatever else is wrong with the data", () 
 });
 
 describe("a standby that followed the next epoch while its member was away", () => {
-  const followed = standby({
-    timeline: timeline(3),
-    walReceiver: { upstream: "m1:5432", status: "streaming" },
-  });
+  const followed = (end: number) =>
+    standby({ timeline: timeline(3), receivedLsn: lsn(end), replayedLsn: lsn(end) });
   const marked = (timelineMark: string) =>
     observation("m3", {
       promises: { walEpoch: epoch(2) },
@@ -677,11 +675,13 @@ describe("a standby that followed the next epoch while its member was away", () 
         timelineMark,
       },
     });
-  const decided = (timelineMark: string | null) =>
-    say(decideMember(view(followed, m3Reigns, { timelineMark, primary: marked("theirs") })));
+  const decided = (timelineMark: string | null, end = 120) =>
+    say(decideMember(view(followed(end), m3Reigns, { timelineMark, primary: marked("theirs") })));
 
   test("keeps its data, but is disconnected first", () =>
     expect(decided("theirs")).toStartWith("configuring: configure"));
+  test("keeps it without a mark, too, if its WAL ends where the timeline begins", () =>
+    expect(decided(null, 100)).toStartWith("configuring: configure"));
   test.each([["another's"], [null]])("is cloned again if only the timeline's number is equal: %p", (mark) =>
     expect(decided(mark)).toStartWith("recloning: clone m3"),
   );
