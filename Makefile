@@ -160,8 +160,9 @@ prepare:
 	  *) $(MAKE) build ;; \
 	esac
 
-package: build $(ARM64_BUN) ## Packages for Debian (amd64, arm64) and npm, with SHA-256 sums, in dist/packages
+package: build $(ARM64_BUN) ## Packages for Debian and Red Hat (amd64, arm64) and for npm, with SHA-256 sums, in dist/packages
 	@command -v dpkg-deb >/dev/null || { echo "make package: dpkg-deb is missing (Debian: apt-get install dpkg)" >&2; exit 1; }
+	@command -v rpmbuild >/dev/null || { echo "make package: rpmbuild is missing (Debian: apt-get install rpm)" >&2; exit 1; }
 	@mkdir -p dist/arm64
 	@$(COMPILE) --target=bun-linux-arm64 --compile-executable-path=$(ARM64_BUN) --outfile dist/arm64/guacamole
 	@$(BUN) src/packaging/make-package.ts $(PACKAGE_VERSION) dist/packages amd64=dist/guacamole arm64=dist/arm64/guacamole

@@ -220,7 +220,12 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     [{ path: FAULTS, only: allBut(ONE_OF_EACH_KIND) }, ...paths("test/faults/break-glass.test.ts")],
     e2e("remedies", "sick-servers", "host-changes", "cut-off", "full-disks", "trouble", "hosts"),
   ],
-  packages: [[...onHosts(PACKAGES, "containers"), ...onHosts(MANUAL, "install")].flat()],
+  packages: [
+    [
+      ...onHosts(PACKAGES, "containers", "rpm-file"),
+      ...onHosts(MANUAL, "install"),
+    ].flat(),
+  ],
   kubernetes: onHosts(PACKAGES, "kubernetes"),
 
   // The manual: from the installation to daily work.

@@ -43,7 +43,7 @@ test("the licences are of all packages that are compiled in, with theirs", () =>
 test.each(["guacamole.service", "guacamole-handover.service"])(
   "the package's %s does all that the manual's does",
   (name) => {
-    const unit = readFileSync(join(ROOT, "src/packaging/debian", name), "utf8").split("\n");
+    const unit = readFileSync(join(ROOT, "src/packaging/systemd", name), "utf8").split("\n");
     const blocks = blocksIn(documentAt("docs/install.md"), "ini");
     const manual = blocks.find((block) => block.startsWith(`# /etc/systemd/system/${name}\n`)) ?? "";
     const settings = manual.split("\n").filter((line) => /^\w+=/.test(line));

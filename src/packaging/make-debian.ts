@@ -1,0 +1,43 @@
+/** The package for Debian and Ubuntu. */
+import { readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { type Packing, run, write, writeTree } from "./package-tree.ts";
+
+const MAINTAINER = "guacamole developers <guacamole@localhost>";
+/** Any of them; the first that the distribution has is installed where there is none. */
+const SERVERS = [18, 17, 16, 15].map((major) => `postgresql-${major}`).join(" | ");
+
+/** @returns the package's file. */
+export function makeDebian({ version, architecture, executable, contents, output }: Packing): string {
+  const file = (name: string) => readFileSync(join(import.meta.dir, "debian", name));
+  const tree = join(output, "tree");
+  writeTree(tree, executable, [
+    ...contents.files,
+    ["etc/needrestart/conf.d/guacamole.conf", file("needrestart.conf")],
+    ["etc/postgresql-common/createcluster.d/guacamole.conf", file("createcluster.conf")],
+    ["usr/share/zsh/vendor-completions/_guacamole", contents.zshCompletion],
+    ["usr/share/doc/guacamole/copyright", contents.licences],
+  ]);
+  write(
+    join(tree, "DEBIAN/control"),
+    `Package: guacamole
+Version: ${version}
+Architecture: ${architecture}
+Maintainer: ${MAINTAINER}
+Section: database
+Priority: optional
+Depends: libc6 (>= 2.17), postgresql-common, ${SERVERS}
+Suggests: pgbouncer (>= 1.24)
+Description: high availability for PostgreSQL
+ One program beside each PostgreSQL makes a cluster that fails over by itself,
+ loses no acknowledged commit, and is run through one API.
+`,
+  );
+  // Without createcluster.d: dpkg puts these files in place only after PostgreSQL's package has made its cluster.
+  write(join(tree, "DEBIAN/conffiles"), "/etc/needrestart/conf.d/guacamole.conf\n");
+  for (const script of ["postinst", "prerm", "postrm"])
+    write(join(tree, "DEBIAN", script), file(script), 0o755);
+  run(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z3", "--build", tree, output]);
+  rmSync(tree, { recursive: true });
+  return join(output, `guacamole_${version}_${architecture}.deb`);
+}

@@ -1,0 +1,38 @@
+/** The package for Red Hat's systems. `rpm/guacamole.spec` has its requirements and its scripts. */
+import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type Packing, run, writeTree } from "./package-tree.ts";
+
+const ARCHITECTURES: Readonly<Record<string, string>> = { amd64: "x86_64", arm64: "aarch64" };
+
+/** @returns the package's file. */
+export function makeRpm({ version, architecture, executable, contents, output }: Packing): string {
+  const target = ARCHITECTURES[architecture];
+  if (target === undefined) throw new Error(`an RPM is made for amd64 or arm64, not for '${architecture}'`);
+  // Not in the clone, whose path may have blanks and quotes: rpmbuild puts its paths into shell scripts.
+  const top = mkdtempSync(join(tmpdir(), "guacamole-rpm-"));
+  try {
+    writeTree(join(top, "SOURCES"), executable, [
+      ...contents.files,
+      ["usr/share/zsh/site-functions/_guacamole", contents.zshCompletion],
+      ["usr/share/licenses/guacamole/LICENSE", contents.licences],
+    ]);
+    const spec = join(top, "guacamole.spec");
+    copyFileSync(join(import.meta.dir, "rpm/guacamole.spec"), spec);
+    // With a database of its own, it makes none in the home of whoever builds.
+    const macros = {
+      _topdir: top,
+      _tmppath: top,
+      _dbpath: join(top, "database"),
+      guacamole_version: version,
+    };
+    const defined = Object.entries(macros).flatMap(([name, value]) => ["--define", `${name} ${value}`]);
+    run(["rpmbuild", "-bb", "--quiet", "--target", `${target}-linux`, ...defined, spec]);
+    const name = `guacamole-${version}-1.${target}.rpm`;
+    copyFileSync(join(top, "RPMS", target, name), join(output, name));
+    return join(output, name);
+  } finally {
+    rmSync(top, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,107 @@
+# make-rpm.ts lays out the files, and defines guacamole_version.
+
+# Nothing strips or rewrites the executable: the program is data inside Bun's own.
+%global __os_install_post %{nil}
+%global debug_package %{nil}
+%global _build_id_links none
+# What every rpm reads, RHEL 8's too, and also in FIPS mode.
+%global _binary_payload w3.gzdio
+%global _binary_filedigest_algorithm 8
+# From 4.19 on rpmbuild requires "group(postgres)", which PostgreSQL's packages for RHEL 8 and 9 do not provide.
+%global _use_weak_usergroup_deps 1
+%global _buildhost localhost
+
+# PGDG's packages, or AppStream's from a stream that is new enough.
+%global servers (postgresql18-server or postgresql17-server or postgresql16-server or postgresql15-server or postgresql-server >= 15)
+
+Name: guacamole
+Version: %{guacamole_version}
+Release: 1
+Summary: High availability for PostgreSQL
+License: Apache-2.0
+AutoReqProv: no
+Requires: glibc >= 2.17
+Requires: systemd
+# runuser and setpriv.
+Requires: util-linux
+Requires: %{servers}
+# The server's package makes the user and the group postgres, and the socket directory at each boot.
+Requires(pre): %{servers}
+Requires(post): coreutils, systemd
+Requires(preun): systemd, util-linux
+Requires(postun): systemd
+# Extensions, pg_amcheck for rehearsals, and in AppStream pg_waldump.
+Recommends: (postgresql18-contrib if postgresql18-server)
+Recommends: (postgresql17-contrib if postgresql17-server)
+Recommends: (postgresql16-contrib if postgresql16-server)
+Recommends: (postgresql15-contrib if postgresql15-server)
+Recommends: (postgresql-contrib if postgresql-server)
+Suggests: pgbouncer >= 1.24
+
+%description
+One program beside each PostgreSQL makes a cluster that fails over by itself,
+loses no acknowledged commit, and is run through one API.
+
+%install
+mkdir -p %{buildroot}/etc/guacamole
+cp -a %{_sourcedir}/usr %{buildroot}/
+
+%post
+# PostgreSQL runs on, whatever happens here: the unit has KillMode=process. $1 is 1 at an installation, and more at an upgrade.
+file=/etc/guacamole/guacamole.toml
+if [ -e $file ]; then
+  # It may hold the cluster's secret.
+  chgrp postgres $file
+  chmod o-rwx $file
+else
+  echo "guacamole: write $file, then run 'systemctl start guacamole'"
+fi
+# Not left to a preset, which would disable them: without its file guacamole does not start anyway.
+if [ "$1" -eq 1 ]; then systemctl --quiet --no-reload enable guacamole.service guacamole-handover.service; fi
+# A wrong file stops guacamole, not the installation: systemd keeps trying, and the log says what is wrong.
+invoke() {
+  systemctl "$1" guacamole.service || echo "guacamole does not start: see 'journalctl -u guacamole'" >&2
+}
+if [ -d /run/systemd/system ]; then
+  systemctl daemon-reload
+  if [ "$1" -gt 1 ]; then
+    # Never guacamole-handover.service, whose stop is a switchover.
+    invoke try-restart
+  elif [ -e $file ]; then
+    invoke start
+  fi
+fi
+
+%preun
+# Stops the member and the pooler. At an upgrade, where $1 is not 0, both run on.
+[ "$1" -eq 0 ] || exit 0
+systemctl --quiet --no-reload disable guacamole.service guacamole-handover.service
+if [ -d /run/systemd/system ]; then
+  systemctl stop guacamole.service
+  if [ -e /etc/guacamole/guacamole.toml ]; then
+    # Nobody would give it new rules or certificates any more.
+    runuser -u postgres -- /usr/bin/guacamole pooler stop >/dev/null || echo "guacamole: if this host has a pooler, its PgBouncer may still run" >&2
+  fi
+  echo "guacamole: PostgreSQL and its supervisor keep running on this host, and nobody looks after them"
+fi
+
+%postun
+# Data stays: guacamole.toml, /var/lib/guacamole and PostgreSQL's are removed by hand.
+if [ "$1" -eq 0 ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
+
+%files
+%defattr(0644,root,root,0755)
+%dir %attr(0750,root,postgres) /etc/guacamole
+%attr(0755,root,root) /usr/bin/guacamole
+/usr/lib/systemd/system/guacamole.service
+/usr/lib/systemd/system/guacamole-handover.service
+/usr/share/bash-completion/completions/guacamole
+/usr/share/fish/vendor_completions.d/guacamole.fish
+/usr/share/zsh/site-functions/_guacamole
+/usr/share/guacamole
+%doc /usr/share/man/man1/guacamole.1.gz
+%doc /usr/share/man/man5/guacamole.toml.5.gz
+%dir /usr/share/doc/guacamole
+%doc /usr/share/doc/guacamole/NEWS.gz
+%dir /usr/share/licenses/guacamole
+%license /usr/share/licenses/guacamole/LICENSE
