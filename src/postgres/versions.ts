@@ -33,7 +33,7 @@ export function inspectInstallation(binDirectory: string): Result<Installation, 
   if (missing.length > 0) {
     return err(
       `the PostgreSQL programs in ${binDirectory} are incomplete: ${missing.join(", ")} missing; ` +
-        "install the complete server package (on Debian: postgresql-15), or set postgres.bin-dir",
+        "install the complete server package (on Debian: postgresql-15; on Red Hat: postgresql15-server), or set postgres.bin-dir",
     );
   }
   const output = Bun.spawnSync([join(binDirectory, "postgres"), "--version"], { env: { LC_ALL: "C" } });

@@ -110,7 +110,7 @@ function nextOf(view: SubscriptionView, spec: SubscriptionSpec | null): Next {
 /** libpq knows `sslrootcert=system` since 16. */
 function whyNoTrust({ source }: SubscriptionSpec, major: number): string | null {
   return major < 16 && source.tls === "verify-full" && source.caFile === undefined
-    ? "PostgreSQL 15 does not know the host's authorities. Name their file with --ca-file; on Debian it is /etc/ssl/certs/ca-certificates.crt"
+    ? "PostgreSQL 15 does not know the host's authorities. Name their file with --ca-file; on Debian it is /etc/ssl/certs/ca-certificates.crt, on Red Hat /etc/pki/tls/certs/ca-bundle.crt"
     : null;
 }
 

@@ -6,7 +6,7 @@ import { runProgram } from "../program.ts";
 const OLDEST = [1, 24] as const;
 const VERSION_MS_MAX = 5_000;
 const INSTALL =
-  "Debian 13 has it (apt install pgbouncer), and apt.postgresql.org has it for older systems. A program in another place is named by pooler.program";
+  "Debian 13 has it (apt install pgbouncer), apt.postgresql.org has it for older systems, and yum.postgresql.org for Red Hat's. A program in another place is named by pooler.program";
 
 export interface PgBouncer {
   readonly program: string;
