@@ -18,7 +18,7 @@ const DOWNLOADED = [
   ...["haproxy", "iputils-arping", "rsync", "jq", "cron", "rsyslog", "openssh-server", "nftables"],
   ...["pgbackrest", "patroni", "python3-etcd", "etcd-server", "etcd-client"],
   ...["repmgr", "postgresql-15-repmgr", "postgresql-15-auto-failover", "pg-auto-failover-cli"],
-  ...["postgresql-15-pgaudit", "prometheus"],
+  ...["postgresql-15-pgaudit", "prometheus", "rpm", "ansible-core", "python3-apt"],
 ];
 
 const download = (how: string, packages: readonly string[]): string =>

@@ -222,7 +222,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   ],
   packages: [
     [
-      ...onHosts(PACKAGES, "containers", "rpm-file"),
+      ...onHosts(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"),
       ...onHosts(MANUAL, "install"),
     ].flat(),
   ],
