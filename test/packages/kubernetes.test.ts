@@ -158,6 +158,15 @@ describeStory(
       );
       await story.helm({ ...LATER, spec: specWith({ work_mem: "6MB" }) });
       await untilWorkMem("6MB");
+      const untilDurability = (mode: string) =>
+        story.until(`durability is ${mode}`, async () =>
+          (await guacamole(story, "spec", "export")).includes(`mode: ${mode}`),
+        );
+      const durability = { mode: "async", maxLagBytes: 1_048_576 };
+      await story.helm({ ...LATER, spec: { ...specWith({ work_mem: "6MB" }), durability } });
+      await untilDurability("async");
+      await story.run("helm rollback orders");
+      await untilDurability("quorum");
       await story.until("that is noted", async () => (await story.now()).warnings.length === 0);
       await guacamole(story, "config", "set", "work_mem=7MB");
       await settle(story);

@@ -256,7 +256,7 @@ function running(view: HealthView | null): Verdict {
     : no("PostgreSQL does not accept connections");
 }
 
-/** Without a primary a standby cannot stream, and is ready nevertheless. */
+/** Without a primary a standby cannot stream, and is ready nevertheless, unless the query asks for more. */
 function ready(view: HealthView | null, query: URLSearchParams): Verdict {
   const asPrimary = primary(view);
   if (asPrimary.isOk || view === null) return asPrimary;
@@ -264,8 +264,8 @@ function ready(view: HealthView | null, query: URLSearchParams): Verdict {
   if (existingServes(view) === "standby") return yes("a standby that is not guacamole's yet");
   const standby = postgresOf(view);
   if (standby?.kind !== "standby") return no("no running standby");
-  if (view.isPrimarySeen && standby.walReceiver?.status !== "streaming")
-    return no("the standby does not stream");
+  const mustStream = view.isPrimarySeen || query.get("replication_state") === "streaming";
+  if (mustStream && standby.walReceiver?.status !== "streaming") return no("the standby does not stream");
   const kind = query.get("mode") === "write" ? "received" : "replayed";
   return lagVerdict(view, query.get("lag") ?? String(READY_LAG_BYTES), kind);
 }

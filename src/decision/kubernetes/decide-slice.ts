@@ -46,9 +46,8 @@ export function decideSlice(view: SliceView, role: ServiceRole, found: Slice): S
   const epoch = state.reign?.epoch ?? state.following?.epoch ?? null;
   const { stamp } = found;
   const isOurs = stamp?.clusterId === clusterId;
-  // If the pod that wrote it is in this cluster now, that cluster was recovered or replaced.
-  if (stamp !== null && !isOurs && !state.members.some(({ name }) => name === stamp.writer))
-    return { reason: "other-cluster", writer: stamp.writer };
+  // Also if its writer's name is a member's: this cluster may have formed on empty volumes, while the data lives on elsewhere.
+  if (stamp !== null && !isOurs) return { reason: "other-cluster", writer: stamp.writer };
   if (isOurs && (stamp.term > term || stamp.epoch > (epoch ?? stamp.epoch)))
     return { reason: "newer-leader" };
   const endpoints = role === "primary" ? primaryEndpoints(view, found) : standbyEndpoints(view, found);

@@ -1,9 +1,11 @@
 /** On the leader: applies the chart's spec once for each change of it, and removes the members that the chart no longer wants. */
 import { type Pause, WakeableLoop } from "../../agent/wakeable-loop.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { err, ok, type Result } from "../../base/result.ts";
 import { CliError } from "../../cli/client/exit-code.ts";
 import { parseSpecFile } from "../../cli/spec/read-spec.ts";
 import { type KubernetesTrouble, namesOf, type WantedPods } from "../../cluster/kubernetes/pod.ts";
+import { type ClusterSpec, DEFAULT_SPEC } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { decideShrink } from "../../decision/kubernetes/decide-shrink.ts";
 import type { FounderOptions } from "../../founding/founder.ts";
@@ -19,6 +21,7 @@ const SHRINKING_MS = 500;
 /** A refused spec may have started PostgreSQL for a trial, and has an entry in the audit trail. */
 const SPEC_RETRY_MS = 60_000;
 const APPLIED_ANNOTATION = "guacamole/applied";
+const SECTIONS_ANNOTATION = "guacamole/sections";
 
 export class WantedLoop {
   readonly #watcher: Watcher;
@@ -28,6 +31,8 @@ export class WantedLoop {
   readonly #loop: WakeableLoop;
   #troubles: readonly Trouble[] = [];
   #wasUnread = false;
+  /** Sections that were applied, and that the Secret may not name yet. */
+  #unnoted: readonly string[] = [];
   #refused: { readonly attempt: string; readonly untilMs: number; readonly trouble: Trouble } | null = null;
 
   constructor(watcher: Watcher, api: KubernetesApi, name: string, asOwner: FounderOptions["asOwner"]) {
@@ -57,7 +62,7 @@ export class WantedLoop {
 
   async #turn(): Promise<Pause> {
     if (!this.#leads()) {
-      [this.#troubles, this.#refused] = [[], null];
+      [this.#troubles, this.#refused, this.#unnoted] = [[], null, []];
       return { until: () => this.#leads() };
     }
     const found = await this.#api.get("Secret", this.#name);
@@ -128,10 +133,11 @@ export class WantedLoop {
   async #applySpec(secret: KubernetesObject): Promise<Trouble | null> {
     const { consensus, clock, log } = this.#watcher;
     const text = textIn(secret, "spec.yaml");
-    if (text === null) return null;
-    const mark = new Bun.CryptoHasher("sha256").update(`${consensus.state.clusterId}\n${text}`).digest("hex");
     const { metadata } = secret;
-    if (metadata.annotations?.[APPLIED_ANNOTATION] === mark) return null;
+    const former = [...(metadata.annotations?.[SECTIONS_ANNOTATION]?.match(/\w+/g) ?? []), ...this.#unnoted];
+    if (text === null && former.length === 0) return null;
+    const mark = new Bun.CryptoHasher("sha256").update(`${consensus.state.clusterId}\n${text}`).digest("hex");
+    if (metadata.annotations?.[APPLIED_ANNOTATION] === mark && this.#unnoted.length === 0) return null;
     // Some specs need a primary.
     const attempt = `${mark} ${consensus.state.reign?.lineage?.timeline}`;
     if (this.#refused?.attempt === attempt && clock.nowMs() < this.#refused.untilMs)
@@ -140,20 +146,25 @@ export class WantedLoop {
       this.#refused = { attempt, untilMs: clock.nowMs() + pauseMs, trouble };
       return trouble;
     };
-    const refusal = await this.#put(text);
-    if (refusal !== null)
-      return refusal.status >= 500
+    const applied = await this.#put(text, former);
+    if (!applied.ok)
+      return applied.error.status >= 500
         ? waitWith(LOOK_MS, {
-            text: `The chart's spec is not known to be applied yet: ${refusal.why}`,
+            text: `The chart's spec is not known to be applied yet: ${applied.error.why}`,
             hint: "It is tried again by itself.",
           })
         : waitWith(SPEC_RETRY_MS, {
-            text: `The chart's spec is refused: ${refusal.why}`,
+            text: `The chart's spec is refused: ${applied.error.why}`,
             hint: "Nothing of it was applied, and it is tried again each minute. If it is wrong, correct the value 'spec', and run 'helm upgrade'.",
           });
     log.info("kubernetes.spec-applied", { secret: this.#name });
-    const annotations = { ...metadata.annotations, [APPLIED_ANNOTATION]: mark };
+    const annotations = {
+      ...metadata.annotations,
+      [APPLIED_ANNOTATION]: mark,
+      [SECTIONS_ANNOTATION]: applied.value.join(),
+    };
     const noted = await this.#api.replace({ ...secret, metadata: { ...metadata, annotations } });
+    this.#unnoted = noted.ok ? [] : applied.value;
     if (noted.ok || noted.error.status === 409) return null;
     return waitWith(SPEC_RETRY_MS, {
       text: `The chart's spec is applied again and again, because that cannot be noted: ${noted.error.why}.`,
@@ -161,13 +172,19 @@ export class WantedLoop {
     });
   }
 
-  /** @returns why it is refused. Null: it is the cluster's. */
-  async #put(text: string): Promise<{ readonly status: number; readonly why: string } | null> {
+  /** @param former sections of the spec before; those that have left get their defaults. @returns the sections of this one. */
+  async #put(
+    text: string | null,
+    former: readonly string[],
+  ): Promise<Result<readonly string[], { readonly status: number; readonly why: string }>> {
     try {
-      const applied = await this.#asOwner("PUT", "/v1/spec?declare=true", parseSpecFile(text, "spec.yaml"));
-      return applied.ok ? null : applied.error;
+      const sections = text === null ? {} : parseSpecFile(text, "spec.yaml");
+      const defaults = former.map((key) => [key, DEFAULT_SPEC[key as keyof ClusterSpec] ?? null]);
+      const body = { ...Object.fromEntries(defaults), ...sections };
+      const applied = await this.#asOwner("PUT", "/v1/spec?declare=true", body);
+      return applied.ok ? ok(Object.keys(sections)) : applied;
     } catch (error) {
-      if (error instanceof CliError) return { status: 400, why: messageOf(error) };
+      if (error instanceof CliError) return err({ status: 400, why: messageOf(error) });
       throw error;
     }
   }

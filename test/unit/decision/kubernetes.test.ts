@@ -60,9 +60,9 @@ describe("the primary's slice", () => {
     expect(decided("primary", { endpoints: [], stamp: { ...STAMP, ...later } })).toBe("newer-leader");
   });
 
-  test("of another cluster is taken only if its writer is a member here", () => {
+  test("of another cluster is left alone, also if its writer has the name of a member here", () => {
     const stamp = { ...STAMP, clusterId: "other", term: 9, epoch: 9 };
-    expect(decided("primary", { endpoints: [], stamp })).toEqual(["ip1"]);
+    expect(decided("primary", { endpoints: [], stamp })).toBe("other-cluster");
     expect(decided("primary", { endpoints: [], stamp: { ...stamp, writer: "x" } })).toBe("other-cluster");
   });
 });

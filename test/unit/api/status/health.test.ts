@@ -302,7 +302,8 @@ describe("health checks on a standby", () => {
       fake.local = statusOf(M2, { ...STANDBY, walReceiver: null });
       expect(await codes(fake, ["/readiness"])).toEqual({ "/readiness": 503 });
       fake.observations.clear();
-      expect(await codes(fake, ["/readiness"])).toEqual({ "/readiness": 200 });
+      const strict = "/readiness?replication_state=streaming";
+      expect(await codes(fake, ["/readiness", strict])).toEqual({ "/readiness": 200, [strict]: 503 });
     });
   });
 

@@ -111,12 +111,12 @@ spec:
             initialDelaySeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Twice in a row: a standby that has just started passes until it has heard of the primary.
+          # The next pod may end only when this one receives WAL. Replay does not count, since it may be delayed.
           readinessProbe:
-            httpGet: { path: /readiness, port: 8007 }
+            httpGet: { path: "/readiness?replication_state=streaming&mode=write&lag=16MB", port: 8007 }
             periodSeconds: 2
             timeoutSeconds: 5
-            successThreshold: 2
+            failureThreshold: 5
           volumeMounts:
             {{- include "guacamole.sharedMounts" . | nindent 12 }}
             - { name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true }
@@ -149,7 +149,7 @@ spec:
                   - |
                     export GUACAMOLE_REASON="the pod ends"
                     guacamole member await-removal
-                    for attempt in 1 2 3 4 5; do
+                    for attempt in $(seq 15); do
                       guacamole switchover --if-here && exit
                       [ $? = 4 ] && exit
                       sleep 2
