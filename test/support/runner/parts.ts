@@ -221,7 +221,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     e2e("remedies", "sick-servers", "host-changes", "cut-off", "full-disks", "trouble", "hosts"),
   ],
   packages: [
-    [...onHosts(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"), ...onHosts(MANUAL, "install")].flat(),
+    [
+      ...onHosts(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"),
+      ...onHosts(MANUAL, "install", "ansible"),
+    ].flat(),
   ],
   kubernetes: onHosts(PACKAGES, "kubernetes"),
 
