@@ -137,7 +137,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     const admin = story.host("admin");
     const good = read(admin, SPEC);
     admin.write(SPEC, good.replace("work_mem", "work_men"));
-    expect(await play(story, "", FAILED)).toMatch(/"msg": "guacamole: .*work_men/);
+    expect(await play(story, "", FAILED)).toMatch(/"detail": "work_men is not a parameter/);
     expect((await story.now()).generation).toBe(generation);
     admin.write(SPEC, good);
   });
