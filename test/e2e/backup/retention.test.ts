@@ -183,7 +183,9 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
         await backUp(life);
         await life.until("the standby alone holds something", async () => {
           const { holds, isRunning, backups } = await plan(life);
-          const isSettled = !isRunning && backups.every(({ stays }) => stays !== null);
+          // Once the new backup has left the window, the older one waits until its WAL is checked.
+          const isCovering = backups.at(-1)?.stays?.reason === "cover";
+          const isSettled = isCovering && !isRunning && backups.every(({ stays }) => stays !== null);
           return isSettled && holds.length === 1 && holds[0]?.why.includes("delayed standby") === true;
         });
         await life.command("backup", "expire");
