@@ -10,8 +10,6 @@ import { readText } from "../client/read-text.ts";
 import type { Inspection, MovedMember, NewGroup, NewGroupPlan, NewGroupRequest } from "./recover-ports.ts";
 import { compareInspections, renderComparison, renderInspection, renderPlan } from "./render-recovery.ts";
 
-const USUAL_DATA_DIR = "/var/lib/guacamole";
-
 const STEPS = `
 When most members are lost for good:
   1. stop guacamole on each host that is left
@@ -23,6 +21,7 @@ When most members are lost for good:
 If a majority of the members can come back, wait for them instead: then nothing is lost.
 If all hosts are lost with their data, see 'guacamole recover from-backup --help'.
 If all hosts got new addresses, nothing is lost either: see 'guacamole recover set-address --help'.
+With the Helm chart, its value 'recover' stops the members and gives these commands a pod.
 `;
 
 /** `guacamole recover …` */
@@ -53,7 +52,7 @@ function offlineCommand(name: string) {
 /** One that works on a member's data-dir. */
 function memberCommand(name: string) {
   return offlineCommand(name)
-    .option("--data-dir <dir>", "the member's data-dir", USUAL_DATA_DIR)
+    .option("--data-dir <dir>", "the member's data-dir (default: that of 'guacamole run' on this host)")
     .addOption(
       new Option(
         "--config <file>",
@@ -65,10 +64,10 @@ function memberCommand(name: string) {
 /** @throws {CliError} if the configuration file cannot be used. */
 async function dataDirOf(
   ports: CliPorts,
-  { dataDir, config }: { readonly dataDir: string; readonly config?: string },
+  { dataDir, config }: { readonly dataDir?: string; readonly config?: string },
 ): Promise<string> {
-  if (config === undefined) return dataDir;
-  const named = await ports.recover.dataDirOf(config);
+  if (dataDir !== undefined) return dataDir;
+  const named = await ports.recover.dataDirOf(config ?? null);
   if (!named.ok) throw new CliError(EXIT.usage, named.error);
   return named.value;
 }

@@ -5,8 +5,8 @@ import type { Result } from "../../base/result.ts";
  * line does not know the database. Every error is a sentence with the cause and the way out.
  */
 export interface RecoverPorts {
-  /** The data-dir that a member's configuration file names. */
-  dataDirOf(configPath: string): Promise<Result<string, string>>;
+  /** The data-dir that a member's configuration names. Null: the usual file, which need not exist. */
+  dataDirOf(configPath: string | null): Promise<Result<string, string>>;
   /** Reads and checks everything, and changes nothing. Refused while the member runs. */
   inspect(dataDir: string): Promise<Result<Inspection, string>>;
   /** What `forceNewGroup` would do. Changes nothing. */

@@ -44,8 +44,16 @@ function withWarnings(config: MemberConfig, path: string, text: string): MemberC
   return { ...config, warnings: [...warnings, warning] };
 }
 
-/** The member's own directory. The rest of the file need not be valid. */
-export function dataDirIn(configPath: string, environment: Environment): Result<string, string> {
+/**
+ * The member's own directory. The rest of the file need not be valid.
+ *
+ * @param configPath null: the usual file, if it can be used. A recovery must not depend on it.
+ */
+export function dataDirIn(configPath: string | null, environment: Environment): Result<string, string> {
+  if (configPath === null) {
+    const usual = dataDirIn(USUAL_CONFIG, environment);
+    return usual.ok ? usual : readDataDir("", environment);
+  }
   const text = readTextFile(configPath);
   if (!text.ok) return text;
   const directory = readDataDir(text.value, environment);

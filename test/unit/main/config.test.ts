@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { readClusters } from "../../../src/main/config/clusters-file.ts";
 import { type MemberConfig, parseMemberConfig, readDataDir } from "../../../src/main/config/config.ts";
 import { findKeyLine, nearest } from "../../../src/main/config/config-diagnostics.ts";
-import { loadMemberConfig, socketPathIn } from "../../../src/main/config/config-file.ts";
+import { dataDirIn, loadMemberConfig, socketPathIn } from "../../../src/main/config/config-file.ts";
 import { parseHostPort } from "../../../src/main/config/host-port.ts";
 
 const FACTS = { hostName: "m7.example.org", firstAddress: "10.0.0.7" };
@@ -423,6 +423,7 @@ test.each([
 test("the data directory can be read although the rest is invalid", () => {
   expect(readDataDir('data-dir = "/x"\ninit = "auto"', {})).toEqual({ ok: true, value: "/x" });
   expect(readDataDir("", { GUACAMOLE_DATA_DIR: "/y" })).toEqual({ ok: true, value: "/y" });
+  expect(dataDirIn(null, { GUACAMOLE_DATA_DIR: "/y" })).toEqual({ ok: true, value: "/y" });
   expect(readDataDir("data-dir = 5", {}).ok).toBe(false);
 });
 

@@ -60,7 +60,8 @@ function offline(over: Partial<RecoverPorts> = {}): {
 } {
   const asked: string[] = [];
   const recover: RecoverPorts = {
-    dataDirOf: async (configPath) => ok(`/named-by${configPath}`),
+    dataDirOf: async (configPath) =>
+      ok(configPath === null ? "/var/lib/guacamole" : `/named-by${configPath}`),
     inspect: async (dataDir) => {
       asked.push(`inspect ${dataDir}`);
       return ok(inspection("m3"));
