@@ -20,8 +20,8 @@ import { installationOf } from "../postgres/versions.ts";
 import { storePaths } from "../store/marker.ts";
 import { keyKeptElsewhere, storeKeyPathOf } from "../store/store-key.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
-import { defaultSocketPath } from "../supervisor/supervise.ts";
 import type { PostgresConfig } from "./config/config.ts";
+import { mayBeSidecar } from "./config/sidecar.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { readMemberTls } from "./members/member-files.ts";
 import { tryPort } from "./process/try-port.ts";
@@ -40,7 +40,6 @@ export function supervisorStart(
   { config, environment, selfCommand }: MemberProcessOptions,
   postgres: PostgresConfig,
 ): SupervisorLinkOptions["start"] {
-  const isNamed = config.supervisorSocket !== defaultSocketPath(postgres.dataDir);
   const installation = installationOf(
     postgres.binDir,
     environment["PATH"] ?? "",
@@ -52,7 +51,7 @@ export function supervisorStart(
     const command = [...selfCommand, "supervise", ...watchdog];
     return { command, binDirectory: installation.value.binDirectory };
   }
-  if (postgres.binDir === null && isNamed) return null;
+  if (mayBeSidecar(config)) return null;
   throw new CannotStart(installation.error);
 }
 

@@ -10,13 +10,14 @@ import { installationOf } from "../../postgres/versions.ts";
 import type { Environment, MemberConfig } from "../config/config.ts";
 import { loadMemberConfig, USUAL_CONFIG } from "../config/config-file.ts";
 import { formatHostPort } from "../config/host-port.ts";
+import { mayBeSidecar } from "../config/sidecar.ts";
 import { systemClock } from "../process/system-clock.ts";
 import { examineBackups } from "./backups.ts";
 import { examineClock } from "./clock.ts";
 import { examineDisk } from "./disk.ts";
 import { examineFiles } from "./files.ts";
 import { examineFormerWays } from "./former-ways.ts";
-import { examineAddresses, examinePorts } from "./network.ts";
+import { examineAddresses, examinePorts, examineSupervisor } from "./network.ts";
 import { examinePooler } from "./pooler.ts";
 import { examineData, examinePrograms, examineWatchdog } from "./postgres.ts";
 import { examineRemoveIpc } from "./remove-ipc.ts";
@@ -32,6 +33,8 @@ export async function examineHost(
     environment["PATH"] ?? "",
     config?.postgres == null ? null : majorOfData(config.postgres.dataDir),
   );
+  if (config !== null && !installation.ok && mayBeSidecar(config))
+    return [...findings, ...(await examineSidecar(config))];
   const isWitness = config !== null && config.postgres === null;
   const programs = isWitness ? [] : [examinePrograms(installation)];
   if (config === null) return [...findings, ...programs, examineClock()];
@@ -57,6 +60,18 @@ export async function examineHost(
   ];
 }
 
+/** PostgreSQL's programs, port, pooler and backups are in another container, and cannot be seen from here. */
+async function examineSidecar(config: MemberConfig): Promise<readonly HostFinding[]> {
+  return [
+    await examineSupervisor(config.supervisorSocket),
+    await examineDisk("member's disk", config.dataDir),
+    ...examineFiles(config, systemClock.wallMs()),
+    ...(await examinePorts({ ...config, postgres: null })),
+    ...(await examineAddresses(config)),
+    examineClock(),
+  ];
+}
+
 function examineConfig(
   configPath: string | null,
   environment: Environment,
@@ -64,7 +79,12 @@ function examineConfig(
   const subject = "configuration";
   const loaded = loadMemberConfig(configPath, environment);
   if (!loaded.ok) {
-    const hint = configPath === null && !existsSync(USUAL_CONFIG) ? `There is no ${USUAL_CONFIG}.` : null;
+    const inPod =
+      environment["KUBERNETES_SERVICE_HOST"] === undefined
+        ? ""
+        : " In a pod, run this in the container 'member'.";
+    const hint =
+      configPath === null && !existsSync(USUAL_CONFIG) ? `There is no ${USUAL_CONFIG}.${inPod}` : null;
     const findings = loaded.error.map((detail): HostFinding => ({ subject, state: "wrong", detail, hint }));
     return { config: null, findings };
   }

@@ -51,6 +51,19 @@ export async function examinePorts(config: MemberConfig): Promise<readonly HostF
   return [{ subject, state: "good", detail, hint: null }];
 }
 
+/** Of a member that lacks PostgreSQL's programs, and waits for another container. */
+export async function examineSupervisor(socket: string): Promise<HostFinding> {
+  const subject = "PostgreSQL";
+  if (await answers(socket)) {
+    const detail = `its supervisor listens on ${socket}; its container is not checked`;
+    return { subject, state: "good", detail, hint: null };
+  }
+  const detail = `its programs are not here, and no supervisor listens on ${socket}`;
+  const hint =
+    "Start PostgreSQL's container with that directory as a shared volume, or install PostgreSQL here.";
+  return { subject, state: "wrong", detail, hint };
+}
+
 function portsOf(listens: readonly (HostPort | null)[]): string {
   return listens.flatMap((listen) => (listen === null ? [] : [listen.port])).join(", ");
 }

@@ -7,6 +7,7 @@ import type { ClusterId } from "../../../src/base/ids.ts";
 import type { HostFinding } from "../../../src/cli/members/host-finding.ts";
 import { judgeDisk } from "../../../src/main/doctor/disk.ts";
 import { examineHost } from "../../../src/main/doctor/examine-host.ts";
+import { examineSupervisor } from "../../../src/main/doctor/network.ts";
 import { selfSigned } from "../../../src/peer/certificates.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
@@ -181,6 +182,13 @@ describe("doctor on a host", () => {
     if (process.getuid?.() !== 0) return;
     const findings = await examine({ GUACAMOLE_POSTGRES_USER: "nobody-at-all" });
     expect(told(findings, "PostgreSQL's data")).toStartWith("wrong: there is no system user 'nobody-at-all'");
+  });
+
+  test("asks only for a supervisor where PostgreSQL is in another container", async () => {
+    const socket = join(root, "supervisor.sock");
+    expect(await examineSupervisor(socket)).toMatchObject({ state: "wrong" });
+    await taken(socket);
+    expect(await examineSupervisor(socket)).toMatchObject({ state: "good" });
   });
 
   test("checks as much as it can without a configuration", async () => {
