@@ -19,6 +19,8 @@ export interface FoundingView {
   readonly size: number;
   /** Where the cluster has a backup. Null: none is configured. */
   readonly backup: string | null;
+  /** Why the cluster may live on elsewhere, and the way out, as a clause. Null: nothing shows that. */
+  readonly formerCluster: string | null;
   /** One entry for each address. */
   readonly heard: readonly Heard[];
 }
@@ -81,6 +83,7 @@ function found(view: FoundingView, present: readonly Present[]): FoundingStep {
     return ask(
       `all hosts are empty, but the cluster has a backup (${view.backup}): run 'guacamole recover from-backup --key FILE' on one host, or 'guacamole form' to start without it`,
     );
+  if (view.formerCluster !== null) return ask(`all hosts that answer are empty, but ${view.formerCluster}`);
   // The choice is random and not by name: no host is special, and a host that lost its disk counts as a new one.
   const [first = ""] = members.map(({ instance }) => instance).toSorted();
   const isAgreed = members.every(({ standing }) => standing.kind === "empty" && standing.appoints === first);

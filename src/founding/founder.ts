@@ -38,6 +38,8 @@ export interface FounderOptions {
   readonly log: Log;
   /** This member's present state. `entering`: it is forming, joining or starting. */
   readonly member: () => null | "entering" | FoundMember;
+  /** Looks outside the hosts for a sign that this cluster has existed before: see `FoundingView`. */
+  readonly formerCluster: () => Promise<string | null>;
   /** Sends a request to this member's own API, with all rights. */
   readonly asOwner: (
     method: "GET" | "POST" | "PUT" | "DELETE",
@@ -115,7 +117,9 @@ export class Founder {
     const { config, instance } = this.#options;
     const { clusterName, size, backup } = config;
     const heard = await this.#hearAll();
-    const step = decideFounding({ instance, clusterName, size, backup, heard });
+    const areEmpty = heard.every(({ presence }) => presence?.standing.kind === "empty");
+    const formerCluster = areEmpty ? await this.#options.formerCluster() : null;
+    const step = decideFounding({ instance, clusterName, size, backup, formerCluster, heard });
     this.#appoints = step.kind === "wait" ? step.appoints : null;
     switch (step.kind) {
       case "wait":
@@ -235,6 +239,8 @@ export class Founder {
     const member = this.#options.member();
     if (member === null || member === "entering")
       return { kind: "refused", why: `${this.#options.name} belongs to no cluster yet` };
+    if (member.consensus.raft.leaderId === null)
+      return { kind: "refused", why: `${this.#options.name} knows no leader: see 'guacamole status' there` };
     const replaces = decideAdmission(member.consensus.state, newcomer, there);
     if (!replaces.ok) return { kind: "refused", why: replaces.error };
     const made = await this.#options.asOwner("POST", "/v1/members", {

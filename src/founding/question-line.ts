@@ -4,6 +4,7 @@ import { lookup } from "node:dns/promises";
 import { messageOf } from "../base/message-of.ts";
 import { parseJson } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
+import { whyNoAnswer } from "../base/why-no-answer.ts";
 import { type Answer, parseAnswer, parseQuestion, type Question } from "./presence.ts";
 import type { Seal } from "./sealed.ts";
 
@@ -35,7 +36,7 @@ export async function askMember(
     if (!response.ok) return err(whyRefused(response.status, text));
     answered = (parseJson(text) as { answer: string }).answer;
   } catch (error) {
-    return err(`nothing answers (${codeOf(error)})`);
+    return err(`nothing answers (${whyNoAnswer(error)})`);
   }
   const opened = seal.open(answered, asked);
   return opened === null ? err("the host that answers has another [cluster] secret") : parseAnswer(opened);
@@ -75,11 +76,6 @@ export async function resolveAddresses(
   } catch (error) {
     return err(`the name cannot be resolved: ${messageOf(error)}`);
   }
-}
-
-/** The code of the error, because the runtime's messages talk about URLs. */
-function codeOf(error: unknown): string {
-  return error instanceof Error && "code" in error ? String(error.code) : String(error);
 }
 
 function whyRefused(status: number, text: string): string {

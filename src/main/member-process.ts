@@ -35,6 +35,7 @@ import { type SyslogForwarder, syslogForwarderOf } from "./history/syslog-forwar
 import { firstTls, readOwnCertificate } from "./identity/api-certificate.ts";
 import { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
 import type { OwnCertificateFiles } from "./identity/own-certificate.ts";
+import { requireHomeNamespace } from "./kubernetes/home-namespace.ts";
 import { linkSupervisor, stopForGood, supervisorStart } from "./local-postgres.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { Enrolment } from "./members/enrolment.ts";
@@ -267,6 +268,8 @@ export class MemberProcess {
 
   async #startControlPlane(memberId: MemberId, readyFromIndex: LogIndex): Promise<void> {
     this.#memberId = memberId;
+    const { kubernetes, dataDir } = this.#options.config;
+    if (kubernetes !== null) requireHomeNamespace(dataDir, memberId, this.#recoveryEpoch);
     const api = defined(this.#api, "the API listens before the control plane starts");
     this.#plane = await startControlPlane(this.#options, {
       memberId,

@@ -1,6 +1,6 @@
-import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { whyNoAnswer } from "../../base/why-no-answer.ts";
 import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
 import { memberIdOf } from "../../cluster/identity/common-name.ts";
 import { askWhenAwake } from "../http/away.ts";
@@ -85,7 +85,7 @@ export async function requestAdmission(
     return refuse(
       504,
       "unknown-outcome",
-      `The result is unknown: the member at ${address} may have admitted this one (${describeFailure(error)}).`,
+      `The result is unknown: the member at ${address} may have admitted this one (${whyNoAnswer(error)}).`,
       "Check with 'guacamole member list' there. If this member is missing, join again; if the token is used, create a new one.",
     );
   }
@@ -112,7 +112,7 @@ export async function fetchCa(
     return refuse(
       502,
       "peer-unreachable",
-      `Nothing answers at ${address} (${describeFailure(error)}); nothing was changed.`,
+      `Nothing answers at ${address} (${whyNoAnswer(error)}); nothing was changed.`,
       "Give the host and port of a member's API. The default port is 8008.",
     );
   }
@@ -162,10 +162,4 @@ const UNTRUSTED = /^(DEPTH_ZERO|UNABLE_TO|SELF_SIGNED|CERT_|ERR_TLS)/;
 /** The TLS handshake failed because of the certificate, so the request was never sent. */
 export function isUntrusted(error: unknown): boolean {
   return error instanceof Error && "code" in error && UNTRUSTED.test(String(error.code));
-}
-
-/** The code of the error if it has one, because the runtime's messages talk about URLs. */
-export function describeFailure(error: unknown): string {
-  if (error instanceof Error && "code" in error && typeof error.code === "string") return error.code;
-  return messageOf(error);
 }

@@ -3,13 +3,14 @@ import type { TSchema } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { whyNoAnswer } from "../../base/why-no-answer.ts";
 import { checkIdentMap, checkRule } from "../../cluster/hba/hba-rule.ts";
 import type { SiteAnswer, SiteFailure, SiteRequest } from "../../cluster/site/exchange.ts";
 import type { Link } from "../../cluster/site/link.ts";
 import type { HandoverNeeds, Readiness } from "../../cluster/site/readiness.ts";
 import { CLUSTER_SERVER_NAME } from "../http/credential.ts";
 import { SPEC_BYTES_MAX } from "../http/spec-size.ts";
-import { describeFailure, isUntrusted, whyNoMember } from "../members/request-admission.ts";
+import { isUntrusted, whyNoMember } from "../members/request-admission.ts";
 import { credentialOf } from "./link-credential.ts";
 import { SiteAnswerSchema } from "./link-documents.ts";
 
@@ -51,9 +52,7 @@ export async function callSite<Answer>(call: SiteCall): Promise<Result<Answer, C
     return ok(Value.Clean(call.answer, value) as Answer);
   } catch (error) {
     if (isUntrusted(error)) return failure("it cannot prove that it belongs to the other site");
-    return failure(
-      error instanceof Error && error.name === "TimeoutError" ? "no answer in time" : describeFailure(error),
-    );
+    return failure(whyNoAnswer(error));
   }
 }
 

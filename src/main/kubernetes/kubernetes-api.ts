@@ -1,10 +1,10 @@
 /** Reads and replaces single objects in Kubernetes, as the pod's service account. */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { shortened } from "../../base/shortened.ts";
+import { whyNoAnswer } from "../../base/why-no-answer.ts";
 import type { KubernetesConfig } from "./kubernetes-config.ts";
 
 const COLLECTIONS = {
@@ -43,7 +43,7 @@ export interface KubernetesApi {
 
 /** A change of the primary waits behind a request that hangs. */
 const DEADLINE_MS = 3_000;
-const ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount";
+export const ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 export function kubernetesApi({ apiAddress }: KubernetesConfig): KubernetesApi {
   const send = async (
@@ -76,10 +76,9 @@ export function kubernetesApi({ apiAddress }: KubernetesConfig): KubernetesApi {
       const { status } = response;
       return err({ status, why: `Kubernetes' API answers ${status} (${shortened(messageIn(text))})` });
     } catch (error) {
-      return err({
-        status: null,
-        why: `Kubernetes' API at ${apiAddress} cannot be used (${causeOf(error)})`,
-      });
+      // The message of a file's error names the file.
+      const cause = error instanceof Error && "syscall" in error ? error.message : whyNoAnswer(error);
+      return err({ status: null, why: `Kubernetes' API at ${apiAddress} cannot be used (${cause})` });
     }
   };
   return {
@@ -91,13 +90,6 @@ export function kubernetesApi({ apiAddress }: KubernetesConfig): KubernetesApi {
 /** Only the message: anything else may be the contents of a Secret. */
 function messageIn(text: string): string {
   return /"message":\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1]?.replaceAll('\\"', "'") ?? "no message";
-}
-
-/** The runtime's messages about connections talk about URLs and typos. */
-function causeOf(error: unknown): string {
-  if (!(error instanceof Error)) return messageOf(error);
-  if (error.name === "TimeoutError") return `no answer within ${DEADLINE_MS / 1_000} s`;
-  return "code" in error && !("syscall" in error) ? String(error.code) : error.message;
 }
 
 /** What a person can do about it. */

@@ -13,12 +13,13 @@ export class KubernetesLoops {
 
   constructor(watcher: Watcher, config: KubernetesConfig, asOwner: FounderOptions["asOwner"]) {
     const { podIp, primaryService, standbyService, wantedSecret } = config;
-    const api = kubernetesApi(config);
     this.#ip = podIp;
     this.#loops = [
-      ...(primaryService === null ? [] : [new ServiceLoop(watcher, api, "primary", primaryService)]),
-      ...(standbyService === null ? [] : [new ServiceLoop(watcher, api, "standbys", standbyService)]),
-      ...(wantedSecret === null ? [] : [new WantedLoop(watcher, api, wantedSecret, asOwner)]),
+      ...(primaryService === null ? [] : [new ServiceLoop(watcher, config, "primary", primaryService)]),
+      ...(standbyService === null ? [] : [new ServiceLoop(watcher, config, "standbys", standbyService)]),
+      ...(wantedSecret === null
+        ? []
+        : [new WantedLoop(watcher, kubernetesApi(config), wantedSecret, asOwner)]),
     ];
   }
 

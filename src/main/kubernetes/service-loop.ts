@@ -10,8 +10,9 @@ import {
   type SliceView,
 } from "../../decision/kubernetes/decide-slice.ts";
 import { snapshotOf, type Watcher } from "../monitoring/watcher.ts";
-import { hintOn, type KubernetesApi, type KubernetesFailure } from "./kubernetes-api.ts";
-import { CLUSTER_ANNOTATION, readSlice, withSlice } from "./slice-object.ts";
+import { hintOn, type KubernetesApi, type KubernetesFailure, kubernetesApi } from "./kubernetes-api.ts";
+import type { KubernetesConfig } from "./kubernetes-config.ts";
+import { forgetCommand, readSlice, withSlice } from "./slice-object.ts";
 
 /** Somebody else may change the slice. */
 const LOOK_MS = 5_000;
@@ -22,6 +23,7 @@ const UNSEEN: Slice = { stamp: null, endpoints: [] };
 
 export class ServiceLoop {
   readonly #watcher: Watcher;
+  readonly #config: KubernetesConfig;
   readonly #api: KubernetesApi;
   readonly #role: ServiceRole;
   readonly #name: string;
@@ -31,9 +33,10 @@ export class ServiceLoop {
   #failures = 0;
   #problem: { readonly why: string; readonly hint: string } | null = null;
 
-  constructor(watcher: Watcher, api: KubernetesApi, role: ServiceRole, name: string) {
+  constructor(watcher: Watcher, config: KubernetesConfig, role: ServiceRole, name: string) {
     this.#watcher = watcher;
-    this.#api = api;
+    this.#config = config;
+    this.#api = kubernetesApi(config);
     this.#role = role;
     this.#name = name;
     this.#loop = new WakeableLoop(watcher.clock, () => this.#turn());
@@ -98,7 +101,7 @@ export class ServiceLoop {
     if (!this.#leads()) return 0;
     const decision = decideSlice(this.#view(), this.#role, this.#seen);
     if (decision.reason === "other-cluster" || decision.reason === "newer-leader") {
-      const forget = `kubectl -n ${found.value.metadata.namespace} annotate endpointslice ${this.#name} ${CLUSTER_ANNOTATION}-`;
+      const forget = forgetCommand(this.#config, found.value);
       const why =
         decision.reason === "other-cluster"
           ? `it belongs to another cluster, whose member ${decision.writer} wrote it`

@@ -1,9 +1,19 @@
 /** An EndpointSlice as Kubernetes has it, and as the decision sees it. */
 import type { Slice } from "../../decision/kubernetes/decide-slice.ts";
 import type { KubernetesObject } from "./kubernetes-api.ts";
+import type { KubernetesConfig } from "./kubernetes-config.ts";
 
 /** Without it a slice counts as not written yet. */
-export const CLUSTER_ANNOTATION = "guacamole/cluster";
+const CLUSTER_ANNOTATION = "guacamole/cluster";
+
+/** Frees the Services for another cluster. */
+export function forgetCommand(
+  { primaryService, standbyService }: KubernetesConfig,
+  { metadata }: KubernetesObject,
+): string {
+  const names = [primaryService, standbyService].filter((name) => name !== null).join(" ");
+  return `kubectl -n ${metadata.namespace} annotate endpointslice ${names} ${CLUSTER_ANNOTATION}-`;
+}
 
 export function readSlice({ metadata: { annotations = {} }, endpoints }: KubernetesObject): Slice {
   const clusterId = annotations[CLUSTER_ANNOTATION];

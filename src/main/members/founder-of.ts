@@ -5,6 +5,7 @@ import type { Api } from "../../api/server/create-api.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok } from "../../base/result.ts";
 import { Founder, type FounderOptions } from "../../founding/founder.ts";
+import { formerCluster } from "../kubernetes/former-cluster.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 import { newId } from "../process/system-random.ts";
 
@@ -23,6 +24,7 @@ export function founderOf(
     clock,
     log,
     member,
+    formerCluster: async () => (config.kubernetes === null ? null : formerCluster(config.kubernetes)),
     asOwner: ownerOf(api, 'init = "auto"'),
   });
 }

@@ -147,6 +147,7 @@ export class FoundingWorld {
       clusterName: "orders",
       size: host.listed.length,
       backup: null,
+      formerCluster: null,
       heard,
     });
     host.appoints = step.kind === "wait" ? step.appoints : null;

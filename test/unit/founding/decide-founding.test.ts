@@ -24,7 +24,14 @@ const member = (clusterId: string, isInitialized: boolean): Standing => ({
 });
 
 function decide(heardOf: readonly Heard[], over: Partial<FoundingView> = {}) {
-  const view = { instance: "i1", clusterName: "orders", size: 3, backup: null, heard: heardOf };
+  const view = {
+    instance: "i1",
+    clusterName: "orders",
+    size: 3,
+    backup: null,
+    formerCluster: null,
+    heard: heardOf,
+  };
   return decideFounding({ ...view, ...over });
 }
 
@@ -59,6 +66,7 @@ describe("an empty member", () => {
     ["it is not in the list", ALL, { instance: "i9" }, { kind: "wait" }],
     ["somebody is starting", [...ALL, heard(presence("m4", { kind: "entering" }))], {}, { kind: "wait" }],
     ["there is a backup", ALL, { backup: "s3://orders" }, { kind: "ask" }],
+    ["a Service has had a cluster", ALL, { formerCluster: "it has had one" }, { kind: "ask" }],
     [
       "two have the same name",
       [...ALL, heard({ ...presence("m1"), instance: "i9" })],

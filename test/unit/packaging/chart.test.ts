@@ -36,6 +36,7 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
     [{ existingSecret: "" }, "kubectl -n default create secret generic orders"],
     [{ members: 2 }, "/members"],
     [{ replicas: 5 }, "replicas"],
+    [{ recover: ["m1"] }, "such as orders-0"],
   ])("refuses %j", (values, words) => {
     expect(render(values).error).toContain(words);
   });

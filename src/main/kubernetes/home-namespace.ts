@@ -1,0 +1,34 @@
+/**
+ * A member stays in its namespace. On a copy of its volume in another one it would reach the original members, and while its original
+ * restarts it would take that one's place.
+ */
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { MemberId } from "../../base/ids.ts";
+import { EXIT_REMOVED } from "../../consensus/worker-protocol.ts";
+import { writeDurably } from "../../disk/durable-file.ts";
+import { CannotStart } from "../member-options.ts";
+import { ACCOUNT_DIR } from "./kubernetes-api.ts";
+
+/**
+ * Notes the pod's namespace at a member's first start, and again after a recovery: its cluster is another one then.
+ *
+ * @throws {CannotStart} in another namespace.
+ */
+export function requireHomeNamespace(dataDir: string, memberId: MemberId, recoveryEpoch: number): void {
+  const [file, member] = [join(dataDir, "namespace"), `${memberId}/${recoveryEpoch}`];
+  const here = textOf(join(ACCOUNT_DIR, "namespace"));
+  if (here === "")
+    throw new CannotStart(`${ACCOUNT_DIR}/namespace is missing: mount the pod's service account there`);
+  const [home, notedFor] = textOf(file).split(" ");
+  if (notedFor !== member) writeDurably(file, `${here} ${member}\n`);
+  else if (home !== here)
+    throw new CannotStart(
+      `this volume belongs to a member in the namespace ${home}, and would disturb its cluster from ${here}. For a copy of the data, restore a backup. If that cluster has ended and moves here, see 'guacamole recover --help'`,
+      EXIT_REMOVED,
+    );
+}
+
+function textOf(path: string): string {
+  return existsSync(path) ? readFileSync(path, "utf8").trim() : "";
+}
