@@ -2,13 +2,24 @@
 import { expect } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import postgres from "postgres";
+import { parse } from "yaml";
+import { blocksOf } from "../manual/runner/blocks.ts";
 import { describeStory, LOGIN } from "../support/cluster-story.ts";
+import { DOCUMENTS } from "../support/documents.ts";
 import { ChartCluster, IMAGE, NAMESPACE } from "../support/kubernetes/chart-cluster.ts";
 import type { PlayedService } from "../support/kubernetes/played-service.ts";
 
-const declared = { roles: { ledger: { login: true } }, databases: { ledger: { owner: "ledger" } } };
+const BLOCKS = DOCUMENTS.filter(({ path }) => path === "docs/kubernetes.md").flatMap(blocksOf);
+const block = (name: string) =>
+  BLOCKS.find(({ mark }) => mark.kind === "run" && mark.name === name)?.text ?? "false";
+
+const VALUES = parse(block("values"));
+const declared = {
+  roles: { ...VALUES.spec.declared.roles, ledger: { login: true } },
+  databases: { ...VALUES.spec.declared.databases, ledger: { owner: "ledger" } },
+};
 const specWith = (parameters: object) => ({ declared, postgres: { parameters: { cluster: parameters } } });
-const FIRST = { spec: specWith({ work_mem: "5MB" }) };
+const FIRST = { ...VALUES, spec: specWith({ work_mem: "5MB" }) };
 const LATER = { ...FIRST, image: { ...IMAGE, tag: "second" }, pooler: { enabled: true } };
 
 async function guacamole(story: ChartCluster, ...args: readonly string[]): Promise<string> {
@@ -43,7 +54,7 @@ async function settle(story: ChartCluster, size = 3): Promise<string> {
     const ready = await story.run(
       "kubectl get statefulset orders -o jsonpath='{.status.readyReplicas} {.status.replicas}'",
     );
-    const isCalm = warnings.length === 0 && story.nodes.pods.every(({ isEnding }) => !isEnding);
+    const isCalm = warnings.length === 0 && story.pods.every(({ isEnding }) => !isEnding);
     return (
       isCalm &&
       ready === `${size} ${size}` &&
@@ -62,7 +73,24 @@ const untilWarned = async (story: ChartCluster, code: string, words: string) => 
   return find(await story.seen(`status warns: ${words}`, (seen) => find(seen) !== undefined));
 };
 
-const uidsOf = (story: ChartCluster) => story.nodes.pods.map(({ pod }) => pod.metadata.uid);
+const commandIn = (advice = "") => /'(kubectl [^']*)'/.exec(advice)?.[1] ?? "false";
+
+/** By the manual's recipe. The first of the pods becomes primary. */
+async function recover(story: ChartCluster, first: string, ...others: readonly string[]): Promise<void> {
+  const [stop = "", dryRun = "", force = "", ...rest] = block("recover")
+    .replaceAll("orders-0", first)
+    .split("\n");
+  story.writeValues(JSON.stringify(LATER));
+  await story.run(stop.replace(first, [first, ...others].join()));
+  // With more words after it, the data was not looked at.
+  expect(await story.run(dryRun)).toContain(`PostgreSQL of ${first} as primary. `);
+  await story.run(force);
+  for (const other of others)
+    await story.run(`kubectl exec ${other}-recover -- mv /var/lib/postgresql/guacamole/member{,-old}`);
+  await story.run(rest.join("\n"));
+}
+
+const uidsOf = (story: ChartCluster) => story.pods.map(({ pod }) => pod.metadata.uid);
 
 describeStory(
   "the Helm chart",
@@ -70,8 +98,13 @@ describeStory(
   (part) => {
     part("gives three members with the spec, on three nodes, under the profile restricted", async (story) => {
       await story.prepare();
-      expect(await story.helm(FIRST)).not.toContain("Warning");
-      expect(new Set(story.nodes.pods.map(({ pod }) => pod.spec.nodeName)).size).toBe(3);
+      story.writeValues(block("values"));
+      expect(await story.run(block("install"), "a password of app")).not.toContain("Warning");
+      await story.helm(FIRST);
+      await story.until("the ledger's role is declared", async () =>
+        (await guacamole(story, "spec", "export")).includes("ledger"),
+      );
+      expect(new Set(story.pods.map(({ pod }) => pod.spec.nodeName)).size).toBe(3);
       const set = `echo ${LOGIN.password} | guacamole role password ledger --stdin`;
       expect(await story.pod("orders-0").exec("postgres", "sh", "-c", set)).toMatchObject({ exitCode: 0 });
       await story.writeTo([
@@ -99,6 +132,28 @@ describeStory(
       ).toMatchObject({ exitCode: 1 });
     });
 
+    part("passes doctor in the member's container, and names that container in the other", async (story) => {
+      const doctor = (container: string) => story.pod("orders-0").exec(container, "guacamole", "doctor");
+      expect(await doctor("member")).toEqual({
+        exitCode: 0,
+        output: expect.stringContaining("its supervisor listens"),
+      });
+      expect((await doctor("postgres")).output).toContain("the container 'member'");
+    });
+
+    part("gives metrics for the token and the CA that the manual puts into a Secret", async (story) => {
+      await story.run(block("metrics"));
+      const { data } = JSON.parse(await story.run("kubectl get secret orders-metrics -o json"));
+      const response = await fetch(`https://${story.pod("orders-1").host.address}:8008/metrics`, {
+        headers: { authorization: `Bearer ${atob(data.token)}` },
+        tls: {
+          ca: atob(data["ca.crt"]),
+          serverName: `orders-1.orders-members.${NAMESPACE}.svc.cluster.local`,
+        },
+      });
+      expect(await response.text()).toContain("# TYPE guacamole_");
+    });
+
     part("leads the writer through a killed pod", async (story) => {
       const lost = await settle(story);
       await story.pod(lost).kill();
@@ -116,7 +171,7 @@ describeStory(
         const primary = await settle(story);
         const before = await changesOfPrimary(story);
         const node = story.pod(primary).pod.spec.nodeName;
-        const other = story.nodes.pods.find(({ pod }) => pod.metadata.name !== primary)?.pod.spec.nodeName;
+        const other = story.pods.find(({ pod }) => pod.metadata.name !== primary)?.pod.spec.nodeName;
         await story.run(`kubectl cordon node{1..6}; kubectl drain ${node} --delete-emptydir-data`);
         expect(
           (await story.api.shell(`kubectl drain ${other} --delete-emptydir-data --timeout 2s`)).output,
@@ -132,7 +187,10 @@ describeStory(
     part("is upgraded with one switchover at most for each pod, and gets poolers", async (story) => {
       const [before, pods] = [await changesOfPrimary(story), uidsOf(story)];
       for (const kind of ["sidecar", "postgres"])
-        story.images.podman("tag", ...["first", "second"].map((tag) => `${IMAGE.repository}:${tag}-${kind}`));
+        story.images.podman(
+          "tag",
+          ...[IMAGE.tag, "second"].map((tag) => `${IMAGE.repository}:${tag}-${kind}`),
+        );
       await story.helm(LATER);
       await story.run("kubectl rollout status statefulset orders");
       await settle(story);
@@ -188,7 +246,7 @@ describeStory(
           metadata: { annotations: { "guacamole/cluster": "other", "guacamole/writer": "other-0" } },
         });
         const warning = await untilWarned(story, "kubernetes-not-kept", "another cluster");
-        await story.run(/'(kubectl .*)'/.exec(warning?.hint ?? "")?.[1] ?? "false");
+        await story.run(commandIn(warning?.hint));
         await settle(story);
       },
     );
@@ -215,6 +273,21 @@ describeStory(
       await settle(story);
     });
 
+    part("is recovered from a standby's volume when the two others are lost", async (story) => {
+      const primary = await settle(story);
+      const [survivor = "", standby = ""] = story.service("orders-standbys").names;
+      // From here on, each acknowledged row is on the survivor.
+      await story.pod(standby).kill();
+      await story.untilWritesGoOn();
+      await story.pod(primary).kill();
+      await story.run(
+        `kubectl delete pvc data-${primary} data-${standby} --wait=false; kubectl delete pod ${primary} ${standby} --force`,
+      );
+      await story.untilLogged(primary, `${survivor} knows no leader`);
+      await recover(story, survivor);
+      expect(await settle(story)).toBe(survivor);
+    });
+
     part("grows to five, and shrinks to three while the primary is one that goes", async (story) => {
       const pods = uidsOf(story);
       await story.helm({ ...LATER, members: 5 });
@@ -234,18 +307,56 @@ describeStory(
       async (story) => {
         await story.helm({ ...LATER, members: 4 }, "");
         const warning = await untilWarned(story, "kubernetes-not-kept", "orders-3, which was removed");
-        await story.run(/'(kubectl .*)'/.exec(warning?.hint ?? "")?.[1] ?? "false");
+        await story.run(commandIn(warning?.hint));
         await settle(story, 4);
       },
     );
 
     part("comes back with its data after helm uninstall, and never had an older epoch", async (story) => {
       await story.run("helm uninstall orders --wait");
-      await story.until("no pod runs", async () => story.nodes.pods.length === 0);
+      await story.until("no pod runs", async () => story.pods.length === 0);
       await story.helm({ ...LATER, members: 4 });
       await settle(story, 4);
       const { epochs } = story.service("orders-primary");
       expect(epochs).toEqual(epochs.toSorted((one, other) => one - other));
+    });
+
+    part("starts no copy of its volumes in another namespace, until that is recovered", async (story) => {
+      const primary = await settle(story, 4);
+      const first = primary === "orders-0" ? "orders-1" : "orders-0";
+      await guacamole(story, "switchover", "--to", first);
+      await settle(story, 4);
+      const copied = [first, "orders-2"].map((name) => story.pod(name));
+      const secret = await story.run("kubectl get secret orders -o jsonpath={.data.cluster-secret}");
+      await story.enterNew("copy");
+      await story.run(`kubectl create secret generic orders --from-literal cluster-secret=${atob(secret)}`);
+      await story.until(
+        "the writer has left",
+        async () => story.service("orders-primary").names.length === 0,
+      );
+      for (const pod of copied) await pod.kill();
+      for (const each of copied) await story.restoreVolume(each.pod.metadata.name, each.placeOf("data"));
+      // Their originals are down, so the rest of that cluster would take the copies for them.
+      await story.helm(LATER, "");
+      for (const name of [first, "orders-2"]) {
+        await story.untilLogged(name, `belongs to a member in the namespace ${NAMESPACE}`);
+        expect(
+          (await story.pod(name).exec("postgres", "sh", "-c", "grep -lx postgres /proc/*/comm")).output,
+        ).toBe("");
+      }
+      await story.run(
+        `kubectl -n ${NAMESPACE} delete statefulset orders; kubectl -n ${NAMESPACE} delete pod --all --force`,
+      );
+      await recover(story, first, "orders-2");
+      expect(await settle(story)).toBe(first);
+    });
+
+    part("forms no empty cluster behind its Services, until the printed command is run", async (story) => {
+      await story.ledger.stop();
+      for (const pod of story.pods) await pod.kill();
+      await story.run("kubectl delete pvc --all --wait=false; kubectl delete pod --all --force");
+      await story.run(commandIn(await story.untilLogged("orders-0", "has had a cluster")));
+      await story.untilWhole();
     });
   },
   ChartCluster.refusal(),

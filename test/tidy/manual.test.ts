@@ -21,6 +21,10 @@ function flawsOf(document: SourceFile): readonly string[] {
     if (mark.kind === "not run") return null;
     if (blocks.filter((other) => other.mark.kind === "run" && other.mark.name === mark.name).length > 1)
       return `another block is called '${mark.name}'`;
+    if (mark.test.includes("/")) {
+      const elsewhere = readTypeScript("test").find(({ path }) => path === `test/${mark.test}.test.ts`);
+      return elsewhere?.text.includes(`block("${mark.name}")`) ? null : `${mark.test} does not run it`;
+    }
     const file = `test/manual/${mark.test}.test.ts`;
     const isThere = TESTS.some(({ path, text }) => path === file && text.includes("describeManual("));
     return isThere ? null : `there is no ${file} with describeManual`;

@@ -2,7 +2,7 @@
  * The fenced blocks of a page, and what the comment on the line before each says of it:
  *
  *     <!-- run: form -->                    test/manual/PAGE.test.ts runs it (or compares it, if it is a sample output), as 'form'
- *     <!-- run by pgbackrest: archive -->   test/manual/pgbackrest.test.ts does
+ *     <!-- run by pgbackrest: archive -->   test/manual/pgbackrest.test.ts does; with a folder, as packages/kubernetes, a test elsewhere
  *     <!-- not run: a diagram -->           nobody does, for this reason
  */
 import { basename } from "node:path";
@@ -52,7 +52,7 @@ export function blocksOf({ path, text }: SourceFile): readonly Block[] {
 function markOf(comment: string, pagesTest: string): Mark {
   const [, why] = /^not run: (\S.*)$/.exec(comment) ?? [];
   if (why !== undefined) return { kind: "not run", why };
-  const [, test = pagesTest, name] = /^run(?: by ([a-z0-9-]+))?: ([a-z0-9-]+)$/.exec(comment) ?? [];
+  const [, test = pagesTest, name] = /^run(?: by ([a-z0-9/-]+))?: ([a-z0-9-]+)$/.exec(comment) ?? [];
   return name === undefined ? { kind: "none" } : { kind: "run", name, test };
 }
 

@@ -99,6 +99,11 @@ export class PodImages {
     return Bun.spawn(this.#command(args), { env: this.#environment, stdout: output, stderr: output }).exited;
   }
 
+  /** The same as the first words of a line for a shell. */
+  get inShell(): string {
+    return ["env", `HOME=${this.#directory}`, ...this.#command([])].map((word) => `'${word}'`).join(" ");
+  }
+
   /** Ends all containers, and removes the directory. */
   async remove(): Promise<void> {
     this.podman("rm", "--all", "--force", "--time=0");

@@ -2,21 +2,25 @@
 import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { version } from "../../../package.json";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import { ApiClient } from "../../../src/cli/client/client.ts";
 import { ClusterStory } from "../cluster-story.ts";
 import { NamespaceNetwork } from "../hosts/network-namespaces.ts";
 import { PodImages } from "../hosts/pod-images.ts";
 import { remember, removed } from "../runner/left-behind.ts";
+import { ROOT } from "../source-tree.ts";
 import { testedBinary } from "../tested-binary.ts";
 import { ControlPlane } from "./control-plane.ts";
+import type { Claim } from "./objects.ts";
 import { PlayedNodes } from "./played-nodes.ts";
 import type { PlayedPod } from "./played-pod.ts";
 import { PlayedService } from "./played-service.ts";
 import { CHART, whyNoKubernetes } from "./programs.ts";
 
 export const NAMESPACE = "shop";
-export const IMAGE = { repository: "localhost/guacamole", tag: "first" };
+/** As in the manual's values. */
+export const IMAGE = { repository: "registry.example/guacamole", tag: version };
 /** More than pods, so that no address is used again at once. */
 const ADDRESSES = 9;
 
@@ -27,6 +31,8 @@ export class ChartCluster extends ClusterStory {
   readonly api = new ControlPlane(join(this.directory, "control"), this.network.ownAddress);
   readonly nodes = new PlayedNodes(this.api, this.images, join(this.directory, "pods"), this.network.hosts);
   readonly #services = new Map<string, PlayedService>();
+  /** Commands, pods and Services are those of this one. */
+  #namespace = NAMESPACE;
 
   static refusal(): string | null {
     return whyNoKubernetes() ?? PodImages.refusal() ?? NamespaceNetwork.refusal();
@@ -37,47 +43,92 @@ export class ChartCluster extends ClusterStory {
     remember(this);
   }
 
-  /** Kubernetes, the images, and the namespace with the cluster's secret. */
+  /** Kubernetes, the images, and the namespace. */
   async prepare(): Promise<void> {
     this.images.makeBases();
     this.images.build(`${IMAGE.repository}:${IMAGE.tag}`, testedBinary());
     await this.api.start();
     await this.nodes.start();
-    await this.run(`kubectl create namespace ${NAMESPACE}
-      kubectl label namespace ${NAMESPACE} pod-security.kubernetes.io/{enforce,warn}=restricted
-      kubectl config set-context --current --namespace ${NAMESPACE}
-      kubectl create secret generic orders --from-literal cluster-secret=$(openssl rand -hex 32)`);
+    await this.enterNew(NAMESPACE);
   }
 
-  /** In a shell with kubectl and helm. @throws {Error} if it fails. */
-  async run(script: string): Promise<string> {
-    const { exitCode, output } = await this.api.shell(script);
+  /** Makes a namespace, and goes on there. */
+  async enterNew(namespace: string): Promise<void> {
+    this.#namespace = namespace;
+    await this.run(`kubectl create namespace ${namespace}
+      kubectl label namespace ${namespace} pod-security.kubernetes.io/{enforce,warn}=restricted
+      kubectl config set-context --current --namespace ${namespace}`);
+  }
+
+  /** As a tool restores a snapshot: the claim of a pod that is not there yet, with a copy of a directory. */
+  async restoreVolume(pod: string, from: string): Promise<void> {
+    const claim = await this.api.send<Claim>(
+      "POST",
+      `/api/v1/namespaces/${this.#namespace}/persistentvolumeclaims`,
+      {
+        metadata: { name: `data-${pod}` },
+        spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "10Gi" } } },
+      },
+    );
+    await this.run(`cp -a '${from}' '${join(this.directory, "pods", `volume-${claim?.metadata.uid}`)}'`);
+  }
+
+  get pods(): readonly PlayedPod[] {
+    return this.nodes.pods.filter(({ pod }) => pod.metadata.namespace === this.#namespace);
+  }
+
+  /** Waits until a pod has logged these words. @returns their line. */
+  async untilLogged(name: string, words: string): Promise<string> {
+    const line = () =>
+      this.pods
+        .find(({ pod }) => pod.metadata.name === name)
+        ?.lines()
+        .find((each) => each.includes(words));
+    await this.until(`${name} says '${words}'`, async () => line() !== undefined);
+    return line() ?? "";
+  }
+
+  /** In a shell with kubectl and helm, and the chart where a clone has it. @throws {Error} if it fails. */
+  async run(script: string, typed = ""): Promise<string> {
+    // `kubectl exec` needs a kubelet. In place of a terminal, a command reads its input by --stdin.
+    const { exitCode, output } = await this.api.shell(`set -o pipefail; ln -sfn '${join(ROOT, "src")}' src
+      kubectl() {
+        [ "$1" = exec ] || { command kubectl "$@"; return; }
+        local input=; [ "$2" != -it ] || { input=--stdin; shift; }
+        local pod=$2 container=recover; [ "$3" != -c ] || { container=$4; shift 2; }
+        shift 3
+        ${this.images.inShell} exec -i "$(command kubectl get pod $pod -o jsonpath={.metadata.uid})-$container" "$@" $input <<< '${typed}'
+      }
+      ${script}`);
     if (exitCode !== 0) throw new Error(`${script}: ${output}`);
     return output;
   }
 
+  writeValues(text: string): void {
+    writeFileSync(join(this.directory, "control", "orders.yaml"), text);
+  }
+
   /** Installs or upgrades the release `orders`, and waits until its pods are ready. */
   async helm(values: object, wait = "--wait"): Promise<string> {
-    const file = join(this.directory, "values.json");
-    writeFileSync(file, JSON.stringify({ existingSecret: "orders", image: IMAGE, ...values }));
-    return this.run(`helm upgrade --install orders '${CHART}' --values '${file}' ${wait} --timeout 10m`);
+    this.writeValues(JSON.stringify(values));
+    return this.run(`helm upgrade --install orders '${CHART}' --values orders.yaml ${wait} --timeout 10m`);
   }
 
   service(name: string): PlayedService {
-    const service = this.#services.get(name) ?? new PlayedService(this.api, NAMESPACE, name);
+    const service = this.#services.get(name) ?? new PlayedService(this.api, () => this.#namespace, name);
     this.#services.set(name, service);
     return service;
   }
 
   pod(name: string): PlayedPod {
-    const found = this.nodes.pods.find(({ pod }) => pod.metadata.name === name);
+    const found = this.pods.find(({ pod }) => pod.metadata.name === name);
     if (found === undefined) throw new Error(`no pod ${name} runs`);
     return found;
   }
 
   /** As the leader sees it. */
   async seenByAny(): Promise<ClusterDocument | null> {
-    for (const pod of this.nodes.pods) {
+    for (const pod of this.pods) {
       const path = join(pod.placeOf("data"), "member/api.sock");
       const api = new ApiClient({ token: null, targets: [{ kind: "unix", path }] });
       try {

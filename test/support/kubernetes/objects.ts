@@ -22,6 +22,7 @@ export interface Variable {
 export interface Container {
   readonly name: string;
   readonly image: string;
+  readonly command?: readonly string[];
   readonly args?: readonly string[];
   readonly env?: readonly Variable[];
   readonly volumeMounts: readonly {
@@ -50,14 +51,14 @@ export interface Pod {
   readonly metadata: Metadata;
   readonly spec: {
     readonly nodeName?: string;
-    readonly subdomain: string;
+    readonly subdomain?: string;
     readonly serviceAccountName: string;
     readonly securityContext: {
       readonly runAsUser: number;
       readonly runAsGroup: number;
       readonly fsGroup: number;
     };
-    readonly initContainers: readonly Container[];
+    readonly initContainers?: readonly Container[];
     readonly containers: readonly Container[];
     readonly volumes: readonly Volume[];
   };

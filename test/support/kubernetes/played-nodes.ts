@@ -95,6 +95,7 @@ export class PlayedNodes {
   /** A headless Service has the addresses of all its pods. */
   #publishNames(): void {
     const lines = this.pods.flatMap(({ pod: { metadata, spec }, host }) => {
+      if (spec.subdomain === undefined) return [];
       const service = `${spec.subdomain}.${metadata.namespace}.svc.cluster.local`;
       return [`${host.address} ${metadata.name}.${service}`, `${host.address} ${service}`];
     });

@@ -1,5 +1,5 @@
 /** One pod, as a kubelet runs it: real containers in a network namespace, with restarts, the readiness probe and the order of the end. */
-import { chmodSync, chownSync, mkdirSync, openSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, mkdirSync, openSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NamespaceHost } from "../hosts/network-namespaces.ts";
 import type { PodImages } from "../hosts/pod-images.ts";
@@ -22,6 +22,7 @@ export class PlayedPod {
   readonly logFile: string;
   readonly #node: Node;
   readonly #log: number;
+  readonly #logStart: number;
   readonly #places = new Map<string, string>();
   readonly #running = new Map<string, Promise<void>>();
   #isEnding = false;
@@ -29,8 +30,14 @@ export class PlayedPod {
 
   constructor(node: Node, pod: Pod, host: NamespaceHost) {
     [this.#node, this.pod, this.host] = [node, pod, host];
-    this.logFile = join(node.directory, `${pod.metadata.name}.log`);
+    this.logFile = join(node.directory, `${pod.metadata.namespace}-${pod.metadata.name}.log`);
     this.#log = openSync(this.logFile, "a");
+    this.#logStart = statSync(this.logFile).size;
+  }
+
+  /** Of its containers, without those of earlier pods of its name. */
+  lines(): readonly string[] {
+    return readFileSync(this.logFile).subarray(this.#logStart).toString().split("\n");
   }
 
   get isEnding(): boolean {
@@ -43,7 +50,7 @@ export class PlayedPod {
   }
 
   async start(): Promise<void> {
-    const { initContainers, containers, volumes } = this.pod.spec;
+    const { initContainers = [], containers, volumes } = this.pod.spec;
     for (const volume of volumes) this.#places.set(volume.name, await this.#mount(volume));
     await this.#report(false);
     for (const container of [...initContainers, ...containers]) {
@@ -55,7 +62,7 @@ export class PlayedPod {
 
   /** The hooks first, then the containers, and the sidecars last. */
   async end(graceSeconds: number): Promise<void> {
-    const { initContainers, containers } = this.pod.spec;
+    const { initContainers = [], containers } = this.pod.spec;
     this.#isEnding = true;
     const kill = setTimeout(() => void this.kill(), graceSeconds * 1_000);
     for (const { name, lifecycle } of [...containers, ...initContainers]) {
@@ -70,7 +77,7 @@ export class PlayedPod {
   /** As if its node had lost power. */
   async kill(): Promise<void> {
     [this.#isEnding, this.#isDead] = [true, true];
-    const { initContainers, containers } = this.pod.spec;
+    const { initContainers = [], containers } = this.pod.spec;
     await Promise.all([...containers, ...initContainers].map(({ name }) => this.#signal(name, "KILL")));
   }
 
@@ -110,8 +117,15 @@ export class PlayedPod {
   }
 
   async #probe(): Promise<void> {
-    const probe = this.pod.spec.initContainers.find((each) => each.readinessProbe)?.readinessProbe;
-    if (probe === undefined) return;
+    const probe = this.pod.spec.initContainers?.find((each) => each.readinessProbe)?.readinessProbe;
+    if (probe === undefined) {
+      while (
+        !this.#isDead &&
+        (await this.exec(this.pod.spec.containers[0]?.name ?? "", "true")).exitCode !== 0
+      )
+        await Bun.sleep(500);
+      return this.#report(true);
+    }
     const url = `http://${this.host.address}:${probe.httpGet.port}${probe.httpGet.path}`;
     for (let [isReady, inARow] = [false, 0]; !this.#isDead; await Bun.sleep(probe.periodSeconds * 1_000)) {
       const isOk = await fetch(url, { signal: AbortSignal.timeout(5_000) }).then(
@@ -190,6 +204,7 @@ export class PlayedPod {
           `--volume=${this.placeOf(name)}:${mountPath}${readOnly ? ":ro" : ""}`,
       ),
       ...[...values].map(([name, value]) => `--env=${name}=${value}`),
+      ...(container.command === undefined ? [] : [`--entrypoint=${JSON.stringify(container.command)}`]),
       container.image,
       ...(container.args ?? []),
     ];

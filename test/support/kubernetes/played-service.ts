@@ -15,11 +15,11 @@ export class PlayedService {
   #turn = 0;
   #isOver = false;
 
-  constructor(api: ControlPlane, namespace: string, name: string) {
+  constructor(api: ControlPlane, namespace: () => string, name: string) {
     const selector = `labelSelector=kubernetes.io/service-name=${name}`;
     this.#loop = this.#run(
       api,
-      `/apis/discovery.k8s.io/v1/namespaces/${namespace}/endpointslices?${selector}`,
+      () => `/apis/discovery.k8s.io/v1/namespaces/${namespace()}/endpointslices?${selector}`,
     );
   }
 
@@ -37,9 +37,9 @@ export class PlayedService {
     await this.#loop;
   }
 
-  async #run(api: ControlPlane, path: string): Promise<void> {
+  async #run(api: ControlPlane, path: () => string): Promise<void> {
     for (; !this.#isOver; await Bun.sleep(LOOK_MS)) {
-      const slices = await api.list<EndpointSlice>(path);
+      const slices = await api.list<EndpointSlice>(path());
       this.endpoints = slices.flatMap(({ endpoints, ports }) =>
         (endpoints ?? [])
           .filter(({ conditions }) => conditions.ready)

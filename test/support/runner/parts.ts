@@ -221,11 +221,9 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     e2e("remedies", "sick-servers", "host-changes", "cut-off", "full-disks", "trouble", "hosts"),
   ],
   packages: [
-    [
-      ...onHosts(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"),
-      ...onHosts(MANUAL, "install", "ansible"),
-    ].flat(),
+    [...onHosts(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"), ...onHosts(MANUAL, "install")].flat(),
   ],
+  ansible: onHosts(MANUAL, "ansible"),
   kubernetes: onHosts(PACKAGES, "kubernetes"),
 
   // The manual: from the installation to daily work.

@@ -9,6 +9,9 @@ members: 3
 # The cluster's settings, as `guacamole spec export` prints them. They are applied once for each change.
 spec: {}
 
+# Only for a lost majority: stops ALL pods, and makes a pod NAME-N-recover with the volume of each pod that is listed here.
+recover: []
+
 image:
   # `make image` builds REPOSITORY:TAG-sidecar and REPOSITORY:TAG-postgres.
   repository: guacamole
