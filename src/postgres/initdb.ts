@@ -52,19 +52,22 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
     rmSync(work, { recursive: true, force: true });
     return err(made.error);
   }
-  keepWalSizes(work);
+  keepDefaults(work);
   markDataDirectory(work, run.clusterId);
   ensureStandbySignal(work);
   renameDurably(work, run.dataDirectory);
   return ok(undefined);
 }
 
-/** initdb measures these in WAL files, so smaller files would cause more checkpoints. These are its values for 16 MB. */
-const WAL_SIZES = { max_wal_size: "1GB", min_wal_size: "80MB" } as const;
+/**
+ * initdb measures the sizes in WAL files, so smaller files would cause more checkpoints; these are its values for 16 MB. Red Hat's packages
+ * turn the collector on, which takes PostgreSQL's messages out of the log that the supervisor reads.
+ */
+const DEFAULTS = { max_wal_size: "1GB", min_wal_size: "80MB", logging_collector: "off" } as const;
 
-function keepWalSizes(dataDirectory: string): void {
+function keepDefaults(dataDirectory: string): void {
   const file = join(dataDirectory, "postgresql.conf");
-  const text = Object.entries(WAL_SIZES).reduce(
+  const text = Object.entries(DEFAULTS).reduce(
     (so, [name, size]) => so.replace(new RegExp(`^${name} = \\S+`, "m"), `${name} = ${size}`),
     readFileSync(file, "utf8"),
   );

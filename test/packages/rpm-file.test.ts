@@ -47,7 +47,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
     run(["rpmbuild", "-bb", "--quiet", ...defined, join(top, "host.spec")]);
     run(rpm(basename(top), "--install", "--justdb", join(top, "RPMS/noarch/host-1-1.noarch.rpm")));
     const { success, stderr } = Bun.spawnSync(rpm(basename(top), "--install", "--test", file));
-    if (!success) expect(stderr.toString()).toContain("postgresql-server >= 15) is needed by guacamole");
+    if (!success) expect(stderr.toString()).toContain("postgresql-server < 15)) is needed by guacamole");
     return success;
   }
 
@@ -98,6 +98,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
     ["postgresql18-server", true],
     ["postgresql-server = 15.6", true],
     ["postgresql-server = 13.14", false],
+    ["postgresql-server >= 14.20", false],
     ["postgresql = 16.2", false],
   ])("can be installed beside %s: %p", (provided, isInstallable) => {
     expect(isInstallableWith(provided)).toBe(isInstallable);

@@ -11,8 +11,8 @@
 %global _use_weak_usergroup_deps 1
 %global _buildhost localhost
 
-# PGDG's packages, or AppStream's from a stream that is new enough.
-%global servers (postgresql18-server or postgresql17-server or postgresql16-server or postgresql15-server or postgresql-server >= 15)
+# PGDG's packages, or AppStream's from a stream that is new enough. PGDG's 14 provides ">= 14", which overlaps ">= 15".
+%global servers (postgresql18-server or postgresql17-server or postgresql16-server or postgresql15-server or (postgresql-server >= 15 without postgresql-server < 15))
 
 Name: guacamole
 Version: %{guacamole_version}
