@@ -4,7 +4,9 @@ import type { HostFinding } from "../../cli/members/host-finding.ts";
 import { allPostgresIn, directoryId } from "../../postgres/own-processes.ts";
 import { apiSocketPath, type MemberConfig } from "../config/config.ts";
 import { formatHostPort, type HostPort, parseHostPort } from "../config/host-port.ts";
+import { systemClock } from "../process/system-clock.ts";
 import { tryPort } from "../process/try-port.ts";
+import { sharedPorts } from "../status/health-relay.ts";
 import { awaitsHealthPort, isPatronisHost } from "../takeover/patronis-port.ts";
 
 /** Whether the member and its PostgreSQL could listen where they are told to. */
@@ -20,8 +22,10 @@ export async function examinePorts(config: MemberConfig): Promise<readonly HostF
   // Whoever runs here already has them.
   const isMemberUp = await answers(apiSocketPath(dataDir));
   const isPostgresUp = postgres !== null && runsPostgres(postgres.dataDir);
+  // The supervisor answers health checks for a member that is gone, and hands these back.
+  const shared = isMemberUp ? [] : await sharedPorts(config.supervisorSocket, systemClock);
   const wanted = [
-    ...(isMemberUp ? [] : ofMember),
+    ...(isMemberUp ? [] : ofMember.filter(([, listen]) => !shared.includes(listen?.port ?? 0))),
     ...(postgres === null || isPostgresUp ? [] : [["postgres.listen", postgres.listen] as const]),
   ].flatMap(([key, listen]) => (listen === null ? [] : [{ key, listen }]));
   const tried = wanted.map((each) => ({ ...each, why: whyNotListen(each.listen) }));
