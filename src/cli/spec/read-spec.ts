@@ -96,8 +96,9 @@ class SpecReader {
     // Duplicate keys are found below: the parser's own check takes quadratic time.
     const document = parseDocument(this.#text, { lineCounter: this.#lines, uniqueKeys: false });
     const [first] = [...document.errors, ...document.warnings];
+    // After its first line the message quotes the file, which may have passwords.
     if (first !== undefined)
-      throw new SpecFault(`: ${first.message.trimEnd()}`, this.#hiddenNear(first.pos[0]));
+      throw new SpecFault(`: ${first.message.replace(/:?\n.*/s, "")}`, this.#hiddenNear(first.pos[0]));
     const root = document.contents;
     if (!isMap(root))
       throw new SpecFault(
