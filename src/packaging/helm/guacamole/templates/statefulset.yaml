@@ -96,14 +96,15 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # A switchover is refused while another one runs, or no standby streams yet.
+                # A switchover is refused while another one runs, or no standby streams yet. When all pods end it never works, and PostgreSQL needs time to stop.
                 command:
                   - sh
                   - -c
                   - |
                     export GUACAMOLE_REASON="the pod ends"
                     guacamole member await-removal
-                    for attempt in $(seq 15); do
+                    end=$(($(date +%s) + 30))
+                    while [ "$(date +%s)" -lt $end ]; do
                       guacamole switchover --if-here && exit
                       [ $? = 4 ] && exit
                       sleep 2
