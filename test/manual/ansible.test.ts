@@ -138,7 +138,11 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     const good = read(admin, SPEC);
     admin.write(SPEC, good.replace("work_mem", "work_men"));
     expect(await play(story, "", FAILED)).toMatch(/"detail": "work_men is not a parameter/);
+    admin.write(SPEC, good.replace("48MB,", "48MB"));
+    expect(await play(story, "", FAILED)).not.toContain("key-of-the-archive");
     expect((await story.now()).generation).toBe(generation);
+    admin.write(SPEC, good.replace("owner: app }", "owner: app }\n    odd: { locale: xx_YY.UTF-8 }"));
+    expect(await play(story, "", FAILED)).toContain("1 could not be applied");
     admin.write(SPEC, good);
   });
 
@@ -169,6 +173,35 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     expect((await invocations(story)).filter((each) => started.includes(each))).toEqual([]);
     expect(await postmasters(story)).toEqual(servers);
     expect((await story.now()).reign?.epoch).toBe(reign?.epoch ?? 0);
+  });
+
+  part("changes no member while another is down, and mends that one first", async (story) => {
+    const before = (await invocations(story)).slice(0, 2);
+    await story.host("m3").succeed("systemctl", "stop", "guacamole");
+    await story.seen("m3 is missed", ({ members }) => members.some(({ state }) => state === "unreachable"));
+    // As after a run that ended between the file and the restart.
+    await story.host("m1").succeed("touch", CONFIGURATION);
+    expect(await play(story, "--limit m1 -e guacamole_retries=1", FAILED)).toMatch(
+      /FAILED - RETRYING.*Require that all/,
+    );
+    expect((await invocations(story)).slice(0, 2)).toEqual(before);
+    expect(await story.host("m3").run("guacamole", "doctor")).toMatchObject({ exitCode: 0 });
+    expect(stepsIn(await play(story)).filter((step) => step.startsWith("Start"))).toEqual([
+      "Start m3",
+      "Start m1",
+    ]);
+  });
+
+  part("refuses another secret, and another port for a PostgreSQL that runs", async (story) => {
+    const before = await invocations(story);
+    expect(await play(story, `--limit m2 -e guacamole_secret=${"x".repeat(32)}`, FAILED)).toContain(
+      "is not the one",
+    );
+    const moved = "GUACAMOLE_POSTGRES_LISTEN=0.0.0.0:5433";
+    expect((await story.host("m2").run("env", moved, "guacamole", "doctor")).stdout).toMatch(
+      /WRONG.*its server runs, but not on/,
+    );
+    expect(await invocations(story)).toEqual(before);
   });
 
   part(

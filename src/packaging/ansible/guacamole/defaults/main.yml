@@ -12,3 +12,5 @@ guacamole_spec_file: ""
 guacamole_apply_options: [--reason, Ansible]
 # How often a member is asked whether it is ready, with two seconds in between. Large clones need more.
 guacamole_retries: 150
+# Goes on while another member is not ready, and replaces a different secret.
+guacamole_force: false

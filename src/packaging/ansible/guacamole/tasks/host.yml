@@ -1,13 +1,28 @@
-- name: Ask the member, if there is one
+# Also after an earlier run that broke a host, or with one that Ansible does not reach.
+- name: Require that all members are ready, since this one may restart (guacamole_force goes on without)
   ansible.builtin.command: "{{ guacamole_status_command }}"
   register: guacamole_status
-  check_mode: false
+  until: guacamole_are_all_ready | bool
+  retries: "{{ guacamole_retries }}"
+  delay: 2
   changed_when: false
+  when: guacamole_was_ready and not ansible_check_mode and not guacamole_force | bool
+
+- name: Read the present guacamole.toml, if there is one
+  ansible.builtin.slurp:
+    src: /etc/guacamole/guacamole.toml
+  register: guacamole_present
+  no_log: true
   failed_when: false
 
-- name: Note whether it is ready
-  ansible.builtin.set_fact:
-    guacamole_was_ready: "{{ guacamole_is_ready | bool }}"
+# Members use it only when a host joins, so a wrong one would show much later.
+- name: Refuse another secret
+  ansible.builtin.fail:
+    msg: guacamole_secret is not the one in this member's file. To change it, run on all hosts with -e guacamole_force=true
+  when:
+    - guacamole_was_member and not guacamole_force | bool
+    - (guacamole_present.content | default('') | b64decode) is search('(?m)^secret = ')
+    - (guacamole_secret | string | to_json(ensure_ascii=false))[1:-1] not in guacamole_present.content | b64decode
 
 # An upgrade of the package restarts guacamole.
 - name: Install the package
@@ -25,11 +40,22 @@
   diff: false
   register: guacamole_file
 
+# A run may have ended between the file and the restart.
+- name: Look whether the file is newer than the process
+  ansible.builtin.shell: >-
+    started=$(systemctl show --value --property=ExecMainStartTimestamp guacamole);
+    test "$(stat --format=%Y /etc/guacamole/guacamole.toml)" -gt "$(date --date="$started" +%s)"
+  environment: { TZ: UTC, LC_ALL: C }
+  register: guacamole_newer
+  check_mode: false
+  changed_when: false
+  failed_when: false
+
 - name: Start guacamole, or restart it for a changed file
   ansible.builtin.systemd:
     name: guacamole
     enabled: true
-    state: "{{ 'restarted' if guacamole_file is changed else 'started' }}"
+    state: "{{ 'restarted' if guacamole_file is changed or guacamole_newer.rc == 0 else 'started' }}"
   # A check has not installed the unit.
   when: not (ansible_check_mode and guacamole_file is changed)
 

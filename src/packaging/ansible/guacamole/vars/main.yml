@@ -11,4 +11,11 @@ guacamole_member: >-
 guacamole_is_ready: >-
   {{ guacamole_status.rc == 0
      and (guacamole_cluster.isWritable or guacamole_cluster.site.role | default('') == 'standby')
-     and (guacamole_member.state in ['running', 'streaming', 'delayed', 'voting'] or guacamole_member.stopped is not none) }}
+     and (guacamole_member.state in guacamole_ready_states or guacamole_member.stopped is not none) }}
+guacamole_ready_states: [running, streaming, delayed, voting]
+guacamole_are_all_ready: >-
+  {{ guacamole_is_ready | bool
+     and guacamole_cluster.members | rejectattr('state', 'in', guacamole_ready_states) | selectattr('stopped', 'none') | list == []
+     and 'unreachable' not in guacamole_cluster.members | map(attribute='state') | list }}
+guacamole_ready_hosts: >-
+  {{ ansible_play_batch | map('extract', hostvars) | selectattr('guacamole_was_ready') | map(attribute='inventory_hostname') | list }}

@@ -18,3 +18,18 @@
     msg: "{{ (guacamole_apply.stdout | from_json).changes | map(attribute='path') | list + (guacamole_apply.stdout | from_json).notices if is_taken else guacamole_apply.stderr ~ guacamole_apply.stdout }}"
   changed_when: is_taken and (guacamole_apply.stdout | from_json).changes | length > 0
   failed_when: not is_taken
+
+# The primary makes roles and databases after the spec is accepted, and reports what it cannot make.
+- name: Give the primary time for what is declared
+  ansible.builtin.wait_for:
+    timeout: 5
+  when: not ansible_check_mode and (guacamole_apply.stdout | from_json).changes | length > 0
+
+- name: Require that nothing declared has failed ('guacamole status' says what)
+  ansible.builtin.command: "{{ guacamole_status_command }}"
+  register: guacamole_status
+  changed_when: false
+  failed_when: >-
+    guacamole_status.rc != 0
+    or guacamole_cluster.warnings | selectattr('code', 'eq', 'declared-otherwise') | rejectattr('text', 'search', ' 0 could not') | list != []
+  when: not ansible_check_mode
