@@ -141,8 +141,6 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     admin.write(SPEC, good.replace("48MB,", "48MB"));
     expect(await play(story, "", FAILED)).not.toContain("key-of-the-archive");
     expect((await story.now()).generation).toBe(generation);
-    admin.write(SPEC, good.replace("owner: app }", "owner: app }\n    odd: { locale: xx_YY.UTF-8 }"));
-    expect(await play(story, "", FAILED)).toContain("1 could not be applied");
     admin.write(SPEC, good);
   });
 
@@ -221,4 +219,11 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
       await story.expectNothingLost();
     },
   );
+
+  part("a database that cannot be made fails the run", async (story) => {
+    const odd = "owner: app }\n    odd: { locale: xx_YY.UTF-8 }";
+    story.host("admin").write(SPEC, page.text("spec").replace("owner: app }", odd));
+    const repository = "-e guacamole_package_file= -e guacamole_package=guacamole=0~2";
+    expect(await play(story, repository, FAILED)).toContain("1 could not be applied");
+  });
 });
