@@ -102,7 +102,8 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     await story.startLedger();
   });
 
-  part("the second run changes nothing", async (story) => {
+  part("the second run changes nothing, nor archiving that was set up meanwhile", async (story) => {
+    await story.host("m1").succeed("guacamole", "config", "set", "archive_timeout=7min");
     const before = [await invocations(story), (await story.now()).generation];
     expect(changesIn(await page.run("play", story.host("admin")))).toEqual([0, 0, 0]);
     expect([await invocations(story), (await story.now()).generation]).toEqual(before);

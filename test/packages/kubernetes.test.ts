@@ -214,8 +214,10 @@ describeStory(
       expect((await untilWarned(story, "kubernetes-not-kept", "spec is refused"))?.text).toContain(
         "work_mem",
       );
+      await guacamole(story, "config", "set", "archive_timeout=7min");
       await story.helm({ ...LATER, spec: specWith({ work_mem: "6MB" }) });
       await untilWorkMem("6MB");
+      expect(await query(story.service("orders-primary"), "SHOW archive_timeout")).toBe("7min");
       const untilDurability = (mode: string) =>
         story.until(`durability is ${mode}`, async () =>
           (await guacamole(story, "spec", "export")).includes(`mode: ${mode}`),

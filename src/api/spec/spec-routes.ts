@@ -1,4 +1,5 @@
 import { t } from "elysia";
+import { withArchiveKept } from "../../cluster/parameters/keep-archive.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { changesBetween, specAt, versionsOf } from "../../cluster/spec/spec-history.ts";
 import type { SpecVersion } from "../../cluster/spec/spec-version.ts";
@@ -10,7 +11,7 @@ import { queryFlag } from "../http/schema.ts";
 import { hiddenFrom } from "../parameters/hidden-from.ts";
 import { withPresentLogins } from "../roles/declared-section.ts";
 import { describeBlame, describeChanges, describeVersion } from "./describe-versions.ts";
-import { SECTION_SCOPES } from "./section.ts";
+import { SECTION_SCOPES, withSections } from "./section.ts";
 import { describeSpec, SECTIONS, SpecBodySchema, targetOf } from "./spec-body.ts";
 import {
   SpecAppliedSchema,
@@ -56,6 +57,9 @@ export const specRoutes = [
       declare: queryFlag(
         "A parameter with a dot in its name need not belong to a library: it is a setting of your own",
       ),
+      keepArchive: queryFlag(
+        "Keep `archive_mode`, `archive_command`, `archive_library`, `archive_timeout` and `restore_command`, unless they are sent",
+      ),
     },
     body: SpecBodySchema,
     takes: "spec",
@@ -64,10 +68,12 @@ export const specRoutes = [
     async change(call) {
       const { state, caller, query, body } = call;
       const declaresSettings = query.declare === "true";
-      const { change, after, notices, tried } = await validateSpec(
-        { ...call, declaresSettings },
-        targetOf(call, body),
-      );
+      const sent = targetOf(call, body);
+      const target =
+        query.keepArchive === "true"
+          ? withSections(sent, { postgres: withArchiveKept(state.spec.postgres, sent.postgres) })
+          : sent;
+      const { change, after, notices, tried } = await validateSpec({ ...call, declaresSettings }, target);
       const changes = describeChanges(state, changesBetween(state.spec, after), hiddenFrom(caller));
       return { change, result: { changes, notices, tried } };
     },

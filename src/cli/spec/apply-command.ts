@@ -22,6 +22,10 @@ export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void
     .requiredOption("-f, --file <file>", "the YAML file; '-' reads standard input")
     .option("--dry-run", "check it, and show what would change; exit code 7 if anything would")
     .option("--declare", "also accept custom parameters, such as app.tenant")
+    .option(
+      "--keep-archive",
+      "keep archive_command and the other parameters of archiving, unless the file sets them",
+    )
     .option(...YES)
     .option("--if-generation <number>", "only if the spec still has this generation", numberFromOne)
     .option(...REASON)
@@ -39,7 +43,7 @@ Examples:
       const isDry = options.dryRun === true;
       const put = (dryRun: true | undefined) =>
         client.put(PATH, {
-          query: { dryRun, declare: options.declare },
+          query: { dryRun, declare: options.declare, keepArchive: options.keepArchive },
           body: checkedByServer(spec),
           ifMatch: options.ifGeneration,
           reason: options.reason,

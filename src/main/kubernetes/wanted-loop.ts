@@ -181,7 +181,7 @@ export class WantedLoop {
       const sections = text === null ? {} : parseSpecFile(text, "spec.yaml");
       const defaults = former.map((key) => [key, DEFAULT_SPEC[key as keyof ClusterSpec] ?? null]);
       const body = { ...Object.fromEntries(defaults), ...sections };
-      const applied = await this.#asOwner("PUT", "/v1/spec?declare=true", body);
+      const applied = await this.#asOwner("PUT", "/v1/spec?declare=true&keepArchive=true", body);
       return applied.ok ? ok(Object.keys(sections)) : applied;
     } catch (error) {
       if (error instanceof CliError) return err({ status: 400, why: messageOf(error) });

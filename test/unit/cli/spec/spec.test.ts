@@ -68,6 +68,19 @@ describe("a file of all settings", () => {
     expect(member.fake.state?.spec.postgres?.parameters?.cluster).toEqual({ "app.tenant": "7" });
   });
 
+  test("ends archiving by leaving it out, unless it is told to keep it", async () => {
+    const cluster = () => member.fake.state?.spec.postgres?.parameters?.cluster;
+    const { state } = member.fake;
+    const postgres = { parameters: { cluster: { archive_command: "put %p" } } };
+    member.fake.state = state && { ...state, spec: { ...state.spec, postgres } };
+    await writeFile(file, "postgres: {parameters: {cluster: {work_mem: 64MB}}}\n");
+    expect((await guacamole(["apply", "-f", file, "--keep-archive"])).code).toBe(0);
+    expect(cluster()).toEqual({ archive_command: "put %p", work_mem: "64MB" });
+    expect((await guacamole(["apply", "-f", file, "--keep-archive", "--dry-run"])).code).toBe(0);
+    expect((await guacamole(["apply", "-f", file])).code).toBe(0);
+    expect(cluster()).toEqual({ work_mem: "64MB" });
+  });
+
   test("2: not such a file, with the line; 3: the API refuses it", async () => {
     const applied = async (text: string, ...more: readonly string[]) => {
       await writeFile(file, text);

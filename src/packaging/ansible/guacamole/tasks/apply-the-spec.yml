@@ -1,6 +1,6 @@
 - name: Send the spec
   ansible.builtin.command:
-    argv: "{{ ['guacamole', 'apply', '-f', '-', '--output', 'json'] + guacamole_apply_options + (['--dry-run'] if ansible_check_mode else []) }}"
+    argv: "{{ ['guacamole', 'apply', '-f', '-', '--keep-archive', '--output', 'json'] + guacamole_apply_options + (['--dry-run'] if ansible_check_mode else []) }}"
     # As text: Ansible's own YAML would read 0440 and 'off' differently.
     stdin: "{{ lookup('ansible.builtin.file', guacamole_spec_file, rstrip=false) | string }}"
   register: guacamole_apply

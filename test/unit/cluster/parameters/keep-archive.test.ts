@@ -1,0 +1,40 @@
+import { describe, expect, test } from "bun:test";
+import { withArchiveKept } from "../../../../src/cluster/parameters/keep-archive.ts";
+
+const ARCHIVING = { archive_mode: "on", archive_command: "put %p", restore_command: "get %f %p" };
+const kept = (present: object, wanted?: object): object | undefined =>
+  withArchiveKept({ parameters: present }, wanted && { parameters: wanted })?.parameters;
+
+describe("the parameters of archiving", () => {
+  test("stay in each layer, and no others do", () => {
+    const present = {
+      cluster: { ...ARCHIVING, work_mem: "5MB", jit: "off" },
+      primary: { archive_timeout: "1min" },
+      standby: { jit: "on" },
+      members: { a: { archive_command: "put-a %p", jit: "on" }, b: { jit: "on" } },
+    };
+    expect(kept(present, { cluster: { work_mem: "6MB" } })).toEqual({
+      cluster: { ...ARCHIVING, work_mem: "6MB" },
+      primary: { archive_timeout: "1min" },
+      members: { a: { archive_command: "put-a %p" } },
+    });
+  });
+
+  test("stay when the whole section leaves, and make none where there are none", () => {
+    expect(kept({ cluster: ARCHIVING })).toEqual({ cluster: ARCHIVING });
+    expect(withArchiveKept({ parameters: { cluster: { jit: "on" } }, drift: "report" })).toBeNull();
+  });
+
+  test("give way to the file, whichever layer names them", () => {
+    const present = { cluster: ARCHIVING, members: { a: { archive_mode: "always" } } };
+    expect(kept(present, { cluster: { archive_mode: "off" } })).toEqual({
+      cluster: { ...ARCHIVING, archive_mode: "off" },
+    });
+  });
+
+  test("never have a command beside the file's library", () => {
+    expect(kept({ cluster: ARCHIVING }, { cluster: { archive_library: "basic_archive" } })).toEqual({
+      cluster: { archive_mode: "on", archive_library: "basic_archive", restore_command: "get %f %p" },
+    });
+  });
+});
