@@ -37,7 +37,7 @@ const ports: CliPorts = {
   recover: {
     dataDirOf: async (configPath) =>
       (await import("./config/config-file.ts")).dataDirIn(configPath, process.env),
-    inspect: async (dataDir) => (await import("./members/recover-command.ts")).inspect(dataDir),
+    inspect: async (place) => (await import("./members/recover-command.ts")).inspect(place),
     plan: async (request) => (await import("./members/recover-command.ts")).plan(request),
     forceNewGroup: async (...args) => (await import("./members/recover-command.ts")).forceNewGroup(...args),
     restore: async (...args) => (await import("./members/recover-command.ts")).restore(...args),

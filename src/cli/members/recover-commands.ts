@@ -7,14 +7,14 @@ import { type OutputFormat, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readText } from "../client/read-text.ts";
-import type { Inspection, MovedMember, NewGroup, NewGroupPlan, NewGroupRequest } from "./recover-ports.ts";
+import type { Inspection, MemberPlace, MovedMember, NewGroup, NewGroupPlan } from "./recover-ports.ts";
 import { compareInspections, renderComparison, renderInspection, renderPlan } from "./render-recovery.ts";
 
 const STEPS = `
 When most members are lost for good:
   1. stop guacamole on each host that is left
   2. guacamole recover inspect --output json > m1.json     on each of them
-  3. guacamole recover compare m1.json m3.json             anywhere: says which member has the newest state
+  3. guacamole recover compare m1.json m3.json             anywhere: says which member has the most commits
   4. guacamole recover force-new-group --dry-run           on that member: shows what is kept and what is lost
   5. guacamole recover force-new-group                     on that member; then start guacamole there
   6. on the others: move guacamole's data-dir away (not PostgreSQL's), and run 'guacamole join'
@@ -62,33 +62,28 @@ function memberCommand(name: string) {
 }
 
 /** @throws {CliError} if the configuration file cannot be used. */
-async function dataDirOf(
+async function placeOf(
   ports: CliPorts,
   { dataDir, config }: { readonly dataDir?: string; readonly config?: string },
-): Promise<string> {
-  if (dataDir !== undefined) return dataDir;
+): Promise<MemberPlace> {
+  if (dataDir !== undefined) return { dataDir };
   const named = await ports.recover.dataDirOf(config ?? null);
   if (!named.ok) throw new CliError(EXIT.usage, named.error);
-  return named.value;
-}
-
-function configOf({ config }: { readonly config?: string }): Pick<NewGroupRequest, "configPath"> {
-  return config === undefined ? {} : { configPath: config };
+  return { dataDir: named.value, ...(config === undefined ? {} : { configPath: config }) };
 }
 
 function inspectCommand(ports: CliPorts) {
   return memberCommand("inspect")
     .summary("check the log of a stopped member")
     .description(
-      "Checks the log of a stopped member, and shows how much it contains. Changes nothing. Exit code 5 means that something is damaged.",
+      "Checks the log of a stopped member, and shows how much it contains, and where PostgreSQL's WAL ends. Changes nothing. Exit code 5 means that something is damaged.",
     )
     .addHelpText(
       "after",
       "\nExample:\n  guacamole recover inspect --data-dir /var/lib/guacamole --output json",
     )
     .action(async ({ output, ...place }) => {
-      const dataDir = await dataDirOf(ports, place);
-      const inspection = unwrap(await ports.recover.inspect(dataDir));
+      const inspection = unwrap(await ports.recover.inspect(await placeOf(ports, place)));
       printResult(ports, output, inspection, renderInspection);
       if (inspection.flaws.length > 0) {
         throw new CliError(
@@ -102,9 +97,9 @@ function inspectCommand(ports: CliPorts) {
 
 function compareCommand(ports: CliPorts) {
   return offlineCommand("compare")
-    .summary("find the member with the newest state")
+    .summary("find the member to recover from")
     .description(
-      "Compares the output of 'recover inspect --output json' from several members, to find the member with the newest state.",
+      "Compares the output of 'recover inspect --output json' from several members, to find the member with the most WAL, and among equals the one with the newest log.",
     )
     .argument("<files...>", "the saved JSON of each member")
     .addHelpText("after", "\nExample:\n  guacamole recover compare m1.json m3.json")
@@ -130,8 +125,7 @@ function forceCommand(ports: CliPorts) {
     .option("--yes-i-lose-the-others <cluster>", "the cluster's name, for scripts, instead of the question")
     .addHelpText("after", "\nExample:\n  guacamole recover force-new-group --dry-run")
     .action(async ({ dryRun, makePrimary, yesILoseTheOthers, output, ...place }) => {
-      const dataDir = await dataDirOf(ports, place);
-      const request = { dataDir, ...configOf(place), makePrimary: makePrimary === true };
+      const request = { ...(await placeOf(ports, place)), makePrimary: makePrimary === true };
       const plan = unwrap(await ports.recover.plan(request));
       if (dryRun === true) {
         printResult(ports, output, plan, renderPlan);
@@ -154,11 +148,9 @@ function restoreCommand(ports: CliPorts) {
     .option("--make-primary", "promote its PostgreSQL; commits that it has not received are lost")
     .addHelpText("after", "\nExample:\n  guacamole recover restore /backup/guacamole.state --member m1")
     .action(async (file, { member, makePrimary, output, ...place }) => {
-      const dataDir = await dataDirOf(ports, place);
       const request = {
         file,
-        dataDir,
-        ...configOf(place),
+        ...(await placeOf(ports, place)),
         memberName: member,
         makePrimary: makePrimary === true,
       };
@@ -186,7 +178,7 @@ function setAddressCommand(ports: CliPorts) {
       "\nExample:\n  guacamole recover set-address m1=10.0.1.1 m2=10.0.1.2 m3=10.0.1.3:8009",
     )
     .action(async (given, { output, ...place }) => {
-      const dataDir = await dataDirOf(ports, place);
+      const { dataDir } = await placeOf(ports, place);
       const addresses = new Map(given.map(readMoved));
       const moved = unwrap(await ports.recover.setAddresses({ dataDir, addresses }));
       printResult(ports, output, moved, renderMoved);

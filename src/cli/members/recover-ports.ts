@@ -1,3 +1,4 @@
+import type { Position } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
 
 /**
@@ -8,7 +9,7 @@ export interface RecoverPorts {
   /** The data-dir that a member's configuration names. Null: the usual file, which need not exist. */
   dataDirOf(configPath: string | null): Promise<Result<string, string>>;
   /** Reads and checks everything, and changes nothing. Refused while the member runs. */
-  inspect(dataDir: string): Promise<Result<Inspection, string>>;
+  inspect(place: MemberPlace): Promise<Result<Inspection, string>>;
   /** What `forceNewGroup` would do. Changes nothing. */
   plan(request: NewGroupRequest): Promise<Result<NewGroupPlan, string>>;
   /** Makes this member a cluster of its own. Refused while the member runs. */
@@ -33,10 +34,13 @@ export interface MovedMember {
   readonly insteadOf: string | null;
 }
 
-export interface NewGroupRequest {
+export interface MemberPlace {
   readonly dataDir: string;
   /** The member's configuration file, which says where PostgreSQL's data is. Absent: the usual one, if it is this member's. */
   readonly configPath?: string;
+}
+
+export interface NewGroupRequest extends MemberPlace {
   /** This member's PostgreSQL becomes primary, even if other members have newer commits. */
   readonly makePrimary: boolean;
 }
@@ -55,8 +59,10 @@ export interface Inspection {
   readonly recoveryEpoch: number;
   readonly memberId: string;
   readonly memberName: string;
-  /** Its PostgreSQL lacks commits that others have: it replays late, or there is none. Absent: neither, or an older release. */
-  readonly lacks?: "delayed" | "witness";
+  /** Its PostgreSQL lacks commits that others have: it replays late, there is none, or its data is unusable. Absent: none of these was seen. */
+  readonly lacks?: "delayed" | "witness" | "data";
+  /** The end of the WAL that its PostgreSQL has written or received. Absent: it was not seen. */
+  readonly wal?: Position;
   /** The newest term that this member has seen. */
   readonly term: number;
   /**

@@ -1,3 +1,4 @@
+import { comparePositions, formatPosition } from "../../base/lsn.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Inspection, NewGroupPlan } from "./recover-ports.ts";
 
@@ -12,6 +13,7 @@ export function renderInspection(inspection: Inspection): string {
     `learners     ${list(inspection.learners)}`,
     `members      ${list(inspection.members)}`,
     `primary      ${primary === null ? "none yet" : `${primary}, epoch ${epoch}`}`,
+    `end of WAL   ${describeWal(inspection)}`,
     flaws.length === 0
       ? "every checksum is right"
       : `BROKEN:\n${flaws.map((flaw) => `  ${withoutControls(flaw)}`).join("\n")}`,
@@ -28,7 +30,8 @@ export interface Comparison {
 }
 
 const WAL_NOT_COMPARED =
-  "Their WAL was not compared: if one was primary last, or its pg_last_wal_receive_lsn() is higher, it has more commits, so take that one";
+  "Their WAL was not compared, because 'inspect' did not find all of it: run it with --config. A member with more WAL has more commits, so take that one";
+const LACKS = { delayed: "is delayed", witness: "is a witness", data: "has no usable data of PostgreSQL" };
 
 /** Raft's order: the higher last term is newer, whatever the log's length. With equal terms the longer log is. */
 export function compareInspections(inspections: readonly Inspection[]): Comparison {
@@ -46,12 +49,18 @@ export function compareInspections(inspections: readonly Inspection[]): Comparis
   const whole = ranked.filter(({ flaws }) => flaws.length === 0);
   // The survivor's PostgreSQL becomes everybody's, which counts for more than its log.
   const current = whole.filter(({ lacks }) => lacks === undefined);
-  const best = current[0] ?? whole.find(({ lacks }) => lacks === "delayed") ?? whole[0];
+  const best =
+    current.find((one) => !current.some((other) => hasMoreWal(other, one))) ??
+    whole.find(({ lacks }) => lacks === "delayed") ??
+    whole[0];
   if (best === undefined) return { ranked, best: null, advice: "all of these logs are damaged" };
-  const [newest = best] = ranked;
-  const why = newest.flaws.length > 0 ? "has a newer log, but it is damaged" : "is delayed or a witness";
-  const more = newest === best ? "" : ` (${newest.memberName} ${why})`;
-  const unseen = current.length > 1 ? `. ${WAL_NOT_COMPARED}` : "";
+  const passedOver = ranked.flatMap((other, at) => {
+    const isAhead = at < ranked.indexOf(best) || hasMoreWal(other, best);
+    return isAhead ? [`${other.memberName} ${whyPassedOver(other, best)}`] : [];
+  });
+  const more = passedOver.length === 0 ? "" : ` (${passedOver.join("; ")})`;
+  const isUnseen = current.length > 1 && current.some(({ wal }) => wal === undefined);
+  const unseen = isUnseen ? `. ${WAL_NOT_COMPARED}` : "";
   const quorum = Math.floor(best.voters.length / 2) + 1;
   const present = ranked.filter(({ memberName }) => best.voters.includes(memberName)).length;
   const advice =
@@ -61,9 +70,26 @@ export function compareInspections(inspections: readonly Inspection[]): Comparis
   return { ranked, best: best.memberName, advice };
 }
 
+function hasMoreWal({ wal }: Inspection, than: Inspection): boolean {
+  return wal !== undefined && than.wal !== undefined && comparePositions(wal, than.wal) > 0;
+}
+
+function whyPassedOver(other: Inspection, best: Inspection): string {
+  if (other.flaws.length > 0)
+    return hasMoreWal(other, best)
+      ? "has more WAL, which would be lost, but its log is damaged"
+      : "has a newer log, but it is damaged";
+  return other.lacks === undefined ? "has less WAL" : LACKS[other.lacks];
+}
+
+function describeWal({ wal, lacks }: Inspection): string {
+  if (wal !== undefined) return formatPosition(wal);
+  return lacks === "witness" || lacks === "data" ? "none" : "not seen";
+}
+
 export function renderComparison({ ranked, advice }: Comparison): string {
   const table = renderTable(
-    ["member", "last term", "last index", "committed", "voter", "primary", "log"],
+    ["member", "last term", "last index", "committed", "voter", "primary", "log", "WAL"],
     ranked.map((each) => [
       each.memberName,
       String(each.lastTerm),
@@ -72,6 +98,7 @@ export function renderComparison({ ranked, advice }: Comparison): string {
       each.voters.includes(each.memberName) ? "yes" : "no",
       each.primary === null ? "-" : `${each.primary}, epoch ${each.epoch}`,
       each.flaws.length === 0 ? "whole" : "BROKEN",
+      describeWal(each),
     ]),
   );
   return `${table}\n${withoutControls(advice)}\n`;

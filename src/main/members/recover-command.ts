@@ -6,6 +6,7 @@ import type { ClusterId, MemberId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type {
   Inspection,
+  MemberPlace,
   NewGroup,
   NewGroupPlan,
   NewGroupRequest,
@@ -32,7 +33,8 @@ import { lookAtSurvivor, type SurvivingData } from "./surviving-data.ts";
 const RULES = { apply };
 
 /** Reads and checks everything, changes nothing. */
-export async function inspect(dataDir: string): Promise<Result<Inspection, string>> {
+export async function inspect(place: MemberPlace): Promise<Result<Inspection, string>> {
+  const { dataDir } = place;
   return attempt(() => {
     const { database } = storePaths(dataDir);
     const { identity, state, hard, last, floor, applied, config, flaws } = inspectStore(database);
@@ -40,8 +42,6 @@ export async function inspect(dataDir: string): Promise<Result<Inspection, strin
     const names = (ids: readonly MemberId[]) =>
       ids.map((id) => (state === null ? id : memberName(state, id))).sort();
     const reign = state?.reign ?? null;
-    const member = state?.members.find(({ id }) => id === identity.memberId);
-    const isDelayed = state !== null && member !== undefined && delayOf(state.spec, member.name) !== null;
     return ok({
       dataDir,
       clusterId: identity.clusterId,
@@ -49,7 +49,7 @@ export async function inspect(dataDir: string): Promise<Result<Inspection, strin
       recoveryEpoch: identity.recoveryEpoch,
       memberId: identity.memberId,
       memberName: state === null ? identity.memberId : memberName(state, identity.memberId),
-      ...(member?.kind === "witness" ? { lacks: "witness" } : isDelayed ? { lacks: "delayed" } : {}),
+      ...(state === null ? {} : commitsOf(place, state, identity.memberId)),
       term: hard?.term ?? 0,
       lastTerm: last?.term ?? 0,
       lastIndex: last?.index ?? 0,
@@ -65,6 +65,19 @@ export async function inspect(dataDir: string): Promise<Result<Inspection, strin
       flaws,
     });
   });
+}
+
+/** What a member's PostgreSQL has, compared with that of others. */
+function commitsOf(place: MemberPlace, state: ClusterState, id: MemberId): Pick<Inspection, "lacks" | "wal"> {
+  const member = memberById(state, id);
+  if (member?.kind === "witness") return { lacks: "witness" };
+  const data = lookAtSurvivor(place, state.systemIdentifier);
+  if (data?.problem != null) return { lacks: "data" };
+  const isDelayed = member !== undefined && delayOf(state.spec, member.name) !== null;
+  return {
+    ...(isDelayed ? { lacks: "delayed" } : {}),
+    ...(data?.walEnd == null ? {} : { wal: data.walEnd }),
+  };
 }
 
 export function whyUnreadable(database: string, flaws: readonly string[]): string {

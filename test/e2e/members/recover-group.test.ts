@@ -121,5 +121,47 @@ describeLife(
       expect(await untilItWrites(life, survivor)).toBeGreaterThan(before);
       await joinAgain(life, survivor);
     });
+
+    part("of two standbys, the one with the last commit is named, though its log is older", async (life) => {
+      const { cluster } = life;
+      const [ahead, behind] = (await life.standbys()) as [LocalMember, LocalMember];
+      const primary = await life.primary();
+      const received = (member: LocalMember) => life.sql(member, "select pg_last_wal_receive_lsn()");
+      await cluster.killMemberProcess(ahead);
+      await life.until(
+        "the log grows",
+        async () =>
+          (await life.ask(primary, "token", "create", `t${Date.now()}`, "--scope=viewer")).exitCode === 0,
+      );
+      await cluster.killEverything(behind);
+      expect(await life.sql(primary, "insert into kept values ('last')")).toBe("");
+      await cluster.killEverything(primary);
+      await life.until(
+        "nothing more arrives",
+        async () =>
+          (await life.sql(ahead, "select count(*) from pg_stat_wal_receiver where status = 'streaming'")) ===
+          "0",
+      );
+      const lsn = await received(ahead);
+
+      const files = [ahead, behind].map(({ directory }) => join(directory, "inspection.json"));
+      for (const [at, { configPath }] of [ahead, behind].entries())
+        await Bun.write(files[at] ?? "", await recover("inspect", "--config", configPath, "--output=json"));
+      const { ranked, best } = JSON.parse(await recover("compare", ...files, "--output=json"));
+      expect([ranked[0].memberName, best]).toEqual([behind.name, ahead.name]);
+      expect(await recover("inspect", "--config", ahead.configPath)).toMatch(
+        new RegExp(`^end of WAL +\\d+:${lsn}$`, "m"),
+      );
+      await recover(
+        "force-new-group",
+        "--make-primary",
+        "--config",
+        ahead.configPath,
+        "--yes-i-lose-the-others",
+        "e2e",
+      );
+      await untilItWrites(life, ahead);
+      expect(await life.sql(ahead, "select count(*) from kept where word = 'last'")).toBe("1");
+    });
   },
 );

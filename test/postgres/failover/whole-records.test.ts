@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../src/base/lsn.ts";
+import { endOfWal } from "../../../src/postgres/wal/wal-end.ts";
 import { endOfWalPages } from "../../../src/postgres/wal/wal-pages.ts";
 import { endOfWholeRecords } from "../../../src/postgres/wal/whole-records.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
@@ -58,6 +59,30 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       // Some records end with their page.
       expect(expected.some((end) => end % FORM.pageBytes === 0)).toBe(true);
       expect(endOfWalPages(wal, FORM)).toBeGreaterThanOrEqual(to);
+    } finally {
+      await farm.remove();
+    }
+  },
+);
+
+test.each(postgresMajors().map((installation) => [installation.major, installation] as const))(
+  "PostgreSQL %d: the WAL ends where the server says, also in segments that are used again",
+  async (_major, installation) => {
+    const farm = await PostgresFarm.create(installation);
+    try {
+      const server = await farm.addPrimary("m1");
+      const wal = join(server.paths.dataDirectory, "pg_wal");
+      const inserted = () => lsnOf(server.sql("SELECT pg_current_wal_insert_lsn()"));
+      for (let round = 1; round <= 40; round += 1) {
+        server.sql(`SELECT count(pg_logical_emit_message(true, 'test', repeat('x', ${round * 211})))
+          FROM generate_series(1, ${round % 8 === 1 ? 2_000 : 1})`);
+        const flushed = lsnOf(server.sql("SELECT pg_current_wal_flush_lsn()"));
+        const end = endOfWal(wal)?.lsn ?? 0;
+        // The server may write more by itself. At rest the three are equal.
+        expect([round, flushed <= end && end <= inserted()]).toEqual([round, true]);
+        if (round % 8 === 0) for (const each of ["SELECT pg_switch_wal()", "CHECKPOINT"]) server.sql(each);
+      }
+      expect(endOfWal(join(wal, "nowhere"))).toBeNull();
     } finally {
       await farm.remove();
     }

@@ -86,7 +86,7 @@ describe("recover inspect", () => {
     inDirectory(async (directory) => {
       await stoppedMember(directory);
       const before = readdirSync(directory);
-      expect(unwrap(await inspect(directory))).toMatchObject({
+      expect(unwrap(await inspect({ dataDir: directory }))).toMatchObject({
         clusterId: CLUSTER,
         clusterName: "demo",
         memberName: "m1",
@@ -104,10 +104,10 @@ describe("recover inspect", () => {
 
   test("refuses a directory without a member, and a member that runs", () =>
     inDirectory(async (directory) => {
-      expect(await inspect(join(directory, "nowhere"))).toMatchObject({ ok: false });
+      expect(await inspect({ dataDir: join(directory, "nowhere") })).toMatchObject({ ok: false });
       const store = openStore(storePaths(await stoppedMember(directory)).database);
       try {
-        const running = await inspect(directory);
+        const running = await inspect({ dataDir: directory });
         expect(running.ok ? "" : running.error).toContain("stop that member first");
       } finally {
         store.close();

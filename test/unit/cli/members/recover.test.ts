@@ -62,7 +62,7 @@ function offline(over: Partial<RecoverPorts> = {}): {
   const recover: RecoverPorts = {
     dataDirOf: async (configPath) =>
       ok(configPath === null ? "/var/lib/guacamole" : `/named-by${configPath}`),
-    inspect: async (dataDir) => {
+    inspect: async ({ dataDir }) => {
       asked.push(`inspect ${dataDir}`);
       return ok(inspection("m3"));
     },
@@ -147,7 +147,7 @@ describe("recover compare", () => {
     const voters = ["m1", "m2", "m3", "m4", "m5"];
     const late = inspection("m1", { voters, lastIndex: 101, lacks: "delayed" });
     expect(compareInspections([late, inspection("m3", { voters })]).advice).toBe(
-      "recover from m3 (m1 is delayed or a witness)",
+      "recover from m3 (m1 is delayed)",
     );
     expect(
       compareInspections([late, inspection("m2", { voters, lastIndex: 102, lacks: "witness" })]).best,
@@ -155,6 +155,36 @@ describe("recover compare", () => {
     expect(compareInspections(["m2", "m3"].map((name) => inspection(name, { voters }))).advice).toContain(
       "WAL was not compared",
     );
+  });
+
+  describe("with the ends of their WAL", () => {
+    const voters = ["m1", "m2", "m3", "m4", "m5"];
+    const at = (timeline: number, lsn: number, over = {}) => ({
+      voters,
+      wal: { timeline, lsn } as never,
+      ...over,
+    });
+    const advice = (m1: Partial<Inspection>, m3: Partial<Inspection>) =>
+      compareInspections([inspection("m1", { lastIndex: 101, ...m1 }), inspection("m3", m3)]).advice;
+
+    test("prefers more WAL to a newer log, and a later timeline to a longer fork", () => {
+      expect(advice(at(2, 100), at(2, 108))).toBe("recover from m3 (m1 has less WAL)");
+      expect(advice(at(1, 900), at(2, 108))).toBe("recover from m3 (m1 has less WAL)");
+      expect(advice(at(2, 108), at(2, 108))).toBe("recover from m1");
+    });
+
+    test("passes over unusable data, and names WAL that the choice loses", () => {
+      expect(advice({ voters, lacks: "data" }, at(2, 8))).toBe(
+        "recover from m3 (m1 has no usable data of PostgreSQL)",
+      );
+      expect(advice(at(2, 8), at(2, 16, { flaws: ["torn"] }))).toContain(
+        "m3 has more WAL, which would be lost",
+      );
+    });
+
+    test("says so if one end is unknown", () => {
+      expect(advice(at(2, 8), { voters })).toContain("WAL was not compared");
+    });
   });
 
   test("refuses if a majority is there", () => {
