@@ -128,9 +128,14 @@ export class MemberProcess {
     this.#founder?.start();
   }
 
+  /** A start that still waits for the cluster's state ends, with the exit code of a wanted stop. */
+  endWaiting(): void {
+    this.#startingPlane.abort(new CannotStart("the member is being stopped", 0));
+  }
+
   /** PostgreSQL and its supervisor go on. */
   async stop(): Promise<void> {
-    this.#startingPlane.abort(new CannotStart("the member is being stopped"));
+    this.endWaiting();
     this.#founder?.stop();
     const plane = this.#plane;
     // While the member still works: on a busy host the answer takes seconds, and a lease must be renewed meanwhile.

@@ -39,13 +39,15 @@ export async function run({ configPath }: RunOptions): Promise<number> {
     onUp: () => serviceManager.ready(() => member.stalledReason() === null),
   });
   try {
+    // A member that has just joined waits for the leader, which may never come.
+    void interrupted().then(() => member.endWaiting());
     await member.start();
   } catch (error) {
     const isExpected = [CannotStart, StoreError, ConsensusStartError].some((kind) => error instanceof kind);
     if (!isExpected) throw error;
     await member.stop();
     const exitCode = error instanceof CannotStart ? error.exitCode : null;
-    return fail(messageOf(error), exitCode ?? EXIT_FAILED);
+    return exitCode === EXIT_OK ? EXIT_OK : fail(messageOf(error), exitCode ?? EXIT_FAILED);
   }
   await interrupted();
   log.info("member.stopping", {});

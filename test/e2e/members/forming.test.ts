@@ -112,3 +112,33 @@ describeLife(
     });
   },
 );
+
+describeLife(
+  "a member that has joined, and never hears from the leader",
+  () => makeCluster(2),
+  (part) => {
+    part("ends at SIGTERM, also after a restart", async (life) => {
+      const { cluster } = life;
+      const [first, second] = [cluster.member("m1"), cluster.member("m2")];
+      for (const member of [first, second]) {
+        // Nothing listens there yet.
+        const astray = `[peer]\nadvertise = "127.0.0.1:${member.postgresPort}"`;
+        writeFileSync(member.configPath, readFileSync(member.configPath, "utf8").replace("[peer]", astray));
+        await cluster.start(member);
+      }
+      expect(await life.ask(first, "form", "--name", "orders")).toMatchObject({ exitCode: 0 });
+      const { token } = await first.api.post<{ token: string }>("/v1/members", {});
+      const joining = life.ask(second, "join", `127.0.0.1:${first.apiPort}`, "--token", token);
+      const listens = () => readFileSync(second.logPath, "utf8").split("peer.listening").length - 1;
+      await life.until("it has joined", async () => listens() === 1);
+      await cluster.killMemberProcess(second);
+      expect((await joining).exitCode).not.toBe(0);
+
+      await cluster.start(second);
+      await life.until("it waits again", async () => listens() === 2);
+      second.process?.kill("SIGTERM");
+      await life.until("it has ended", async () => second.process?.exitCode !== null);
+      expect(second.process?.exitCode).toBe(0);
+    });
+  },
+);
