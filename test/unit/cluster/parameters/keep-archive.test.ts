@@ -25,12 +25,25 @@ describe("the parameters of archiving", () => {
     expect(withArchiveKept({ parameters: { cluster: { jit: "on" } }, drift: "report" })).toBeNull();
   });
 
-  test("give way to the file, whichever layer names them", () => {
-    const present = { cluster: ARCHIVING, members: { a: { archive_mode: "always" } } };
-    expect(kept(present, { cluster: { archive_mode: "off" } })).toEqual({
+  test("give way to the file only in the layer that names them", () => {
+    expect(kept({ cluster: ARCHIVING }, { cluster: { archive_mode: "off" } })).toEqual({
       cluster: { ...ARCHIVING, archive_mode: "off" },
     });
+    const narrow = { standby: { archive_mode: "off" }, members: { a: { archive_command: "put-a %p" } } };
+    expect(kept({ cluster: ARCHIVING }, narrow)).toEqual({ cluster: ARCHIVING, ...narrow });
+    expect(kept({ cluster: ARCHIVING }, { cluster: { archive_library: "" } })).toEqual({
+      cluster: { ...ARCHIVING, archive_library: "" },
+    });
   });
+
+  test.each(["basic_archive", "$libdir/basic_archive.so"])(
+    "include the settings of the library %s",
+    (library) => {
+      const own = { "basic_archive.archive_directory": "/wal" };
+      const present = { cluster: { archive_library: library, "app.tenant": "7" }, members: { a: own } };
+      expect(kept(present)).toEqual({ cluster: { archive_library: library }, members: { a: own } });
+    },
+  );
 
   test("never have a command beside the file's library", () => {
     expect(kept({ cluster: ARCHIVING }, { cluster: { archive_library: "basic_archive" } })).toEqual({
