@@ -193,7 +193,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
 
   part("refuses another secret, and another port for a PostgreSQL that runs", async (story) => {
     const before = await invocations(story);
-    expect(await play(story, `--limit m2 -e guacamole_secret=${"x".repeat(32)}`, FAILED)).toContain(
+    expect(await play(story, `--limit m2 -e guacamole_secret=${secret.slice(0, 40)}`, FAILED)).toContain(
       "is not the one",
     );
     const moved = "GUACAMOLE_POSTGRES_LISTEN=0.0.0.0:5433";

@@ -22,7 +22,7 @@
   when:
     - guacamole_was_member and not guacamole_force | bool
     - (guacamole_present.content | default('') | b64decode) is search('(?m)^secret = ')
-    - (guacamole_secret | string | to_json(ensure_ascii=false))[1:-1] not in guacamole_present.content | b64decode
+    - (guacamole_present.content | b64decode) is not search('(?m)^secret = .' ~ (guacamole_secret | string | to_json(ensure_ascii=false))[1:-1] | regex_escape ~ '[\x22\x27]')
 
 # An upgrade of the package restarts guacamole.
 - name: Install the package
@@ -62,3 +62,13 @@
 - name: Wait before the next host
   ansible.builtin.import_tasks: wait.yml
   when: guacamole_was_ready and not ansible_check_mode
+
+# Also in a cluster that takes no writes: the next restart must not take the majority.
+- name: Wait until the member is with a majority again
+  ansible.builtin.command: "{{ guacamole_status_command }}"
+  register: guacamole_status
+  until: guacamole_status.rc == 0
+  retries: "{{ guacamole_retries }}"
+  delay: 2
+  changed_when: false
+  when: guacamole_was_member and not guacamole_was_ready and not ansible_check_mode
