@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import postgres from "postgres";
 import { parse } from "yaml";
-import { comparePositions, type Position } from "../../src/base/lsn.ts";
+import { compareWal, type EpochPosition } from "../../src/cluster/failover/timelines.ts";
 import { blocksOf } from "../manual/runner/blocks.ts";
 import { describeStory, LOGIN } from "../support/cluster-story.ts";
 import { DOCUMENTS } from "../support/documents.ts";
@@ -83,13 +83,13 @@ async function recover(story: ChartCluster, first: string, ...others: readonly s
     .split("\n");
   story.writeValues(JSON.stringify(LATER));
   await story.run(stop.replace(first, [first, ...others].join()));
-  const ends: Position[] = [];
+  const ends: EpochPosition[] = [];
   for (const pod of [first, ...others])
     ends.push(
       JSON.parse(await story.run(`kubectl exec ${pod}-recover -- guacamole recover inspect -o json`)).wal,
     );
   expect(ends[0]?.lsn).toBeGreaterThan(0);
-  expect(ends.toSorted(comparePositions).at(-1)).toEqual(ends[0]);
+  expect(ends.toSorted(compareWal).at(-1)).toEqual(ends[0]);
   // With more words after it, the data was not looked at.
   expect(await story.run(dryRun)).toContain(`PostgreSQL of ${first} as primary. `);
   await story.run(force);

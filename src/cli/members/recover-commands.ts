@@ -7,8 +7,9 @@ import { type OutputFormat, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readText } from "../client/read-text.ts";
+import { compareInspections } from "./compare-survivors.ts";
 import type { Inspection, MemberPlace, MovedMember, NewGroup, NewGroupPlan } from "./recover-ports.ts";
-import { compareInspections, renderComparison, renderInspection, renderPlan } from "./render-recovery.ts";
+import { renderComparison, renderInspection, renderPlan } from "./render-recovery.ts";
 
 const STEPS = `
 When most members are lost for good:

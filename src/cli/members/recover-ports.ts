@@ -1,5 +1,5 @@
-import type { Position } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
+import type { EpochPosition } from "../../cluster/failover/timelines.ts";
 
 /**
  * The offline tools, which work on the data directory of a stopped member. `main` supplies them, because the command
@@ -51,6 +51,12 @@ export interface RestoreRequest extends NewGroupRequest {
   readonly memberName: string;
 }
 
+/** The end of the WAL that a member's PostgreSQL has written or received. */
+export interface SurvivingWal extends EpochPosition {
+  /** It is a primary that still runs, so its WAL may be longer by now. */
+  readonly isWriting: boolean;
+}
+
 /** What a stopped member's log contains. `recover inspect --output json` saves it for a comparison. */
 export interface Inspection {
   readonly dataDir: string;
@@ -61,8 +67,10 @@ export interface Inspection {
   readonly memberName: string;
   /** Its PostgreSQL lacks commits that others have: it replays late, there is none, or its data is unusable. Absent: none of these was seen. */
   readonly lacks?: "delayed" | "witness" | "data";
-  /** The end of the WAL that its PostgreSQL has written or received. Absent: it was not seen. */
-  readonly wal?: Position;
+  /** Absent: it was not seen. */
+  readonly wal?: SurvivingWal;
+  /** As a clause. Absent: it was seen, there is no PostgreSQL, or an older release. */
+  readonly whyNoWal?: string;
   /** The newest term that this member has seen. */
   readonly term: number;
   /**

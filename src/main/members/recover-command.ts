@@ -28,7 +28,7 @@ import { systemClock } from "../process/system-clock.ts";
 import { newId } from "../process/system-random.ts";
 import { writeMemberTls } from "./member-files.ts";
 import { planOf } from "./recovery-plan.ts";
-import { lookAtSurvivor, type SurvivingData } from "./surviving-data.ts";
+import { lookAtSurvivor, type SurvivingData, walOfSurvivor } from "./surviving-data.ts";
 
 const RULES = { apply };
 
@@ -68,16 +68,29 @@ export async function inspect(place: MemberPlace): Promise<Result<Inspection, st
 }
 
 /** What a member's PostgreSQL has, compared with that of others. */
-function commitsOf(place: MemberPlace, state: ClusterState, id: MemberId): Pick<Inspection, "lacks" | "wal"> {
+function commitsOf(
+  place: MemberPlace,
+  state: ClusterState,
+  id: MemberId,
+): Pick<Inspection, "lacks" | "wal" | "whyNoWal"> {
   const member = memberById(state, id);
   if (member?.kind === "witness") return { lacks: "witness" };
-  const data = lookAtSurvivor(place, state.systemIdentifier);
-  if (data?.problem != null) return { lacks: "data" };
+  const data = lookAtSurvivor(place, identifierOn(state, id));
+  if (data?.problem != null) return { lacks: "data", whyNoWal: data.problem };
   const isDelayed = member !== undefined && delayOf(state.spec, member.name) !== null;
+  const wal =
+    data === null
+      ? err("PostgreSQL's data was not found: name the member's file with --config")
+      : walOfSurvivor(data);
   return {
     ...(isDelayed ? { lacks: "delayed" } : {}),
-    ...(data?.walEnd == null ? {} : { wal: data.walEnd }),
+    ...(wal.ok ? { wal: wal.value } : { whyNoWal: wal.error }),
   };
+}
+
+/** The standby that is the way back from a major upgrade has the data from before it. */
+function identifierOn(state: ClusterState, id: MemberId): string | null {
+  return (state.wayBack?.memberId === id ? state.wayBack : state).systemIdentifier;
 }
 
 export function whyUnreadable(database: string, flaws: readonly string[]): string {
@@ -198,8 +211,7 @@ function recoveryOf(
   clusterId: ClusterId,
 ): Result<Recovery, string> {
   const { makePrimary } = request;
-  const kept = before.wayBack?.memberId === memberId ? before.wayBack : before;
-  const data = lookAtSurvivor(request, kept.systemIdentifier);
+  const data = lookAtSurvivor(request, identifierOn(before, memberId));
   const atMs = systemClock.wallMs();
   const promisedEpoch = data?.promises.newestEpoch ?? 0;
   const changes = recoveryChanges(before, { clusterId, memberId, makePrimary, wallMs: atMs, promisedEpoch });

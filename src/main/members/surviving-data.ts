@@ -1,11 +1,14 @@
 /** What a recovery finds of PostgreSQL on this host. It only reads files: no supervisor needs to run. */
 import { existsSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import type { Position } from "../../base/lsn.ts";
+import { EPOCH_ZERO } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { MemberPlace } from "../../cli/members/recover-ports.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { MemberPlace, SurvivingWal } from "../../cli/members/recover-ports.ts";
+import { epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import type { FencingState } from "../../cluster/observation.ts";
-import { identifierOf, majorOfData } from "../../postgres/data-directory.ts";
+import { identifierOf, isStandby, majorOfData } from "../../postgres/data-directory.ts";
+import { allPostgresIn, directoryId } from "../../postgres/own-processes.ts";
 import { endOfWal } from "../../postgres/wal/wal-end.ts";
 import { INITIAL_FENCING_STATE, parseFencingState } from "../../supervisor/failover/fencing-state.ts";
 import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
@@ -16,8 +19,7 @@ export interface SurvivingData {
   /** Why it cannot be primary, as a clause. Null: nothing shows that. */
   readonly problem: string | null;
   readonly promises: FencingState;
-  /** Null: the files do not show it. */
-  readonly walEnd: Position | null;
+  readonly paths: StatePaths;
 }
 
 /** Null: no configuration says where the data of this member is, or it cannot be seen from here. */
@@ -38,20 +40,36 @@ export function lookAtSurvivor(
     const promises = existsSync(promisesFile)
       ? parseFencingState(readFileSync(promisesFile, "utf8"), promisesFile)
       : INITIAL_FENCING_STATE;
-    // A complete clone: the supervisor puts it in place at its start.
-    if (existsSync(paths.cloneMarkFile)) return { problem: null, promises, walEnd: null };
-    const problem = whyUnusable(paths, systemIdentifier);
-    const walEnd = problem === null ? endOfWal(join(paths.dataDirectory, "pg_wal")) : null;
-    return { problem, promises, walEnd };
+    return { problem: whyUnusable(paths, systemIdentifier), promises, paths };
   } catch (error) {
-    return { problem: messageOf(error), promises: INITIAL_FENCING_STATE, walEnd: null };
+    return { problem: messageOf(error), promises: INITIAL_FENCING_STATE, paths };
+  }
+}
+
+/** With the epoch that wrote it, since two timelines can have the same number. The error is a clause. */
+export function walOfSurvivor({ paths, promises }: SurvivingData): Result<SurvivingWal, string> {
+  const { dataDirectory } = paths;
+  if (existsSync(paths.cloneMarkFile)) return err("a clone is about to replace its data");
+  if (promises.walEpoch === EPOCH_ZERO) return err(`${paths.promisesFile} has no record of its WAL`);
+  try {
+    const end = endOfWal(join(dataDirectory, "pg_wal"));
+    if (end === null) return err(`${dataDirectory} has no WAL`);
+    const directory = directoryId(dataDirectory);
+    const isWriting = !isStandby(dataDirectory) && directory !== null && allPostgresIn(directory).length > 0;
+    return ok({ ...end, epoch: epochOfTimeline(promises, end.timeline), isWriting });
+  } catch (error) {
+    return err(messageOf(error));
   }
 }
 
 function whyUnusable(paths: StatePaths, systemIdentifier: string | null): string | null {
   const { dataDirectory } = paths;
+  // A complete clone: the supervisor puts it in place at its start.
+  if (existsSync(paths.cloneMarkFile)) return null;
   if (majorOfData(dataDirectory) === null)
     return `${dataDirectory} has no PostgreSQL data that this user can read (is its volume mounted?)`;
+  if (!existsSync(join(dataDirectory, "pg_wal")))
+    return `${dataDirectory}/pg_wal leads nowhere (is its volume mounted?)`;
   if (isHalfRewound(paths)) return `a rewind of ${dataDirectory} did not finish, so its data is inconsistent`;
   if (identifierOf(dataDirectory) !== systemIdentifier)
     return `${dataDirectory} does not have the system identifier of this cluster's data`;

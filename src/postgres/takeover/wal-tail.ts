@@ -24,14 +24,16 @@ export function newestPieces(walDirectory: string, form: WalForm): readonly WalP
     (one, other) => other.startLsn - one.startLsn || other.timeline - one.timeline,
   );
   const pieces: WalPiece[] = [];
-  for (const { name, startLsn } of segments) {
+  for (const segment of segments) {
+    const { name, startLsn } = segment;
     if (pieces.length === PAGES) break;
     // The same segment of an earlier timeline.
     if (pieces.some(({ lsn }) => lsn < startLsn + form.segmentBytes)) continue;
     const file = openIfThere(join(walDirectory, name));
     if (file === null) continue;
     try {
-      for (let page = countWritten(file, startLsn, form) - 1; page >= 0 && pieces.length < PAGES; page -= 1)
+      const written = countWritten(walDirectory, file, segment, form);
+      for (let page = written - 1; page >= 0 && pieces.length < PAGES; page -= 1)
         pieces.push(pieceAt(file, page * form.pageBytes, startLsn, form));
     } finally {
       closeSync(file);

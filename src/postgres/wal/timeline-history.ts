@@ -23,7 +23,11 @@ export function parseTimelineHistory(text: string): readonly Ancestor[] {
 
 /** The parents of `timeline`, as far as this data directory knows them. None for the first timeline. */
 export function readAncestors(dataDirectory: string, timeline: TimelineId): readonly Ancestor[] {
-  const file = join(dataDirectory, "pg_wal", historyFileName(timeline));
+  return ancestorsIn(join(dataDirectory, "pg_wal"), timeline);
+}
+
+export function ancestorsIn(walDirectory: string, timeline: TimelineId): readonly Ancestor[] {
+  const file = join(walDirectory, historyFileName(timeline));
   return existsSync(file) ? parseTimelineHistory(readFileSync(file, "utf8")) : [];
 }
 

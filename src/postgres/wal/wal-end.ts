@@ -1,5 +1,5 @@
 /** How far the WAL of a data directory goes, without a server and without PostgreSQL's programs. */
-import { closeSync, existsSync, readdirSync, readSync } from "node:fs";
+import { closeSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { countWritten } from "./wal-pages.ts";
@@ -9,9 +9,9 @@ import { openIfThere, parseWalSegment, type WalForm } from "./wal-segments.ts";
 /** Of `XLogLongPageHeaderData`: the size of a segment, and then that of a page. */
 const FORM_AT = 32;
 
-/** The end of all that was written or received on the newest timeline. Null: no file has WAL. */
+/** The end of all that was written or received on the newest timeline. Null: no file has WAL. @throws {Error} if one cannot be read. */
 export function endOfWal(walDirectory: string): Position | null {
-  const names = existsSync(walDirectory) ? readdirSync(walDirectory) : [];
+  const names = readdirSync(walDirectory);
   // The names sort by timeline, and then by position.
   const newestFirst = names
     .filter((name) => /^[0-9A-F]{24}$/.test(name))
@@ -21,7 +21,7 @@ export function endOfWal(walDirectory: string): Position | null {
     const file = openIfThere(join(walDirectory, name));
     if (file === null) continue;
     try {
-      const end = endIn(file, name);
+      const end = endIn(walDirectory, file, name);
       if (end !== null) return end;
     } finally {
       closeSync(file);
@@ -31,7 +31,7 @@ export function endOfWal(walDirectory: string): Position | null {
 }
 
 /** Null: the file only waits to be used. */
-function endIn(file: number, name: string): Position | null {
+function endIn(walDirectory: string, file: number, name: string): Position | null {
   const sizes = new Uint32Array(2);
   readSync(file, new Uint8Array(sizes.buffer), 0, sizes.byteLength, FORM_AT);
   const [segmentBytes = 0, pageBytes = 0] = sizes;
@@ -39,7 +39,7 @@ function endIn(file: number, name: string): Position | null {
   if (segment === null) return null;
   const { timeline, startLsn } = segment;
   const form: WalForm = { segmentBytes, pageBytes };
-  const written = countWritten(file, startLsn, form);
+  const written = countWritten(walDirectory, file, segment, form);
   if (written === 0) return null;
   const pageAt = (written - 1) * pageBytes;
   return { timeline, lsn: (startLsn + pageAt + wholeOfPage(file, pageAt, startLsn, form).bytes) as Lsn };

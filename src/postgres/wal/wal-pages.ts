@@ -4,7 +4,8 @@ import { closeSync, existsSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
 import type { WalPage } from "../../cluster/failover/noted-data.ts";
-import { hasPageAt, openIfThere, parseWalSegment, type WalForm } from "./wal-segments.ts";
+import { ancestorsIn } from "./timeline-history.ts";
+import { hasPageAt, openIfThere, parseWalSegment, type WalForm, type WalSegment } from "./wal-segments.ts";
 
 /** The newest page that will not change, with its file. Null: there is none. */
 export function newestWalPage(
@@ -37,12 +38,13 @@ function inNewestSegment<T>(
   const segments = segmentsIn(walDirectory, form).sort(
     (one, other) => other.startLsn - one.startLsn || other.timeline - one.timeline,
   );
-  for (const { name, startLsn } of segments) {
+  for (const segment of segments) {
+    const { name, startLsn } = segment;
     const path = join(walDirectory, name);
     const file = openIfThere(path);
     if (file === null) continue;
     try {
-      const written = countWritten(file, startLsn, form);
+      const written = countWritten(walDirectory, file, segment, form);
       if (written >= writtenMin) return read({ path, file, startLsn, written });
     } finally {
       closeSync(file);
@@ -73,17 +75,42 @@ export function segmentsIn(walDirectory: string, { segmentBytes }: WalForm) {
 }
 
 /** How many pages of a segment have been begun. They are written in their order. */
-export function countWritten(file: number, startLsn: Lsn, { segmentBytes, pageBytes }: WalForm): number {
+export function countWritten(
+  walDirectory: string,
+  file: number,
+  segment: WalSegment,
+  { segmentBytes, pageBytes }: WalForm,
+): number {
+  const isWritten = (at: number) =>
+    hasPageAt(file, at, segment.startLsn) && !isAbandoned(walDirectory, file, at, segment);
   // Many files only wait to be used again.
-  if (!hasPageAt(file, 0, startLsn)) return 0;
+  if (!isWritten(0)) return 0;
   let written = 1;
   let unwritten = segmentBytes / pageBytes + 1;
   while (written + 1 < unwritten) {
     const middle = Math.floor((written + unwritten) / 2);
-    if (hasPageAt(file, (middle - 1) * pageBytes, startLsn)) written = middle;
+    if (isWritten((middle - 1) * pageBytes)) written = middle;
     else unwritten = middle;
   }
   return written;
+}
+
+/**
+ * At a change of timeline, PostgreSQL uses the parent's later segments again. One of them can get the name of its own position, and then
+ * only the timeline in its pages shows that they are old (`RemoveNonParentXlogFiles`).
+ */
+function isAbandoned(
+  walDirectory: string,
+  file: number,
+  at: number,
+  { timeline, startLsn }: WalSegment,
+): boolean {
+  // XLogPageHeaderData: magic and flags, then the timeline.
+  const header = new Uint32Array(2);
+  readSync(file, new Uint8Array(header.buffer), 0, header.byteLength, at);
+  if ((header[1] ?? 0) >= timeline) return false;
+  const parent = ancestorsIn(walDirectory, timeline).at(-1);
+  return parent !== undefined && startLsn + at >= parent.endLsn;
 }
 
 function hashOf(file: number, at: number, { pageBytes }: WalForm): string {

@@ -150,7 +150,7 @@ describeLife(
       const { ranked, best } = JSON.parse(await recover("compare", ...files, "--output=json"));
       expect([ranked[0].memberName, best]).toEqual([behind.name, ahead.name]);
       expect(await recover("inspect", "--config", ahead.configPath)).toMatch(
-        new RegExp(`^end of WAL +\\d+:${lsn}$`, "m"),
+        new RegExp(`^end of WAL +epoch \\d+, \\d+:${lsn}$`, "m"),
       );
       await recover(
         "force-new-group",

@@ -1,10 +1,13 @@
 /** Where the last whole record ends is read from the WAL's pages, and `pg_waldump` says whether that is right. */
 import { expect, test } from "bun:test";
+import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
-import { formatLsn, type Lsn, parseLsn } from "../../../src/base/lsn.ts";
+import { formatLsn, type Lsn, type Position, parseLsn } from "../../../src/base/lsn.ts";
+import { segmentName } from "../../../src/base/wal-names.ts";
+import { historyFileName } from "../../../src/cluster/backup/archive.ts";
 import { endOfWal } from "../../../src/postgres/wal/wal-end.ts";
-import { endOfWalPages } from "../../../src/postgres/wal/wal-pages.ts";
+import { endOfWalPages, newestWalPage } from "../../../src/postgres/wal/wal-pages.ts";
 import { endOfWholeRecords } from "../../../src/postgres/wal/whole-records.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { PostgresFarm } from "../../support/postgres/postgres-farm.ts";
@@ -82,7 +85,23 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
         expect([round, flushed <= end && end <= inserted()]).toEqual([round, true]);
         if (round % 8 === 0) for (const each of ["SELECT pg_switch_wal()", "CHECKPOINT"]) server.sql(each);
       }
-      expect(endOfWal(join(wal, "nowhere"))).toBeNull();
+
+      // The timeline after this one leaves it a segment earlier, and gets the abandoned segment under its own name.
+      server.sql("SELECT pg_create_physical_replication_slot('keeps_wal', true)");
+      server.sql("SELECT pg_logical_emit_message(true, 'test', 'x')");
+      const left = lsnOf(server.sql("SELECT pg_current_wal_flush_lsn()"));
+      server.sql("SELECT pg_switch_wal()");
+      server.sql("SELECT pg_logical_emit_message(true, 'test', repeat('x', 100000))");
+      await server.ask({ kind: "stop", mode: "immediate", deadlineMs: WAIT_MS_MAX });
+      const { timeline, lsn } = endOfWal(wal) as Position;
+      const next = (timeline + 1) as TimelineId;
+      const path = (on: TimelineId, at: Lsn) => join(wal, segmentName(on, at, FORM.segmentBytes));
+      const shared = readFileSync(path(timeline, left)).fill(0, left % FORM.segmentBytes);
+      writeFileSync(path(next, left), shared);
+      writeFileSync(join(wal, historyFileName(next)), `${timeline}\t${formatLsn(left)}\ttest\n`);
+      renameSync(path(timeline, lsn), path(next, lsn));
+      expect(endOfWal(wal)).toEqual({ timeline: next, lsn: left });
+      expect(newestWalPage(wal, FORM)?.page.lsn).toBeLessThan(lsn - (lsn % FORM.segmentBytes));
     } finally {
       await farm.remove();
     }

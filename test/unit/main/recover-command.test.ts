@@ -176,7 +176,11 @@ describe("recover force-new-group --make-primary looks at the data", () => {
   async function hostIn(directory: string) {
     const dataDir = join(directory, "member");
     const paths = statePaths(join(directory, "data"));
-    for (const each of [dataDir, paths.stateDirectory, join(paths.dataDirectory, "global")])
+    for (const each of [
+      dataDir,
+      paths.stateDirectory,
+      ...["global", "pg_wal"].map((name) => join(paths.dataDirectory, name)),
+    ])
       mkdirSync(each, { recursive: true });
     const store = openStore(storePaths(await stoppedMember(dataDir)).database);
     const changes: readonly Change[] = [
@@ -215,9 +219,23 @@ describe("recover force-new-group --make-primary looks at the data", () => {
     linkSync(controlFile, paths.distrustedFile);
   }
 
+  test("and is not refused for WAL that only an inspection needs, which says why it has none", () =>
+    inDirectory(async (directory) => {
+      const { paths, request } = await hostIn(directory);
+      writeFileSync(
+        paths.promisesFile,
+        JSON.stringify({ newestEpoch: 1, pledgedEpoch: 0, walEpoch: 1, timelines: [] }),
+      );
+      mkdirSync(join(paths.dataDirectory, "pg_wal", "000000010000000000000001"));
+      const inspection = unwrap(await inspect(request));
+      expect([inspection.lacks, inspection.whyNoWal]).toEqual([undefined, expect.stringContaining("EISDIR")]);
+      expect((await plan(request)).ok).toBe(true);
+    }));
+
   test.each<[string, (host: Host) => unknown]>([
     ["did not finish", interruptRewind],
     ["has no PostgreSQL data", ({ paths }) => rmSync(paths.dataDirectory, { recursive: true })],
+    ["pg_wal leads nowhere", ({ paths }) => rmSync(join(paths.dataDirectory, "pg_wal"), { recursive: true })],
     ["system identifier", ({ paths }) => writeControl(paths.dataDirectory, SYSTEM + 1n)],
     ["is damaged", ({ paths }) => writeFileSync(paths.promisesFile, "{")],
   ])("and changes nothing if it cannot be primary: %s", (words, spoil) =>

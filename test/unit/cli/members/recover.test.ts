@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { err, ok } from "../../../../src/base/result.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
+import { compareInspections } from "../../../../src/cli/members/compare-survivors.ts";
 import type { Inspection, NewGroupPlan, RecoverPorts } from "../../../../src/cli/members/recover-ports.ts";
-import { compareInspections } from "../../../../src/cli/members/render-recovery.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -159,31 +159,43 @@ describe("recover compare", () => {
 
   describe("with the ends of their WAL", () => {
     const voters = ["m1", "m2", "m3", "m4", "m5"];
-    const at = (timeline: number, lsn: number, over = {}) => ({
-      voters,
-      wal: { timeline, lsn } as never,
-      ...over,
+    const at = (epoch: number, timeline: number, lsn: number, isWriting = false) => ({
+      wal: { epoch, timeline, lsn, isWriting } as never,
     });
+    /** m1 has the newer log. */
     const advice = (m1: Partial<Inspection>, m3: Partial<Inspection>) =>
-      compareInspections([inspection("m1", { lastIndex: 101, ...m1 }), inspection("m3", m3)]).advice;
+      compareInspections([
+        inspection("m1", { voters, lastIndex: 101, ...m1 }),
+        inspection("m3", { voters, ...m3 }),
+      ]).advice;
 
-    test("prefers more WAL to a newer log, and a later timeline to a longer fork", () => {
-      expect(advice(at(2, 100), at(2, 108))).toBe("recover from m3 (m1 has less WAL)");
-      expect(advice(at(1, 900), at(2, 108))).toBe("recover from m3 (m1 has less WAL)");
-      expect(advice(at(2, 108), at(2, 108))).toBe("recover from m1");
+    test("prefers more WAL to a newer log", () => {
+      expect(advice(at(1, 2, 100), at(1, 2, 108))).toBe("recover from m3 (m1 has less WAL)");
+      expect(advice(at(1, 2, 108), at(1, 2, 108))).toBe("recover from m1");
     });
 
-    test("passes over unusable data, and names WAL that the choice loses", () => {
-      expect(advice({ voters, lacks: "data" }, at(2, 8))).toBe(
-        "recover from m3 (m1 has no usable data of PostgreSQL)",
-      );
-      expect(advice(at(2, 8), at(2, 16, { flaws: ["torn"] }))).toContain(
+    test("prefers a later epoch to a longer fork of the same number, and to a timeline from before a major upgrade", () => {
+      expect(advice(at(2, 3, 900), at(3, 3, 108))).toStartWith("recover from m3");
+      expect(advice(at(3, 4, 900), at(5, 2, 108))).toStartWith("recover from m3");
+    });
+
+    test("prefers a primary that runs to its standby, but not to its successor", () => {
+      expect(advice(at(1, 2, 108), at(1, 2, 100, true))).toStartWith("recover from m3");
+      expect(advice(at(2, 3, 108), at(1, 2, 900, true))).toBe("recover from m1");
+    });
+
+    test("names data that it could not use, and WAL that the choice loses", () => {
+      const unmounted = { lacks: "data", whyNoWal: "not mounted" } as const;
+      expect(advice(at(1, 2, 8), unmounted)).toBe("recover from m1 (m3 has no usable data: not mounted)");
+      expect(advice(unmounted, unmounted)).toContain("m1 has no usable data");
+      expect(advice(at(1, 2, 8), { ...at(1, 2, 16), flaws: ["torn"] })).toContain(
         "m3 has more WAL, which would be lost",
       );
     });
 
     test("says so if one end is unknown", () => {
-      expect(advice(at(2, 8), { voters })).toContain("WAL was not compared");
+      expect(advice(at(1, 2, 8), {})).toContain("WAL was not compared");
+      expect(advice(at(1, 2, 8), { whyNoWal: "EACCES" })).toMatch(/unknown length: EACCES.*not compared/);
     });
   });
 

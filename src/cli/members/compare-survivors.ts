@@ -1,0 +1,68 @@
+/** Which survivor a recovery should start from. Its PostgreSQL becomes everybody's, so its WAL counts for more than its Raft log. */
+import { compareWal } from "../../cluster/failover/timelines.ts";
+import type { Inspection } from "./recover-ports.ts";
+
+export interface Comparison {
+  /** The newest log first. */
+  readonly ranked: readonly Inspection[];
+  /** The member to recover from. Null: it cannot be decided. */
+  readonly best: string | null;
+  readonly advice: string;
+}
+
+const WAL_NOT_COMPARED =
+  "Their WAL was not compared: if one was primary last, or its pg_last_wal_receive_lsn() is higher, it has more commits, so take that one";
+
+export function compareInspections(inspections: readonly Inspection[]): Comparison {
+  // Raft's order: the higher last term is newer, whatever the log's length.
+  const ranked = inspections.toSorted(
+    (a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex || (a.memberName < b.memberName ? -1 : 1),
+  );
+  const groups = new Set(ranked.map(({ clusterId, recoveryEpoch }) => `${clusterId} ${recoveryEpoch}`));
+  if (groups.size > 1) {
+    return {
+      ranked,
+      best: null,
+      advice: "these members belong to different clusters, so they cannot be compared",
+    };
+  }
+  const whole = ranked.filter(({ flaws }) => flaws.length === 0);
+  const current = whole.filter(({ lacks }) => lacks === undefined);
+  const best =
+    current.find((one) => !current.some((other) => hasMoreWal(other, one))) ??
+    whole.find(({ lacks }) => lacks === "delayed") ??
+    whole[0];
+  if (best === undefined) return { ranked, best: null, advice: "all of these logs are damaged" };
+  const remarks = ranked.flatMap((each, at) => {
+    const remark = remarkOn(each, best, at < ranked.indexOf(best));
+    return remark === null ? [] : [`${each.memberName} ${remark}`];
+  });
+  const more = remarks.length === 0 ? "" : ` (${remarks.join("; ")})`;
+  const isUnseen = current.length > 1 && current.some(({ wal }) => wal === undefined);
+  const quorum = Math.floor(best.voters.length / 2) + 1;
+  const present = ranked.filter(({ memberName }) => best.voters.includes(memberName)).length;
+  const advice =
+    present >= quorum
+      ? `${present} of ${best.voters.length} voters are here, which is a majority: start them instead of a recovery`
+      : `recover from ${best.memberName}${more}${isUnseen ? `. ${WAL_NOT_COMPARED}` : ""}`;
+  return { ranked, best: best.memberName, advice };
+}
+
+function hasMoreWal({ wal }: Inspection, { wal: other }: Inspection): boolean {
+  if (wal === undefined || other === undefined) return false;
+  // A standby of a primary that runs only seems ahead, if it was inspected later.
+  if (wal.epoch === other.epoch && wal.isWriting !== other.isWriting) return wal.isWriting;
+  return compareWal(wal, other) > 0;
+}
+
+/** Why a member is passed over that seems better, or may be. Null: there is nothing to say. */
+function remarkOn(member: Inspection, best: Inspection, hasNewerLog: boolean): string | null {
+  const { flaws, lacks, whyNoWal } = member;
+  if (whyNoWal !== undefined)
+    return lacks === "data" ? `has no usable data: ${whyNoWal}` : `has WAL of unknown length: ${whyNoWal}`;
+  if (hasMoreWal(member, best))
+    return `has more WAL, which would be lost, but ${flaws.length > 0 ? "its log is damaged" : "is delayed"}`;
+  if (!hasNewerLog) return null;
+  if (flaws.length > 0) return "has a newer log, but it is damaged";
+  return lacks === "delayed" ? "is delayed" : lacks === "witness" ? "is a witness" : "has less WAL";
+}
