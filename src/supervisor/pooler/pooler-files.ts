@@ -96,8 +96,12 @@ async function overwrite(path: string, text: string): Promise<void> {
   const file = await open(path, constants.O_RDWR | constants.O_CREAT, 0o600);
   try {
     if ((await readFile(path, "utf8")) === text) return;
+    const before = await file.stat();
     await file.writeFile(text);
     await file.truncate(Buffer.byteLength(text));
+    // At a reload PgBouncer skips passwords whose file has the same size and the same second as before.
+    const { atime, mtimeMs } = await file.stat();
+    await file.utimes(atime, new Date(Math.max(before.mtimeMs, mtimeMs) + 1_000));
   } finally {
     await file.close();
   }
