@@ -42,6 +42,9 @@ export async function inspect(place: MemberPlace): Promise<Result<Inspection, st
     const names = (ids: readonly MemberId[]) =>
       ids.map((id) => (state === null ? id : memberName(state, id))).sort();
     const reign = state?.reign ?? null;
+    // The data may be of an entry that is not applied yet, as after a major upgrade.
+    const latest =
+      state === null || flaws.length > 0 ? state : withWholeLog(database, newId() as ClusterId).state;
     return ok({
       dataDir,
       clusterId: identity.clusterId,
@@ -49,7 +52,7 @@ export async function inspect(place: MemberPlace): Promise<Result<Inspection, st
       recoveryEpoch: identity.recoveryEpoch,
       memberId: identity.memberId,
       memberName: state === null ? identity.memberId : memberName(state, identity.memberId),
-      ...(state === null ? {} : commitsOf(place, state, identity.memberId)),
+      ...(latest === null ? {} : commitsOf(place, latest, identity.memberId)),
       term: hard?.term ?? 0,
       lastTerm: last?.term ?? 0,
       lastIndex: last?.index ?? 0,
@@ -185,13 +188,17 @@ interface Tried extends Recovery {
   readonly memberId: MemberId;
 }
 
+/** On a copy: all entries are applied, also those that were not known to be committed. */
+function withWholeLog(databasePath: string, clusterId: ClusterId) {
+  return recoverGroup({ databasePath, clusterId, followUp: () => [], rules: RULES, isDryRun: true });
+}
+
 function tryRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<Tried, string> {
   const { database } = storePaths(request.dataDir);
   const { identity, flaws } = inspectStore(database);
   if (identity === null || flaws.length > 0) return err(whyUnreadable(database, flaws));
   const { memberId } = identity;
-  const whole = { databasePath: database, clusterId, followUp: () => [], rules: RULES, isDryRun: true };
-  const { state: before, lastBefore: last, adoptedCount } = recoverGroup(whole);
+  const { state: before, lastBefore: last, adoptedCount } = withWholeLog(database, clusterId);
   if (before === null) return err(`${database} has no cluster state to continue with`);
   const tried = recoveryOf(before, request, memberId, clusterId);
   if (!tried.ok) return tried;
