@@ -1,11 +1,13 @@
 /** The spec's section `postgres`: PostgreSQL's parameters. */
 import { t } from "elysia";
+import { hasBothArchivers, withArchiveKept } from "../../cluster/parameters/keep-archive.ts";
 import { changedLayers, isSameParameters, layersChange } from "../../cluster/parameters/parameters.ts";
-import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
+import { type ClusterSpec, postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import { closed, orNull } from "../http/schema.ts";
 import { maskedValues } from "../roles/describe-declared.ts";
 import { own, unmaskedValues } from "../spec/masked-values.ts";
-import { section } from "../spec/section.ts";
+import { contradiction, section, withSections } from "../spec/section.ts";
 import { describeLayers } from "./describe-parameters.ts";
 import { DriftSchema } from "./parameter-documents.ts";
 import { parseChange } from "./requested-parameters.ts";
@@ -80,3 +82,15 @@ export const postgres = section("postgres", {
     return { stored: postgresWithoutDefaults(after, drift), notices };
   },
 });
+
+/** The sent spec with the present archiving. @throws {ApiProblem} 422 if the two together would stop it. */
+export function keepingArchive({ spec, members }: ClusterState, sent: ClusterSpec): ClusterSpec {
+  const target = withSections(sent, { postgres: withArchiveKept(spec.postgres, sent.postgres) });
+  const ids = members.map(({ id }) => id);
+  if (hasBothArchivers(target.postgres, ids) && !hasBothArchivers(spec.postgres, ids))
+    throw contradiction(
+      "postgres.parameters",
+      "a server would have both archive_command and archive_library. Set the one that is to go to ''",
+    );
+  return target;
+}

@@ -1,5 +1,4 @@
 import { t } from "elysia";
-import { withArchiveKept } from "../../cluster/parameters/keep-archive.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { changesBetween, specAt, versionsOf } from "../../cluster/spec/spec-history.ts";
 import type { SpecVersion } from "../../cluster/spec/spec-version.ts";
@@ -9,9 +8,10 @@ import { read, specChange } from "../http/endpoint.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
 import { hiddenFrom } from "../parameters/hidden-from.ts";
+import { keepingArchive } from "../parameters/postgres-section.ts";
 import { withPresentLogins } from "../roles/declared-section.ts";
 import { describeBlame, describeChanges, describeVersion } from "./describe-versions.ts";
-import { SECTION_SCOPES, withSections } from "./section.ts";
+import { SECTION_SCOPES } from "./section.ts";
 import { describeSpec, SECTIONS, SpecBodySchema, targetOf } from "./spec-body.ts";
 import {
   SpecAppliedSchema,
@@ -69,10 +69,7 @@ export const specRoutes = [
       const { state, caller, query, body } = call;
       const declaresSettings = query.declare === "true";
       const sent = targetOf(call, body);
-      const target =
-        query.keepArchive === "true"
-          ? withSections(sent, { postgres: withArchiveKept(state.spec.postgres, sent.postgres) })
-          : sent;
+      const target = query.keepArchive === "true" ? keepingArchive(state, sent) : sent;
       const { change, after, notices, tried } = await validateSpec({ ...call, declaresSettings }, target);
       const changes = describeChanges(state, changesBetween(state.spec, after), hiddenFrom(caller));
       return { change, result: { changes, notices, tried } };

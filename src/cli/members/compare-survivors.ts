@@ -27,6 +27,18 @@ export function compareInspections(inspections: readonly Inspection[]): Comparis
     };
   }
   const whole = ranked.filter(({ flaws }) => flaws.length === 0);
+  const voting = new Set(
+    whole
+      .filter(({ memberName }) => whole[0]?.voters.includes(memberName))
+      .map(({ memberName }) => memberName),
+  );
+  const voters = whole[0]?.voters.length ?? 0;
+  const hasMajority = voting.size > voters / 2;
+  const stray = whole.find((one) => whole.some((other) => isStray(one, other)));
+  if (stray !== undefined && !hasMajority) {
+    const advice = `${stray.memberName} was promoted or restored without guacamole, so it may lack acknowledged commits, and have others. Compare again without it, unless you want its data`;
+    return { ranked, best: null, advice };
+  }
   const current = whole.filter(({ lacks }) => lacks === undefined);
   const best =
     current.find((one) => !current.some((other) => hasMoreWal(other, one))) ??
@@ -39,13 +51,22 @@ export function compareInspections(inspections: readonly Inspection[]): Comparis
   });
   const more = remarks.length === 0 ? "" : ` (${remarks.join("; ")})`;
   const isUnseen = current.length > 1 && current.some(({ wal }) => wal === undefined);
-  const quorum = Math.floor(best.voters.length / 2) + 1;
-  const present = ranked.filter(({ memberName }) => best.voters.includes(memberName)).length;
-  const advice =
-    present >= quorum
-      ? `${present} of ${best.voters.length} voters are here, which is a majority: start them instead of a recovery`
-      : `recover from ${best.memberName}${more}${isUnseen ? `. ${WAL_NOT_COMPARED}` : ""}`;
+  const advice = hasMajority
+    ? `${voting.size} of ${voters} voters are here, which is a majority: start them instead of a recovery`
+    : `recover from ${best.memberName}${more}${isUnseen ? `. ${WAL_NOT_COMPARED}` : ""}`;
   return { ranked, best: best.memberName, advice };
+}
+
+/** An epoch has one timeline. */
+function isStray({ wal }: Inspection, { wal: other }: Inspection): boolean {
+  if (wal === undefined) return false;
+  return wal.isForeign || (wal.epoch === other?.epoch && wal.timeline > other.timeline);
+}
+
+/** Whether it has WAL of an earlier epoch that the other's history is not seen to contain. */
+function isForked({ wal }: Inspection, { wal: other }: Inspection): boolean {
+  if (wal === undefined || other === undefined || wal.epoch >= other.epoch) return false;
+  return !other.ancestors.some(({ timeline, endLsn }) => timeline === wal.timeline && wal.lsn <= endLsn);
 }
 
 function hasMoreWal({ wal }: Inspection, { wal: other }: Inspection): boolean {
@@ -55,14 +76,16 @@ function hasMoreWal({ wal }: Inspection, { wal: other }: Inspection): boolean {
   return compareWal(wal, other) > 0;
 }
 
-/** Why a member is passed over that seems better, or may be. Null: there is nothing to say. */
+/** What speaks against the best member, or for another one. Null: there is nothing to say. */
 function remarkOn(member: Inspection, best: Inspection, hasNewerLog: boolean): string | null {
   const { flaws, lacks, whyNoWal } = member;
   if (whyNoWal !== undefined)
     return lacks === "data" ? `has no usable data: ${whyNoWal}` : `has WAL of unknown length: ${whyNoWal}`;
   if (hasMoreWal(member, best))
     return `has more WAL, which would be lost, but ${flaws.length > 0 ? "its log is damaged" : "is delayed"}`;
-  if (!hasNewerLog) return null;
+  if (isForked(member, best))
+    return "may have WAL that a later primary left out: with async durability or after an accepted loss, that may be acknowledged commits";
+  if (!hasNewerLog && !(member === best && lacks !== undefined)) return null;
   if (flaws.length > 0) return "has a newer log, but it is damaged";
   return lacks === "delayed" ? "is delayed" : lacks === "witness" ? "is a witness" : "has less WAL";
 }

@@ -1,5 +1,5 @@
 import type { Result } from "../../base/result.ts";
-import type { EpochPosition } from "../../cluster/failover/timelines.ts";
+import type { Ancestor, EpochPosition } from "../../cluster/failover/timelines.ts";
 
 /**
  * The offline tools, which work on the data directory of a stopped member. `main` supplies them, because the command
@@ -55,6 +55,9 @@ export interface RestoreRequest extends NewGroupRequest {
 export interface SurvivingWal extends EpochPosition {
   /** It is a primary that still runs, so its WAL may be longer by now. */
   readonly isWriting: boolean;
+  /** The cluster wrote another timeline in that epoch: this one was begun by hand, or by a restore that did not end. */
+  readonly isForeign: boolean;
+  readonly ancestors: readonly Ancestor[];
 }
 
 /** What a stopped member's log contains. `recover inspect --output json` saves it for a comparison. */

@@ -1,6 +1,8 @@
 /** For tools that apply a file again and again: archiving that was set up beside the file must not end by being left out. */
+
+import type { MemberId } from "../../base/ids.ts";
 import { type PostgresSpec, postgresWithoutDefaults } from "../spec/spec.ts";
-import type { Parameters } from "./parameters.ts";
+import { type Parameters, parametersOf } from "./parameters.ts";
 
 const OF_ARCHIVING = [
   "archive_command",
@@ -43,4 +45,11 @@ export function withArchiveKept(present: PostgresSpec = {}, wanted: PostgresSpec
 function prefixOfLibrary({ archive_library: path = "" }: Parameters): readonly string[] {
   const name = path.replace(/^.*\/|\.so$/g, "").toLowerCase();
   return name === "" ? [] : [`${name}.`];
+}
+
+/** Whether some server would get a command from one layer and a library from another. */
+export function hasBothArchivers({ parameters }: PostgresSpec = {}, memberIds: readonly MemberId[]): boolean {
+  return memberIds
+    .flatMap((id) => [parametersOf(parameters, id, "primary"), parametersOf(parameters, id, "standby")])
+    .some((values) => ARCHIVERS.every((name) => (values?.[name] ?? "") !== ""));
 }

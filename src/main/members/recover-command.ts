@@ -84,7 +84,7 @@ function commitsOf(
   const wal =
     data === null
       ? err("PostgreSQL's data was not found: name the member's file with --config")
-      : walOfSurvivor(data);
+      : walOfSurvivor(data, state);
   return {
     ...(isDelayed ? { lacks: "delayed" } : {}),
     ...(wal.ok ? { wal: wal.value } : { whyNoWal: wal.error }),

@@ -7,8 +7,10 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { MemberPlace, SurvivingWal } from "../../cli/members/recover-ports.ts";
 import { epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import type { FencingState } from "../../cluster/observation.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import { identifierOf, isStandby, majorOfData } from "../../postgres/data-directory.ts";
 import { allPostgresIn, directoryId } from "../../postgres/own-processes.ts";
+import { readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { endOfWal } from "../../postgres/wal/wal-end.ts";
 import { INITIAL_FENCING_STATE, parseFencingState } from "../../supervisor/failover/fencing-state.ts";
 import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
@@ -47,7 +49,10 @@ export function lookAtSurvivor(
 }
 
 /** With the epoch that wrote it, since two timelines can have the same number. The error is a clause. */
-export function walOfSurvivor({ paths, promises }: SurvivingData): Result<SurvivingWal, string> {
+export function walOfSurvivor(
+  { paths, promises }: SurvivingData,
+  { reign }: ClusterState,
+): Result<SurvivingWal, string> {
   const { dataDirectory } = paths;
   if (existsSync(paths.cloneMarkFile)) return err("a clone is about to replace its data");
   if (promises.walEpoch === EPOCH_ZERO) return err(`${paths.promisesFile} has no record of its WAL`);
@@ -56,7 +61,9 @@ export function walOfSurvivor({ paths, promises }: SurvivingData): Result<Surviv
     if (end === null) return err(`${dataDirectory} has no WAL`);
     const directory = directoryId(dataDirectory);
     const isWriting = !isStandby(dataDirectory) && directory !== null && allPostgresIn(directory).length > 0;
-    return ok({ ...end, epoch: epochOfTimeline(promises, end.timeline), isWriting });
+    const epoch = epochOfTimeline(promises, end.timeline);
+    const isForeign = reign?.epoch === epoch && end.timeline > (reign.lineage?.timeline ?? end.timeline);
+    return ok({ ...end, epoch, isWriting, isForeign, ancestors: readAncestors(dataDirectory, end.timeline) });
   } catch (error) {
     return err(messageOf(error));
   }

@@ -152,6 +152,16 @@ describeLife(
       expect(await recover("inspect", "--config", ahead.configPath)).toMatch(
         new RegExp(`^end of WAL +epoch \\d+, \\d+:${lsn}$`, "m"),
       );
+
+      expect(await life.sql(ahead, "select pg_promote()")).toBe("t");
+      await Bun.write(
+        files[0] ?? "",
+        await recover("inspect", "--config", ahead.configPath, "--output=json"),
+      );
+      expect(await guacamole("recover", "compare", files[0] ?? "")).toMatchObject({
+        exitCode: 3,
+        stderr: expect.stringContaining(`${ahead.name} was promoted or restored without guacamole`),
+      });
       await recover(
         "force-new-group",
         "--make-primary",

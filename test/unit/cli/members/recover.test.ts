@@ -160,7 +160,7 @@ describe("recover compare", () => {
   describe("with the ends of their WAL", () => {
     const voters = ["m1", "m2", "m3", "m4", "m5"];
     const at = (epoch: number, timeline: number, lsn: number, isWriting = false) => ({
-      wal: { epoch, timeline, lsn, isWriting } as never,
+      wal: { epoch, timeline, lsn, isWriting, ancestors: [{ timeline: timeline - 1, endLsn: 50 }] } as never,
     });
     /** m1 has the newer log. */
     const advice = (m1: Partial<Inspection>, m3: Partial<Inspection>) =>
@@ -181,7 +181,7 @@ describe("recover compare", () => {
 
     test("prefers a primary that runs to its standby, but not to its successor", () => {
       expect(advice(at(1, 2, 108), at(1, 2, 100, true))).toStartWith("recover from m3");
-      expect(advice(at(2, 3, 108), at(1, 2, 900, true))).toBe("recover from m1");
+      expect(advice(at(2, 3, 108), at(1, 2, 900, true))).toStartWith("recover from m1");
     });
 
     test("names data that it could not use, and WAL that the choice loses", () => {
@@ -190,6 +190,17 @@ describe("recover compare", () => {
       expect(advice(unmounted, unmounted)).toContain("m1 has no usable data");
       expect(advice(at(1, 2, 8), { ...at(1, 2, 16), flaws: ["torn"] })).toContain(
         "m3 has more WAL, which would be lost",
+      );
+    });
+
+    test("tells of an earlier primary's WAL beyond the fork, and of none before it", () => {
+      expect(advice(at(2, 3, 108), at(1, 2, 58))).toMatch(/^recover from m1 \(m3 may have WAL .* async/);
+      expect(advice(at(2, 3, 108), at(1, 2, 50))).toBe("recover from m1");
+    });
+
+    test("names nobody if one epoch has two timelines", () => {
+      expect(advice(at(2, 3, 900), at(2, 4, 108, true))).toStartWith(
+        "m3 was promoted or restored without guacamole",
       );
     });
 
@@ -202,6 +213,8 @@ describe("recover compare", () => {
   test("refuses if a majority is there", () => {
     const three = ["m1", "m2", "m3"].map((name) => inspection(name));
     expect(compareInspections(three).advice).toContain("which is a majority");
+    for (const second of [inspection("m1"), inspection("m2", { flaws: ["torn"] })])
+      expect(compareInspections([inspection("m1"), second]).advice).toStartWith("recover from m1");
   });
 
   test("3: members of different clusters; 2: not a file of 'recover inspect'", async () => {

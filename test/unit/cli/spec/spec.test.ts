@@ -77,6 +77,11 @@ describe("a file of all settings", () => {
     expect((await guacamole(["apply", "-f", file, "--keep-archive"])).code).toBe(0);
     expect(cluster()).toEqual({ archive_command: "put %p", work_mem: "64MB" });
     expect((await guacamole(["apply", "-f", file, "--keep-archive", "--dry-run"])).code).toBe(0);
+    const other = `${file}.library`;
+    await writeFile(other, "postgres: {parameters: {primary: {archive_library: basic_archive}}}\n");
+    expect((await guacamole(["apply", "-f", other, "--keep-archive"])).err).toContain(
+      "both archive_command and",
+    );
     expect((await guacamole(["apply", "-f", file])).code).toBe(0);
     expect(cluster()).toEqual({ work_mem: "64MB" });
   });
