@@ -26,6 +26,7 @@ export function readAncestors(dataDirectory: string, timeline: TimelineId): read
   return ancestorsIn(join(dataDirectory, "pg_wal"), timeline);
 }
 
+/** The same, by the directory of the WAL. */
 export function ancestorsIn(walDirectory: string, timeline: TimelineId): readonly Ancestor[] {
   const file = join(walDirectory, historyFileName(timeline));
   return existsSync(file) ? parseTimelineHistory(readFileSync(file, "utf8")) : [];
