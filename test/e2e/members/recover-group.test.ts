@@ -134,7 +134,10 @@ describeLife(
           (await life.ask(primary, "token", "create", `t${Date.now()}`, "--scope=viewer")).exitCode === 0,
       );
       await cluster.killEverything(behind);
-      expect(await life.sql(primary, "insert into kept values ('last')")).toBe("");
+      // A standby whose member is silent may have left the synchronous ones by now.
+      await life.sql(primary, "set synchronous_commit = local; insert into kept values ('last')");
+      const last = "select count(*) from kept where word = 'last'";
+      await life.until("it has the row", async () => (await life.sql(ahead, last)) === "1");
       await cluster.killEverything(primary);
       await life.until(
         "nothing more arrives",
@@ -171,7 +174,7 @@ describeLife(
         "e2e",
       );
       await untilItWrites(life, ahead);
-      expect(await life.sql(ahead, "select count(*) from kept where word = 'last'")).toBe("1");
+      expect(await life.sql(ahead, last)).toBe("1");
     });
   },
 );
