@@ -344,7 +344,8 @@ describeStory(
         "the writer has left",
         async () => story.service("orders-primary").names.length === 0,
       );
-      for (const pod of copied) await pod.kill();
+      // The primary last, or the standby would get WAL of its successor.
+      for (const pod of copied.toReversed()) await pod.kill();
       for (const each of copied) await story.restoreVolume(each.pod.metadata.name, each.placeOf("data"));
       // Their originals are down, so the rest of that cluster would take the copies for them.
       await story.helm(LATER, "");
