@@ -5,7 +5,7 @@
 import { expect } from "bun:test";
 import { testedRelease } from "../support/releases/installed-binary.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
-import { LATEST_RELEASE } from "../support/releases/releases.ts";
+import { RELEASE_0_3_0 } from "../support/releases/releases.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 import { createDebiansCluster, ETC, formCluster, startApplication } from "./runner/former-servers.ts";
 import { expectSound, runsPostgres, startTimes, threeOf } from "./runner/looks.ts";
@@ -36,7 +36,7 @@ async function replaceBinary(story: ManualHosts, binary: string): Promise<void> 
 describeManual(import.meta.path, { data: "main" }, (part) => {
   let spec = "";
 
-  part(`release ${LATEST_RELEASE.version} has taken Debian's cluster over`, async (story) => {
+  part(`release ${RELEASE_0_3_0.version} has taken Debian's cluster over`, async (story) => {
     const { m1 } = threeOf(story);
     await story.boot();
     await createDebiansCluster(m1, ["work_mem = 7MB"]);
@@ -47,7 +47,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
       const fill = { m1: host.name, "10.0.0.1": host.address };
       new Page("README.md").configure("five-keys", host, { fill });
       takeovers.configure("data-dir", host);
-      await host.succeed("install", host.receive(releasedBinary(LATEST_RELEASE)), "/usr/local/bin/guacamole");
+      await host.succeed("install", host.receive(releasedBinary(RELEASE_0_3_0)), "/usr/local/bin/guacamole");
       host.write("/etc/systemd/system/guacamole.service", unit);
       await host.succeed("systemctl", "enable", "--now", "guacamole");
     }
@@ -66,7 +66,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
       (await page.inline("guacamole upgrade show", m1)).split(await testedRelease()).length,
     ).toBeGreaterThan(3);
     expect(await m1.succeed("guacamole", "spec", "export")).toBe(spec);
-    await replaceBinary(story, releasedBinary(LATEST_RELEASE));
+    await replaceBinary(story, releasedBinary(RELEASE_0_3_0));
     expect(await m1.succeed("guacamole", "spec", "export")).toBe(spec);
   });
 
@@ -88,7 +88,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
       await succeed(m1, "guacamole switchover m2 && systemctl disable guacamole");
       await m1.reboot();
       expect(await runsPostgres(m1)).toBe(false);
-      await m1.succeed("install", m1.receive(releasedBinary(LATEST_RELEASE)), "/usr/local/bin/old");
+      await m1.succeed("install", m1.receive(releasedBinary(RELEASE_0_3_0)), "/usr/local/bin/old");
       expect(await m1.run("runuser", "-u", "postgres", "--", "old", "run")).toMatchObject({
         stderr: expect.stringContaining("newer"),
       });

@@ -19,7 +19,7 @@ import { nextPort } from "../../support/ports-in-turn.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { InstalledBinary, testedRelease } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
-import { LATEST_RELEASE, whyNoHistory } from "../../support/releases/releases.ts";
+import { RELEASE_0_3_0, whyNoHistory } from "../../support/releases/releases.ts";
 import { commandOf, postmastersOf, stopMember } from "../../support/releases/upgrade-steps.ts";
 import {
   asPostgres,
@@ -208,13 +208,13 @@ async function moveTo(life: ClusterLife, binary: string, release: string): Promi
 }
 
 describeLife(
-  `data that ${LATEST_RELEASE.version} took over`,
+  `data that ${RELEASE_0_3_0.version} took over`,
   () => {
-    installed.replace(releasedBinary(LATEST_RELEASE));
+    installed.replace(releasedBinary(RELEASE_0_3_0));
     return makeCluster(3, newestPostgres(), undefined, installed.path);
   },
   (part) => {
-    const old = (...args: readonly string[]) => runBinary(releasedBinary(LATEST_RELEASE), ...args);
+    const old = (...args: readonly string[]) => runBinary(releasedBinary(RELEASE_0_3_0), ...args);
 
     part("gets the guard beside its running server", async (life) => {
       const m1 = await startWithRows(life);
@@ -242,17 +242,13 @@ describeLife(
     });
 
     part("runs under that release again, which fails it over and lets it go", async (life) => {
-      await moveTo(
-        life,
-        releasedBinary(LATEST_RELEASE),
-        `${LATEST_RELEASE.version} (${LATEST_RELEASE.commit})`,
-      );
+      await moveTo(life, releasedBinary(RELEASE_0_3_0), `${RELEASE_0_3_0.version} (${RELEASE_0_3_0.commit})`);
       await life.startWriting();
       await expectNoSecondPrimary(life, await life.primary());
       await life.expectNothingLost();
       expect((await life.now()).members.flatMap(({ pendingRestart }) => pendingRestart)).toEqual([]);
       const primary = await life.primary();
-      await commandOf(LATEST_RELEASE, life, "pause", "--reason", "back to plain PostgreSQL");
+      await commandOf(RELEASE_0_3_0, life, "pause", "--reason", "back to plain PostgreSQL");
       await stopMember(primary);
       const { stdout } = await old("release", "--config", primary.configPath, "--yes", "--output", "json");
       const [program = "", ...args] = (JSON.parse(stdout) as Released).startCommand.split(" ");
@@ -261,5 +257,5 @@ describeLife(
       asPostgres(life, primary, "pg_ctl", "-D", primary.dataDirectory, "stop");
     });
   },
-  whyNoHistory(LATEST_RELEASE),
+  whyNoHistory(RELEASE_0_3_0),
 );

@@ -3,7 +3,7 @@ import { afterAll, expect } from "bun:test";
 import { describeLife, makeCluster, newestPostgres, socketOf } from "../../support/cluster-life.ts";
 import { InstalledBinary, testedRelease } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
-import { LATEST_RELEASE, whyNoHistory } from "../../support/releases/releases.ts";
+import { RELEASE_0_3_0, whyNoHistory } from "../../support/releases/releases.ts";
 import { commandOf, postmastersOf, stopMember } from "../../support/releases/upgrade-steps.ts";
 import { runAs, startOldPrimary } from "../../support/takeover/old-servers.ts";
 import { runBinary, testedBinary } from "../../support/tested-binary.ts";
@@ -12,9 +12,9 @@ const installed = new InstalledBinary(testedBinary());
 afterAll(() => installed.remove());
 
 describeLife(
-  `a takeover by release ${LATEST_RELEASE.version}`,
+  `a takeover by release ${RELEASE_0_3_0.version}`,
   () => {
-    installed.replace(releasedBinary(LATEST_RELEASE));
+    installed.replace(releasedBinary(RELEASE_0_3_0));
     return makeCluster(3, newestPostgres(), undefined, installed.path);
   },
   (part) => {
@@ -36,8 +36,8 @@ describeLife(
       await life.until("the member has found it", async () => (await adopt("--dry-run")).exitCode === 0);
       expect(await adopt("--yes")).toMatchObject({ exitCode: 0 });
       await life.untilWhole();
-      await commandOf(LATEST_RELEASE, life, "config", "set", "work_mem=6MB");
-      await commandOf(LATEST_RELEASE, life, "config", "set", "geqo_effort=9", "--member", "m3");
+      await commandOf(RELEASE_0_3_0, life, "config", "set", "work_mem=6MB");
+      await commandOf(RELEASE_0_3_0, life, "config", "set", "geqo_effort=9", "--member", "m3");
 
       installed.replace(testedBinary());
       for (const member of life.cluster.members) {
@@ -93,5 +93,5 @@ describeLife(
       expect(postmastersOf(life)).toEqual(postmasters);
     });
   },
-  whyNoHistory(LATEST_RELEASE),
+  whyNoHistory(RELEASE_0_3_0),
 );

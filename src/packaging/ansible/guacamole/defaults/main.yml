@@ -1,6 +1,6 @@
 # A .deb or an .rpm on the machine that runs Ansible. Empty: guacamole_package comes from the host's repositories.
 guacamole_package_file: ""
-# With a version, such as guacamole=0.4.0 for apt or guacamole-0.4.0 for dnf, an older one is upgraded.
+# With a version, such as guacamole=0.5.0 for apt or guacamole-0.5.0 for dnf, an older one is upgraded.
 guacamole_package: guacamole
 # The keys and sections of guacamole.toml. The role adds init = "auto" and the secret.
 guacamole_config: {}
