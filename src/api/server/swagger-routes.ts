@@ -3,26 +3,16 @@ import swaggerScript from "swagger-ui-dist/swagger-ui-bundle.js" with { type: "f
 import { plain } from "../http/endpoint.ts";
 import { page } from "../http/page.ts";
 
-const PAGE = `<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>guacamole API</title>
-<link rel="icon" href="/swagger/icon.svg">
-<link rel="stylesheet" href="/swagger/swagger-ui.css">
+const HEAD = `<link rel="icon" href="/swagger/icon.svg">
 <style>
 .swagger-ui .info { margin: 30px 0 20px; }
 .swagger-ui .scheme-container { padding: 15px 0; }
 .swagger-ui .response-col_links { display: none; }
 </style>
-</head>
-<body>
-<div id="swagger-ui"></div>
-<script src="/swagger/swagger-ui-bundle.js"></script>
+`;
+
+const SCRIPTS = `<script src="/swagger/swagger-ui-bundle.js"></script>
 <script src="/swagger/start.js"></script>
-</body>
-</html>
 `;
 
 /** Shows requests by example, and answers by their fields and descriptions. */
@@ -59,18 +49,39 @@ const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32">
 
 /** Swagger UI, served from the binary: no request leaves the host. The page needs no token, its requests do. */
 export const swaggerRoutes = [
-  file("/swagger", PAGE, "text/html; charset=utf-8"),
+  file("/swagger", renderPage, "text/html; charset=utf-8"),
   file("/swagger/start.js", START, "text/javascript; charset=utf-8"),
   file("/swagger/icon.svg", ICON, "image/svg+xml"),
   file("/swagger/swagger-ui-bundle.js", Bun.file(swaggerScript), "text/javascript; charset=utf-8"),
   file("/swagger/swagger-ui.css", Bun.file(swaggerStyle), "text/css; charset=utf-8"),
 ];
 
-function file(path: string, content: string | Blob, type: string) {
+/**
+ * The page of `@elysiajs/swagger`, which is loaded on request so that a member at rest pays nothing for it. The plugin's scripts are one
+ * from a fixed address on the internet and one inline, which the page's content policy forbids: the binary's own take their place.
+ * They read `/openapi.json`, since the plugin's document is not valid OpenAPI.
+ */
+async function renderPage(): Promise<string> {
+  const { swagger } = await import("@elysiajs/swagger");
+  const plugin = swagger({
+    provider: "swagger-ui",
+    theme: "/swagger/swagger-ui.css",
+    autoDarkMode: false,
+    documentation: { info: { title: "guacamole API", description: "The API of this cluster", version: "1" } },
+  });
+  const rendered = await plugin.handle(new Request("http://localhost/swagger"));
+  return new HTMLRewriter()
+    .on("script", { element: (script) => void script.remove() })
+    .on("head", { element: (head) => void head.append(HEAD, { html: true }) })
+    .on("body", { element: (body) => void body.append(SCRIPTS, { html: true }) })
+    .transform(await rendered.text());
+}
+
+function file(path: string, content: string | Blob | (() => Promise<string>), type: string) {
   return plain(`GET ${path}`, {
     scope: "none",
     group: null,
     summary: "Swagger UI",
-    handle: () => page(content, type),
+    handle: async () => page(typeof content === "function" ? await content() : content, type),
   });
 }

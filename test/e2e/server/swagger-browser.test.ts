@@ -23,6 +23,10 @@ describeLife(
         const complaints = listen(page, origin);
         await page.click("a[href='/swagger']");
         await page.waitForSelector(".opblock-tag");
+        // The frame is the plugin's, which alone writes this tag.
+        expect(await page.getAttribute("meta[name='og:description']", "content")).toBe(
+          "The API of this cluster",
+        );
         expect(await page.locator(".opblock").count()).toBe(0);
         // Of a long page only what is in sight exists.
         for (const group of ["cluster", "members"]) await page.click(`.opblock-tag[data-tag="${group}"]`);

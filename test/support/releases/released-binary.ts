@@ -7,7 +7,7 @@ const REPOSITORY = resolve(import.meta.dir, "../../..");
 
 /**
  * The path of the binary. Built once, with the packages that are installed now, since tests have no network. A package that only a
- * release needs stays among `devDependencies`: `@elysiajs/swagger`.
+ * release needs stays among `devDependencies`.
  */
 export function releasedBinary({ commit }: Release): string {
   const releases = join(REPOSITORY, ".tools", "released");
