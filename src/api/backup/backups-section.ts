@@ -88,7 +88,7 @@ export const BackupPolicySchema = t.Object(
 
 export type BackupPolicy = Static<typeof BackupPolicySchema>;
 
-/** A retention removes backups, and a check runs as a superuser: so the scope is `admin`. */
+/** A retention removes backups, and a check reads all data: so the scope is `admin`. */
 export const backups = section("backups", {
   scope: "admin",
   schema: orNull(BackupPolicySchema),

@@ -1,6 +1,7 @@
 /**
  * Looks for damage in a copy of a backup that is thrown away afterwards. Each check returns what it has found in order, or throws: a `FaultFound` for damage.
  * The errors name files and relations. What a server says may quote rows, so that goes only to a log on this host.
+ * The superuser reads only catalogs: tables are read by the role of `copy-reader.ts`.
  */
 import { appendFileSync, existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,6 +12,7 @@ import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { SUPERUSER } from "../../cluster/roles/check-role.ts";
 import { readTail } from "../../disk/read-part.ts";
 import { type ProgramFailure, type ProgramOutput, type ProgramRun, runProgram } from "../program.ts";
+import { newReaderName, readerAdmission, readerCreation } from "./copy-reader.ts";
 import { FaultFound, hostTroubleIn, isDamage } from "./fault-found.ts";
 import { isReady, type SealedServer, startSealed } from "./recover-backup.ts";
 import { verifyFiles } from "./verify-files.ts";
@@ -24,6 +26,8 @@ export interface CheckedCopy extends SealedServer {
 /** A clause about one check. */
 export type Finding = { readonly passed: string } | { readonly skipped: string };
 
+type Settings = Readonly<Record<string, string>>;
+
 const POLL_MS = 100;
 const PORT = "5432";
 const QUERY_MINUTES_MAX = 10;
@@ -32,6 +36,7 @@ const REPORT_LINES_MAX = 1_000;
 const LOG_BYTES_MAX = 4 * 2 ** 20;
 const QUERY_CANCELED = "57014";
 const UNDEFINED_TABLE = "42P01";
+const INSUFFICIENT_PRIVILEGE = "42501";
 const FROM_THE_CLUSTER =
   "The cluster's own data may have the same damage: check it on each member, repair it, and make a new backup";
 
@@ -46,24 +51,32 @@ const SERVER = {
   log_line_prefix: "%m %e ",
 };
 
-/** These count more than what `ALTER DATABASE` and `ALTER ROLE` have set. A replica fires no event triggers. */
-const SESSION = {
-  role: "none",
-  session_replication_role: "replica",
-  default_transaction_read_only: "off",
-  statement_timeout: "0",
-  lock_timeout: "0",
-  idle_session_timeout: "0",
-  idle_in_transaction_session_timeout: "0",
-  lc_messages: "C",
-  log_min_messages: "warning",
-  log_error_verbosity: "default",
-  ignore_checksum_failure: "off",
-  zero_damaged_pages: "off",
-  maintenance_work_mem: "64MB",
-};
+/** What any role may ask for at its login. These count more than what `ALTER DATABASE` and `ALTER ROLE` have set. */
+function plainSettings(major: number): Settings {
+  return {
+    role: "none",
+    default_transaction_read_only: "off",
+    statement_timeout: "0",
+    lock_timeout: "0",
+    idle_session_timeout: "0",
+    idle_in_transaction_session_timeout: "0",
+    maintenance_work_mem: "64MB",
+    ...(major < 17 ? {} : { transaction_timeout: "0" }),
+  };
+}
 
-const SESSION_FROM_17 = { ...SESSION, transaction_timeout: "0" };
+/** What only a superuser may set. A replica fires only those event triggers that are enabled for it. */
+function privilegedSettings(major: number): Settings {
+  return {
+    session_replication_role: "replica",
+    lc_messages: "C",
+    log_min_messages: "warning",
+    log_error_verbosity: "default",
+    ignore_checksum_failure: "off",
+    zero_damaged_pages: "off",
+    ...(major < 17 ? {} : { event_triggers: "off" }),
+  };
+}
 
 /** With all that the server and `pg_amcheck` said. */
 export function checksLogOf(workDirectory: string): string {
@@ -136,8 +149,9 @@ export async function checkContents(
   checks: readonly RehearsalCheck[],
 ): Promise<readonly Finding[]> {
   const logFile = checksLogOf(copy.workDirectory);
+  const reader = newReaderName();
   const { server, end } = startSealed(copy, {
-    hba: `local all ${SUPERUSER} trust`,
+    hba: `local all ${SUPERUSER},${reader} trust`,
     logFile,
     settings: SERVER,
   });
@@ -154,7 +168,10 @@ export async function checkContents(
     const databases = await listDatabases(copy);
     for (const database of databases) await requireSql(copy, database, END_PREPARED);
     const relations = await checkRelations(copy, databases);
-    return checks.length === 0 ? [relations] : [relations, await checkQueries(copy, databases, checks)];
+    await admitReader(copy, databases, reader);
+    if ("passed" in relations) for (const database of databases) await compareCounts(copy, database, reader);
+    if (checks.length === 0) return [relations];
+    return [relations, await checkQueries(copy, databases, checks, reader)];
   } finally {
     await end();
     rmSync(scriptOf(copy), { force: true });
@@ -174,14 +191,16 @@ async function damageLogged({ workDirectory }: CheckedCopy): Promise<ReadonlySet
 
 const scriptOf = ({ workDirectory }: CheckedCopy) => join(workDirectory, "check.sql");
 
-function connection({ workDirectory, major }: CheckedCopy): Record<string, string> {
-  const options = Object.entries(major < 17 ? SESSION : SESSION_FROM_17).map(
+function connection({ workDirectory, major }: CheckedCopy, user: string): Record<string, string> {
+  // On a database's own path its owner may have functions and operators that take the place of PostgreSQL's.
+  const own = user === SUPERUSER ? { ...privilegedSettings(major), search_path: "pg_catalog" } : {};
+  const options = Object.entries({ ...plainSettings(major), ...own }).map(
     ([name, value]) => `-c ${name}=${value}`,
   );
   return {
     PGHOST: workDirectory,
     PGPORT: PORT,
-    PGUSER: SUPERUSER,
+    PGUSER: user,
     PGCLIENTENCODING: "UTF8",
     PGOPTIONS: options.join(" "),
   };
@@ -196,6 +215,7 @@ function literal(text: string): string {
 async function psql(
   copy: CheckedCopy,
   database: string,
+  user: string,
   script: string,
 ): Promise<Result<ProgramOutput, ProgramFailure> & { readonly lines: readonly string[] }> {
   const lines: string[] = [];
@@ -203,7 +223,7 @@ async function psql(
   const variables = ["ON_ERROR_STOP=on", "VERBOSITY=sqlstate"].map((each) => `--set=${each}`);
   const done = await run(copy, ["psql", "-XAtqw", ...variables, `--file=${scriptOf(copy)}`], {
     // Unlike an argument, this is never taken for a connection string.
-    environment: { ...connection(copy), PGDATABASE: database },
+    environment: { ...connection(copy, user), PGDATABASE: database },
     onOutputLine: (line) => lines.push(line),
   });
   copy.signal.throwIfAborted();
@@ -221,7 +241,7 @@ function failureOf(copy: CheckedCopy, failure: ProgramFailure): string {
 }
 
 async function requireSql(copy: CheckedCopy, database: string, script: string): Promise<readonly string[]> {
-  const done = await psql(copy, database, `SET search_path = pg_catalog;\n${script}`);
+  const done = await psql(copy, database, SUPERUSER, script);
   if (done.ok) return done.lines;
   throw failure(
     (await damageLogged(copy)).size > 0,
@@ -236,9 +256,13 @@ const DATABASES = "SELECT to_json(datname) FROM pg_database WHERE datallowconn A
 const END_PREPARED = `
   SELECT format('ROLLBACK PREPARED %L', gid) FROM pg_prepared_xacts WHERE database = current_database() \\gexec`;
 
-/** `pg_amcheck` fails with a version from before PostgreSQL 14. */
-const UPDATE_AMCHECK =
-  "SELECT 'ALTER EXTENSION amcheck UPDATE' FROM pg_extension WHERE extname = 'amcheck' \\gexec";
+/**
+ * `pg_amcheck` calls the extension's functions with arguments that need a cast, so it would prefer a function of the same name that
+ * somebody else has made in their schema. And it fails with a version from before PostgreSQL 14.
+ */
+const PREPARE_AMCHECK = `
+  SELECT 'ALTER EXTENSION amcheck SET SCHEMA pg_catalog', 'ALTER EXTENSION amcheck UPDATE'
+  FROM pg_extension WHERE extname = 'amcheck' \\gexec`;
 
 async function listDatabases(copy: CheckedCopy): Promise<readonly string[]> {
   const [usual, other] = MEMBER_DATABASES;
@@ -246,17 +270,24 @@ async function listDatabases(copy: CheckedCopy): Promise<readonly string[]> {
   return lines.map((line) => String(parseJson(line)));
 }
 
+async function admitReader(copy: CheckedCopy, databases: readonly string[], reader: string): Promise<void> {
+  await requireSql(copy, databases[0] ?? "", readerCreation(reader));
+  const admission = readerAdmission(reader, privilegedSettings(copy.major));
+  for (const database of databases) await requireSql(copy, database, admission);
+}
+
+/** `amcheck` evaluates an index's expressions as the owner of its table. */
 async function checkRelations(copy: CheckedCopy, databases: readonly string[]): Promise<Finding> {
   const what = "tables and indexes";
   if (lacks(copy, "pg_amcheck")) return { skipped: `${what} (pg_amcheck is not installed)` };
   const available = "SELECT name FROM pg_available_extensions WHERE name = 'amcheck'";
   if ((await requireSql(copy, databases[0] ?? "", available)).length === 0)
     return { skipped: `${what} (the extension amcheck is not installed)` };
-  for (const database of databases) await requireSql(copy, database, UPDATE_AMCHECK);
+  for (const database of databases) await requireSql(copy, database, PREPARE_AMCHECK);
   const report: string[] = [];
   const args = ["--all", "--install-missing", "--heapallindexed", "--progress", "--no-password"];
   const done = await run(copy, ["pg_amcheck", ...args], {
-    environment: connection(copy),
+    environment: connection(copy, SUPERUSER),
     onOutputLine(line) {
       if (report.length < REPORT_LINES_MAX) report.push(line);
     },
@@ -267,10 +298,7 @@ async function checkRelations(copy: CheckedCopy, databases: readonly string[]): 
     },
   });
   copy.signal.throwIfAborted();
-  if (done.ok) {
-    for (const database of databases) await compareCounts(copy, database);
-    return { passed: `${what} of ${databases.length} databases by pg_amcheck` };
-  }
+  if (done.ok) return { passed: `${what} of ${databases.length} databases by pg_amcheck` };
   const damage = await damageLogged(copy);
   appendFileSync(checksLogOf(copy.workDirectory), `${[...report, done.error.message].join("\n")}\n`);
   const where = `${checksLogOf(copy.workDirectory)} has its report`;
@@ -309,9 +337,9 @@ const COUNT_TWICE = `
  * `pg_amcheck` looks from a table to its indexes only, so it passes a table that has lost its last pages. An index still has their rows:
  * a scan counts them if the visibility map vouches for the page, and otherwise fails to read it.
  */
-async function compareCounts(copy: CheckedCopy, database: string): Promise<void> {
+async function compareCounts(copy: CheckedCopy, database: string, reader: string): Promise<void> {
   copy.onProgress(`counting the rows of tables and indexes in database "${database}"`);
-  const done = await psql(copy, database, COUNT_TWICE);
+  const done = await psql(copy, database, reader, COUNT_TWICE);
   const isDamaged = !done.ok && isDamage(codeOf(done.error));
   const short = done.lines.flatMap((line, at) => {
     const [, oid, rows] = /^(\d+)\|(\d+)$/.exec(line) ?? [];
@@ -344,7 +372,7 @@ async function filesOf(
         SELECT pg_catalog.pg_relation_filepath(c.oid)
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
         WHERE nspname || '.' || relname = ${literal(name.slice(database.length + 1))}`;
-      const { lines } = await psql(copy, database, query);
+      const { lines } = await psql(copy, database, SUPERUSER, query);
       found.push(...lines.map((file) => `"${name}" in file ${file}`));
     }
   return found;
@@ -373,17 +401,22 @@ function judging(sql: string): string {
     SHOW guacamole.verdict;`;
 }
 
+/** All that `judging` says. Any other text comes from functions on the database's own path, and may be rows. */
+const VERDICT =
+  /^(?:true|returned (?:false|null|no row|no boolean|more than one row)|did not return exactly one column)$/;
+
 async function checkQueries(
   copy: CheckedCopy,
   databases: readonly string[],
   checks: readonly RehearsalCheck[],
+  reader: string,
 ): Promise<Finding> {
   const failed: string[] = [];
   let isFault = false;
   for (const [at, check] of checks.entries()) {
     copy.onProgress(`query ${at + 1} of ${checks.length}`);
     const miss = databases.includes(check.database)
-      ? await whyNotTrue(copy, check)
+      ? await whyNotTrue(copy, check, reader)
       : { why: "did not run: the copy has no such database that allows connections", isOfData: true };
     if (miss === null) continue;
     failed.push(`query ${at + 1} in database "${check.database}" ${miss.why}`);
@@ -400,13 +433,16 @@ async function checkQueries(
 async function whyNotTrue(
   copy: CheckedCopy,
   { database, sql }: RehearsalCheck,
+  reader: string,
 ): Promise<{ readonly why: string; readonly isOfData: boolean } | null> {
-  const done = await psql(copy, database, judging(sql));
+  const done = await psql(copy, database, reader, judging(sql));
   if (done.ok) {
-    const why = done.lines.at(-1) ?? "returned nothing";
+    const why = VERDICT.exec(done.lines.at(-1) ?? "")?.[0] ?? "returned nothing";
     return why === "true" ? null : { why, isOfData: /^returned (?:false|null|no row)$/.test(why) };
   }
   const code = codeOf(done.error);
+  if (code === INSUFFICIENT_PRIVILEGE)
+    return { why: `${failureOf(copy, done.error)}: it runs as a role that only reads`, isOfData: false };
   const why =
     code === QUERY_CANCELED
       ? `did not end within its time limit, at most ${QUERY_MINUTES_MAX} minutes`
