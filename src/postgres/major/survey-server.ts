@@ -25,6 +25,8 @@ export interface Survey {
   readonly lastArchived: string | null;
   /** Those that receive from another database of this server. */
   readonly ownSubscriptions: readonly string[];
+  /** The first few roles that are no superusers, and have code that `pg_upgrade` may run as one. */
+  readonly authors: readonly string[];
 }
 
 const NAMED_MAX = 20;
@@ -64,7 +66,13 @@ const SERVER_QUERY = `SELECT json_build_object(
     WHEN sourcefile LIKE '%postgresql.auto.conf' THEN 'fixed'
     ELSE 'command' END FROM pg_settings WHERE name = 'archive_command'))::jsonb`;
 
+/** Defining a table or a view folds immutable functions, and checks the literals of domains. */
+const AUTHORS = `SELECT rolname FROM pg_roles WHERE NOT rolsuper AND oid IN (
+  SELECT proowner FROM pg_proc WHERE provolatile = 'i' AND prolang IN (SELECT oid FROM pg_language WHERE lanpltrusted)
+  UNION SELECT typowner FROM pg_type JOIN pg_constraint ON contypid = pg_type.oid AND contype = 'c')`;
+
 const DATABASE_QUERY = `SELECT json_build_object(
+  'authors', to_json(ARRAY(${AUTHORS})),
   'extensions', (SELECT coalesce(json_agg(extname), '[]') FROM pg_extension),
   'bytes', (SELECT sum(pg_total_relation_size(oid)) FROM pg_class
     WHERE relnamespace = 'pg_catalog'::regnamespace AND relkind = 'r' AND relname <> 'pg_largeobject'))::jsonb`;
@@ -80,10 +88,16 @@ export async function surveyServer(server: LocalServer): Promise<Survey> {
     UpgradeFacts & Pick<Survey, "isPrimary" | "lastArchived" | "ownSubscriptions"> & { databases: string[] }
   >(server, "template1", SERVER_QUERY);
   const extensions = new Set<string>();
+  const authors = new Set<string>();
   let catalogBytes = 0;
   for (const database of databases) {
-    const found = await ask<{ extensions: string[]; bytes: number }>(server, database, DATABASE_QUERY);
+    const found = await ask<{ extensions: string[]; authors: string[]; bytes: number }>(
+      server,
+      database,
+      DATABASE_QUERY,
+    );
     for (const name of found.extensions) extensions.add(name);
+    for (const name of found.authors) authors.add(name);
     catalogBytes += found.bytes;
   }
   return {
@@ -93,6 +107,7 @@ export async function surveyServer(server: LocalServer): Promise<Survey> {
     catalogBytes,
     lastArchived,
     ownSubscriptions,
+    authors: [...authors].sort().slice(0, NAMED_MAX),
   };
 }
 

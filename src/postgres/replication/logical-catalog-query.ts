@@ -142,6 +142,11 @@ export const TABLES_QUERY = `
   WHERE relkind IN ('r', 'p')
     AND (nspname, relname) IN (SELECT each->>0, each->>1 FROM json_array_elements($1::text::json) AS each)`;
 
+/** Of a table (`$1`), its partitions and its heirs: the quoted names of those that store rows. */
+export const PARTS_QUERY = `
+  WITH RECURSIVE parts (id) AS (SELECT $1::text::regclass::oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id)
+  SELECT id::regclass::text AS name FROM parts JOIN pg_class ON pg_class.oid = id WHERE relkind = 'r' AND relpersistence <> 't'`;
+
 /** On the publisher, first. */
 export const PUBLISHER_QUERY = `
   SELECT pg_is_in_recovery() AS "isStandby", current_setting('server_version_num')::int / 10000 AS major, ${SERVER}, ${SLOTS},

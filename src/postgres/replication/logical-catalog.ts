@@ -28,6 +28,7 @@ import {
   entriesOf,
   LOGICAL_QUERY,
   type LogicalRow,
+  PARTS_QUERY,
   PUBLISHER_QUERY,
   type Published,
   parseLogicalRow,
@@ -113,10 +114,18 @@ async function describePublisher(
   });
 }
 
-/** A table that is locked may have some. */
+/**
+ * A query would have the planner run functions of the table's owner as the superuser: those in indexes, statistics and partition keys.
+ * COPY of a table plans nothing and refuses a view. Into a device that is always full it fails with its first rows, and succeeds if there
+ * are none. A table that is locked may have some.
+ */
 async function hasRows(sql: postgres.Sql, { schema, table }: TableForm): Promise<boolean> {
   try {
-    return (await sql.unsafe(`SELECT FROM ${identifier(schema)}.${identifier(table)} LIMIT 1`)).length > 0;
+    const parts = await sql.unsafe<{ name: string }[]>(PARTS_QUERY, [
+      `${identifier(schema)}.${identifier(table)}`,
+    ]);
+    for (const { name } of parts) await sql.unsafe(`COPY ${name} TO '/dev/full'`);
+    return false;
   } catch (error) {
     if (error instanceof postgres.PostgresError) return true;
     throw error;

@@ -33,7 +33,7 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
   requireLinksOutside(paths.dataDirectory);
   requireMovable(paths.dataDirectory);
   requireFreePlaces(job);
-  const { facts, isPrimary, extensions, catalogBytes, lastArchived, ownSubscriptions } =
+  const { facts, isPrimary, extensions, catalogBytes, lastArchived, ownSubscriptions, authors } =
     await surveyServer(server);
   if (facts.archive !== "none") await requireArchiveNear(job, isPrimary);
   await requireRoom(paths.dataDirectory, CATALOG_COPIES * catalogBytes + SPARE_BYTES);
@@ -45,7 +45,8 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
   if (request.isUpgrader !== true) await removeNewData(paths, null);
   const own = `the subscriptions ${ownSubscriptions.join(", ")} end with the server that they receive from. Stop the writers of their source databases first: if a change is left over, the upgrade is undone`;
   const isAtRisk = ownSubscriptions.length > 0 && installation.major >= KEEPS_REPLICATION_FROM;
-  return { facts, notes: isAtRisk ? [...notes, own] : notes };
+  const code = `pg_upgrade may run immutable functions and checks of domains as the superuser, and the roles ${authors.join(", ")} have some. Read their definitions first, unless you trust these roles with this host`;
+  return { facts, notes: [...notes, ...(isAtRisk ? [own] : []), ...(authors.length > 0 ? [code] : [])] };
 }
 
 function requireFreePlaces({ paths: { asideDirectory, dataDirectory }, request }: UpgradeJob): void {
