@@ -3,7 +3,8 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Result } from "../../base/result.ts";
 import type { Member } from "../../cluster/member.ts";
 import { isInEffect, settingNamed } from "../../cluster/parameters/check-parameters.ts";
-import { isGuarded, ownerOf } from "../../cluster/parameters/parameter-rules.ts";
+import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
+import { ownerOf } from "../../cluster/parameters/parameter-rules.ts";
 import { normalizeValue, rangeOf, showValue } from "../../cluster/parameters/parameter-value.ts";
 import {
   type DesiredParameter,
@@ -52,7 +53,7 @@ export function describeParameters(view: ParametersView): ParametersDocument {
     desired: hiddenLayers(describeLayers(state, layers), hides),
     drift: state.spec.postgres?.drift ?? "correct",
     parameters: shownNames(layers, asked, names).map((name) => ({
-      ...describeKind(name, of(name)),
+      ...describeKind(layers, name, of(name)),
       overrides: describeOverrides(name, overridesOf(asked[0]?.said, name), hides),
       members: dataMembers(state).map((member) => {
         const answer = answers.get(member.id);
@@ -179,6 +180,7 @@ function shownNames(
 }
 
 function describeKind(
+  layers: ParameterLayers,
   name: string,
   setting: ServerSetting | null,
 ): Omit<ParameterDocument, "members" | "overrides"> {
@@ -188,7 +190,7 @@ function describeKind(
     unit: setting?.unit ?? null,
     allowed: setting === null ? "" : rangeOf(setting),
     takesEffect: setting === null ? "restart" : takesEffect(setting),
-    needs: ownerOf(name) !== null ? "nobody" : isGuarded(name) ? "admin" : "operator",
+    needs: ownerOf(name) !== null ? "nobody" : needsAdmin(layers, name) ? "admin" : "operator",
   };
 }
 

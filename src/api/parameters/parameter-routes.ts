@@ -1,7 +1,8 @@
 import { t } from "elysia";
 import { hashJson } from "../../base/json-hash.ts";
-import { isGuarded, ownerOf } from "../../cluster/parameters/parameter-rules.ts";
-import { namesOf } from "../../cluster/parameters/parameters.ts";
+import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
+import { ownerOf } from "../../cluster/parameters/parameter-rules.ts";
+import { namesOf, type ParameterLayers } from "../../cluster/parameters/parameters.ts";
 import { type Hides, mayCarrySecret } from "../../cluster/spec/secrets.ts";
 import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import { type Caller, mayDo } from "../http/access.ts";
@@ -42,7 +43,7 @@ export const parameterRoutes = [
     group: "postgres",
     summary: "Set PostgreSQL's parameters for the cluster, a role or a member",
     description:
-      "The fields that are sent change. Every reachable server checks them first, and whether it would start with them. Parameters that run programs or load code need the scope `admin`. `notices` names those that need a restart.",
+      "The fields that are sent change. Every reachable server checks them first, and whether it would start with them. Parameters of the archive, and those that run programs or load code, need the scope `admin`. `notices` names those that need a restart.",
     body: ParametersChangeSchema,
     answers: { 200: ParametersSchema },
     repeatAs: "parameters",
@@ -83,16 +84,23 @@ async function showParameters(
   const answers = await askAll(ports, snapshot, asked);
   const unapplied = describeUnapplied(readSnapshot(ports));
   return {
-    ...describeParameters({ state, answers, names, notices, unapplied, hides: maySee(caller) }),
+    ...describeParameters({
+      state,
+      answers,
+      names,
+      notices,
+      unapplied,
+      hides: maySee(caller, state.spec.postgres?.parameters ?? {}),
+    }),
     ...describeRestartWindow(state, ports.clock.wallMs()),
   };
 }
 
 /** Values that may contain a secret are visible only to callers who can set them. */
-function maySee({ scopes }: Caller): Hides {
+function maySee({ scopes }: Caller, layers: ParameterLayers): Hides {
   const [isOperator, isAdmin] = [mayDo(scopes, "operator"), mayDo(scopes, "admin")];
   return (name) => {
-    const needsAdmin = isGuarded(name) || ownerOf(name) !== null;
-    return mayCarrySecret(name) && !(needsAdmin ? isAdmin : isOperator);
+    const isForAdmin = needsAdmin(layers, name) || ownerOf(name) !== null;
+    return mayCarrySecret(name) && !(isForAdmin ? isAdmin : isOperator);
   };
 }

@@ -12,7 +12,7 @@ import {
   type ServerAnswer,
   settingNamed,
 } from "../../cluster/parameters/check-parameters.ts";
-import { isGuarded } from "../../cluster/parameters/parameter-rules.ts";
+import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
 import {
   changedLayers,
   namesOf,
@@ -49,7 +49,7 @@ export async function validateParameters(
 ): Promise<{ readonly after: ParameterLayers; readonly notices: readonly string[] }> {
   const { state } = snapshot;
   refuseMasks(change);
-  refuseUnlessAllowed(caller, change);
+  refuseUnlessAllowed(caller, state.spec.postgres?.parameters ?? {}, change);
   refuseIssues(checkNames(change));
   refuseFormerArchive(state, change);
   // A change of `drift` alone needs no PostgreSQL.
@@ -111,15 +111,15 @@ function refuseFormerArchive(
 }
 
 /** @throws {ApiProblem} 403 */
-function refuseUnlessAllowed(caller: Caller, change: ParameterLayersChange): void {
+function refuseUnlessAllowed(caller: Caller, present: ParameterLayers, change: ParameterLayersChange): void {
   const guarded = [
-    ...new Set(valuesIn(change).flatMap(([name, value]) => (isGuarded(name, value) ? [name] : []))),
+    ...new Set(valuesIn(change).flatMap(([name, value]) => (needsAdmin(present, name, value) ? [name] : []))),
   ];
   if (guarded.length === 0 || mayDo(caller.scopes, "admin")) return;
   throw new ApiProblem({
     status: 403,
     code: "scope-insufficient",
-    detail: `${guarded.join(", ")}: this can run programs, load code, write files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+    detail: `${guarded.join(", ")}: this can end archiving, run programs, load code, write files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
   });
 }
 

@@ -10,12 +10,13 @@ import { withTimeline } from "../failover/timelines.ts";
 import { type StoppedMember, withoutNote } from "../member.ts";
 import { withData } from "../members/apply-members.ts";
 import { withoutStop } from "../members/apply-stop.ts";
+import { ARCHIVE_COMMANDS } from "../parameters/parameter-rules.ts";
 import { changedLayers, type ParameterChanges } from "../parameters/parameters.ts";
 import { beginPause } from "../replication/paused-subscriptions.ts";
 import { declaredLogicalSlots } from "../roles/declared.ts";
 import { isLeased, synchronousStandbysOf } from "../spec/spec.ts";
 import { type ClusterState, memberById, type Reign } from "../state.ts";
-import { ARCHIVE_PARAMETERS, formerArchivesAfter } from "./former-archives.ts";
+import { formerArchivesAfter } from "./former-archives.ts";
 import { KEEPS_REPLICATION_FROM, type MajorUpgrade, type WayBack } from "./major-upgrade.ts";
 
 /** `pg_upgrade` begins there again. */
@@ -46,7 +47,7 @@ export function commitUpgrade(
     lineage: reign.lineage,
     timelines: withTimeline({ timelines: reign.timelines, walEpoch: reign.epoch }, reign.lineage.timeline),
     ...(replacedHistories && { replacedHistories }),
-    archive: Object.fromEntries(ARCHIVE_PARAMETERS.map((name) => [name, present[name] ?? null])),
+    archive: Object.fromEntries(ARCHIVE_COMMANDS.map((name) => [name, present[name] ?? null])),
   };
   const next = withSystem(state, command, upgrade, {
     systemIdentifier: made.systemIdentifier,

@@ -1,10 +1,10 @@
 /** The commands of archives that another major has filled. Old versions of the spec, and old spec files, still name them. */
 import { hashJson } from "../../base/json-hash.ts";
+import { ARCHIVE_COMMANDS } from "../parameters/parameter-rules.ts";
 import type { ParameterChanges } from "../parameters/parameters.ts";
 import { leavesOf } from "../spec/spec-history.ts";
 import type { ClusterState } from "../state.ts";
 
-export const ARCHIVE_PARAMETERS: readonly string[] = ["archive_command", "restore_command"];
 const FORMER_MAX = 64;
 
 /** When `next` replaces them: each spelling that the history of the spec has. */
@@ -14,7 +14,7 @@ export function formerArchivesAfter(state: ClusterState, next: ParameterChanges)
     changes.flatMap(({ path, before }) => leavesOf(before, path)),
   );
   const left = [...earlier, ...leavesOf(spec.postgres?.parameters)]
-    .filter(({ path }) => ARCHIVE_PARAMETERS.includes(path.at(-1) ?? ""))
+    .filter(({ path }) => ARCHIVE_COMMANDS.includes(path.at(-1) ?? ""))
     .map(({ value }) => hashJson(value));
   const inUse = Object.values(next).map(hashJson);
   return [...new Set([...formerArchives, ...left])]
@@ -29,7 +29,7 @@ export function whyFormerArchive(
   isForAll: boolean,
 ): string | null {
   if (formerArchives === undefined) return null;
-  const former = ARCHIVE_PARAMETERS.find(
+  const former = ARCHIVE_COMMANDS.find(
     (name) => layer[name] != null && formerArchives.includes(hashJson(layer[name])),
   );
   if (former !== undefined) return `${former}: this names the archive of another major version of PostgreSQL`;

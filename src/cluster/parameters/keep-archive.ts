@@ -1,16 +1,10 @@
-/** For tools that apply a file again and again: archiving that was set up beside the file must not end by being left out. */
+/** Archiving must not end by a caller who is no `admin`, nor by being left out of a file that a tool applies again and again. */
 
 import type { MemberId } from "../../base/ids.ts";
 import { type PostgresSpec, postgresWithoutDefaults } from "../spec/spec.ts";
-import { type Parameters, parametersOf } from "./parameters.ts";
+import { ARCHIVE_PARAMETERS, isGuarded } from "./parameter-rules.ts";
+import { type ParameterLayers, type Parameters, parametersOf } from "./parameters.ts";
 
-const OF_ARCHIVING = [
-  "archive_command",
-  "archive_library",
-  "archive_mode",
-  "archive_timeout",
-  "restore_command",
-];
 /** PostgreSQL takes only one of them. */
 const ARCHIVERS = ["archive_command", "archive_library"];
 
@@ -20,13 +14,10 @@ type Layers = Readonly<Record<string, Parameters>>;
 export function withArchiveKept(present: PostgresSpec = {}, wanted: PostgresSpec = {}): PostgresSpec | null {
   const { members: presentMembers = {}, ...presentShared } = present.parameters ?? {};
   const { members: wantedMembers = {}, ...wantedShared } = wanted.parameters ?? {};
-  const prefixes = [presentShared, presentMembers]
-    .flatMap<Parameters>(Object.values)
-    .flatMap(prefixOfLibrary);
   const isKept = (name: string, layer: Parameters = {}) =>
     ARCHIVERS.includes(name)
       ? !ARCHIVERS.some((each) => (layer[each] ?? "") !== "")
-      : OF_ARCHIVING.includes(name) || prefixes.some((prefix) => name.startsWith(prefix));
+      : isOfArchive(present.parameters ?? {}, name);
   const merge = (from: Layers, into: Layers): Layers => {
     const layers = Object.entries(from).flatMap(([key, layer]) => {
       const values = Object.entries(layer).filter(([name]) => isKept(name, into[key]));
@@ -39,6 +30,16 @@ export function withArchiveKept(present: PostgresSpec = {}, wanted: PostgresSpec
     { ...merge(presentShared, wantedShared), ...(Object.keys(members).length === 0 ? {} : { members }) },
     wanted.drift,
   );
+}
+
+/** Whether only `admin` may change a parameter of a cluster that has these layers, or set it to this value. */
+export function needsAdmin(layers: ParameterLayers, name: string, value: string | null = null): boolean {
+  return isGuarded(name, value) || isOfArchive(layers, name);
+}
+
+function isOfArchive({ members = {}, ...shared }: ParameterLayers, name: string): boolean {
+  const prefixes = [shared, members].flatMap<Parameters>(Object.values).flatMap(prefixOfLibrary);
+  return ARCHIVE_PARAMETERS.includes(name) || prefixes.some((prefix) => name.startsWith(prefix));
 }
 
 /** A library's own settings begin with its name, as in `basic_archive.archive_directory`. */

@@ -65,11 +65,22 @@ export function ownerOf(name: string): string | null {
  */
 export const USED_BY_GUACAMOLE = "restore_command";
 
-/** What runs programs, loads code, writes files of any name, lets damage pass, or could lock the member out. */
+/** They name the place of the archive. */
+export const ARCHIVE_COMMANDS: readonly string[] = ["archive_command", USED_BY_GUACAMOLE];
+
+/** The archive's parameters. Only `admin` changes them, and `--keep-archive` keeps them. */
+export const ARCHIVE_PARAMETERS: readonly string[] = [
+  ...ARCHIVE_COMMANDS,
+  "archive_library",
+  "archive_mode",
+  "archive_timeout",
+];
+
+/** What can end archiving, runs programs, loads code, writes files of any name, lets damage pass, or could lock the member out. */
 const GUARDED: ReadonlySet<string> = new Set([
+  ...ARCHIVE_PARAMETERS,
   "allow_system_table_mods",
   "archive_cleanup_command",
-  "archive_command",
   "data_sync_retry",
   "dynamic_library_path",
   "extension_control_path",
@@ -86,7 +97,6 @@ const GUARDED: ReadonlySet<string> = new Set([
   "log_file_mode",
   "log_filename",
   "recovery_end_command",
-  USED_BY_GUACAMOLE,
   "session_replication_role",
   "ssl_passphrase_command",
   "ssl_passphrase_command_supports_reload",

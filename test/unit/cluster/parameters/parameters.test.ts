@@ -397,7 +397,7 @@ test("parameters that run programs or load code need admin, also those of extens
     "pgsodium.getkey_script",
   ])
     expect(isGuarded(name)).toBe(true);
-  for (const name of ["work_mem", "pg_stat_statements.max", "archive_timeout", "log_min_messages"])
+  for (const name of ["work_mem", "pg_stat_statements.max", "checkpoint_timeout", "log_min_messages"])
     expect(isGuarded(name)).toBe(false);
   expect(ownerOf("work_mem")).toBeNull();
 });
