@@ -3,6 +3,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { MASK, masked, maskedText, mayCarrySecret, STATE_PLACE } from "../spec/secrets.ts";
 import type { ClusterState } from "../state.ts";
 import { withServerMessages } from "./server-messages.ts";
+import { PLAIN_VALUE } from "./shown-spec.ts";
 
 /** Secrets that have a form of their own. The first group stays. */
 const FORMS: readonly RegExp[] = [
@@ -13,8 +14,11 @@ const FORMS: readonly RegExp[] = [
   /\b(eyJ)[\w-]+\.[\w-]+\.[\w-]*/g,
   /\b((?:ldap|radius)[a-z]+=)(?:"[^"]*"|\S+)/g,
   /\b(PASSWORD\s+)E?'(?:[^']|'')*'?/gi,
+  // In quotes it may have several words. In a line of a log the quotes are escaped.
+  /(passw(?:or)?d\s*=\s*)(?:"(?:[^"\\\n]|\\.)*"?|\\".*|'(?:[^'\\\n]|\\.|'')*'?)/gi,
   /\b(https?:\/\/[^\s?"]+\?)[^\s"]+/g,
-  // A hook's output, and all that an error of a subscription quotes.
+  // A hook's output, and all that an error of a row filter or a subscription quotes.
+  /(the row filter of .*?: ).*/gs,
   /(refuses the switchover: ).*/gs,
   /(PostgreSQL's last error: [^"'«»„“]*)["'«»„“].*/gs,
   /(invalid \w+ value )".*/g,
@@ -24,19 +28,10 @@ const FORMS: readonly RegExp[] = [
 /** The part that is kept of a failure of a hook or the webhook. */
 const HOW_IT_FAILED =
   /\b(?:HTTP|ended with|exit code) \d{1,3}\b|the request failed \(\w+\)|no answer within \d+ s/;
-/** The options of a rule for connections that name nothing of another system. */
-const PLAIN_OPTIONS: ReadonlySet<string> = new Set(["map", "clientcert", "clientname"]);
-/** A number with its unit, or a switch; also as JSON. */
-const PLAIN_VALUE = /^"?(?:-?\d{1,10}(?:\.\d+)? ?[a-z]{0,3}|on|off|true|false|null)"?$/i;
 /** In a path, the parameters of extensions and applications are quoted. There even a number may be a secret. */
 const SECRET_PATH = /"|options|passw/;
 /** Such a secret also occurs as an ordinary word, and masks in those places would give it away. */
 const LIKE_A_WORD = /^(?:.{0,7}|[a-z]{8,11})$/;
-
-/** Whether a parameter's text is left out: a command, a connection string, or that of an extension or an application. */
-export function hidesParameter(name: string): boolean {
-  return name.includes(".") || /_command$|conninfo/i.test(name) || mayCarrySecret(name);
-}
 
 /** The secrets of the cluster state, to look for them in all other texts. Hashes and verifiers are left to `FORMS`: there may be thousands. */
 export function secretsOf(state: ClusterState): readonly string[] {
@@ -60,7 +55,7 @@ export function textWithoutSecrets(text: string, known: readonly string[]): stri
   return maskedText(FORMS.reduce((rest, form) => rest.replace(form, `$1${MASK}`), withoutKnown));
 }
 
-/** A JSON value without secrets, what hooks and receivers have said, comments, and the texts that settings were changed from and to. */
+/** A JSON value without secrets, what hooks and receivers have said, and the texts that settings were changed from and to. */
 export function documentWithoutSecrets(value: unknown, known: readonly string[], isOfHook = false): unknown {
   if (typeof value === "string") return textWithoutSecrets(withServerMessages(value), known);
   if (Array.isArray(value)) return value.map((each) => documentWithoutSecrets(each, known, isOfHook));
@@ -71,15 +66,14 @@ export function documentWithoutSecrets(value: unknown, known: readonly string[],
   const isHook = isOfHook || "hook" in value || "receiver" in value || /\b(?:hook\b|notif)/.test(kind);
   const shown = (key: string, each: unknown): unknown => {
     if (each === null || each === undefined || each === "") return each;
-    if (key === "comment") return MASK;
     if (isHook && /^(?:detail|message|text|problem)$/.test(key))
       return [HOW_IT_FAILED.exec(String(each))?.[0] ?? [], MASK].flat().join(" ");
     if ("path" in value && (key === "before" || key === "after"))
-      return !isObject(each) && PLAIN_VALUE.test(String(each)) && !SECRET_PATH.test(String(value["path"]))
+      return !isObject(each) &&
+        PLAIN_VALUE.test(String(each).replace(/^"|"$/g, "")) &&
+        !SECRET_PATH.test(String(value["path"]))
         ? each
         : MASK;
-    if (key === "options" && "method" in value && isObject(each))
-      return mapValues(each, (option, text) => (PLAIN_OPTIONS.has(option) ? text : MASK));
     return documentWithoutSecrets(each, known, isHook);
   };
   return mapValues(value, shown);

@@ -7,6 +7,7 @@ import type { Clock } from "../../base/clock.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
+import { poolerMessages } from "../../cluster/monitoring/pooler-messages.ts";
 import { type LogFormat, serverMessages } from "../../cluster/monitoring/server-messages.ts";
 import { FILE_BYTES_MAX, type MemberFiles } from "../../cluster/monitoring/support-files.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
@@ -73,7 +74,7 @@ export function hostSources({ configPath, config, environment, clock }: Host) {
     }),
     "pooler.log": ofPooler(async ({ poolerLogFile }) => {
       const { text, isCut } = await readRotated(poolerLogFile, FILE_BYTES_MAX);
-      return { text, note: noteOf(isCut) };
+      return { text: poolerMessages(text), note: noteOf(isCut) };
     }),
   } satisfies Record<string, Source>;
   return { sources, secrets: shown.secrets };

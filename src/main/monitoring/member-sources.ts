@@ -4,10 +4,10 @@ import { describeEvent } from "../../api/history/describe-event.ts";
 import { isForEverybody } from "../../api/history/event-pages.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { Consensus, StoredEvent } from "../../cluster/consensus.ts";
+import { shownParameter, shownSpec } from "../../cluster/monitoring/shown-spec.ts";
 import type { SupportFile, SupportFileName } from "../../cluster/monitoring/support-files.ts";
-import { hidesParameter, secretsOf } from "../../cluster/monitoring/without-secrets.ts";
+import { secretsOf } from "../../cluster/monitoring/without-secrets.ts";
 import type { ServerSetting } from "../../cluster/parameters/server-settings.ts";
-import { MASK, masked, SPEC_PLACE } from "../../cluster/spec/secrets.ts";
 import type { Probe } from "../../postgres/probe.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 import type { SupervisorLink } from "../supervisor-link.ts";
@@ -47,7 +47,7 @@ export function memberFile(
     "upgrade.json": documentAt("/v1/upgrade"),
     "slots.json": documentAt("/v1/replication/slots"),
     "metrics.txt": async () => ({ text: await read("/metrics") }),
-    "spec.json": async () => ({ document: masked(consensus.state.spec, SPEC_PLACE, hidesParameter) }),
+    "spec.json": async () => ({ document: shownSpec(consensus.state.spec) }),
     "spec-history.json": documentAt("/v1/spec/history?limit=200"),
     "failovers.json": documentAt("/v1/history"),
     "operations.json": documentAt("/v1/operations"),
@@ -90,7 +90,7 @@ async function latestEvents(consensus: Consensus): Promise<Content> {
 }
 
 function settingLine({ name, setting, unit, type, source, pendingRestart }: ServerSetting): string {
-  const value = type === "string" && setting !== "" && hidesParameter(name) ? MASK : setting;
+  const value = type === "string" ? shownParameter(name, setting) : setting;
   const notes = [unit, source, pendingRestart ? "waits for a restart" : null].filter((note) => note !== null);
   return `${name} = ${JSON.stringify(value)}  # ${notes.join(", ")}\n`;
 }

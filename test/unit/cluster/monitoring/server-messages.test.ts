@@ -59,6 +59,13 @@ test.each([
     { text: `no progress. PostgreSQL's last error: malformed array literal: "hunter2".` },
     "array literal: ***",
   ],
+  [
+    { text: 'The publication p: the row filter of s.t: syntax error at or near "hunter2".' },
+    "the row filter of s.t: ***",
+  ],
+  [{ why: 'no login with password="one hunter2" host=a' }, "password=*** host=a"],
+  [{ why: "no login with password='it\\'s hunter2' host=a" }, "password=*** host=a"],
+  [{ why: 'said="with password=\\"one hunter2\\""' }, "password=***"],
   [{ hook: "on-event", detail: "/bin/tell ended with exit code 7: hunter2" }, "exit code 7 ***"],
 ])("of %j a bundle has the cause, and not what is quoted", (document, kept) => {
   const shown = JSON.stringify(documentWithoutSecrets(document, []));

@@ -1,0 +1,49 @@
+/**
+ * What a support bundle has of PgBouncer's log. It quotes what clients send and what servers answer, so of each line only the words
+ * that are known to be PgBouncer's own are kept.
+ */
+import { MASK } from "../spec/secrets.ts";
+
+/** The time, the process and the level. Other lines continue a message. */
+const HEAD = /^\d{4}-\d\d-\d\d [\d:.]+ \S+ \[\d+\] [A-Z]+ /;
+/** A client's or a server's connection: its id, its database and user, and its address. */
+const CONNECTION = /^([CS]-0x[0-9a-f]+: )(.*?)(@(?:unix(?:\(\d+\))?|\[[0-9a-f:.]+\]|[\d.]+):\d+ )/;
+
+const REASONS = [
+  "client (?:close request|unexpected eof|disconnect(?:ed)? (?:while|with|before) [a-z ]+$)|unclean server|idle server got dirty",
+  "server (?:conn crashed\\?|idle timeout|lifetime over|shutting down|DNS lookup failed|login has been failing)",
+  "(?:query_wait|query|client_idle|client_login|idle[_ ]transaction|cancel_wait|suspend)[_ ]timeout",
+  "connect (?:failed|timeout)|login failed|pause mode|database configuration changed|connect string changed",
+  "(?:password|SASL|certificate) authentication failed|SSL required|no such (?:user|database)|no authentication method is found",
+  "no more connections allowed(?: \\(max_\\w+\\))?|unsupported startup parameter|bad packet(?: header)?|login rejected",
+  "bouncer config error|pooler is shutting down|too many servers in the pool|evicted|(?:successfully )?sent cancel request",
+].join("|");
+const OWN_WORDS = new RegExp(
+  `^(?:${[
+    `(?:closing because|pooler error): (?:${REASONS})?`,
+    REASONS,
+    "login attempt: |new connection to server(?: \\(from [\\w.:[\\]]+\\))?|SSL established: [\\w./=-]+",
+    "server login failed: (?:FATAL|ERROR)?|(?:S: error in|error response from) auth_query|S: login failed|varcache_apply failed|TLS handshake error",
+    "process up: PgBouncer [\\d.]+|listening on \\S+|cannot listen on \\S+|kernel file descriptor limit: [\\w (),;:-]+",
+    "got SIG[\\w ,/-]+|[A-Z_]+ command issued|(?:PAUSE|RESUME|KILL|RECONNECT) |(?:server|client) connections dropped, exiting",
+    "registered new auto-database|config file loading failed|could not parse hba config line|tls_sbufio_(?:recv|send)",
+  ].join("|")})`,
+);
+const AGE = / \(age=\d+s\)$/;
+
+/** One line for each message. */
+export function poolerMessages(log: string): string {
+  return log.split("\n").map(shownLine).join("");
+}
+
+function shownLine(line: string): string {
+  const head = HEAD.exec(line)?.[0];
+  if (head === undefined) return "";
+  const [connection = "", id = "", names = "", address = ""] = CONNECTION.exec(line.slice(head.length)) ?? [];
+  const age = AGE.exec(line)?.[0] ?? "";
+  const text = line.slice(head.length + connection.length, line.length - age.length);
+  const kept = OWN_WORDS.exec(text)?.[0] ?? "";
+  // Whoever mixes up two fields sends a password as a name. A server's connection is made only for a client that has logged in.
+  const who = `${id}${id.startsWith("C") ? MASK : names}${address}`;
+  return `${head}${who}${kept === text ? text : `${kept.trimEnd()} ${MASK}`.trimStart()}${age}\n`;
+}

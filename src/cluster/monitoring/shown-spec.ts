@@ -1,0 +1,127 @@
+/** The spec for a support bundle. A text is shown only where it is known to be harmless, so a new field is hidden until it is named here. */
+import { MASK } from "../spec/secrets.ts";
+import type { ClusterSpec } from "../spec/spec.ts";
+
+/** The harmless parts of a value, by field. `*` stands for any name. A list has the shape of its items. */
+interface Fields {
+  readonly [field: string]: Shape;
+}
+/** `text`: a name, a time, or one of a few words. `parameters`: values by parameter. */
+type Shape = "text" | "parameters" | Fields;
+
+const texts = (...fields: readonly string[]): Fields =>
+  Object.fromEntries(fields.map((field) => [field, "text"]));
+const byName = (each: Shape): Fields => ({ "*": each });
+
+const GRANTS = byName("text");
+const DEFAULT_GRANTS = byName(byName(GRANTS));
+const ON_OBJECTS = byName(GRANTS);
+
+const ROLE: Fields = {
+  validUntil: "text",
+  memberOf: byName("text"),
+  settings: "parameters",
+  databaseSettings: byName("parameters"),
+  logins: { newest: "text", previous: texts("login", "until") },
+};
+
+const DATABASE: Fields = {
+  ...texts("owner", "template", "encoding", "locale"),
+  settings: "parameters",
+  extensions: byName(texts("schema", "version")),
+  schemas: byName({
+    owner: "text",
+    privileges: GRANTS,
+    tables: ON_OBJECTS,
+    sequences: ON_OBJECTS,
+    functions: ON_OBJECTS,
+    types: ON_OBJECTS,
+    columns: ON_OBJECTS,
+    defaultPrivileges: DEFAULT_GRANTS,
+  }),
+  privileges: GRANTS,
+  defaultPrivileges: DEFAULT_GRANTS,
+  publications: byName({ ...texts("schemas", "operations"), tables: byName(byName(texts("columns"))) }),
+  subscriptions: byName({
+    source: texts("hosts", "database", "user", "tls", "caFile"),
+    publications: "text",
+  }),
+  logicalSlots: byName(texts("plugin")),
+};
+
+const SPEC: Fields = {
+  durability: texts("mode", "onQuorumLoss", "staleReads"),
+  failover: texts("onCrash"),
+  placement: texts("preferredZone"),
+  postgres: {
+    parameters: {
+      cluster: "parameters",
+      primary: "parameters",
+      standby: "parameters",
+      members: byName("parameters"),
+    },
+    drift: "text",
+  },
+  replication: { slots: "text", upstreams: byName("text") },
+  backups: {
+    ...texts("timeZone", "cloneFrom", "publicKeys"),
+    schedule: texts("full", "differential", "incremental"),
+    rehearsal: { schedule: "text", checks: texts("database") },
+  },
+  maintenance: texts("schedule", "timeZone"),
+  pooler: texts("mode"),
+  access: {
+    hba: {
+      ...texts("name", "type", "databases", "users", "address", "method", "roles", "members"),
+      options: texts("map", "clientcert", "clientname"),
+    },
+    identMaps: texts("name", "map", "systemUser", "databaseUser"),
+  },
+  declared: { drift: "text", roles: byName(ROLE), databases: byName(DATABASE) },
+  identity: {
+    providers: { ...texts("name", "issuer", "algorithms", "nameClaim"), scopes: texts("claim", "scope") },
+    clientCertificates: { scopes: texts("attribute", "scope") },
+  },
+};
+
+/** A number with its unit, or a switch. */
+export const PLAIN_VALUE = /^(?:-?\d{1,10}(?:\.\d+)? ?[a-z]{0,3}|on|off|true|false)$/i;
+
+/** PostgreSQL's parameters whose values are words, names or paths. */
+const HARMLESS_PARAMETER = new RegExp(
+  `^(?:${[
+    "wal_(?:level|compression|sync_method)|archive_(?:mode|library)|synchronous_(?:commit|standby_names)",
+    "synchronized_standby_slots|primary_slot_name|recovery_(?:prefetch|init_sync_method|target(?:_[a-z]+)?)",
+    "(?:shared|session|local)_preload_libraries|dynamic_library_path|jit_provider",
+    "cluster_name|listen_addresses|server_version|data_directory|unix_socket_(?:directories|group)",
+    "(?:config|hba|ident|external_pid)_file|ssl_(?:(?:ca|cert|key|crl)_file|crl_dir|ciphers|library|m(?:in|ax)_protocol_version)",
+    "log_(?:destination|directory|filename|line_prefix|timezone|statement|connections|error_verbosity|min_(?:messages|error_statement))",
+    "syslog_(?:facility|ident)|client_min_messages|track_functions|compute_query_id",
+    "lc_[a-z]+|(?:client|server)_encoding|datestyle|intervalstyle|timezone|search_path|temp_tablespaces",
+    "default_(?:tablespace|table_access_method|text_search_config|toast_compression|transaction_isolation)",
+    "huge_pages|(?:dynamic_)?shared_memory_type|io_method|password_encryption|plan_cache_mode|session_replication_role",
+  ].join("|")})$`,
+  "i",
+);
+
+/** A parameter's value, or the mask. In a setting of an extension or an application even a number may be a secret. */
+export function shownParameter(name: string, value: string): string {
+  const isPlain = !name.includes(".") && PLAIN_VALUE.test(value);
+  return value === "" || isPlain || HARMLESS_PARAMETER.test(name) ? value : MASK;
+}
+
+/** With all its names, numbers and switches. */
+export function shownSpec(spec: ClusterSpec): unknown {
+  return shown(spec, SPEC);
+}
+
+function shown(value: unknown, shape: Shape | undefined): unknown {
+  if (typeof value === "string") return shape === "text" ? value : MASK;
+  if (Array.isArray(value)) return value.map((each) => shown(each, shape));
+  if (typeof value !== "object" || value === null) return value;
+  const part = (key: string, each: unknown): unknown => {
+    if (shape === "parameters" && typeof each === "string") return shownParameter(key, each);
+    return shown(each, typeof shape === "object" ? shape[Object.hasOwn(shape, key) ? key : "*"] : undefined);
+  };
+  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, part(key, each)]));
+}
