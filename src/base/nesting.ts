@@ -30,15 +30,16 @@ export function parseJson(text: string): unknown {
 /** For text that a library parses. Takes linear time and no memory. @throws {TooDeepError} */
 export function requireShallowJson(text: string): void {
   // Frames and log entries seldom have that many brackets at all, and counting them is much quicker than the scan.
-  if (countToLimit(text, "{") + countToLimit(text, "[") > DEPTH_MAX) countContainers(text);
+  if (countToLimit(text, "{") + countToLimit(text, "[") > DEPTH_MAX) countEntries(text);
 }
 
-/** How many lists and objects a JSON text has. @throws {TooDeepError} */
-export function countContainers(text: string): number {
+/** How many fields and items a JSON text has, at all levels. An empty list or object counts as if it had one. @throws {TooDeepError} */
+export function countEntries(text: string): number {
   let [count, depth] = [0, 0];
   for (let at = 0; at < text.length; at += 1) {
     const code = text.charCodeAt(at);
     if (code === QUOTE) at = endOfString(text, at);
+    else if (code === COMMA) count += 1;
     else if (code === CLOSE_LIST || code === CLOSE_OBJECT) depth -= 1;
     else if (code === OPEN_LIST || code === OPEN_OBJECT) {
       count += 1;
@@ -56,6 +57,7 @@ export function isTooDeep(value: unknown, levelsLeft: number = DEPTH_MAX): boole
 }
 
 const QUOTE = 0x22;
+const COMMA = 0x2c;
 const BACKSLASH = 0x5c;
 const OPEN_LIST = 0x5b;
 const CLOSE_LIST = 0x5d;

@@ -17,7 +17,8 @@ import type { Static, TObject, TProperties, TSchema } from "@sinclair/typebox";
 import type { Change } from "../../cluster/command.ts";
 import type { HostOperationKind } from "../../cluster/history/operation-kind.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
-import type { Need } from "./access.ts";
+import type { Caller, Need } from "./access.ts";
+import type { BodyLimits } from "./body-limits.ts";
 import { changeSpec, type Prepared } from "./change-spec.ts";
 import { type ClusterSnapshot, readSnapshot } from "./cluster-snapshot.ts";
 import { CONSISTENCY, readSnapshotWith } from "./consistency.ts";
@@ -64,8 +65,10 @@ interface Declaration<P extends Fields = Fields, Q extends Fields = Fields, B ex
   readonly body?: B;
   /** The endpoint refuses an empty body, although the schema requires no field. */
   readonly needsBody?: true;
-  /** `text`: the body may also be plain text, which becomes the field `text`. `spec`: it may be as large as a whole spec. */
-  readonly takes?: "text" | "spec";
+  /** `text`: the body may also be plain text, which becomes the field `text`. */
+  readonly takes?: "text";
+  /** Absent: the usual ones for the caller. */
+  limits?(ports: ApiPorts, caller: Caller): BodyLimits;
   /**
    * For the scope `none`: checks a credential that is no API token, before the body is read. Such requests come each second, so only
    * wrong credentials are logged. @throws {ApiProblem} 401

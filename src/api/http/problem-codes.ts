@@ -12,7 +12,7 @@ export const PROBLEM_MEANINGS = {
   "loss-not-accepted": "A promotion could lose commits, and the request does not accept that.",
   "source-unfit": "The primary elsewhere cannot be reached, or cannot be followed.",
   "bad-json": "The body is not valid JSON.",
-  "body-too-deep": "The body has too many lists and objects inside each other.",
+  "body-too-deep": "The body has too many entries inside each other.",
   "body-too-large": "The body has too many bytes, or too many lists and objects.",
   "body-too-slow": "The body did not arrive in time.",
   "ca-fingerprint-mismatch": "The member at this address does not belong to the join token's cluster.",

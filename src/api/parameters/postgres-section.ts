@@ -13,8 +13,14 @@ import { DriftSchema } from "./parameter-documents.ts";
 import { parseChange } from "./requested-parameters.ts";
 import { validateParameters } from "./validate-parameters.ts";
 
+/** More than twice as many as PostgreSQL has. Each one that differs is checked by every server. */
+const LAYER_PARAMETERS_MAX = 1_000;
+
 const values = (description: string) =>
-  t.Record(t.String(), t.Union([t.String({ maxLength: 4_000 }), t.Number(), t.Boolean()]), { description });
+  t.Record(t.String(), t.Union([t.String({ maxLength: 4_000 }), t.Number(), t.Boolean()]), {
+    description,
+    maxProperties: LAYER_PARAMETERS_MAX,
+  });
 
 const LayersSchema = t.Object(
   {

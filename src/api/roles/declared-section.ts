@@ -5,6 +5,7 @@ import { isScramVerifier } from "../../base/scram.ts";
 import { mergedPasswords } from "../../cluster/roles/check-database.ts";
 import {
   type DatabaseSpec,
+  DECLARED_MAX,
   type DeclaredChanges,
   type DeclaredSpec,
   databaseSpecOf,
@@ -15,6 +16,7 @@ import { withLogins } from "../../cluster/roles/login-pair.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { mayDo } from "../http/access.ts";
+import { outcomeProblem } from "../http/problem.ts";
 import { closed, orNull } from "../http/schema.ts";
 import { maskOfNothing, own, unmaskedValues } from "../spec/masked-values.ts";
 import { section } from "../spec/section.ts";
@@ -54,6 +56,9 @@ export const declared = section("declared", {
     databases: mapValues(databases, (database) => describeDatabaseSpec(database, hides)),
   }),
   read({ drift, roles = {}, databases = {} }, { state, caller }) {
+    // The state machine counts them too, but only after each was converted and checked, and not in a dry run.
+    if (Object.keys(roles).length + Object.keys(databases).length > DECLARED_MAX)
+      throw outcomeProblem({ ok: false, code: "too-many-declared" });
     const present = state.spec.declared;
     const since = state.generation + 1;
     const author = { since, ...(mayDo(caller.scopes, "admin") ? { isTrusted: true as const } : {}) };

@@ -2,6 +2,13 @@ import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import { isTicket } from "../console/ticket.ts";
 import { requireOpenToTicket, TicketGate } from "../console/ticket-gate.ts";
 import { authorize, bearerIn, type Caller, NOBODY, type Origin } from "../http/access.ts";
+import {
+  type BodyLimits,
+  BULK_LIMITS,
+  maySendBulk,
+  STRANGER_LIMITS,
+  USUAL_LIMITS,
+} from "../http/body-limits.ts";
 import { tryReadSnapshot } from "../http/cluster-snapshot.ts";
 import type { Endpoint } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -108,9 +115,9 @@ export function createApi(ports: ApiPorts): Api {
     if (attempt.isWrite) refuseUnknownDryRun(endpoint, attempt.target);
     const headers = new Headers(request.headers);
     const body = attempt.isWrite
-      ? await readInTime(ports, request, { takes, isFromStranger: need === "none" && !attempt.isRoutine })
+      ? await readInTime(ports, request, { takes, limits: limitsOf(ports, endpoint, caller) })
       : null;
-    attempt.body = body?.text ?? null;
+    attempt.body = body?.value ?? null;
     if (body !== null) checkBody?.(body.value);
     // Without `accept` there is no HTML page. Its links would not work on a port without TLS.
     if (origin === "in-clear") headers.delete("accept");
@@ -129,7 +136,11 @@ export function createApi(ports: ApiPorts): Api {
     };
     // The host name has to be long enough: the router looks for the path from the 11th character on.
     const url = `http://localhost${pathname}${search}`;
-    const checked = new AuthorizedRequest({ ...caller, asked }, url, { method, headers, body: attempt.body });
+    const checked = new AuthorizedRequest({ ...caller, asked }, url, {
+      method,
+      headers,
+      body: body?.text ?? null,
+    });
     const key = headers.get("idempotency-key");
     if (key === null || body === null) return app.handle(checked);
     const sender = `${caller.by} ${method} ${pathname}`;
@@ -157,8 +168,8 @@ export function createApi(ports: ApiPorts): Api {
       attempt.why = problem.parts.why ?? null;
       // The caller is known but lacks the scope: the audit trail names the fields that the request would have changed.
       if (problem.parts.status === 403 && attempt.isWrite && attempt.by !== null)
-        attempt.body ??= await readInTime(ports, request, { takes: "text" }).then(
-          ({ text }) => text,
+        attempt.body ??= await readInTime(ports, request, { takes: "text", limits: USUAL_LIMITS }).then(
+          ({ value }) => value,
           () => null,
         );
       answered = problem.toResponse();
@@ -189,6 +200,12 @@ export function createApi(ports: ApiPorts): Api {
       body: describeForMonitoring(tryReadSnapshot(ports), ports.name, ports.version, ports.clock.wallMs()),
     }),
   };
+}
+
+function limitsOf(ports: ApiPorts, endpoint: Endpoint, caller: Caller): BodyLimits {
+  if (endpoint.limits !== undefined) return endpoint.limits(ports, caller);
+  if (endpoint.scope === "none") return endpoint.authenticate === undefined ? STRANGER_LIMITS : BULK_LIMITS;
+  return maySendBulk(caller) ? BULK_LIMITS : USUAL_LIMITS;
 }
 
 /** Other unknown parameters are ignored. With this one, the change that somebody only wanted to try would be made. */

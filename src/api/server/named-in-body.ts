@@ -1,18 +1,11 @@
-import { parseJson } from "../../base/nesting.ts";
-
 /** The limits of what is recorded of a request. */
 const NAMES_MAX = 20;
 const NAME_CHARACTERS_MAX = 100;
 
-/** The keys in a JSON body as paths, without the values, which may be secrets. Empty if the body is not JSON. */
-export function namedIn(body: string | null): readonly string[] {
-  if (body === null || body === "") return [];
-  try {
-    const names = pathsIn(parseJson(body), "").take(NAMES_MAX).toArray();
-    return names.map((name) => name.slice(0, NAME_CHARACTERS_MAX));
-  } catch {
-    return [];
-  }
+/** The keys in a body as paths, without the values, which may be secrets. */
+export function namedIn(body: object | null): readonly string[] {
+  const names = pathsIn(body, "").take(NAMES_MAX).toArray();
+  return names.map((name) => name.slice(0, NAME_CHARACTERS_MAX));
 }
 
 function* pathsIn(value: unknown, path: string): Generator<string> {

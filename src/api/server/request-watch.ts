@@ -28,7 +28,7 @@ export class Attempt {
   /** Details that the client does not get. Null: none. */
   why: string | null = null;
   /** Null: there is none, or it was not read. */
-  body: string | null = null;
+  body: object | null = null;
   readonly #addressOf: () => string | null;
   #address: string | null | undefined = undefined;
 

@@ -22,6 +22,7 @@ import {
   SpecHistorySchema,
   SpecSchema,
 } from "./spec-documents.ts";
+import { specLimits } from "./spec-limits.ts";
 import { validateSpec } from "./validate-spec.ts";
 
 const generationOf = (description: string) => t.Integer({ minimum: 1, description, examples: [1] });
@@ -62,7 +63,7 @@ export const specRoutes = [
       ),
     },
     body: SpecBodySchema,
-    takes: "spec",
+    limits: specLimits,
     answers: { 200: SpecAppliedSchema },
     repeatAs: "spec",
     async change(call) {
