@@ -4,77 +4,51 @@
  * `first-release.test.ts`.)
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { LogIndex, Term } from "../../../src/base/ids.ts";
-import * as rules from "../../../src/cluster/apply.ts";
+import { apply } from "../../../src/cluster/apply.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import * as codec from "../../../src/cluster/command-codec.ts";
 import { FEATURE_LEVEL, isUnderstoodByAll } from "../../../src/cluster/feature-level.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import * as database from "../../../src/store/database.ts";
-import * as identity from "../../../src/store/identity.ts";
-import * as store from "../../../src/store/sqlite-log-store.ts";
-import { CLUSTER, type EntryRequest, id, type Life } from "../../support/first-release/life.ts";
+import type { EntryRequest, Life } from "../../support/first-release/life.ts";
 import { livesOfFirstRelease } from "../../support/first-release/lives.ts";
-import { Witness } from "../../support/first-release/recorded-log.ts";
-import { livesOfLevel5, requestsAt } from "../../support/releases/later-lives.ts";
-import { loadRelease, releasedText } from "../../support/releases/released-source.ts";
+import type { RecordedLog } from "../../support/first-release/recorded-log.ts";
+import { livesOfLevel5, livesOfLevel6, requestsAt } from "../../support/releases/later-lives.ts";
+import {
+  entriesOf,
+  firstDifference,
+  liveThrough,
+  loadStore,
+  type StoreCode,
+  THIS_STORE,
+} from "../../support/releases/lived-log.ts";
 import { FIRST_RELEASE, RELEASES, whyNoHistory } from "../../support/releases/releases.ts";
+import { ROOT } from "../../support/source-tree.ts";
 import { command, inMemory } from "./sample.ts";
 
-const THIS_BUILD = { ...rules, ...codec, ...database, ...identity, ...store };
-type Code = typeof THIS_BUILD;
-const MODULES = [
-  "cluster/apply",
-  "cluster/command-codec",
-  "store/database",
-  "store/identity",
-  "store/sqlite-log-store",
-];
-
-const LIVES = { ...livesOfFirstRelease(), ...livesOfLevel5() };
+/** Of all that a release with this level knows. */
+const livesUpTo = (level: number): Readonly<Record<string, Life>> => ({
+  ...livesOfFirstRelease(),
+  ...livesOfLevel5(),
+  ...(level >= 6 ? livesOfLevel6() : {}),
+});
 
 const commandsOf = (requests: readonly EntryRequest[]) =>
   requests.flatMap((request) => (request.kind === "command" ? [request.command] : []));
 
-/** The entries as this code writes them, what it makes of each, and its snapshot after the last. */
-function livedThrough(code: Code, directory: string, life: Life, level: number): readonly unknown[] {
-  const databasePath = join(mkdtempSync(join(directory, "member-")), "guacamole.db");
-  const peers = [{ id: id(1), address: "10.0.0.1:8009" }];
-  code.joinStore({ databasePath, clusterId: CLUSTER, memberId: id(2), promotableFrom: 1 as LogIndex, peers });
-  const log = new code.SqliteLogStore(code.openDatabase(databasePath), { apply: code.apply });
-  const witness = new Witness(log);
-  const config = { voters: [id(1)], outgoing: [], learners: [], learnersNext: [] };
-  const first = { kind: "config" as const, data: new TextEncoder().encode(JSON.stringify(config)) };
-  const commands = requestsAt(level, life).map((request) => ({
-    kind: "command" as const,
-    data:
-      request.kind === "command"
-        ? code.encodeCommand(request.command, request.session)
-        : code.encodeOpenSession(request.client),
-  }));
-  const all = [first, ...commands].map((entry, at) => ({
-    ...entry,
-    index: (at + 1) as LogIndex,
-    term: 1 as Term,
-  }));
-  const told: unknown[] = [];
-  for (let at = 0; at < all.length; at += life.perTransaction) {
-    const entries = all.slice(at, at + life.perTransaction);
-    told.push({
-      written: entries.map(({ data }) => new TextDecoder().decode(data)),
-      ...witness.tell(entries),
-    });
-  }
-  told.push(log.writeSnapshot(`${databasePath}.snapshot`).sha256);
-  log.close();
-  return told;
+function livedThrough(code: StoreCode, directory: string, life: Life, level: number): RecordedLog {
+  return liveThrough(code, directory, entriesOf(code, requestsAt(level, life), life.perTransaction));
 }
 
-const kindsIn = (code: string): readonly string[] =>
-  [...code.matchAll(/readonly kind: "([a-z-]+)"/g)].map(([, kind = ""]) => kind);
+/** The files that declare the kinds of change, below `src/cluster`. A release may lack some. */
+const CHANGES = "{command,*/*-changes}.ts";
+
+const kindsIn = (directory: string): readonly string[] =>
+  [...new Bun.Glob("**").scanSync(join(directory, "src/cluster"))]
+    .filter((path) => new Bun.Glob(CHANGES).match(path))
+    .map((path) => readFileSync(join(directory, "src/cluster", path), "utf8"))
+    .flatMap((code) => [...code.matchAll(/readonly kind: "([a-z-]+)"/g)].map(([, kind = ""]) => kind));
 
 for (const release of RELEASES.filter((each) => each !== FIRST_RELEASE))
   describe.skipIf(whyNoHistory(release) !== null)(`beside release ${release.version}`, () => {
@@ -82,22 +56,22 @@ for (const release of RELEASES.filter((each) => each !== FIRST_RELEASE))
     const levels = RELEASES.map(({ featureLevel }) => featureLevel).filter(
       (each) => each <= release.featureLevel,
     );
-    let released: Code;
+    const lives = livesUpTo(release.featureLevel);
+    let released: StoreCode;
     beforeAll(async () => {
-      released = await loadRelease<Code>(release, join(root, "release"), MODULES);
+      released = await loadStore(release, join(root, "release"));
     });
     afterAll(() => rmSync(root, { recursive: true, force: true }));
 
     describe.each(levels)(
       "at feature level %d entries, answers, events, states and hashes are the same",
       (level) => {
-        test.each(Object.entries(LIVES))("%s", (_name, life) =>
+        test.each(Object.entries(lives))("%s", (_name, life) =>
           inMemory((directory) => {
             const theirs = livedThrough(released, directory, life, level);
-            const ours = livedThrough(THIS_BUILD, directory, life, level);
-            // The first that differs: all that follow differ by their hashes.
-            const at = theirs.findIndex((told, index) => !Bun.deepEquals(told, ours[index]));
-            expect(ours.at(at)).toEqual(theirs.at(at));
+            const ours = livedThrough(THIS_STORE, directory, life, level);
+            const [our, their] = firstDifference(ours, theirs);
+            expect(our).toEqual(their);
           }),
         );
       },
@@ -105,7 +79,7 @@ for (const release of RELEASES.filter((each) => each !== FIRST_RELEASE))
 
     test("each kind of change that it knows is accepted in one of these lives", () => {
       const accepted = new Set<string>();
-      for (const { requests } of Object.values(LIVES)) {
+      for (const { requests } of Object.values(lives)) {
         let state: ClusterState | null = null;
         for (const each of commandsOf(requests)) {
           const applied = released.apply(state, each);
@@ -113,22 +87,20 @@ for (const release of RELEASES.filter((each) => each !== FIRST_RELEASE))
           if (applied.outcome.ok) accepted.add(each.change.kind);
         }
       }
-      const known = kindsIn(releasedText(release, "src/cluster/command.ts"));
+      const known = kindsIn(join(root, "release"));
       expect(known.length).toBeGreaterThan(50);
       expect(known.filter((kind) => !accepted.has(kind))).toEqual([]);
     });
 
-    test("each kind of change that it does not know waits for a higher level", async () => {
-      const known = kindsIn(releasedText(release, "src/cluster/command.ts"));
-      const present = kindsIn(
-        await Bun.file(join(import.meta.dir, "../../../src/cluster/command.ts")).text(),
-      );
+    test("each kind of change that it does not know waits for a higher level", () => {
+      const known = kindsIn(join(root, "release"));
+      const present = kindsIn(ROOT);
       const understood = present.filter((kind) => isUnderstoodByAll(release, { kind } as Change));
       expect(understood.toSorted()).toEqual(known.toSorted());
     });
   });
 
-test.each(Object.entries(LIVES))(
+test.each(Object.entries(livesUpTo(5)))(
   "a cluster that skips levels ends like one that takes each: %s",
   (_name, life) => {
     const from = FIRST_RELEASE.featureLevel;
@@ -136,7 +108,7 @@ test.each(Object.entries(LIVES))(
       [
         ...commandsOf(requestsAt(from, life)),
         ...levels.map((level) => command(`level ${level}`, { kind: "raise-feature-level", level })),
-      ].reduce<ClusterState | null>((state, each) => rules.apply(state, each).state, null);
+      ].reduce<ClusterState | null>((state, each) => apply(state, each).state, null);
     const skipped = stateAfter([FEATURE_LEVEL]);
     expect(skipped?.featureLevel).toBe(FEATURE_LEVEL);
     expect(skipped).toEqual(

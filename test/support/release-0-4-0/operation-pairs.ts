@@ -1,0 +1,183 @@
+/** Which operation may begin during which phase of another, at feature level 6. */
+import { defined } from "../../../src/base/assert.ts";
+import type { apply } from "../../../src/cluster/apply.ts";
+import type { Change, Command } from "../../../src/cluster/command.ts";
+import type { UpgradeAdvance } from "../../../src/cluster/major/upgrade-changes.ts";
+import type { ClusterState } from "../../../src/cluster/state.ts";
+import {
+  ASKED,
+  appointed,
+  epoch,
+  fenced,
+  formed,
+  id,
+  initialized,
+  joined,
+  member,
+  position,
+  promoted,
+  START_MS,
+} from "../first-release/life.ts";
+
+type Apply = typeof apply;
+
+/** @param about the number of a member. */
+type Begin = (operationId: string, about: number, reign: number) => Change;
+
+const STANDBYS = [2, 3, 4];
+const FIRST = "op-first";
+const HOST_OPERATIONS = ["backup", "restore", "restore-adopt", "restore-forget", "rehearsal"] as const;
+
+/** Four members, so that no operation is refused for lack of standbys. m1 is the primary. */
+const SERVING: readonly Change[] = [
+  formed(6),
+  ...STANDBYS.flatMap((number) => joined(member(number))),
+  ...initialized(),
+  appointed(1, 0, STANDBYS),
+  promoted(1),
+  ...STANDBYS.map((number): Change => ({ kind: "mark-data-ready", memberId: id(number) })),
+  { kind: "finish-operation", operationId: "op-init", status: "succeeded", message: "it serves" },
+];
+
+const OPERATIONS: Readonly<Record<string, Begin>> = {
+  switchover: (operationId, about, reign) => ({
+    kind: "begin-switchover",
+    operationId,
+    targetId: id(about),
+    epoch: epoch(reign),
+  }),
+  restart: (operationId, about) => ({
+    kind: "plan-restart",
+    operationId,
+    strategy: "auto",
+    isPendingOnly: false,
+    mayStall: false,
+    timeoutMs: 60_000,
+    targets: [{ memberId: id(about), instance: "server" }],
+  }),
+  stop: (operationId, about) => ({ kind: "stop-member", operationId, memberId: id(about) }),
+  reinit: (operationId, about) => ({ kind: "reinitialize-member", operationId, memberId: id(about) }),
+  remove: (operationId, about) => ({ kind: "remove-member", operationId, memberId: id(about) }),
+  upgrade: (operationId, _about, reign) => ({
+    kind: "begin-upgrade",
+    operationId,
+    plan: {
+      goal: "upgrade",
+      from: 17,
+      to: 18,
+      epoch: epoch(reign),
+      primaryId: id(1),
+      standbyIds: STANDBYS.map(id),
+      keeps: null,
+      archive: {},
+    },
+    notes: [],
+  }),
+  authority: (operationId, about) => ({
+    kind: "replace-authority",
+    operationId,
+    memberId: id(about),
+    presentPem: "first authority",
+    presentFingerprint: "1".repeat(64),
+    authority: { certificatePem: `authority of ${operationId}`, privateKeyPem: "key" },
+    fingerprint: "2".repeat(64),
+    isHeld: false,
+  }),
+  ...Object.fromEntries(
+    HOST_OPERATIONS.map((operationKind): [string, Begin] => [
+      operationKind,
+      (operationId, about) => ({
+        kind: "begin-host-operation",
+        operationId,
+        operationKind,
+        memberId: id(about),
+        detail: "by hand",
+        attempt: "1",
+      }),
+    ]),
+  ),
+};
+
+function advanced(advance: UpgradeAdvance): Change {
+  return { kind: "advance-upgrade", operationId: FIRST, advance, notes: [] };
+}
+
+const MADE = { systemIdentifier: "7400000000000000001", bundleHash: "00", tookMs: 900 };
+
+/** What takes an operation from each phase to the next. */
+const LATER_PHASES: Readonly<Record<string, Readonly<Record<string, readonly Change[]>>>> = {
+  switchover: { fenced: [fenced(1, "switchover", 2)], appointed: [appointed(2, 1, [3, 4])] },
+  restart: {
+    restarting: [
+      {
+        kind: "begin-restart-step",
+        operationId: FIRST,
+        memberId: id(2),
+        instance: "server",
+        method: "standby",
+        epoch: epoch(1),
+      },
+    ],
+    paused: [{ kind: "steer-restart", operationId: FIRST, wish: "pause" }],
+  },
+  stop: {
+    ended: [{ kind: "finish-operation", operationId: FIRST, status: "succeeded", message: "stopped" }],
+  },
+  upgrade: {
+    stopping: [advanced({ to: "stopping" })],
+    upgrading: [fenced(1, "switchover", 1), advanced({ to: "upgrading", endLsn: position(1, 4_096).lsn })],
+    relinking: [advanced({ to: "relinking", made: MADE })],
+    committed: [advanced({ to: "commit" })],
+    completing: [appointed(1, 2, STANDBYS), promoted(3), advanced({ to: "completing" })],
+  },
+  authority: { signing: [{ kind: "advance-authority", operationId: FIRST, step: "sign" }] },
+};
+
+function commandOf(change: Change, number: number): Command {
+  return { id: `c${number}`, atMs: START_MS + number * 1_000, by: "t-ann", asked: ASKED, change };
+}
+
+/** @throws {Error} if a change is refused: the phase would not be what its name says. */
+function stateAfter(rules: Apply, changes: readonly Change[]): ClusterState {
+  const last = changes.reduce<ClusterState | null>((before, change, at) => {
+    const { state, outcome } = rules(before, commandOf(change, at));
+    if (!outcome.ok) throw new Error(`${JSON.stringify(change)} is refused: ${outcome.code}`);
+    return state;
+  }, null);
+  return defined(last, "the cluster was formed");
+}
+
+/** One line for each member that the second operation is about. */
+function linesOf(rules: Apply, changes: readonly Change[]): readonly string[] {
+  const state = stateAfter(rules, changes);
+  return [2, 3, 1].map((about) => {
+    const tried = Object.entries(OPERATIONS).map(([name, begin]) => {
+      const second = begin("op-second", about, state.reign?.epoch ?? 1);
+      const { state: after, outcome, events } = rules(state, commandOf(second, changes.length));
+      return { name, outcome, events, after };
+    });
+    const hash = Bun.SHA256.hash(JSON.stringify(tried), "hex").slice(0, 12);
+    const byAnswer = Map.groupBy(tried, ({ outcome }) => (outcome.ok ? "accepted" : outcome.code));
+    const answers = [...byAnswer].map(([code, all]) => `${code}: ${all.map(({ name }) => name).join(" ")}`);
+    return `  m${about} ${hash}  ${answers.toSorted().join("; ")}`;
+  });
+}
+
+/** What these rules answer to each pair, as text. */
+export function operationPairs(rules: Apply): string {
+  const lines = [
+    "m1 is the primary, and the first operation is about m2. Below each of its phases: the member that a second operation is about,",
+    "a hash of the states and events that follow, and the answers.",
+    "",
+    "no operation",
+    ...linesOf(rules, SERVING),
+  ];
+  for (const [name, begin] of Object.entries(OPERATIONS)) {
+    const changes = [...SERVING];
+    for (const [phase, more] of Object.entries({ begun: [begin(FIRST, 2, 1)], ...LATER_PHASES[name] })) {
+      changes.push(...more);
+      lines.push(`${name}, ${phase}`, ...linesOf(rules, changes));
+    }
+  }
+  return `${lines.join("\n")}\n`;
+}
