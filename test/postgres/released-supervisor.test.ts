@@ -1,0 +1,92 @@
+/**
+ * A supervisor of this build reads the record files of release 0.4.0 with the same meaning, and its answers and records have all that that
+ * release reads in them. It may add fields. `make record TESTS=test/postgres/released-supervisor.test.ts` asks that release's binary anew.
+ */
+import { beforeAll, describe, expect, test } from "bun:test";
+import { basename, join } from "node:path";
+import { whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
+import { IS_RECORDING } from "../support/release-0-4-0/fixtures.ts";
+import { at, fieldsOf } from "../support/release-0-4-0/plain-json.ts";
+import {
+  listenTo,
+  type Recording,
+  readRecording,
+  WHY_NO_MAJORS,
+  withBuild,
+  writeRecording,
+} from "../support/release-0-4-0/recording.ts";
+import { meaningOf, type Scene } from "../support/release-0-4-0/scenes.ts";
+import { releasedBinary } from "../support/releases/released-binary.ts";
+import { loadRelease } from "../support/releases/released-source.ts";
+import { RELEASE_0_4_0 } from "../support/releases/releases.ts";
+import { testedBinary } from "../support/tested-binary.ts";
+
+const refusal = WHY_NO_MAJORS ?? whyNoPgBouncer();
+
+function meaningsTo(binary: string, scenes: readonly Scene[]): Promise<readonly object[]> {
+  return withBuild(binary, async (root, programs) => {
+    const meanings: object[] = [];
+    for (const [number, scene] of scenes.entries())
+      meanings.push(await meaningOf(scene, join(root, `${number}`), programs));
+    return meanings;
+  });
+}
+
+async function record(): Promise<void> {
+  const binary = releasedBinary(RELEASE_0_4_0);
+  const { exchanges, events, scenes } = await listenTo(binary);
+  const meanings = await meaningsTo(binary, scenes);
+  await withBuild(binary, async (root) => {
+    const { parseEnvelope } = await loadRelease<{ parseEnvelope(line: string): object }>(
+      RELEASE_0_4_0,
+      join(root, "release"),
+      ["supervisor/socket/parse-request"],
+    );
+    writeRecording({
+      exchanges: exchanges.map((each) => ({ ...each, read: parseEnvelope(each.asked) })),
+      events,
+      scenes: scenes.map((scene, number) => ({ ...scene, meaning: meanings[number] ?? {} })),
+    });
+  });
+}
+
+/** Whether these are there depends on the moment of the answer. */
+const FLEETING = /\.(?:work|progress|running|pools|pendingMs|lastSyncMs)\b|^event\.progress/;
+
+/** Of the answers to each kind of request, of the look that all of them have, of each kind of event, and of each record file. */
+function fieldsIn({ exchanges, events, scenes }: Recording): ReadonlySet<string> {
+  const ofAnswers = exchanges.flatMap(({ asked, answered }) => {
+    const { look, ...answer }: Record<string, unknown> = JSON.parse(answered).response;
+    const kind = `${at(JSON.parse(asked), "request.kind")}`;
+    return [
+      ...fieldsOf(answer, kind),
+      ...(look === undefined ? [] : [`${kind} has a look`, ...fieldsOf(look, "look")]),
+    ];
+  });
+  const ofEvents = events
+    .map((line) => at(JSON.parse(line), "event"))
+    .flatMap((event) => fieldsOf(event, `event.${at(event, "kind")}`));
+  const ofRecords = scenes
+    .flatMap(({ files }) => Object.entries(files))
+    .filter(([path]) => path.endsWith(".json"))
+    .flatMap(([path, text]) =>
+      fieldsOf(JSON.parse(text ?? ""), path.startsWith("backups/") ? "a backup's note" : basename(path)),
+    );
+  return new Set([...ofAnswers, ...ofEvents, ...ofRecords].filter((field) => !FLEETING.test(field)));
+}
+
+describe.skipIf(refusal !== null)(`after release 0.4.0${refusal === null ? "" : ` (${refusal})`}`, () => {
+  if (IS_RECORDING) beforeAll(record);
+
+  test("its record files have the same meaning", async () => {
+    const { scenes } = readRecording();
+    const meanings = await meaningsTo(testedBinary(), scenes);
+    for (const [number, { name, meaning }] of scenes.entries())
+      expect({ name, meaning: meanings[number] }).toMatchObject({ name, meaning });
+  });
+
+  test("its requests are carried out, and no field of an answer, an event or a record is gone", async () => {
+    const present = fieldsIn(await listenTo(testedBinary()));
+    expect([...fieldsIn(readRecording())].filter((field) => !present.has(field))).toEqual([]);
+  });
+});

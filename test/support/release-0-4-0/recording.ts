@@ -1,0 +1,78 @@
+/** What a build's supervisors said and wrote in the conversation. */
+import { chownSync, mkdtempSync, rmSync } from "node:fs";
+import { postgresUser } from "../../../src/demo/postgres-user.ts";
+import { allMajors } from "../postgres/postgres-majors.ts";
+import { InstalledBinary } from "../releases/installed-binary.ts";
+import { converse } from "./chapters.ts";
+import { Conversation } from "./conversation.ts";
+import { readFixture, writeFixture } from "./fixtures.ts";
+import type { Scene } from "./scenes.ts";
+import type { Exchange, Programs } from "./spoken-host.ts";
+
+export interface Recording {
+  readonly exchanges: readonly Exchange[];
+  readonly events: readonly string[];
+  readonly scenes: readonly Scene[];
+}
+
+/** The same with what the release made of it. */
+export interface ReleasedRecording extends Recording {
+  /** `read`: by its parser. */
+  readonly exchanges: readonly (Exchange & { readonly read: object })[];
+  readonly scenes: readonly (Scene & { readonly meaning: object })[];
+}
+
+const FIXTURE = "supervisor.json.zst";
+
+export const readRecording = (): ReleasedRecording => JSON.parse(readFixture(FIXTURE));
+
+export function writeRecording(recording: ReleasedRecording): void {
+  writeFixture(FIXTURE, `${JSON.stringify(recording, null, 1)}\n`);
+}
+
+/** The scenes have control files of these two. */
+const [FROM, TO] = [17, 18].map((wanted) => allMajors().find(({ major }) => major === wanted));
+
+export const WHY_NO_MAJORS = FROM === undefined || TO === undefined ? "PostgreSQL 17 or 18 is missing" : null;
+
+/** @param body gets an empty directory of PostgreSQL's user, whose name is short enough for sockets. */
+export async function withBuild<Value>(
+  binary: string,
+  body: (root: string, programs: Programs) => Promise<Value>,
+): Promise<Value> {
+  if (FROM === undefined || TO === undefined) throw new Error(`${WHY_NO_MAJORS}`);
+  const [installed, root] = [new InstalledBinary(binary), mkdtempSync("/tmp/gcm-")];
+  const { uid, gid } = postgresUser();
+  chownSync(root, uid, gid);
+  try {
+    return await body(root, { binary: installed.path, majors: [FROM, TO] });
+  } finally {
+    rmSync(root, { recursive: true, force: true });
+    installed.remove();
+  }
+}
+
+/** Keys and the pieces of an upgraded database are left out. */
+function shortened(line: string): string {
+  return line
+    .replace(/"-----BEGIN [^"]*"/g, '"a PEM text\\n"')
+    .replace(/(?<="(?:piece|data)":"[\w+/]{16})[\w+/=]+/g, "");
+}
+
+export function listenTo(binary: string): Promise<Recording> {
+  return withBuild(binary, async (root, programs) => {
+    const talk = new Conversation(root, programs);
+    try {
+      await converse(talk);
+    } finally {
+      await talk.end();
+    }
+    return {
+      exchanges: talk.hosts
+        .flatMap(({ exchanges }) => exchanges)
+        .map(({ asked, answered }) => ({ asked: shortened(asked), answered: shortened(answered) })),
+      events: talk.hosts.flatMap(({ events }) => events),
+      scenes: talk.scenes,
+    };
+  });
+}

@@ -1,0 +1,87 @@
+/**
+ * The lines of release 0.4.0 on the supervisor's socket are read with the same meaning, at both ends. Fields may be added to what is read.
+ * `test/postgres/released-supervisor.test.ts` records them.
+ */
+import { expect, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer } from "node:net";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { connectSupervisor } from "../../../src/supervisor/socket/client.ts";
+import { parseEnvelope } from "../../../src/supervisor/socket/parse-request.ts";
+import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
+import { at } from "../../support/release-0-4-0/plain-json.ts";
+import { readRecording } from "../../support/release-0-4-0/recording.ts";
+import { releasedText } from "../../support/releases/released-source.ts";
+import { RELEASE_0_4_0, whyNoHistory } from "../../support/releases/releases.ts";
+
+const { exchanges, events } = readRecording();
+
+test("a supervisor reads each request as that release's does", () => {
+  for (const { asked, read } of exchanges)
+    expect({ asked, read: parseEnvelope(asked) }).toMatchObject({ asked, read });
+});
+
+test("a member writes each request so that nothing of it is lost, and reads each answer and event", async () => {
+  const directory = mkdtempSync("/tmp/gcm-");
+  const socketPath = join(directory, "supervisor.sock");
+  let [heard, answer] = ["", ""];
+  const supervisor = createServer((socket) => {
+    createInterface({ input: socket }).on("line", (line) => {
+      const before = heard === "" ? events : [];
+      heard = line;
+      const answered = answer.replace(/^\{"id":\d+/, `{"id":${at(JSON.parse(line), "id")}`);
+      socket.write(`${[...before, answered].join("\n")}\n`);
+    });
+  });
+  await new Promise<void>((resolve) => supervisor.listen(socketPath, resolve));
+  try {
+    const client = await connectSupervisor({ socketPath, clock: realClock });
+    if (!client.ok) throw new Error(client.error);
+    const told: unknown[] = [];
+    client.value.onEvent((event) => told.push({ event }));
+    for (const { asked, answered, read } of exchanges) {
+      const envelope = parseEnvelope(asked);
+      if (!envelope.ok) continue;
+      answer = answered;
+      expect(await client.value.request(envelope.value.request, WAIT_MS_MAX)).toMatchObject(
+        JSON.parse(answered).response,
+      );
+      expect(JSON.parse(heard)).toMatchObject({ request: at(read, "value.request") });
+    }
+    expect(told).toMatchObject(events.map((line) => JSON.parse(line)));
+    client.value.close();
+  } finally {
+    supervisor.close();
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test.skipIf(whyNoHistory(RELEASE_0_4_0) !== null)(
+  "each kind of request, answer and event of that release is recorded",
+  () => {
+    const namesIn = (file: string, pattern: RegExp) =>
+      [...releasedText(RELEASE_0_4_0, `src/supervisor/socket/${file}.ts`).matchAll(pattern)].map(
+        ([, name = ""]) => name,
+      );
+    const done = exchanges
+      .map(({ asked, answered }) => ({ ...JSON.parse(asked), ...JSON.parse(answered) }))
+      .filter(({ response }) => response.ok);
+    const recorded = new Set([
+      ...done.flatMap(({ request, response }) => [request.kind, ...Object.keys(response)]),
+      ...events.map((line) => at(JSON.parse(line), "event.kind")),
+    ]);
+    const known = [
+      ...namesIn("parse-request", /^ {4}case "([a-z-]+)":/gm),
+      ...namesIn("questions", /^ {2}"([a-z-]+)": \{/gm),
+      ...namesIn("questions", /^ {2}readonly (\w+)\?:/gm),
+      ...namesIn(
+        "protocol",
+        /readonly kind: "(postmaster-\w+|lease-ended|upgrade-stepped|changed-by-hand|progress)"/g,
+      ),
+    ];
+    expect(known.length).toBeGreaterThan(90);
+    expect(known.filter((name) => !recorded.has(name))).toEqual([]);
+  },
+);
