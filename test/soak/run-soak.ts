@@ -5,11 +5,11 @@ import { parseArgs } from "node:util";
 import { whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
-import { LATEST_RELEASE, RELEASES, whyNoHistory } from "../support/releases/releases.ts";
+import { RELEASE_0_3_0, whyNoHistory } from "../support/releases/releases.ts";
 import { ROOT } from "../support/source-tree.ts";
 import { play } from "./episode.ts";
 import { actionNamed, drawScript, type Possible, readScript, writeScript } from "./script.ts";
-import { SHAPES } from "./shape.ts";
+import { FORMER_RELEASES, formerRelease, SHAPES } from "./shape.ts";
 import { Finding, loadSubjects } from "./subject.ts";
 import { whyNoSoak } from "./world.ts";
 
@@ -20,7 +20,7 @@ const USAGE = `usage: make soak ARGS="OPTION…"
   --rounds N       for each cluster (default: 12)
   --focus A,B      one of these actions is in each round
   --script FILE    play this script instead; '-' is standard input
-  --release 0.3.0  test that release instead of this build
+  --release 0.4.0  test that release instead of this build
   --keep-going     go on with the next cluster after a failure
   --print          print the script of the seed, and play nothing
   --quiet          print results only
@@ -34,15 +34,16 @@ function numberOf(option: string, text: string | undefined, otherwise: number): 
   return Number(text);
 }
 
-function whatIsPossible(isRelease: boolean): Possible {
-  const canUpgrade = !isRelease && whyNoHistory(LATEST_RELEASE) === null;
+function whatIsPossible(release: string | undefined): Possible {
+  const canUpgrade = release === undefined && FORMER_RELEASES.every((each) => whyNoHistory(each) === null);
+  const lacksTools = release === RELEASE_0_3_0.version;
   const majors = SHAPES.major.filter((each) => postgresMajors().some(({ major }) => String(major) === each));
-  const hasPgBackRest = !isRelease && majors.includes("15") && Bun.which("pgbackrest") !== null;
+  const hasPgBackRest = !lacksTools && majors.includes("15") && Bun.which("pgbackrest") !== null;
   return {
     major: majors,
     archive: SHAPES.archive.filter((each) => each !== "pgbackrest" || hasPgBackRest),
-    origin: SHAPES.origin.filter((each) => each !== "upgraded" || canUpgrade),
-    pooler: SHAPES.pooler.filter((each) => each === "no" || (!isRelease && whyNoPgBouncer() === null)),
+    origin: SHAPES.origin.filter((origin) => formerRelease({ origin }) === null || canUpgrade),
+    pooler: SHAPES.pooler.filter((each) => each === "no" || (!lacksTools && whyNoPgBouncer() === null)),
   };
 }
 
@@ -73,11 +74,12 @@ async function main(args: string[]): Promise<number> {
   const given =
     values.script === undefined ? null : readFileSync(values.script === "-" ? 0 : values.script, "utf8");
   if (values.release !== undefined) {
-    const release = RELEASES.find(({ version }) => version === values.release);
-    if (release !== LATEST_RELEASE) throw new Error(`--release can be ${LATEST_RELEASE.version}`);
+    const release = FORMER_RELEASES.find(({ version }) => version === values.release);
+    if (release === undefined)
+      throw new Error(`--release can be ${FORMER_RELEASES.map(({ version }) => version).join(" or ")}`);
     process.env["TESTED_BINARY"] = releasedBinary(release);
   }
-  const possible = whatIsPossible(values.release !== undefined);
+  const possible = whatIsPossible(values.release);
   const refusal = values.print === true ? null : whyNoSoak();
   if (refusal !== null) throw new Error(refusal);
   process.umask(0o022);

@@ -10,7 +10,7 @@
  */
 import { defined } from "../../src/base/assert.ts";
 import { SeededRandom } from "../support/seeded-random.ts";
-import { madePossible, SHAPES, type Shape } from "./shape.ts";
+import { formerRelease, madePossible, SHAPES, type Shape } from "./shape.ts";
 import type { Action, Choices, Chosen } from "./subject.ts";
 
 export interface Step {
@@ -64,7 +64,7 @@ export function drawScript(
   // Each cluster does without some actions, so that the others meet each other more often.
   const fitting = actions.filter((each) => each.fits?.(shape) !== false);
   const used = fitting.filter(() => random.chance(65));
-  const upgrade = shape.origin === "upgraded" ? actions.find(({ name }) => name === "upgrade") : undefined;
+  const upgrade = formerRelease(shape) !== null ? actions.find(({ name }) => name === "upgrade") : undefined;
   return {
     shape,
     rounds: Array.from({ length: rounds }, (_, at) =>
@@ -137,7 +137,7 @@ export function readScript(text: string, actions: readonly Action[]): Script {
   }
   if (!Bun.deepEquals(shape, madePossible(shape)))
     throw new Error(
-      "archive=pgbackrest needs major=15; it and pooler=yes need another origin than 'upgraded'",
+      "archive=pgbackrest needs major=15; it and pooler=yes need another origin than 'from-0.3.0'",
     );
   return { shape, rounds };
 }

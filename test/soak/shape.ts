@@ -1,4 +1,5 @@
 /** The kinds of clusters that are drawn. */
+import { RELEASE_0_3_0, RELEASE_0_4_0, type Release } from "../support/releases/releases.ts";
 import type { Chosen } from "./subject.ts";
 
 export const SHAPES = {
@@ -6,8 +7,8 @@ export const SHAPES = {
   /** `degrade` is `quorum` that goes on with fewer copies. */
   durability: ["quorum", "quorum", "degrade", "async"],
   members: ["three", "three", "four", "two-and-witness"],
-  /** `upgraded`: formed by the latest release; the first round replaces it. */
-  origin: ["init", "init", "adopted", "upgraded"],
+  /** `from-…`: formed by that release; the first round replaces it. */
+  origin: ["init", "init", "adopted", "init", "init", "adopted", "from-0.3.0", "from-0.4.0"],
   /** `yes`: by `cp`, with backups of `pg_basebackup`. */
   archive: ["yes", "yes", "yes", "pgbackrest", "pgbackrest", "no"],
   logical: ["yes", "yes", "no"],
@@ -19,11 +20,19 @@ export const SHAPES = {
 
 export type Shape = Chosen<typeof SHAPES>;
 
-/** Debian's pgBackRest knows no later major, and the latest release knows neither pgBackRest nor poolers. */
+/** The releases that the soak can play. */
+export const FORMER_RELEASES: readonly Release[] = [RELEASE_0_3_0, RELEASE_0_4_0];
+
+/** The release that forms such a cluster. Null: this build does. */
+export function formerRelease({ origin }: Pick<Shape, "origin">): Release | null {
+  return FORMER_RELEASES.find(({ version }) => origin === `from-${version}`) ?? null;
+}
+
+/** Debian's pgBackRest knows no later major, and release 0.3.0 knows neither pgBackRest nor poolers. */
 export function madePossible(drawn: Shape): Shape {
-  const shape: Shape = drawn.origin === "upgraded" ? { ...drawn, pooler: "no" } : drawn;
+  const shape: Shape = drawn.origin === "from-0.3.0" ? { ...drawn, pooler: "no" } : drawn;
   if (shape.archive !== "pgbackrest") return shape;
-  return { ...shape, major: "15", origin: shape.origin === "upgraded" ? "init" : shape.origin };
+  return { ...shape, major: "15", origin: shape.origin === "from-0.3.0" ? "init" : shape.origin };
 }
 
 /** For an action's `fits`. */

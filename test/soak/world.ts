@@ -6,7 +6,6 @@ import type { ConsensusDocument } from "../../src/api/members/consensus-document
 import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
 import { defined } from "../../src/base/assert.ts";
 import { ApiClient } from "../../src/cli/client/client.ts";
-import { FEATURE_LEVEL } from "../../src/cluster/feature-level.ts";
 import { postgresUser } from "../../src/demo/postgres-user.ts";
 import { reachableBinDirectory, reachablePgBouncer } from "../../src/demo/reachable.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
@@ -14,12 +13,12 @@ import { freezeRefusal } from "../support/hosts/small-disk.ts";
 import { pgBouncerProgram } from "../support/pooler/pgbouncer.ts";
 import { allMajors, postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
-import { LATEST_RELEASE } from "../support/releases/releases.ts";
+import { RELEASE_0_4_0 } from "../support/releases/releases.ts";
 import { isEnclosed } from "../support/runner/enclosure.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 import { DISKS, Host, runHere } from "./host.ts";
 import type { Answer } from "./operator.ts";
-import { hasPoolers, type Shape } from "./shape.ts";
+import { formerRelease, hasPoolers, type Shape } from "./shape.ts";
 import { Finding } from "./subject.ts";
 import { Writers } from "./writers.ts";
 
@@ -96,8 +95,8 @@ export class World {
       ? reachablePgBouncer(postgresUser(), pgBouncerProgram(), this.directory)
       : null;
     this.hosts = this.network.hosts.map((link, at) => new Host(NAMES[at] ?? "", link, this));
-    const isFormer = shape.origin === "upgraded";
-    this.binary = this.stock(isFormer ? releasedBinary(LATEST_RELEASE) : testedBinary());
+    const former = formerRelease(shape);
+    this.binary = this.stock(former === null ? testedBinary() : releasedBinary(former));
     this.writers = new Writers(shape["two-phase"] === "yes");
   }
 
@@ -182,11 +181,13 @@ export class World {
     });
   }
 
-  /** Whether the log takes what is new in this build: no upgrade is unfinished. */
+  /** Whether the log takes all that the actions need: no upgrade from a release before 0.4.0 is unfinished. */
   isUpToDate(): Promise<boolean> {
     return this.until("a member answers", async () => {
       const said = await this.said<ConsensusDocument>(await this.primary(), "/v1/consensus");
-      return said === null ? "the primary's does not" : { found: said.featureLevel >= FEATURE_LEVEL };
+      return said === null
+        ? "the primary's does not"
+        : { found: said.featureLevel >= RELEASE_0_4_0.featureLevel };
     });
   }
 

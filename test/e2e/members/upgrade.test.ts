@@ -11,7 +11,14 @@ import { tryPort } from "../../../src/main/process/try-port.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { InstalledBinary, testedRelease } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
-import { FIRST_RELEASE, RELEASES, type Release, whyNoHistory } from "../../support/releases/releases.ts";
+import {
+  FIRST_RELEASE,
+  nameOf,
+  RELEASE_0_4_0,
+  RELEASES,
+  type Release,
+  whyNoHistory,
+} from "../../support/releases/releases.ts";
 import { commandOf, finishUpgrade, postmastersOf, stopMember } from "../../support/releases/upgrade-steps.ts";
 import { testedBinary } from "../../support/tested-binary.ts";
 
@@ -51,7 +58,7 @@ async function goBack(life: ClusterLife, release: Release): Promise<void> {
       if (needsPort) expect(isApiPortFree(member)).toBe(true);
     }
     await life.cluster.start(member);
-    if (!needsPort) await life.untilOfRelease(member, `${release.version} (${release.commit})`);
+    if (!needsPort) await life.untilOfRelease(member, nameOf(release));
     await life.untilWhole();
   }
   await life.untilWritesGoOn();
@@ -59,7 +66,7 @@ async function goBack(life: ClusterLife, release: Release): Promise<void> {
 }
 
 /** The standbys first. @returns the primary. */
-async function upgrade(life: ClusterLife): Promise<LocalMember> {
+async function upgrade(life: ClusterLife, from: Release): Promise<LocalMember> {
   const release = await testedRelease();
   const primary = await life.primary();
   const postmasters = postmastersOf(life);
@@ -73,12 +80,19 @@ async function upgrade(life: ClusterLife): Promise<LocalMember> {
     if (member === primary) continue;
     const { stdout } = await life.ask(member, "status");
     expect(stdout).toContain("Members run different releases: ");
-    await life.until("it hears the members of the old release, which report no links", async () => {
-      const hosts = await member.api.get<HostDocument[]>("/v1/hosts");
-      const isOld = hosts.find((each) => each.member === primary.name)?.problem?.includes("before 0.4.0");
-      const links = hosts.find((each) => each.member === member.name)?.links ?? [];
-      return isOld === true && links.filter(({ isHeard }) => isHeard).length === 2;
-    });
+    await life.until(
+      "it hears the members of the old release, which report their links from 0.4.0 on",
+      async () => {
+        const hosts = await member.api.get<HostDocument[]>("/v1/hosts");
+        const old = hosts.find((each) => each.member === primary.name);
+        const isUnderstood =
+          from.featureLevel < RELEASE_0_4_0.featureLevel
+            ? old?.problem?.includes("before 0.4.0")
+            : old?.links.length === 2;
+        const links = hosts.find((each) => each.member === member.name)?.links ?? [];
+        return isUnderstood === true && links.filter(({ isHeard }) => isHeard).length === 2;
+      },
+    );
   }
   await life.seen("nobody is warned any more", ({ warnings }) => warnings.length === 0);
   await life.untilWritesGoOn();
@@ -104,7 +118,7 @@ describe.each([...RELEASES])("an upgrade from release $version", (release) => {
         await life.startWriting();
         exported = await commandOf(release, life, "spec", "export");
         const supervisors = supervisorsOf(life);
-        await upgrade(life);
+        await upgrade(life, release);
         expect(await life.command("spec", "export")).toBe(exported);
         for (const pid of supervisorsOf(life)) expect(supervisors).not.toContain(pid);
       });
@@ -113,7 +127,7 @@ describe.each([...RELEASES])("an upgrade from release $version", (release) => {
         await goBack(life, release);
         const primary = await life.primary();
         expect((await life.ask(primary, "member", "list")).stdout).toContain(release.version);
-        await upgrade(life);
+        await upgrade(life, release);
       });
 
       part("is finished by an operator; then the old release refuses to start", async (life) => {
@@ -138,7 +152,7 @@ describe.each([...RELEASES])("an upgrade from release $version", (release) => {
         await primary.api.patch("/v1/topology", { durability, timing: { leaseMs: LEASE_MS } });
         await life.seen("it acknowledges alone", ({ reign }) => reign?.cohort.k === 0);
         await life.startWriting();
-        await upgrade(life);
+        await upgrade(life, release);
       });
 
       part(

@@ -94,10 +94,11 @@ export const CASCADES: readonly Upstreams[] = [
 const SINCE_LEVEL_5: ReadonlySet<Theme> = new Set(["slots", "cascades", "consumers"]);
 export const FIRST_AUTHORITY = { certificatePem: "authority 1", privateKeyPem: "" };
 
-/** Of ten clusters two were formed by release 0.2.0, and two by 0.3.0. */
+/** Of ten clusters two were formed by release 0.2.0, two by 0.3.0, and one by 0.4.0. */
 function firstLevel(seed: number, theme: Theme): number {
   if (seed % 5 === 2) return SINCE_LEVEL_5.has(theme) ? 5 : 4;
-  return seed % 5 === 4 ? 5 : FEATURE_LEVEL;
+  if (seed % 5 === 4) return 5;
+  return seed % 10 === 6 ? 6 : FEATURE_LEVEL;
 }
 
 const LEASE_MS = 3_000;

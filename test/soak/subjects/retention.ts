@@ -51,7 +51,7 @@ export const subject = (): Subject => {
     async run(scene, { keep }) {
       const { world } = scene;
       const words = ["backup", "set", ...RETENTIONS[keep].words];
-      if (world.shape.origin === "upgraded") world.expectedWarnings.add("wal-dir-unset");
+      if (world.shape.origin === "from-0.3.0") world.expectedWarnings.add("wal-dir-unset");
       const { outcome } = await scene.operate(words);
       if (outcome === "refused") return;
       await scene.troubles;

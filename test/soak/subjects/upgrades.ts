@@ -1,10 +1,11 @@
-/** guacamole is replaced on one host after another: the latest release by this build, or this build by another one. */
+/** guacamole is replaced on one host after another: an earlier release by this build, or this build by another one. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { writeAnotherBuild } from "../../support/releases/installed-binary.ts";
 import { testedBinary } from "../../support/tested-binary.ts";
 import type { Host } from "../host.ts";
 import { insist } from "../operator.ts";
+import { formerRelease } from "../shape.ts";
 import { action, Finding, type Subject } from "../subject.ts";
 import type { World } from "../world.ts";
 
@@ -31,7 +32,7 @@ export const subject = (): Subject => {
     kind: "alone",
     choices: { first: ["standbys", "primary"], finish: ["yes", "yes", "no"] },
     async run({ world, cast, isCalm }, { first, finish }) {
-      const isFromRelease = world.shape.origin === "upgraded" && upgrades++ === 0;
+      const isFromRelease = formerRelease(world.shape) !== null && upgrades++ === 0;
       const another = join(world.directory, "another");
       if (!isFromRelease && !existsSync(another)) await writeAnotherBuild(another);
       const tested = world.stock(testedBinary());
@@ -45,7 +46,7 @@ export const subject = (): Subject => {
       const after = await startTimes(world);
       if (isCalm && after !== before)
         throw new Finding("PostgreSQL runs on through an upgrade", `${before} became ${after}`);
-      if (finish === "yes" && world.shape.origin === "upgraded")
+      if (finish === "yes" && formerRelease(world.shape) !== null)
         await insist(world, ["upgrade", "finish"], { isNeedless: /already|no upgrade/i });
     },
   });

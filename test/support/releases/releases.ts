@@ -9,12 +9,15 @@ export interface Release {
 
 export const FIRST_RELEASE: Release = { version: "0.2.0", commit: "e14cd68ab0ea", featureLevel: 4 };
 export const RELEASE_0_3_0: Release = { version: "0.3.0", commit: "3d2c3ade7022", featureLevel: 5 };
-const RELEASE_0_4_0: Release = { version: "0.4.0", commit: "682cb6bd6f37", featureLevel: 6 };
-/** For tests of whichever release came last. A test of what one release did names that release. */
-export const LATEST_RELEASE: Release = RELEASE_0_4_0;
+export const RELEASE_0_4_0: Release = { version: "0.4.0", commit: "682cb6bd6f37", featureLevel: 6 };
 
 /** The oldest first. */
 export const RELEASES: readonly Release[] = [FIRST_RELEASE, RELEASE_0_3_0, RELEASE_0_4_0];
+
+/** The name by which members and supervisors of that release call it. */
+export function nameOf({ version, commit }: Release): string {
+  return `${version} (${commit})`;
+}
 
 /** Why its code is not here: a copy of the sources without their history. Null: it is. */
 export function whyNoHistory({ commit }: Release): string | null {

@@ -4,9 +4,9 @@ import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, socketOf } from "../cluster-life.ts";
 import { bareEnvironment, runBinary, testedBinary } from "../tested-binary.ts";
-import type { InstalledBinary } from "./installed-binary.ts";
+import { type InstalledBinary, testedRelease } from "./installed-binary.ts";
 import { releasedBinary } from "./released-binary.ts";
-import type { Release } from "./releases.ts";
+import { nameOf, type Release } from "./releases.ts";
 
 export function postmastersOf({ cluster }: ClusterLife): readonly (number | null)[] {
   return cluster.members.map((member) => cluster.postmasterPid(member));
@@ -15,6 +15,27 @@ export function postmastersOf({ cluster }: ClusterLife): readonly (number | null
 export async function stopMember(member: LocalMember): Promise<void> {
   member.process?.kill("SIGTERM");
   await member.process?.exited;
+}
+
+/** These members and their supervisors go over to a release, one after another, and no PostgreSQL restarts. Null: to this build. */
+export async function moveMembers(
+  life: ClusterLife,
+  installed: InstalledBinary,
+  release: Release | null,
+  members: readonly LocalMember[],
+  untilSound: () => Promise<unknown> = () => life.untilWhole(),
+): Promise<void> {
+  const postmasters = postmastersOf(life);
+  expect(postmasters).not.toContain(null);
+  installed.replace(release === null ? testedBinary() : releasedBinary(release));
+  const name = release === null ? await testedRelease() : nameOf(release);
+  for (const member of members) {
+    await stopMember(member);
+    await life.cluster.start(member);
+    await life.untilOfRelease(member, name);
+    await untilSound();
+  }
+  expect(postmastersOf(life)).toEqual(postmasters);
 }
 
 /** A command of the release's own command line on the primary's host, where it must succeed. @returns what it printed. */

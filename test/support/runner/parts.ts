@@ -163,7 +163,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     [{ path: RAFT_HISTORIES, environment: { SEEDS: "500" } }, ...e2e("consensus-crashes", "consensus-disks")],
   ],
   releases: [
-    paths(...HEAVY_UNITS.map(({ path }) => path)),
+    [...paths(...HEAVY_UNITS.map(({ path }) => path)), ...e2e("upgrade-with-sites")],
     [...e2e("upgrade-with-replication"), { path: UPGRADE, only: LATER_LEASES }],
   ],
   access: lives(
