@@ -20,14 +20,15 @@ import type {
   WorkProgress,
 } from "../cluster/observation.ts";
 import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
-import type { ProbedStatus, ServerStatus } from "../cluster/probed-server.ts";
+import type { ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
 import { whyNoCopies } from "../cluster/replication/logical-slots.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import type { Refusal } from "../cluster/status/refusal.ts";
+import { keepsAllOut, type Refusal } from "../cluster/status/refusal.ts";
 import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
-import type { OutsideView } from "./status/outside-view.ts";
+import { primaryFromOutside, type Witnesses } from "./status/outside-view.ts";
+import type { UnopenedStandby } from "./status/unopened-standby.ts";
 
 export interface LocalStatus {
   readonly postgres: PostgresStatus;
@@ -65,6 +66,8 @@ export interface LocalStatus {
   readonly lacksWalRoom?: true;
   /** What the look itself showed of it; a test connection may show more. Absent: none. */
   readonly refusal?: Refusal | undefined;
+  /** Of a standby that gives no session: where the segment begins that it replays. Absent: it is none, or that is not known. */
+  readonly replayingLsn?: Lsn | undefined;
   /** As in `WalReach`. Absent or null: not looked at, or not known. */
   readonly walUntilLsn?: Lsn | null;
   /** What the WAL asks of a standby whose replay is paused. Absent: not looked at, or not known. */
@@ -76,8 +79,12 @@ export interface ReadOptions {
   readonly wantsWal?: boolean;
   /** Also `neededLimits`: it takes a program. */
   readonly wantsLimits?: boolean;
-  /** What is known of a server that lets its member in nowhere. Absent: only that. */
-  readonly outside?: OutsideView | null;
+  /** Who streams from a primary that lets its member in nowhere. Absent: such a primary is unresponsive. */
+  readonly witnesses?: Witnesses;
+  /** Absent: a standby that gives no session is starting, or unresponsive. */
+  readonly unopened?: UnopenedStandby;
+  /** Every member knows `whyShut`. One that does not sends readers to any standby that streams. */
+  readonly isShutKnown?: boolean;
 }
 
 /** What one look does not tell. */
@@ -104,15 +111,17 @@ export const INITIAL_FENCING_STATE: FencingState = {
 export async function readLocalStatus(
   local: LocalPostgres,
   watch: WatchPrimary,
-  { wantsWal = false, wantsLimits = false, outside = null }: ReadOptions = {},
+  options: ReadOptions = {},
 ): Promise<LocalStatus> {
+  const { wantsWal = false, wantsLimits = false } = options;
   const first = await askSupervisor(local);
   if (typeof first === "string") return unknown(first, await readBySql(local, watch));
-  const seen = await readPostgres(local, first, watch, outside);
+  const seen = await readPostgres(local, first, watch, options);
   const { supervisor } = seen;
   const end = await readEnd(local, seen);
   if (typeof end === "string") return unknown(end, await readBySql(local, watch));
   const { postgres, reach } = end;
+  options.unopened?.note(postgres, instanceOf(supervisor));
   const isStandby = postgres.kind === "standby" || (postgres.kind === "starting" && supervisor.work === null);
   const isDown = postgres.kind === "stopped" || (postgres.kind === "starting" && supervisor.work === null);
   const fatal = isDown ? supervisor.lastExit?.fatal : undefined;
@@ -123,6 +132,7 @@ export async function readLocalStatus(
       ? { neededLimits: await neededLimits(local) }
       : {}),
     postgres,
+    replayingLsn: seen.replayingLsn,
     timelineMark: "timeline" in postgres ? markOf(postgres.timeline, supervisor) : null,
     promises: supervisor.promises,
     work: supervisor.work,
@@ -158,26 +168,31 @@ export async function readLocalStatus(
 }
 
 /**
- * Asks the WAL's files where PostgreSQL does not tell the end of the last whole record. That is rare in a failover: only if the stream
- * ended with a page.
+ * A pledged standby's position is read from its WAL files, whether it admits sessions or not: SQL only says where to begin. A supervisor before
+ * 0.5.0 reads only what SQL cannot tell, the last whole record of a stream that ended with a page.
  *
- * @returns why not, if the supervisor does not answer.
+ * @returns why not, if the supervisor does not answer and the position is in doubt.
  */
 async function readEnd(
   local: LocalPostgres,
-  { postgres, supervisor }: Seen,
+  { postgres, supervisor, isByFiles }: Seen,
 ): Promise<{ readonly postgres: PostgresStatus; readonly reach?: Reach | undefined } | string> {
   if (postgres.kind === "stopped") return { postgres, reach: supervisor.reach };
   if (postgres.kind === "starting" || (postgres.kind === "standby" && postgres.isReplayingOwnWal === true)) {
     const again = await askSupervisor(local, { kind: "look", wantsReach: true });
     return { postgres, reach: typeof again === "string" || again.work !== null ? undefined : again.reach };
   }
-  if (postgres.kind !== "standby" || postgres.walReceiver !== null) return { postgres };
+  if (postgres.kind !== "standby" || postgres.walReceiver !== null || isByFiles) return { postgres };
   const { timeline, receivedLsn: lsn, replayedLsn } = postgres;
-  if (lsn === replayedLsn || !mayBeInsideRecord(lsn)) return { postgres };
-  const again = await askSupervisor(local, { kind: "look", wholeUpTo: { timeline, lsn } });
-  if (typeof again === "string") return again;
-  return { postgres: { ...postgres, receivedLsn: Math.max(again.wholeLsn ?? lsn, replayedLsn) as Lsn } };
+  const { pledgedEpoch, walEpoch } = supervisor.promises;
+  const isPledged = pledgedEpoch >= walEpoch && postgres.late === undefined;
+  const isInDoubt = lsn !== replayedLsn && mayBeInsideRecord(lsn);
+  if (!isPledged && !isInDoubt) return { postgres };
+  const page = isInDoubt ? { wholeUpTo: { timeline, lsn } } : {};
+  const again = await askSupervisor(local, { kind: "look", endFrom: lsn, ...page });
+  if (typeof again === "string") return isInDoubt ? again : { postgres };
+  const endLsn = (again.walEnd?.timeline === timeline ? again.walEnd.lsn : again.wholeLsn) ?? lsn;
+  return { postgres: { ...postgres, receivedLsn: Math.max(endLsn, replayedLsn) as Lsn } };
 }
 
 /** The supervisor may tell of another timeline than SQL does, where one has just come. */
@@ -238,13 +253,16 @@ interface Seen {
   readonly postgres: PostgresStatus;
   readonly supervisor: SupervisorReport;
   readonly refusal?: Refusal | undefined;
+  readonly replayingLsn?: Lsn | undefined;
+  /** The position is that of the files already. */
+  readonly isByFiles?: true;
 }
 
 async function readPostgres(
   local: LocalPostgres,
   supervisor: SupervisorReport,
   watch: WatchPrimary,
-  outside: OutsideView | null,
+  options: ReadOptions,
 ): Promise<Seen> {
   // Half of a rewound or cloned directory says nothing yet.
   const { work } = supervisor;
@@ -256,24 +274,60 @@ async function readPostgres(
     return { postgres: withoutPostmaster(supervisor.dataDirectory), supervisor };
   // One that the kernel shows as stopped is not waited for: that it does not answer is known.
   const isFrozen = supervisor.postmaster.state === "stopped";
-  const asked = await local.probe.look(
-    isFrozen ? FROZEN_DEADLINE_MS : PROBE_DEADLINE_MS,
-    instanceOf(supervisor),
-  );
-  if (asked.kind === "closed") {
-    const look = await behindDoors(asked, supervisor, local, outside);
-    return { ...(await complete(look, local, supervisor, watch)), refusal: asked.refusal };
+  const [deadlineMs, instance] = [isFrozen ? FROZEN_DEADLINE_MS : PROBE_DEADLINE_MS, instanceOf(supervisor)];
+  const isStandby = supervisor.hasStandbySignal === true;
+  const asked = await (isStandby && options.unopened !== undefined
+    ? options.unopened.look(local.probe, deadlineMs, instance)
+    : local.probe.look(deadlineMs, instance));
+  if (asked.kind === "standby" || asked.kind === "primary") return complete(asked, local, supervisor, watch);
+  const refusal = asked.kind === "closed" ? asked.refusal : undefined;
+  if (asked.kind === "closed" && asked.outside?.isStandby === false && options.witnesses !== undefined) {
+    const again = await askSupervisor(local, STARTING);
+    if (typeof again !== "string") {
+      const look = primaryFromOutside(asked.outside, again, options.witnesses);
+      return { ...(await complete(look, local, supervisor, watch)), refusal };
+    }
   }
+  if (isStandby) return { ...(await readUnopened(asked, local, supervisor, watch, options)), refusal };
   const { lostSocket } = supervisor.postmaster;
   // Without its socket it only seems to start. A primary that starts would count as crashed.
-  if (asked.kind === "starting" && lostSocket !== undefined && supervisor.hasStandbySignal !== true)
-    return { postgres: { kind: "unresponsive", detail: lostSocket.why }, supervisor };
-  return complete(asked, local, supervisor, watch);
+  if (asked.kind === "starting" && lostSocket === undefined) return { postgres: asked, supervisor };
+  const detail = (asked.kind === "starting" ? lostSocket?.why : undefined) ?? asked.detail;
+  return { postgres: { kind: "unresponsive", detail }, supervisor, refusal };
+}
+
+/** A server with a standby's signal that gives its member no session. */
+async function readUnopened(
+  asked: Exclude<ProbedStatus, ProbedServer>,
+  local: LocalPostgres,
+  supervisor: SupervisorReport,
+  watch: WatchPrimary,
+  { unopened, isShutKnown = true }: ReadOptions,
+): Promise<Seen> {
+  const { detail } = asked;
+  const isFrozen = supervisor.postmaster?.state === "stopped";
+  const ask = async (endFrom?: Lsn) => {
+    const report = await askSupervisor(local, endFrom === undefined ? STARTING : { ...STARTING, endFrom });
+    // What is said of a later server, or of a promoted one, does not belong to the first look.
+    const isSame = typeof report !== "string" && instanceOf(report) === instanceOf(supervisor);
+    return isSame && report.hasStandbySignal === true ? report : null;
+  };
+  const again = asked.kind === "unresponsive" && isFrozen ? null : await ask();
+  const standby = again === null || isFrozen ? null : ((await unopened?.read(again, ask)) ?? null);
+  // Logins that are refused to the member alone say nothing of applications.
+  const isShut = asked.kind !== "closed" || asked.outside === null || keepsAllOut(asked.refusal);
+  if (standby !== null && (!isShut || isShutKnown || standby.walReceiver === null)) {
+    const look = isShut ? { ...standby, whyShut: detail } : standby;
+    return { ...(await complete(look, local, supervisor, watch)), isByFiles: true };
+  }
+  if (asked.kind === "unresponsive")
+    return { postgres: asked, supervisor, replayingLsn: again?.replay?.segmentLsn ?? undefined };
+  return { postgres: { kind: "starting", detail, ...recoveryOf(again) }, supervisor };
 }
 
 /** Adds what only the supervisor knows. */
 async function complete(
-  look: ServerStatus,
+  look: ProbedServer,
   local: LocalPostgres,
   supervisor: SupervisorReport,
   watch: WatchPrimary,
@@ -282,8 +336,6 @@ async function complete(
     return { postgres: { ...look, isPromoting: true }, supervisor };
   if (look.kind === "standby" && supervisor.walFromLsn !== undefined)
     return { postgres: { ...look, walFromLsn: supervisor.walFromLsn }, supervisor };
-  if (look.kind === "starting" && supervisor.hasStandbySignal === true)
-    return { postgres: { ...look, ...(await recoveryOf(local)) }, supervisor };
   if (look.kind !== "primary") return { postgres: look, supervisor };
   const later = await afterPromotion(look.timeline, supervisor, local);
   if (later === null)
@@ -297,32 +349,17 @@ async function complete(
   return { postgres: { ...seen, ...watch(look), ...wal, ...mark, ancestors }, supervisor: later };
 }
 
-/**
- * A server that lets its member in nowhere. Its answer says that it does not hang: where not even its replication says more, a standby
- * goes on as one that takes no connections yet.
- */
-async function behindDoors(
-  { detail, outside }: Extract<ProbedStatus, { kind: "closed" }>,
-  { hasStandbySignal }: SupervisorReport,
-  local: LocalPostgres,
-  view: OutsideView | null,
-): Promise<ServerStatus> {
-  const again = view === null || outside === null ? "" : await askSupervisor(local, STARTING);
-  if (typeof again !== "string" && view !== null && outside !== null)
-    return view.complete(outside, again, instanceOf(again));
-  return { kind: hasStandbySignal === true ? "starting" : "unresponsive", detail };
-}
-
 const STARTING = { kind: "look", isStarting: true } as const;
 
 /** What a standby that takes no connections has to replay first; empty where that is not known. */
-async function recoveryOf(local: LocalPostgres): Promise<{ readonly recovery?: Recovery }> {
-  const again = await askSupervisor(local, STARTING);
-  if (typeof again === "string" || again.dataDirectory.kind !== "present") return {};
-  const { consistentAt, timeline } = again.dataDirectory;
-  if (consistentAt === undefined || consistentAt === null || again.postmaster === null) return {};
-  const newest = Math.max(timeline, again.ancestorsOf ?? 0) as TimelineId;
-  return { recovery: { consistentAt, newestTimeline: newest } };
+function recoveryOf(report: SupervisorReport | null): { readonly recovery?: Recovery } {
+  if (report?.dataDirectory.kind !== "present") return {};
+  const { consistentAt, timeline } = report.dataDirectory;
+  if (consistentAt == null) return {};
+  const newestTimeline = Math.max(timeline, report.ancestorsOf ?? 0) as TimelineId;
+  return {
+    recovery: { consistentAt, newestTimeline, ...(report.replay?.isLate === true ? { isLate: true } : {}) },
+  };
 }
 
 /**

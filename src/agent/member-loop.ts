@@ -11,12 +11,13 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
-import type {
-  FencingState,
-  MemberStatus,
-  Observation,
-  PrimaryStatus,
-  SpecInForce,
+import {
+  type FencingState,
+  isOpen,
+  type MemberStatus,
+  type Observation,
+  type PrimaryStatus,
+  type SpecInForce,
 } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
 import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
@@ -57,7 +58,8 @@ import { UpstreamWatch } from "./replication/upstream-watch.ts";
 import { RetryLater } from "./retry-later.ts";
 import { endsServer, isFailoverStep, keyOf, mayOvertake, stepOf } from "./running-plans.ts";
 import { HealthChecks } from "./status/health-checks.ts";
-import { OutsideView, witnessesOf } from "./status/outside-view.ts";
+import { witnessesOf } from "./status/outside-view.ts";
+import { UnopenedStandby } from "./status/unopened-standby.ts";
 import { WakeableLoop } from "./wakeable-loop.ts";
 
 /** Fields of the member's status. One that is null or undefined is left out. */
@@ -122,13 +124,11 @@ export class MemberLoop {
   #running: Running | null = null;
   readonly #synchronous = new SynchronousWatch();
   readonly #watch = new PrimaryWatch();
-  readonly #outside = new OutsideView(() => {
-    const { consensus, selfId } = this.#options;
-    return witnessesOf(consensus.state, consensus.observations, selfId);
-  });
+  readonly #unopened = new UnopenedStandby(() => this.#loop.wake());
   readonly streaming = new StreamingMonitor();
   readonly #checks: HealthChecks | null;
   #unansweredSinceMs: number | null = null;
+  #replayingLsn: LocalStatus["replayingLsn"];
   #startingSinceMs: number | null = null;
   /** As the supervisor last reported it: it never goes back, and so holds while it does not answer. */
   #fencingState: FencingState = INITIAL_FENCING_STATE;
@@ -286,13 +286,18 @@ export class MemberLoop {
     const watch: WatchPrimary = (seen) => this.#watchPrimary(seen);
     const primaryWal = this.#primaryWal();
     const wantsWal = primaryWal !== null && this.streaming.isLookDue(this.#options.clock.nowMs());
-    const wanted = { wantsWal, wantsLimits: consensus.state.following != null, outside: this.#outside };
+    const wanted = {
+      wantsWal,
+      wantsLimits: consensus.state.following != null,
+      witnesses: () => witnessesOf(consensus.state, consensus.observations, selfId),
+      unopened: this.#unopened,
+      isShutKnown: consensus.state.featureLevel >= 7,
+    };
     const seen = local === null ? WITNESS : await readLocalStatus(local, watch, wanted);
     if (seen.postgres.kind !== "unknown") this.#fencingState = seen.promises;
-    this.#outside.note(seen.postgres, seen.instance);
     const postgres = this.streaming.note(seen.postgres, this.#options.clock.nowMs());
     const status: LocalStatus = { ...seen, postgres, promises: this.#fencingState };
-    if (status.postgres.kind === "standby" || status.postgres.kind === "primary") this.#failedStarts.forget();
+    if (isOpen(status.postgres)) this.#failedStarts.forget();
     if (status.postgres.kind === "standby" && status.postgres.walReceiver?.status === "streaming")
       this.#fetches = 0;
     this.#isOutOfSpace = status.lacksWalRoom === true || status.disks.some(({ isFull }) => isFull);
@@ -309,7 +314,9 @@ export class MemberLoop {
     const nowMs = this.#options.clock.nowMs();
     const isAnswered = status.postgres.kind !== "unknown" && status.postgres.kind !== "unresponsive";
     this.#silentSinceMs = isAnswered ? null : (this.#silentSinceMs ?? beganAtMs);
-    const isMute = status.postgres.kind === "unresponsive";
+    // A standby that replays does not hang.
+    const isMute = status.postgres.kind === "unresponsive" && status.replayingLsn === this.#replayingLsn;
+    this.#replayingLsn = status.replayingLsn;
     this.#unansweredSinceMs = isMute ? (this.#unansweredSinceMs ?? nowMs) : null;
     const isStarting = status.postgres.kind === "starting";
     this.#startingSinceMs = isStarting ? (this.#startingSinceMs ?? nowMs) : null;
@@ -456,8 +463,16 @@ export class MemberLoop {
     );
     const held = this.#retryLater.whyHeld(keyOf(plan), this.#options.clock.nowMs());
     const lastWords = plan.reason === "starting" ? status.lastWords : undefined;
+    const whyShut = status.postgres.kind === "standby" ? status.postgres.whyShut : undefined;
     const detail =
-      this.#failure ?? held ?? lastWords ?? plan.detail ?? access?.problem ?? status.startProblem ?? null;
+      this.#failure ??
+      held ??
+      lastWords ??
+      plan.detail ??
+      whyShut ??
+      access?.problem ??
+      status.startProblem ??
+      null;
     this.#sequence += 1;
     this.#status = {
       ...merge(this.#options.reports()),

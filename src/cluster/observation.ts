@@ -419,6 +419,8 @@ export interface Recovery {
   readonly consistentAt: Position;
   /** The newest timeline whose history file is in the data directory. */
   readonly newestTimeline: TimelineId;
+  /** It runs with a delay or a recovery target. Absent: it does not, or that is not known. */
+  readonly isLate?: true;
 }
 
 export interface StandbyStatus {
@@ -448,6 +450,11 @@ export interface StandbyStatus {
   readonly startedAtMs?: number;
   /** This server was told to promote, so its newest timeline may be its own. Absent: it was not. */
   readonly isPromoting?: true;
+  /**
+   * It lets no session in, for this reason: all of this is known from its files and processes. A promotion opens it. Absent: it admits
+   * sessions.
+   */
+  readonly whyShut?: string;
 }
 
 export interface LateStatus {
@@ -580,6 +587,11 @@ export const REPLAYING_OWN_WAL = {
 /** The state that clients see: by SQL, if only the supervisor does not answer. */
 export function servedAs(postgres: PostgresStatus): PostgresStatus {
   return postgres.kind === "unknown" ? (postgres.bySql ?? postgres) : postgres;
+}
+
+/** Whether SQL can be sent to the server, as far as the last look showed. */
+export function isOpen(postgres: PostgresStatus | undefined): boolean {
+  return postgres?.kind === "primary" || (postgres?.kind === "standby" && postgres.whyShut === undefined);
 }
 
 /**

@@ -78,7 +78,7 @@ export type ProbedServer =
     });
 
 /** What is known of a server, by whatever way. */
-export type ServerStatus =
+type ServerStatus =
   | ProbedServer
   /** It does not take connections yet. */
   | { readonly kind: "starting"; readonly detail: string }

@@ -210,7 +210,8 @@ const MUTE_MS_MAX = 10_000;
 function decideMute(view: MemberView, detail: string): Plan {
   const isOther = view.state.reign !== null && view.state.reign.primaryId !== view.selfId;
   const hangs = view.unansweredMs !== null && view.unansweredMs >= MUTE_MS_MAX;
-  if (!isOther || !hangs) return wait("not-answering", detail);
+  // A delayed standby may wait at a commit whose lock keeps sessions out, and would after a restart, too.
+  if (!isOther || !hangs || delayInForce(view) !== null) return wait("not-answering", detail);
   return { ...act("not-answering", { kind: "stop", mode: "immediate" }), detail };
 }
 
@@ -325,6 +326,9 @@ const INCONSISTENT_MS_MAX = 60_000;
 function decideStarting(view: MemberView, { detail, recovery }: StartingStatus): Plan {
   const { reign } = view.state;
   const starting = wait("starting", detail, "soon");
+  // An operator has ended its delay, so that it can take over.
+  if (recovery?.isLate === true && reign?.fence && delayInForce(view) === null)
+    return restartStandby(view, reign);
   if (recovery === undefined || !view.hasStandbySignal || reign === null || reign.fence !== null)
     return starting;
   if (reign.primaryId === view.selfId || isPrimaryLeftBehind(view, reign)) return starting;
@@ -457,10 +461,21 @@ function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus
   // checkpointer has read the new setting (see `configurePrimary`).
   const isPrepared =
     settings.synchronousStandbyNames === null || isConfigured(view, standbySettings(view, null));
+  // Without a session there is no checkpoint, but a server that starts with the rule needs none.
+  if (!isPrepared && postgres.whyShut !== undefined) return restartWith(reign, settings);
   const prepare: readonly Action[] = isPrepared
     ? [configure, reload]
     : [configure, reload, { kind: "checkpoint" }];
   return act("promoting", ...prepare, ...(isLeaseNeeded && !hasLease ? [] : [promote]));
+}
+
+function restartWith(reign: Reign, settings: ManagedSettings): Plan {
+  return act(
+    "promoting",
+    { kind: "stop", mode: "fast" },
+    { kind: "configure", ...reignOf(reign), settings },
+    { kind: "start", epoch: reign.epoch },
+  );
 }
 
 const BEHIND: Relation = { kind: "behind" };

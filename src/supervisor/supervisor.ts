@@ -38,6 +38,7 @@ import { parentOf, processState } from "./process/process-table.ts";
 import type { Programs } from "./programs.ts";
 import { Cloning } from "./replication/cloning.ts";
 import { Rewinding } from "./replication/rewinding.ts";
+import { StandbyFiles } from "./replication/standby-files.ts";
 import { type Look, WalReach } from "./replication/wal-reach.ts";
 import { Restarting } from "./restarting.ts";
 import { BreakGlassAccess } from "./roles/break-glass-access.ts";
@@ -101,6 +102,7 @@ export class Supervisor {
   readonly #rehearsing: Rehearsing;
   readonly #upgrading: Upgrading;
   readonly #walReach: WalReach;
+  readonly #standby: StandbyFiles;
   readonly #disks: DiskWatch;
   readonly #logs: LogRotation;
   readonly #leases: LeaseKeeper;
@@ -240,6 +242,12 @@ export class Supervisor {
     this.#logs = new LogRotation(logFiles, LOG_BYTES_MAX, log);
     const { dataDirectory } = paths;
     this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
+    this.#standby = new StandbyFiles({
+      ...parts,
+      dataDirectory,
+      postmaster: this.#postmaster,
+      settings: server,
+    });
     this.#task.endLeftOverProgram();
     this.#upgrading.recover();
     this.#backups.recover();
@@ -596,6 +604,8 @@ export class Supervisor {
     const parts = { path: this.#paths.dataDirectory, data: this.#data, walReach: this.#walReach, lent };
     const isRunning = () => this.#postmaster.running !== null;
     const data = await reportData({ ...parts, isRunning, disks: this.#disks.status }, asked);
+    const isRecovering = lent === null && isStandby(this.#paths.dataDirectory);
+    const standby = isRecovering ? await this.#standby.look(asked) : {};
     this.#configuration.tellTolerated();
     if (this.#task.work === null) this.#configuration.guard.look();
     const { problem } = this.#starting;
@@ -603,6 +613,7 @@ export class Supervisor {
     const presence = this.#watch.presence.current;
     return {
       ...data,
+      ...standby,
       supervisor: { pid: process.pid, release: this.#options.release },
       clonesFromBackups: true,
       knowsSites: true,

@@ -1,7 +1,7 @@
 /** A primary and its standby let their members into no database: what the members know of them all the same. */
 
 import { expect, test } from "bun:test";
-import { OutsideView } from "../../src/agent/status/outside-view.ts";
+import { LSN_ZERO } from "../../src/base/lsn.ts";
 import { Probe } from "../../src/postgres/probe.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
@@ -48,26 +48,16 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       });
       expect(standby).toMatchObject({ ...common, isStandby: true });
 
-      const view = new OutsideView(() => []);
       const report = await m2.ask({ kind: "look", isStarting: true });
       const upstream = `${source.host}:${source.port}`;
-      expect(view.complete(standby, report, "")).toMatchObject({
-        kind: "standby",
-        receivedLsn: standby.lsn,
-        walReceiver: { upstream, status: "streaming" },
-      });
-      // Once it is cut off, only who saw it before knows that it has replayed all that it had.
+      expect(report.postmaster?.walReceiver).toEqual({ upstream, status: "streaming" });
       await m2.ask({ kind: "pledge", epoch: epoch(1) });
-      const pledged = await until("the walreceiver has ended", async () => {
+      await until("the walreceiver has ended, and replay with it", async () => {
         const seen = await m2.ask({ kind: "look", isStarting: true });
-        return seen.postmaster?.walReceiver === null ? seen : null;
+        return seen.postmaster?.walReceiver === null && seen.replay?.isWaiting === true ? seen : null;
       });
-      expect(view.complete(standby, pledged, "server 1")).toMatchObject({ isReplayingOwnWal: true });
-      view.note(
-        { kind: "standby", ...common, receivedLsn: standby.lsn, replayedLsn: standby.lsn, walReceiver: null },
-        "server 1",
-      );
-      expect(view.complete(standby, pledged, "server 1")).not.toHaveProperty("isReplayingOwnWal");
+      const { walEnd } = await m2.ask({ kind: "look", isStarting: true, endFrom: LSN_ZERO });
+      expect(walEnd).toEqual({ timeline, lsn: (await lookAnew(m2)).lsn });
     } finally {
       await farm.remove();
     }

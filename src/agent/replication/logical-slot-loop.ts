@@ -1,6 +1,8 @@
 /** Keeps what logical slots need to outlive the primary, as `planLogicalSlots` says. Nothing waits for it. */
+
 import type { MemberId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { isOpen } from "../../cluster/observation.ts";
 import {
   decodesOnDemand,
   type LogicalSlot,
@@ -106,7 +108,11 @@ export class LogicalSlotLoop {
   #hasWork(): boolean {
     const postgres = this.#options.status()?.postgres;
     if (this.#follows())
-      return postgres?.kind === "standby" && (this.#mayHaveSlots || postgres.logicalSlots !== undefined);
+      return (
+        postgres?.kind === "standby" &&
+        isOpen(postgres) &&
+        (this.#mayHaveSlots || postgres.logicalSlots !== undefined)
+      );
     const isWanted = wantsLogicalSlots(this.#options.consensus.state);
     return (isWanted || this.#mayHaveSlots || this.#isWatched()) && this.#primary() !== undefined;
   }
@@ -150,7 +156,7 @@ export class LogicalSlotLoop {
     const kind = status()?.postgres.kind;
     if (reign === null || reign.fence !== null) return undefined;
     if (reign.primaryId === selfId) return kind === "primary" ? null : undefined;
-    if (kind !== "standby") return undefined;
+    if (kind !== "standby" || !isOpen(status()?.postgres)) return undefined;
     const theirs = consensus.observations.get(reign.primaryId)?.status;
     // What it reported before its promotion was about copies.
     return theirs?.postgres.kind === "primary" ? (theirs.logical?.slots ?? []) : [];

@@ -8,7 +8,7 @@ import type { Log } from "../../base/log.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
-import type { MemberStatus, Observation } from "../../cluster/observation.ts";
+import { isOpen, type MemberStatus, type Observation } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import {
   declaredSlots,
@@ -139,7 +139,7 @@ export class SlotLoop {
     const kind = status()?.postgres.kind;
     if (reign === null || reign.fence !== null) return undefined;
     if (reign.primaryId === selfId) return kind === "primary" ? null : undefined;
-    if (kind !== "standby") return undefined;
+    if (kind !== "standby" || !isOpen(status()?.postgres)) return undefined;
     const theirs = consensus.observations.get(reign.primaryId)?.status;
     // What it reported before its promotion was about another history.
     const isOfThisReign = theirs?.postgres.kind === "primary" && theirs.promises.walEpoch === reign.epoch;

@@ -3,7 +3,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
-import type { MemberStatus } from "../../cluster/observation.ts";
+import { isOpen, type MemberStatus } from "../../cluster/observation.ts";
 import {
   byWeight,
   type DatabasesStatus,
@@ -74,8 +74,7 @@ export class DatabaseWatch {
 
   async #turn(): Promise<number> {
     const { server, clock, status, log } = this.#options;
-    const kind = status()?.postgres.kind;
-    if (kind !== "primary" && kind !== "standby") return TURN_MS;
+    if (!isOpen(status()?.postgres)) return TURN_MS;
     try {
       if (clock.nowMs() - this.#listedAtMs >= LIST_MS) await this.#list();
       const { name, dueMs } = this.#next();

@@ -4,12 +4,13 @@
  */
 import type { Clock } from "../../base/clock.ts";
 import { type Lsn, mayBeInsideRecord } from "../../base/lsn.ts";
-import type {
-  Checks,
-  MemberStatus,
-  PostgresStatus,
-  PostmasterState,
-  StandbyStatus,
+import {
+  type Checks,
+  isOpen,
+  type MemberStatus,
+  type PostgresStatus,
+  type PostmasterState,
+  type StandbyStatus,
 } from "../../cluster/observation.ts";
 import type { CheckResult } from "../../cluster/probed-server.ts";
 import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
@@ -110,8 +111,7 @@ export class HealthChecks {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#consideredAtMs > PAUSED_MS) this.#countAnew(nowMs);
     this.#consideredAtMs = nowMs;
-    const { kind } = postgres;
-    const isUp = kind === "primary" || kind === "standby" || kind === "unresponsive";
+    const isUp = isOpen(postgres) || postgres.kind === "unresponsive";
     this.#stoppedSinceMs = postmasterState === "stopped" ? (this.#stoppedSinceMs ?? nowMs) : null;
     if (!isUp || instance !== this.#instance) this.#forget();
     if (instance !== this.#instance) this.#refusing = null;
@@ -214,7 +214,16 @@ export class HealthChecks {
   }
 }
 
-function shouldReplay({ receivedLsn, replayedLsn, isPaused, isHeldUp, late }: StandbyStatus): boolean {
+function shouldReplay({
+  receivedLsn,
+  replayedLsn,
+  isPaused,
+  isHeldUp,
+  late,
+  whyShut,
+}: StandbyStatus): boolean {
+  // Files show only the segment that is being replayed.
+  if (whyShut !== undefined) return false;
   const isMeant = isPaused === true || isHeldUp === true || late !== undefined;
   return !isMeant && receivedLsn > replayedLsn;
 }

@@ -93,6 +93,7 @@ export function reignsUnderLease({ reign, spec }: HealthState): boolean {
 function postgresOf({ self, state, isRefusing }: HealthView): PostgresStatus | null {
   if (self === null || isRefusing === true) return null;
   const served = servedAs(self.postgres);
+  if (served.kind === "standby" && served.whyShut !== undefined) return null;
   if (served === self.postgres || served.kind !== "primary") return served;
   return reignsUnderLease(state) ? self.postgres : served;
 }

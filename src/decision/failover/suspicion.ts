@@ -331,8 +331,12 @@ function withSuccessor(
   const able = dataMembers(view.state).filter(
     ({ id }) => id !== reign.primaryId && heardStandby(view, id) !== null && !hasTrouble(view, id),
   );
+  // A lock that keeps the member out of the primary is replayed by its standbys, and keeps sessions out there, too.
+  const isOfLogins = trouble.reason === "not-taking-connections" || trouble.reason === "writes-stalled";
+  const isOfUse = (id: MemberId) =>
+    isBetter(id) && !(isOfLogins && heardStandby(view, id)?.whyShut !== undefined);
   const ids = new Set<MemberId>(able.map(({ id }) => id));
-  const mayFollow = able.some((member) => mayBePrimary(view, member) && isBetter(member.id));
+  const mayFollow = able.some((member) => mayBePrimary(view, member) && isOfUse(member.id));
   if (mayFollow && areEnoughPledged(reign, ids, true)) return trouble;
   return suspect(trouble.reason, `${trouble.evidence.join("; ")}; no other member could follow`);
 }

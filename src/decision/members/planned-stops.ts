@@ -2,6 +2,7 @@
  * How a member stops its server for a planned restart or a switchover. These are remedies too, so they need nothing of the server: the
  * supervisor stops it by signals, and the checkpoint before that is only an attempt.
  */
+import { isOpen } from "../../cluster/observation.ts";
 import { type Reign, restartStepOf } from "../../cluster/state.ts";
 import { followingSettings, reignOf, standbySettings } from "../desired-settings.ts";
 import { needsLease } from "../failover/quorum.ts";
@@ -22,9 +23,9 @@ const STANDBY_CHECKPOINT_MS_MAX = 30_000;
 const SICK_MS_MAX = 3_000;
 
 /** Makes the shutdown short. The shutdown follows also if it fails, or takes too long. */
-export function checkpointFirst({ postgres: { kind } }: Pick<MemberView, "postgres">): Action {
-  if (kind === "standby") return { kind: "checkpoint", attemptMs: STANDBY_CHECKPOINT_MS_MAX };
-  return { kind: "checkpoint", attemptMs: kind === "primary" ? PRIMARY_CHECKPOINT_MS_MAX : SICK_MS_MAX };
+export function checkpointFirst({ postgres }: Pick<MemberView, "postgres">): Action {
+  const limitMs = postgres.kind === "primary" ? PRIMARY_CHECKPOINT_MS_MAX : STANDBY_CHECKPOINT_MS_MAX;
+  return { kind: "checkpoint", attemptMs: isOpen(postgres) ? limitMs : SICK_MS_MAX };
 }
 
 /** It is this member's turn in a planned restart, and the server to restart still runs. */

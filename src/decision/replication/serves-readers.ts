@@ -1,7 +1,7 @@
 /** Which standbys readers are sent to, by a pooler or by a Service in Kubernetes. */
 import type { MemberId } from "../../base/ids.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
-import type { Observation } from "../../cluster/observation.ts";
+import { isOpen, type Observation } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { type ClusterState, restartStepOf, standbyNameOf } from "../../cluster/state.ts";
 import { whyUnfit } from "../../cluster/status/fitness.ts";
@@ -28,7 +28,7 @@ export function servesReaders(view: ReaderView, member: Member, isPaused: boolea
   if (member.tags.isNoLoadBalance === true || status.isNoLoadBalance === true) return false;
   const { postgres } = status;
   if (postgres.kind !== "standby" || postgres.late !== undefined || postgres.isPaused === true) return false;
-  if (whyUnfit(view, status) !== null) return false;
+  if (!isOpen(postgres) || whyUnfit(view, status) !== null) return false;
   return isPaused || postgres.walReceiver?.status === "streaming" || !isLeftOut(view, member);
 }
 

@@ -7,14 +7,14 @@ import { hasPageAt, type WalForm } from "./wal-segments.ts";
 const PAGE_HEADER_BYTES = 24;
 const FIRST_PAGE_HEADER_BYTES = 40;
 /** Of a page's header: how much of it the end of a record takes that began on an earlier page. */
-const CONTINUED_BYTES_AT = 16;
+export const CONTINUED_BYTES_AT = 16;
 /** XLogRecord: a record's length comes first, its checksum last. */
 export const RECORD_HEADER_BYTES = 24;
 const PREVIOUS_AT = 8;
 /** Of XLogRecord: kind and resource manager. */
 const INFO_AT = 16;
 const MANAGER_AT = 17;
-const XLOG_SWITCH = 0x40;
+export const XLOG_SWITCH = 0x40;
 /** Both kinds of checkpoint (`XLOG_CHECKPOINT_SHUTDOWN`, `XLOG_CHECKPOINT_ONLINE`). */
 const CHECKPOINTS: readonly (number | null)[] = [0x00, 0x10];
 /** `RM_XACT_ID`, and `XLOG_XACT_COMMIT` within `XLOG_XACT_OPMASK`. */
@@ -172,7 +172,8 @@ export function aligned(bytes: number): number {
   return Math.ceil(bytes / ALIGNMENT) * ALIGNMENT;
 }
 
-function previousOf(header: Buffer): number {
+/** Where the record before this one begins. */
+export function previousOf(header: Buffer): number {
   const previous =
     endianness() === "LE" ? header.readBigUInt64LE(PREVIOUS_AT) : header.readBigUInt64BE(PREVIOUS_AT);
   return Number(previous);

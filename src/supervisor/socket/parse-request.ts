@@ -77,6 +77,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
         ...(fields["wholeUpTo"] === undefined
           ? {}
           : { wholeUpTo: position(record(fields["wholeUpTo"], "wholeUpTo")) }),
+        ...(fields["endFrom"] === undefined ? {} : { endFrom: whole(fields["endFrom"], "endFrom") as Lsn }),
       };
     case "reload":
     case "discard-aside":

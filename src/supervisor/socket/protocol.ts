@@ -40,6 +40,8 @@ export type SupervisorRequest =
       readonly wantsReach?: true;
       /** The answer has `wholeLsn`: the end of the last whole record up to this end of a page. */
       readonly wholeUpTo?: Position;
+      /** The answer has `walEnd`. The running standby is known to have all WAL before this position; 0 if nothing is known. */
+      readonly endFrom?: Lsn;
     }
   /**
    * PostgreSQL may reign under `epoch` until `stampMs + durationMs` by this host's own time, which a look reported as `stampMs`. An
@@ -124,6 +126,10 @@ export interface SupervisorReport {
   readonly presence?: Presence;
   /** Absent: not asked for, or not known. */
   readonly wholeLsn?: Lsn;
+  /** Of a running standby, with `isStarting` and without `endFrom`. Absent: not known, or a release before 0.5.0. */
+  readonly replay?: Replay;
+  /** Where a running standby's recovery would end, by its WAL files. Absent: not asked for, not known yet, or such a release. */
+  readonly walEnd?: Position;
   /** Of a standby: the disk with its WAL has no room for another segment. Absent: it has, or that is not known. */
   readonly lacksWalRoom?: true;
   /** The data directory holds a `standby.signal`: its server starts, or runs, as a standby. */
@@ -177,6 +183,16 @@ export interface SupervisorReport {
   readonly foundRestore?: FoundRestore;
   /** As in `MemberStatus`. */
   readonly upgrade?: UpgradeReport;
+}
+
+/** What the process that replays WAL is doing. It tells when to read the files, and never how much WAL there is. */
+export interface Replay {
+  /** Where the segment begins that it has open. Null: it has none. */
+  readonly segmentLsn: Lsn | null;
+  /** It sleeps, and has no further segment to read. */
+  readonly isWaiting: boolean;
+  /** It has a delay or a recovery target, so a promotion may leave WAL out. */
+  readonly isLate: boolean;
 }
 
 export type DataDirectory =

@@ -41,7 +41,7 @@ test(`F1 to F10: ${seeds.length} histories lose no acknowledged commit, have one
 /** Histories about something are an eighth as many, of each. */
 const someSeeds = seeds.filter((seed) => ONE_SEED !== undefined || seed % 8 === 1);
 
-test.each<Theme>(["leased", "promotions", "looks", "cohorts", "lock-outs", "sickness", "losses"])(
+test.each<Theme>(["leased", "promotions", "looks", "cohorts", "lock-outs", "sickness", "shut", "losses"])(
   "F1 to F10 in histories with a theme: %s",
   (theme) => {
     let failovers = 0;

@@ -125,7 +125,10 @@ export class ModelSupervisorPort implements SupervisorPort {
     const { supervisor, pooler, upgrading } = this.#host;
     if (pooler?.answer(asked, respond) === true || upgrading?.answer(asked, respond) === true) return;
     if (asked.kind === "look") {
-      respond({ ok: true, look: { ...this.#look(asked.isStarting), ...this.#wal(asked) } });
+      respond({
+        ok: true,
+        look: { ...this.#look(asked.isStarting), ...this.#wal(asked), ...this.#files(asked) },
+      });
       return;
     }
     if (asked.kind === "extend-lease") {
@@ -195,6 +198,23 @@ export class ModelSupervisorPort implements SupervisorPort {
     return { walUntilLsn: (isLie ? 0 : postgres.wal.length) as Lsn };
   }
 
+  /** As `supervisor/replication/standby-files.ts` reads a standby. */
+  #files({ isStarting, endFrom }: Extract<SupervisorRequest, { kind: "look" }>): Partial<SupervisorReport> {
+    const { postgres, supervisor } = this.#host;
+    const { sabotage } = this.#world;
+    if (postgres.kind !== "standby" || postgres.isDiskStuck) return {};
+    const { at } = postgres.replay;
+    if (endFrom === undefined) {
+      const isLate = postgres.effective?.late !== undefined;
+      const replay = { segmentLsn: at as Lsn, isWaiting: at >= postgres.flushed, isLate };
+      return isStarting === true ? { replay } : {};
+    }
+    if (isStarting === true) postgres.flushed = postgres.wal.length;
+    const end =
+      sabotage === "take-what-is-replayed-for-the-end" ? at : (supervisor.lie ?? postgres.wal.length);
+    return { walEnd: { timeline: postgres.timeline as TimelineId, lsn: end as Lsn } };
+  }
+
   #look(isStarting?: true): SupervisorReport {
     this.#sabotage.beforeALook(this.#invariants, this.#process);
     const look = this.#host.supervisor.look(isStarting);
@@ -221,6 +241,7 @@ export class ModelProbePort implements ProbePort {
     const { postgres } = this.#host;
     const mute: ProbedStatus = { kind: "unresponsive", detail: "no answer in time" };
     return this.#ask(deadlineMs, mute, () => {
+      if (postgres.shutBy === "lock") return null;
       if (!postgres.isOpen) return { kind: "starting", detail: "it takes no connections" };
       if (postgres.isFrozen) return null;
       if (postgres.isSick && postgres.sickness?.isShutOut === true)
@@ -240,6 +261,7 @@ export class ModelProbePort implements ProbePort {
       detail: "no answer in time",
     });
     return this.#ask<CheckResult>(deadlineMs, late, () => {
+      if (postgres.shutBy === "lock") return null;
       if (!postgres.isOpen)
         return { connection: "unknown", write: "unknown", detail: "it takes no connections" };
       if (postgres.isFrozen) return null;

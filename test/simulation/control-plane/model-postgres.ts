@@ -37,6 +37,15 @@ function markOf(record: WalRecord): string {
   return `mark ${markCount}`;
 }
 
+/** `savepoints`: a standby that starts meanwhile does not open. `lock`: on a shared catalog, so that every login on a standby hangs. */
+interface LongTransaction {
+  readonly server: number;
+  readonly kind: "savepoints" | "lock";
+}
+
+/** The transaction that was open when a record was written. */
+const during = new WeakMap<WalRecord, LongTransaction["kind"]>();
+
 export type DataFiles = Pick<
   ModelPostgres,
   | "wal"
@@ -122,6 +131,9 @@ export class ModelPostgres {
   isClosed = false;
   /** The server that has lost its shared memory, and whether its member's session went with it. */
   sickness: { readonly server: number; readonly isShutOut: boolean } | null = null;
+  longTransaction: LongTransaction | null = null;
+  /** The server that has found out which transactions run. */
+  #openedServer = 0;
   /** Its host lacks the locale of a database. */
   lacksLocale = false;
   /** Nothing can be written. */
@@ -169,7 +181,19 @@ export class ModelPostgres {
 
   /** It takes connections. */
   get isOpen(): boolean {
-    return this.isRunning && this.consistentAt === null && this.replay.isOpen;
+    return this.isRunning && this.consistentAt === null && this.replay.isOpen && this.shutBy === null;
+  }
+
+  /** What keeps sessions out of a standby until it replays a record of a later time. */
+  get shutBy(): LongTransaction["kind"] | null {
+    const last = this.kind === "standby" ? this.wal[this.replay.at - 1] : undefined;
+    const kind = (last === undefined ? undefined : during.get(last)) ?? null;
+    return kind === "savepoints" && this.#openedServer === this.server ? null : kind;
+  }
+
+  setLongTransaction(transaction: LongTransaction | null): void {
+    this.longTransaction = transaction;
+    if (this.kind === "primary") this.write({ id: -1, by: `${this.name}'s batch`, server: this.server });
   }
 
   /** Names its timeline by the first record on it; null: there is none yet, or no more. */
@@ -338,6 +362,8 @@ export class ModelPostgres {
 
   /** A primary sends nothing that it has not synced. */
   #append(record: WalRecord): void {
+    if (this.longTransaction?.server === this.server && record.isShutdown !== true)
+      during.set(record, this.longTransaction.kind);
     this.wal.push(record);
     this.flushed = this.wal.length;
     this.replay.reach(this.wal.length);
@@ -496,6 +522,7 @@ export class ModelPostgres {
     // While it streams it waits for the sync. Otherwise it reads its files, and in these is all that was written.
     this.replay.run(this.isReceiving ? this.flushed : this.wal.length);
     this.#becomeConsistent();
+    if (this.isOpen) this.#openedServer = this.server;
   }
 
   /** The walreceiver connects, receives up to `countMax` records, or finds that it cannot. */

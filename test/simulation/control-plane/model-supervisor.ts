@@ -130,6 +130,7 @@ export class ModelSupervisor {
     ignoresLeases: false,
     liesAboutItsEnd: false,
     answersBeforeThePledge: false,
+    readsBesideAReceiver: false,
     forgetsWhatItPledged: false,
     promotesWithoutSaying: false,
     forgetsWhomItPromoted: false,
@@ -319,7 +320,9 @@ export class ModelSupervisor {
             startedAtMs: 0,
             state: isFrozen ? "stopped" : "running",
             isPromoted,
-            ...(isStarting === true ? { walReceiver: this.#postgres.lookAtReceiver() } : {}),
+            ...(isStarting === true
+              ? { walReceiver: this.#lie === null ? this.#postgres.lookAtReceiver() : null }
+              : {}),
           }
         : null,
       hasStandbySignal: kind === "absent" || hasStandbySignal,
@@ -380,13 +383,20 @@ export class ModelSupervisor {
     return this.#lie;
   }
 
+  #isConsistent(): boolean {
+    return this.#postgres.kind === "standby" && this.#postgres.replay.isOpen;
+  }
+
   #lookAtData(isStarting: boolean): DataDirectory {
     const { kind, isFinal, wal, system, timeline, consistentAt } = this.#postgres;
     if (this.isOccupied) return { kind: "foreign", detail: "there is a PG_VERSION that nobody here wrote" };
     if (kind === "absent") return { kind };
     const at = consistentAt === null ? null : positionOf(consistentAt);
     return {
-      ...(isStarting ? { consistentAt: at } : {}),
+      // The control file of a standby that could open names a position that it has replayed.
+      ...(isStarting
+        ? { consistentAt: at ?? (this.#isConsistent() ? positionOf({ timeline, lsn: 0 }) : null) }
+        : {}),
       kind: "present",
       clusterId: this.#world.clusterId(),
       systemIdentifier: system,
@@ -496,7 +506,8 @@ export class ModelSupervisor {
     if (this.#postgres.isDiskStuck && !this.isDiskFull) return false;
     this.promises = withPledge(this.promises, epoch);
     this.#endBringing(epoch);
-    if (this.faults.answersBeforeThePledge) this.#lie = this.#postgres.wal.length;
+    const isEarly = this.faults.readsBesideAReceiver && this.#postgres.shutBy !== null;
+    if (this.faults.answersBeforeThePledge || isEarly) this.#lie = this.#postgres.wal.length;
     else this.#endPledgedReign();
     return true;
   }

@@ -40,6 +40,7 @@ export const SABOTAGES = [
   "take-unknown-for-oldest",
   "ignore-noted-data",
   "take-the-primarys-word",
+  "read-the-files-beside-a-receiver",
 ] as const;
 
 /** These show only in the histories of `poolers.test.ts`. */

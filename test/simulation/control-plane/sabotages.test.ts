@@ -20,6 +20,7 @@ const known: Partial<Record<Sabotage, number>> = JSON.parse(readFileSync(FILE, "
 const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
   "trust-a-named-outsider": "outsider",
   "give-a-standby-name-twice": "cohorts",
+  "read-the-files-beside-a-receiver": "shut",
   "keep-no-leases": "leased",
   "count-a-lease-from-its-receipt": "leased",
   "count-a-lease-by-the-wall-clock": "leased",

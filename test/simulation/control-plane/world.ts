@@ -53,7 +53,7 @@ const REPLAY_PACE = 6;
  * `consumers`: somebody receives all changes by logical replication. `cascades`: some members follow another one instead of the primary, or replay late. `losses`: some hosts never come back, and somebody does what the
  * leader prints. `recoveries`: the cluster is recovered on one host, and the others join again. `volumes`: data volumes come late, or from a
  * snapshot. `backups`: members are cloned from backups. `poolers`: each host has one, with clients. `sites`: it is one of two (`test/simulation/sites`).
- * `major`: it changes to another major of PostgreSQL (`test/simulation/major`).
+ * `major`: it changes to another major of PostgreSQL (`test/simulation/major`). `shut`: long transactions keep sessions out of standbys.
  */
 export type Theme =
   | "all"
@@ -66,6 +66,7 @@ export type Theme =
   | "copies"
   | "lock-outs"
   | "sickness"
+  | "shut"
   | "snapshots"
   | "authorities"
   | "moves"
@@ -267,6 +268,7 @@ export class World {
     });
     const { faults } = supervisor;
     faults.answersBeforeThePledge = this.sabotage === "answer-before-the-pledge";
+    faults.readsBesideAReceiver = this.sabotage === "read-the-files-beside-a-receiver";
     faults.ignoresLeases = this.sabotage === "keep-no-leases";
     faults.liesAboutItsEnd = this.sabotage === "take-any-end-for-the-last";
     faults.promotesWithoutSaying = this.sabotage === "take-a-promotion-for-a-fall";

@@ -104,6 +104,7 @@ const TELLING_LIVES = e2e(
   "divergence",
   "failover",
   "outlived-lease",
+  "unopened-servers",
   "who-may-do-what",
   "generated-client",
   "in-a-browser",
@@ -214,11 +215,24 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     [
       { path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "oldest" } },
       { path: "test/e2e/failover/failover.test.ts", environment: { GUACAMOLE_TEST_MAJORS: "others" } },
+      {
+        path: "test/e2e/failover/unopened-servers.test.ts",
+        environment: { GUACAMOLE_TEST_MAJORS: "oldest" },
+      },
     ],
   ],
   faults: [
     [{ path: FAULTS, only: allBut(ONE_OF_EACH_KIND) }, ...paths("test/faults/break-glass.test.ts")],
-    e2e("remedies", "sick-servers", "host-changes", "cut-off", "full-disks", "trouble", "hosts"),
+    e2e(
+      "locked-catalogs",
+      "remedies",
+      "sick-servers",
+      "host-changes",
+      "cut-off",
+      "full-disks",
+      "trouble",
+      "hosts",
+    ),
   ],
   packages: [
     [...onHosts(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"), ...onHosts(MANUAL, "install")].flat(),

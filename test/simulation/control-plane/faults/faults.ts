@@ -44,6 +44,7 @@ interface Shares {
   readonly copies?: number;
   readonly lockOuts?: number;
   readonly sicknesses?: number;
+  readonly longTransactions?: number;
   readonly snapshots?: number;
   readonly pauses?: number;
   readonly moves?: number;
@@ -65,6 +66,7 @@ const MORE: Partial<Readonly<Record<Theme, Shares>>> = {
   authorities: { authorities: 150 },
   copies: { copies: 40 },
   "lock-outs": { lockOuts: 60, freezes: 30 },
+  shut: { longTransactions: 80, doubts: 10 },
   sickness: { sicknesses: 60 },
   snapshots: { snapshots: 60, pauses: 30 },
   moves: { moves: 30 },
@@ -151,6 +153,7 @@ export class Faults {
       [more.copies ?? 0, (host) => this.#copies.make(host)],
       [more.lockOuts ?? 0, (host) => this.#lockOut(host)],
       [more.sicknesses ?? 0, (host) => this.#sicken(host)],
+      [more.longTransactions ?? 0, () => this.#beginLongTransaction()],
       [more.snapshots ?? 0, (host) => this.#setBack(host)],
       [more.pauses ?? 0, (host) => this.#pauseMachine(host)],
       [more.moves ?? 0, (host) => this.#moves.make(host)],
@@ -348,6 +351,20 @@ export class Faults {
       for (const { postgres } of isEverywhere ? hosts : [host]) postgres.isClosed = false;
       this.#world.note("nobody is locked out any more");
     });
+  }
+
+  /** It ends after a while, or with its primary. Then nothing but a promotion opens the standbys, also when all else is healed. */
+  #beginLongTransaction(): void {
+    const { chance, hosts } = this.#world;
+    for (const host of hosts.filter(({ postgres }) => postgres.kind === "primary" && !postgres.isFrozen)) {
+      const { name, postgres } = host;
+      const transaction = { server: postgres.server, kind: chance.pick(["savepoints", "lock"] as const) };
+      postgres.setLongTransaction(transaction);
+      this.#world.note(`${name} has a long transaction with ${transaction.kind}`);
+      this.#later(host, () => {
+        if (postgres.longTransaction === transaction) postgres.setLongTransaction(null);
+      });
+    }
   }
 
   /** A host loses a locale for a while. Or servers lose their shared memory, which nobody but their members mends. */

@@ -1,0 +1,87 @@
+/** The pages of the WAL, from the files in which a recovery looks for them (`XLogFileReadAnyTLI` in xlogrecovery.c). */
+import { type FileHandle, open } from "node:fs/promises";
+import { endianness } from "node:os";
+import { join } from "node:path";
+import type { TimelineId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import { segmentName, type WalForm } from "./wal-segments.ts";
+
+/** The WAL has the byte order of the machine. */
+export const IS_LITTLE = endianness() === "LE";
+
+/** Of `XLogPageHeaderData`: the page's own position. A recycled segment keeps its old pages until they are overwritten. */
+const ADDRESS_AT = 8;
+const PAGES_PER_READ = 32;
+
+/** A timeline, and those that it grew out of. */
+export interface History {
+  readonly timeline: TimelineId;
+  readonly ancestors: readonly Ancestor[];
+}
+
+export class RecoveryPages {
+  readonly form: WalForm;
+  readonly #directory: string;
+  readonly #history: History;
+  #segment: { readonly lsn: number; readonly file: FileHandle | null } | null = null;
+  #window: { readonly lsn: number; readonly bytes: ArrayBuffer; readonly length: number } | null = null;
+
+  constructor(walDirectory: string, history: History, form: WalForm) {
+    this.#directory = walDirectory;
+    this.#history = history;
+    this.form = form;
+  }
+
+  /** The page that begins at `lsn`. Null: it was not written. @throws errors of the file system. */
+  async at(lsn: number): Promise<DataView | null> {
+    const { pageBytes, segmentBytes } = this.form;
+    const windowBytes = Math.min(PAGES_PER_READ * pageBytes, segmentBytes);
+    const offset = lsn % windowBytes;
+    if (this.#window?.lsn !== lsn - offset) {
+      const bytes = new ArrayBuffer(windowBytes);
+      const file = await this.#fileWith(lsn);
+      const read = await file?.read(new Uint8Array(bytes), 0, windowBytes, (lsn - offset) % segmentBytes);
+      this.#window = { lsn: lsn - offset, bytes, length: read?.bytesRead ?? 0 };
+    }
+    if (offset + pageBytes > this.#window.length) return null;
+    const page = new DataView(this.#window.bytes, offset, pageBytes);
+    return page.getBigUint64(ADDRESS_AT, IS_LITTLE) === BigInt(lsn) ? page : null;
+  }
+
+  /** Brings the segment with this position to the disk. */
+  async sync(lsn: number): Promise<void> {
+    await (await this.#fileWith(lsn))?.datasync();
+  }
+
+  async close(): Promise<void> {
+    await this.#segment?.file?.close();
+    this.#segment = null;
+  }
+
+  async #fileWith(lsn: number): Promise<FileHandle | null> {
+    const startLsn = lsn - (lsn % this.form.segmentBytes);
+    if (this.#segment?.lsn !== startLsn) {
+      await this.close();
+      this.#segment = { lsn: startLsn, file: await this.#open(startLsn as Lsn) };
+    }
+    return this.#segment.file;
+  }
+
+  /** The file of the newest timeline that has one, of those that began in this segment or before. */
+  async #open(startLsn: Lsn): Promise<FileHandle | null> {
+    const { segmentBytes } = this.form;
+    const { timeline, ancestors } = this.#history;
+    const begun = [...ancestors.map((each) => each.timeline), timeline].filter(
+      (_, index) => (ancestors[index - 1]?.endLsn ?? 0) < startLsn + segmentBytes,
+    );
+    for (const each of begun.toReversed()) {
+      try {
+        return await open(join(this.#directory, segmentName(each, startLsn, segmentBytes)));
+      } catch (error) {
+        if (!(error instanceof Error && "code" in error && error.code === "ENOENT")) throw error;
+      }
+    }
+    return null;
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Where a recovery ends: after the last record of an unbroken chain. Each record is tested as PostgreSQL tests it, by the addresses of its
+ * pages, by its link to the record before, and by its checksum. So a torn record, and whatever a recycled segment has after the end, does
+ * not count.
+ *
+ * @see `XLogDecodeNextRecord` in xlogreader.c
+ */
+import { crc32c } from "../../base/crc32c.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import { IS_LITTLE, type RecoveryPages } from "./recovery-pages.ts";
+import {
+  afterPageHeader,
+  aligned,
+  CONTINUED_BYTES_AT,
+  kindOf,
+  previousOf,
+  RECORD_HEADER_BYTES,
+  XLOG_SWITCH,
+} from "./wal-records.ts";
+
+/** Of `XLogPageHeaderData`: its flags. The page continues a record; or it stands where a crash has cut one off. */
+const FLAGS_AT = 2;
+const CONTINUES = 0x0001;
+const OVERWRITES = 0x0008;
+/** Of `XLogRecord`: the checksum covers the data, and then the header up to here. */
+const CHECKSUM_AT = 20;
+
+/**
+ * @param redoLsn the start of a record that the recovery replays, or has replayed.
+ * @param knownLsn the server has all WAL before this position, so that reading begins shortly before it.
+ * @returns null if the files have no whole record there.
+ */
+export async function endOfReplay(pages: RecoveryPages, redoLsn: Lsn, knownLsn: Lsn): Promise<Lsn | null> {
+  const { pageBytes, segmentBytes } = pages.form;
+  // The record at `knownLsn` may be torn, and a switch of segments leaves pages without any.
+  for (let pageLsn = knownLsn - 1 - ((knownLsn - 1) % pageBytes); pageLsn > redoLsn; pageLsn -= pageBytes) {
+    const page = await pages.at(pageLsn);
+    if (page === null) continue;
+    const continued = flagsOf(page) & CONTINUES ? page.getUint32(CONTINUED_BYTES_AT, IS_LITTLE) : 0;
+    const offset = pageLsn % segmentBytes;
+    const start = pageLsn - offset + afterPageHeader(offset, pages.form) + aligned(continued);
+    const end = start < Math.min(knownLsn, pageLsn + pageBytes) ? await endOfChain(pages, start) : null;
+    if (end !== null) return end;
+  }
+  return endOfChain(pages, redoLsn);
+}
+
+async function endOfChain(pages: RecoveryPages, from: number): Promise<Lsn | null> {
+  let last: Whole | null = null;
+  let next = from;
+  for (;;) {
+    const record = await readRecord(pages, next, last);
+    if (record === null) return (last?.end ?? null) as Lsn | null;
+    if (typeof record !== "number") last = record;
+    next = typeof record === "number" ? record : record.end;
+  }
+}
+
+interface Whole {
+  readonly start: number;
+  /** Where the next record may begin. PostgreSQL reports this as replayed. */
+  readonly end: number;
+}
+
+/** @returns null if it is not whole; a position if a crash has cut it off, and the chain goes on there. */
+async function readRecord(
+  pages: RecoveryPages,
+  lsn: number,
+  before: Whole | null,
+): Promise<Whole | number | null> {
+  const { pageBytes, segmentBytes } = pages.form;
+  const pastHeader = (at: number) =>
+    at - (at % segmentBytes) + afterPageHeader(at % segmentBytes, pages.form);
+  const start = pastHeader(lsn);
+  let page = await pages.at(start - (start % pageBytes));
+  if (page === null || (start !== lsn && flagsOf(page) & CONTINUES)) return null;
+  const length = page.getUint32(start % pageBytes, IS_LITTLE);
+  if (length < RECORD_HEADER_BYTES) return null;
+  const header = Buffer.alloc(RECORD_HEADER_BYTES);
+  let [at, done, checksum] = [start, 0, 0];
+  for (;;) {
+    const [offset, count] = [at % pageBytes, Math.min(length - done, pageBytes - (at % pageBytes))];
+    const ofHeader = Math.max(0, Math.min(count, RECORD_HEADER_BYTES - done));
+    if (ofHeader > 0) header.set(new Uint8Array(page.buffer, page.byteOffset + offset, ofHeader), done);
+    checksum = crc32c(page, offset + ofHeader, offset + count, checksum);
+    [at, done] = [at + count, done + count];
+    if (done === length) break;
+    page = await pages.at(at);
+    if (page !== null && flagsOf(page) & OVERWRITES) return at;
+    if (page === null || !continues(page, length - done)) return null;
+    at = pastHeader(at);
+  }
+  if (!isSound(header, checksum, before)) return null;
+  const isSwitch = kindOf(header) === XLOG_SWITCH;
+  return { start, end: isSwitch ? Math.ceil(at / segmentBytes) * segmentBytes : aligned(at) };
+}
+
+function isSound(header: Buffer, ofData: number, before: Whole | null): boolean {
+  const view = new DataView(header.buffer, header.byteOffset, header.length);
+  const isLinked = before === null || previousOf(header) === before.start;
+  return isLinked && crc32c(view, 0, CHECKSUM_AT, ofData) === view.getUint32(CHECKSUM_AT, IS_LITTLE);
+}
+
+function continues(page: DataView, leftBytes: number): boolean {
+  return (flagsOf(page) & CONTINUES) !== 0 && page.getUint32(CONTINUED_BYTES_AT, IS_LITTLE) === leftBytes;
+}
+
+function flagsOf(page: DataView): number {
+  return page.getUint16(FLAGS_AT, IS_LITTLE);
+}

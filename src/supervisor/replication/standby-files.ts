@@ -1,0 +1,143 @@
+/** How far a running standby is, by its WAL files and its processes. It takes no session, so nothing that a standby replays can block it. */
+import { readdir, readlink } from "node:fs/promises";
+import { basename, join } from "node:path";
+import type { Clock } from "../../base/clock.ts";
+import type { TimelineId } from "../../base/ids.ts";
+import type { Lsn, Position } from "../../base/lsn.ts";
+import { DeadlineExceeded, within } from "../../base/within.ts";
+import { historyFileName } from "../../cluster/backup/archive.ts";
+import { type ManagedSettings, receivesWal } from "../../cluster/managed-settings.ts";
+import { type ControlData, formOf } from "../../postgres/control-data.ts";
+import { processStat } from "../../postgres/own-processes.ts";
+import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
+import { endOfReplay } from "../../postgres/wal/replay-end.ts";
+import { ancestorsIn } from "../../postgres/wal/timeline-history.ts";
+import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
+import type { LocalData } from "../local-data.ts";
+import type { Postmaster, RunningPostmaster } from "../postmaster.ts";
+import { processTitle } from "../process/process-table.ts";
+import type { Replay, SupervisorReport } from "../socket/protocol.ts";
+import { exists } from "../status/disk-probe.ts";
+import type { Look } from "./wal-reach.ts";
+
+export interface StandbyFilesOptions {
+  readonly dataDirectory: string;
+  readonly data: Pick<LocalData, "readControl" | "completeWal" | "needsClone">;
+  readonly postmaster: Postmaster;
+  readonly settings: () => ManagedSettings | null;
+  readonly clock: Clock;
+}
+
+/** Less than a member waits for a look. Reading that takes longer goes on, and the next look begins where it has ended. */
+const READ_MS_MAX = 1_000;
+
+export class StandbyFiles {
+  readonly #options: StandbyFilesOptions;
+  #read: { readonly of: RunningPostmaster; readonly lsn: Lsn } | null = null;
+  #isReading = false;
+
+  constructor(options: StandbyFilesOptions) {
+    this.#options = options;
+  }
+
+  /** What a look tells of a running standby. */
+  async look({ isStarting, endFrom }: Look): Promise<Pick<SupervisorReport, "replay" | "walEnd">> {
+    const { data, postmaster, dataDirectory } = this.#options;
+    const server = postmaster.running;
+    if (server === null || (isStarting !== true && endFrom === undefined) || data.needsClone !== null)
+      return {};
+    // PostgreSQL removes the label once the control file has its content.
+    if (await exists(join(dataDirectory, "backup_label"))) return {};
+    const control = await data.readControl();
+    if (control === null) return {};
+    if (endFrom === undefined) {
+      const replay = await this.#replay(server, control);
+      return replay === null ? {} : { replay };
+    }
+    const walEnd = await this.#end(server, control, endFrom, isStarting === true);
+    return walEnd === null ? {} : { walEnd };
+  }
+
+  /** Null: no process replays, as at the very start or end of a server. */
+  async #replay(server: RunningPostmaster, control: ControlData): Promise<Replay | null> {
+    const { postmaster, settings } = this.#options;
+    const startup = postmaster.processes().find(({ pid }) => STARTUP.test(processTitle(pid) ?? ""));
+    if (startup === undefined) return null;
+    // A recovery target holds until the next start, whatever the files say by now.
+    const isLate =
+      settings()?.late !== undefined || / recovery_target_time=\d/.test(processTitle(server.pid) ?? "");
+    const segmentLsn = await openSegment(startup.pid, control.walSegmentBytes);
+    const isAsleep = processStat(startup.pid)?.[0] === "S";
+    const isLast = async (lsn: Lsn) =>
+      (await this.#withPages(control, (pages) => pages.at(lsn + control.walSegmentBytes))) === null;
+    return { segmentLsn, isLate, isWaiting: isAsleep && (segmentLsn === null || (await isLast(segmentLsn))) };
+  }
+
+  /**
+   * Only a reading that began after the request answers it: the standby may have received more since an earlier one.
+   *
+   * @param mustSync PostgreSQL has not told how far its WAL is on disk.
+   */
+  async #end(
+    server: RunningPostmaster,
+    control: ControlData,
+    knownLsn: Lsn,
+    mustSync: boolean,
+  ): Promise<Position | null> {
+    const { data, settings, clock } = this.#options;
+    if (this.#isReading) return null;
+    const effective = settings();
+    if (effective !== null && !receivesWal(effective)) await data.completeWal();
+    const isSame = this.#read?.of.pid === server.pid && this.#read.of.startTicks === server.startTicks;
+    const fromLsn = Math.max(knownLsn, (isSame ? this.#read?.lsn : undefined) ?? 0) as Lsn;
+    this.#isReading = true;
+    const reading = this.#withPages(control, async (pages, timeline) => {
+      const lsn = await endOfReplay(pages, control.redoLsn, fromLsn);
+      if (lsn === null) return null;
+      if (mustSync) await pages.sync(lsn - 1);
+      this.#read = { of: server, lsn };
+      return { timeline, lsn };
+    }).finally(() => {
+      this.#isReading = false;
+    });
+    try {
+      return await within(reading, READ_MS_MAX, { clock, what: "reading the WAL" });
+    } catch (error) {
+      if (error instanceof DeadlineExceeded) return null;
+      throw error;
+    }
+  }
+
+  /** Along the newest timeline that has a file. Null: PostgreSQL would not find that one, since it counts up through the history files. */
+  async #withPages<T>(
+    control: ControlData,
+    read: (pages: RecoveryPages, timeline: TimelineId) => Promise<T>,
+  ): Promise<T | null> {
+    const directory = join(this.#options.dataDirectory, "pg_wal");
+    const names = new Set(await readdir(directory));
+    const timeline = [...names].reduce(
+      (newest, name) => Math.max(newest, parseWalSegment(name, control.walSegmentBytes)?.timeline ?? 0),
+      control.timeline as number,
+    ) as TimelineId;
+    for (let later = control.timeline + 1; later <= timeline; later += 1)
+      if (!names.has(historyFileName(later as TimelineId))) return null;
+    const history = { timeline, ancestors: ancestorsIn(directory, timeline) };
+    const pages = new RecoveryPages(directory, history, formOf(control));
+    try {
+      return await read(pages, timeline);
+    } finally {
+      await pages.close();
+    }
+  }
+}
+
+/** Also with `update_process_title = off`. A session's title has its role, database and client in that place. */
+const STARTUP = /^postgres: (?:\S+: )?startup(?: (?:recovering|waiting)\b.*)?$/;
+
+/** Where the WAL segment begins that a process has open. Null: it has none. */
+async function openSegment(pid: number, segmentBytes: number): Promise<Lsn | null> {
+  // The process may end, or close a file, at any moment.
+  const descriptors = await readdir(`/proc/${pid}/fd`).catch(() => []);
+  const paths = await Promise.all(descriptors.map((fd) => readlink(`/proc/${pid}/fd/${fd}`).catch(() => "")));
+  return paths.flatMap((path) => parseWalSegment(basename(path), segmentBytes)?.startLsn ?? [])[0] ?? null;
+}

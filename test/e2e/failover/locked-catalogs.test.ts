@@ -1,0 +1,57 @@
+/** Standbys replay the locks of the primary, and hold them after its crash. Whichever catalog that is, another primary takes writes. */
+
+import { expect } from "bun:test";
+import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { leaveOpen } from "../../support/open-transaction.ts";
+
+/** The login or the query waits. */
+async function isLocked(life: ClusterLife, standby: LocalMember, catalog: string): Promise<boolean> {
+  const place = "postgres connect_timeout=2 options=-clock_timeout=100";
+  return /timeout/.test(await life.sql(standby, `SELECT FROM pg_catalog.${catalog} LIMIT 0`, place));
+}
+
+describeLife(
+  "a primary crashes with a catalog locked",
+  () => makeCluster(3),
+  (part) => {
+    part("each shared catalog in turn, and pg_class: nothing is lost, and nobody is cloned", async (life) => {
+      await life.bringUp();
+      await life.startWriting();
+      const listed = await life.sql(
+        await life.primary(),
+        "SELECT relname FROM pg_class WHERE relisshared AND relkind = 'r' ORDER BY 1",
+      );
+      const catalogs = [...listed.split("\n"), "pg_class"];
+      expect(catalogs).toContain("pg_database");
+      const clones = () =>
+        life.cluster.members.map((each) => life.countEvents(each, "supervisor.clone.started"));
+      const clonesBefore = clones();
+      for (const catalog of catalogs) {
+        const primary = await life.primary();
+        const epoch = (await life.now()).reign?.epoch ?? 0;
+        const standbys = await life.standbys();
+        await life.untilWritesGoOn();
+        // The switch sends the lock to the standbys, whatever the lock does to other sessions.
+        await leaveOpen(
+          life,
+          primary,
+          `LOCK TABLE pg_catalog.${catalog}; DO $$ BEGIN PERFORM pg_switch_wal(); END $$`,
+        );
+        for (const standby of standbys)
+          await life.until(`${standby.name} has the lock on ${catalog}`, () =>
+            isLocked(life, standby, catalog),
+          );
+        life.cluster.killPostmaster(primary);
+        await life.seen(
+          `writes go on after ${catalog}`,
+          (seen) => (seen.reign?.epoch ?? 0) > epoch && seen.isWritable,
+        );
+        await life.untilWhole();
+      }
+      await life.untilWritesGoOn();
+      await life.expectNothingLost();
+      expect(clones()).toEqual(clonesBefore);
+    });
+  },
+);
