@@ -53,9 +53,9 @@ export interface LocalStatus {
   /** What else decisions need to know of its data. Absent: nothing. */
   readonly data?: Pick<MemberStatus, "isRestored" | "foundRestore" | "reach" | "presence" | "upgrade">;
   /** As in `SupervisorReport`. */
-  readonly startProblem?: string;
+  readonly startProblem?: string | undefined;
   /** Why PostgreSQL has ended by itself, while it does not run again. Absent: it has not, or did not say. */
-  readonly lastWords?: string;
+  readonly fatal?: string;
   /** Null: not known. */
   readonly postgresMajor?: number | null;
   /** As in `MemberView`. */
@@ -126,7 +126,7 @@ export async function readLocalStatus(
   const isDown = postgres.kind === "stopped" || (postgres.kind === "starting" && supervisor.work === null);
   const fatal = isDown ? supervisor.lastExit?.fatal : undefined;
   return {
-    ...(fatal === undefined ? {} : { lastWords: `PostgreSQL has ended with ${fatal}` }),
+    ...(fatal === undefined ? {} : { fatal }),
     walUntilLsn: wantsWal && isStandby ? await walUntil(local) : null,
     ...(wantsLimits && postgres.kind === "standby" && postgres.isPaused === true
       ? { neededLimits: await neededLimits(local) }
@@ -322,7 +322,10 @@ async function readUnopened(
   }
   if (asked.kind === "unresponsive")
     return { postgres: asked, supervisor, replayingLsn: again?.replay?.segmentLsn ?? undefined };
-  return { postgres: { kind: "starting", detail, ...recoveryOf(again) }, supervisor };
+  const isWaiting =
+    again?.replay?.isWaiting === true && again.postmaster?.walReceiver?.status !== "streaming";
+  const stall = isWaiting ? ({ isWaitingForWal: true } as const) : {};
+  return { postgres: { kind: "starting", detail, ...recoveryOf(again), ...stall }, supervisor };
 }
 
 /** Adds what only the supervisor knows. */

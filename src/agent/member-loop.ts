@@ -60,6 +60,7 @@ import { endsServer, isFailoverStep, keyOf, mayOvertake, stepOf } from "./runnin
 import { HealthChecks } from "./status/health-checks.ts";
 import { witnessesOf } from "./status/outside-view.ts";
 import { UnopenedStandby } from "./status/unopened-standby.ts";
+import { TriedRemedies } from "./tried-remedies.ts";
 import { WakeableLoop } from "./wakeable-loop.ts";
 
 /** Fields of the member's status. One that is null or undefined is left out. */
@@ -140,6 +141,7 @@ export class MemberLoop {
   readonly #slot = new SlotWatch();
   readonly #replay = new ReplayWatch();
   readonly #failedStarts = new FailedStarts();
+  readonly #remedies = new TriedRemedies();
   readonly #backupClone = new BackupCloneWatch(() => this.#options.clock.nowMs());
   #isOutOfSpace = false;
   /** How often WAL was fetched from the archive since this member streamed last. */
@@ -216,8 +218,9 @@ export class MemberLoop {
     if (local !== null) {
       this.#unsubscribe.push(
         local.supervisor.onEvent((event) => {
-          const wasStarting =
-            this.#status?.postgres.kind === "starting" || this.#running?.plan.reason === "starting";
+          const postgres = this.#status?.postgres;
+          const isShut = postgres?.kind === "starting" || (postgres?.kind === "standby" && !isOpen(postgres));
+          const wasStarting = isShut || this.#running?.plan.reason === "starting";
           if (event.kind === "postmaster-exited") this.#down.noteStop(this.#options.clock.nowMs());
           this.#lastView = null;
           this.#failedStarts.note(event, wasStarting, this.#isOutOfSpace);
@@ -296,8 +299,10 @@ export class MemberLoop {
     const seen = local === null ? WITNESS : await readLocalStatus(local, watch, wanted);
     if (seen.postgres.kind !== "unknown") this.#fencingState = seen.promises;
     const postgres = this.streaming.note(seen.postgres, this.#options.clock.nowMs());
-    const status: LocalStatus = { ...seen, postgres, promises: this.#fencingState };
-    if (isOpen(status.postgres)) this.#failedStarts.forget();
+    if (isOpen(postgres)) this.#failedStarts.forget();
+    if (postgres.kind === "stopped") this.#failedStarts.noteEnd(seen.fatal);
+    const startProblem = seen.startProblem ?? this.#failedStarts.problem;
+    const status: LocalStatus = { ...seen, postgres, promises: this.#fencingState, startProblem };
     if (status.postgres.kind === "standby" && status.postgres.walReceiver?.status === "streaming")
       this.#fetches = 0;
     this.#isOutOfSpace = status.lacksWalRoom === true || status.disks.some(({ isFull }) => isFull);
@@ -347,6 +352,7 @@ export class MemberLoop {
       lacksWalRoom: status.lacksWalRoom === true,
       lacksLimits: lacksLimits(status, this.#checks?.told.limits),
       ...this.#failedStarts.seen,
+      triedRemedy: this.#remedies.seen(nowMs),
       ...this.#backupClone.seen(this.#running !== null),
       ...this.#cutOff.look(consensus.raft.leaderId !== null, status, nowMs),
       settingsHash: status.settingsHash,
@@ -364,6 +370,7 @@ export class MemberLoop {
     };
     this.#lastView = this.#replay.note(view, nowMs);
     const plan = decideMember(this.#lastView);
+    this.#remedies.noteLook(postgres, status.refusal !== undefined || view.refusal !== null);
     this.#upstream.note(view, consensus.state.reign, nowMs);
     this.#slot.note(view, nowMs);
     this.#backupClone.notePlan(plan);
@@ -462,7 +469,8 @@ export class MemberLoop {
       status.refusal,
     );
     const held = this.#retryLater.whyHeld(keyOf(plan), this.#options.clock.nowMs());
-    const lastWords = plan.reason === "starting" ? status.lastWords : undefined;
+    const hasLastWords = plan.reason === "starting" && status.fatal !== undefined;
+    const lastWords = hasLastWords ? `PostgreSQL has ended with ${status.fatal}` : undefined;
     const whyShut = status.postgres.kind === "standby" ? status.postgres.whyShut : undefined;
     const detail =
       this.#failure ??
@@ -614,6 +622,7 @@ export class MemberLoop {
         if (action.kind === "reload") this.#checks?.noteReload();
       }
       this.#failure = null;
+      this.#remedies.noteDone(plan, clock.nowMs());
       log.info("member.acted", {
         reason: plan.reason,
         actions: plan.actions.map(({ kind }) => kind).join(","),

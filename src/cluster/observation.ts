@@ -98,7 +98,7 @@ export interface MemberStatus {
   readonly databases?: DatabasesStatus;
   /** Parameters with a pending restart. Absent: none are known. */
   readonly pendingRestart?: readonly string[];
-  /** Why PostgreSQL does not start with the configured parameters. Absent: it starts, or has not tried. */
+  /** Why PostgreSQL does not start, or not with the configured parameters. Absent: it starts, or has not tried. */
   readonly startProblem?: string;
   /** Why the member cannot log in to PostgreSQL as superuser. Absent: it can, or that is unknown. */
   readonly entry?: EntryProblem;
@@ -407,6 +407,8 @@ export type PostgresStatus =
       readonly detail: string;
       /** Absent: unknown, or the server recovers from a crash with its own WAL. */
       readonly recovery?: Recovery;
+      /** It has replayed all that it has, and receives nothing. Absent: it works, or that is not known. */
+      readonly isWaitingForWal?: true;
     }
   /** The server accepted connections before, but does not answer now. */
   | { readonly kind: "unresponsive"; readonly detail: string }

@@ -22,7 +22,7 @@ import {
   upstreamOf,
 } from "./desired-settings.ts";
 import { awaitOperator, forkToKeep, keepData, ownDoubt } from "./failover/data-gate.ts";
-import { decideSickStandby } from "./failover/decide-sick.ts";
+import { commitsRestOn, decideSickStandby } from "./failover/decide-sick.ts";
 import {
   hasReignedBefore,
   mayHaveFollowedAlone,
@@ -46,6 +46,7 @@ import {
   restartStandby,
   stopSickStandby,
 } from "./members/planned-stops.ts";
+import { unlessSpent } from "./members/spent-remedy.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
 import { REASONS, type Reason } from "./reasons.ts";
 import { chooseUpstream } from "./replication/choose-upstream.ts";
@@ -72,7 +73,7 @@ type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
 
 export function decideMember(given: MemberView): Plan {
   const view = asFollower(given);
-  return withUpgradeWork(view, decideServer(view));
+  return withUpgradeWork(view, unlessSpent(decideServer(view), view.triedRemedy));
 }
 
 function decideServer(view: MemberView): Plan {
@@ -211,7 +212,8 @@ function decideMute(view: MemberView, detail: string): Plan {
   const isOther = view.state.reign !== null && view.state.reign.primaryId !== view.selfId;
   const hangs = view.unansweredMs !== null && view.unansweredMs >= MUTE_MS_MAX;
   // A delayed standby may wait at a commit whose lock keeps sessions out, and would after a restart, too.
-  if (!isOther || !hangs || delayInForce(view) !== null) return wait("not-answering", detail);
+  if (!isOther || !hangs || delayInForce(view) !== null || commitsRestOn(view))
+    return wait("not-answering", detail);
   return { ...act("not-answering", { kind: "stop", mode: "immediate" }), detail };
 }
 
@@ -292,7 +294,8 @@ function decideStart(view: MemberView): Plan {
   const isKept = awaitOperator(view, reign) !== null;
   if (!isKept && mayHinderFailover(view, reign)) return wait("waiting-for-primary");
   const isFollower = reign.primaryId !== view.selfId && reign.fence === null;
-  if (view.failedStarts >= FAILED_STARTS_MAX && isFollower && isPrimaryReady(view, reign)) {
+  const isBeyondRepair = view.isDamaged === true && view.failedStarts >= FAILED_STARTS_MAX;
+  if (isBeyondRepair && isFollower && isPrimaryReady(view, reign)) {
     const why = `${CLONE_REASONS.failedStarts} ${view.failedStarts} times while it started`;
     if (keepData(view, reign, why) === null) return decideClone(view, why);
   }
@@ -564,11 +567,11 @@ function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): 
   if (postgres.walReceiver?.status !== "streaming") {
     // If another member does not feed it, the primary comes next.
     if (upstreamId !== reign.primaryId) return wait("connecting", null, "soon");
+    // Each stream ends at once then, as if the primary refused it.
+    if (view.lacksWalRoom === true)
+      return wait("disk-full", "the disk with its WAL has no space for another segment", "soon");
     const lack = whatIsGone(view, reign);
-    if (lack !== null) return decideLack(view, reign, lack);
-    return view.lacksWalRoom === true
-      ? wait("disk-full", "the disk with its WAL has no space for another segment", "soon")
-      : wait("connecting", null, "soon");
+    return lack === null ? wait("connecting", null, "soon") : decideLack(view, reign, lack);
   }
   const isSettled = memberById(view.state, view.selfId)?.data === "ready";
   return view.hasAside && isSettled ? act("cleaning-up", { kind: "discard-aside" }) : wait("streaming");

@@ -7,6 +7,7 @@ import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { BackupAttempt, SeenBackups } from "../cluster/replication/backup-clone.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { LastingRefusal } from "../cluster/status/refusal.ts";
+import type { TriedRemedy } from "./members/spent-remedy.ts";
 
 export interface WalReach {
   /** The start of the first WAL segment that this standby lacks for its replay. */
@@ -84,6 +85,10 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly lacksWalRoom?: boolean;
   /** How often in a row PostgreSQL ended after it had read its data, before it accepted connections. */
   readonly failedStarts: number;
+  /** Its last words show that its data is at fault. Absent: they do not. */
+  readonly isDamaged?: boolean;
+  /** Absent or null: none since the server was healthy. */
+  readonly triedRemedy?: TriedRemedy | null;
   /** Hash of the settings in PostgreSQL's files. Null: unknown. */
   readonly settingsHash: string | null;
   /** Identifies the running server instance. Absent or null: none runs, or it is unknown. */

@@ -178,6 +178,8 @@ export const REASONS = {
   "fetching-wal": "WAL that the primary no longer has is fetched from the archive.",
   recloning: "The data cannot follow the primary, and is being cloned again.",
   starting: "PostgreSQL is starting.",
+  "remedy-failed":
+    "A restart or a clone has not helped twice. Find the cause in PostgreSQL's log; 'guacamole member restart' and 'guacamole member reinit' work at once.",
   "not-answering": "PostgreSQL runs, but does not answer.",
   pledging: "The old primary is being replaced: this standby stops receiving from it.",
   "replaying-own-wal":

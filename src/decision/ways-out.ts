@@ -80,7 +80,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
 };
 
 const NOBODY_TO_OFFER =
-  "Start one of the missing members, with its data. No other member can take over now, not even with a loss: 'guacamole status' shows what each one waits for, and one that replays its WAL needs only time. If no member with its own data is left, only a backup helps, or data that it names for 'guacamole restore adopt'.";
+  "Start one of the missing members, with its data. No other member can take over now, not even with a loss: 'guacamole status' shows what each one waits for. If no member with its own data is left, only a backup helps, or data that it names for 'guacamole restore adopt'.";
 
 /** @param hasOffer some member could be appointed with a loss. Otherwise the command for that is refused, so it is not named (F10). */
 export function wayOutOf(reason: Reason, hasOffer: boolean): string | null {

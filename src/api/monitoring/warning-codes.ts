@@ -103,7 +103,7 @@ export const STATUS_WARNINGS = {
   ),
   "start-refused": critical(
     "PostgreSQL does not start on a member.",
-    "`guacamole status` has its message. Correct the parameter (`guacamole config show`) or free space, then run `guacamole restart --pending-only`.",
+    "`guacamole status` has its message. Repair what it names, such as a missing directory or a full disk: PostgreSQL then starts by itself. After correcting a parameter (`guacamole config show`), run `guacamole restart --pending-only`.",
   ),
   "outside-preferred-zone": info(
     "The primary is not in its preferred zone.",

@@ -94,7 +94,7 @@ function wayToPrimary(snapshot: ClusterSnapshot): string | null {
     : `Let the standbys connect to ${primary.name}: the warning says why they cannot.`;
 }
 
-/** The usual way out stays: a server that waits for WAL which no other has looks the same. */
+/** The usual way out stays, for an operator who cannot wait. */
 function wayThroughRecovery(snapshot: ClusterSnapshot, usual: string | null): string | null {
   const names = snapshot.state.members
     .filter(({ id }) => !isUnreachable(snapshot, id) && isRecovering(statusOf(snapshot, id)))
@@ -103,11 +103,11 @@ function wayThroughRecovery(snapshot: ClusterSnapshot, usual: string | null): st
   return `Wait: PostgreSQL on ${names.join(", ")} is starting and replays its WAL. After a crash that can take long, and a restart only delays it. Otherwise: ${usual}`;
 }
 
-/** Not a replay that is delayed or held up: waiting does not end that. */
+/** Not a server that ends at each start or has run out of WAL, nor a replay that is delayed or held up: waiting does not end that. */
 function isRecovering(status: MemberStatus | null): boolean {
-  if (status === null || status.work !== null) return false;
+  if (status === null || status.work !== null || status.startProblem !== undefined) return false;
   const { postgres } = status;
-  if (postgres.kind !== "standby") return postgres.kind === "starting";
+  if (postgres.kind !== "standby") return postgres.kind === "starting" && postgres.isWaitingForWal !== true;
   const { isReplayingOwnWal, late, isPaused, isHeldUp } = postgres;
   return isReplayingOwnWal === true && late === undefined && isPaused !== true && isHeldUp !== true;
 }

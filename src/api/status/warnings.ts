@@ -6,6 +6,7 @@ import { expiresAtMs } from "../../cluster/roles/break-glass.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../../cluster/state.ts";
+import { ENDS_AT_START } from "../../cluster/status/start-failure.ts";
 import { describeForeignTimeline } from "../backup/describe-archive.ts";
 import { describeDamagedPages } from "../backup/describe-damaged-pages.ts";
 import { describeJobTroubles } from "../backup/describe-jobs.ts";
@@ -252,9 +253,12 @@ function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {
     const ofParameter = why.includes("postgresql.auto.conf")
       ? `Remove that line from the file on ${name}: PostgreSQL then starts by itself. If the primary has it too, run ALTER SYSTEM RESET there, or install its version of PostgreSQL on ${name}.`
       : "Correct the parameter ('guacamole config show'), then run 'guacamole restart --pending-only'.";
+    const ofHost = `Repair what the message names on ${name}: PostgreSQL then starts by itself. Only if its data is at fault, run 'guacamole member reinit ${name}'.`;
     const hint = lacksRoomToStart(status)
       ? `Enlarge the full disk of ${name}, or free space on it: PostgreSQL then starts by itself.`
-      : ofParameter;
+      : why.startsWith(ENDS_AT_START)
+        ? ofHost
+        : ofParameter;
     return [{ code: "start-refused", member: name, text: `${name}: ${why}.`, hint }];
   });
 }

@@ -1,5 +1,6 @@
 /** What is done about a server that runs and refuses new sessions (`cluster/status/refusal.ts`). */
 import type { MemberId } from "../../base/ids.ts";
+import { standbyNameOf } from "../../cluster/state.ts";
 import { isCuredByRestart, type LastingRefusal, REFUSAL_MS_MAX } from "../../cluster/status/refusal.ts";
 import { type ClusterView, heardStandby } from "../cluster-view.ts";
 import { delayInForce } from "../desired-settings.ts";
@@ -25,6 +26,20 @@ export function decideSickStandby(view: MemberView): Plan | null {
   if ((isPaused || isRisky) && !isNeeded) return null;
   const stop = { kind: "stop", mode: "fast", withinMs: SICK_STOP_MS_MAX } as const;
   return { ...act("restarting-sick", stop), detail: refusal.why };
+}
+
+/** The primary hears this standby's acknowledgements, whatever else fails there, and would wait without them. */
+export function commitsRestOn({ state, selfId, primary }: MemberView): boolean {
+  const theirs = primary?.isConnected === true ? primary.status.postgres : undefined;
+  if (state.reign?.fence !== null || theirs?.kind !== "primary") return false;
+  const { standbyIds, k } = state.reign.pendingCohort ?? state.reign.cohort;
+  const acknowledging = standbyIds.filter((id) =>
+    theirs.standbys.some(
+      (each) =>
+        each.name === standbyNameOf(state, id) && each.state === "streaming" && each.stuckMs === undefined,
+    ),
+  );
+  return acknowledging.includes(selfId) && acknowledging.length <= k;
 }
 
 /** Commits go on without this standby. Of those that have lost their sockets, the first in the list of members goes first. */

@@ -327,7 +327,8 @@ export class Invariants {
   /** It does not start, or it can neither follow the primary of that reign nor be rewound. One that left cannot be looked at. */
   #isOfNoUse({ postgres, supervisor }: Host, { epoch, timelines }: Cloning): boolean {
     const { promises, needsClone, failedStarts } = supervisor;
-    if (needsClone !== null || failedStarts >= FAILED_STARTS) return true;
+    const isDamaged = failedStarts >= FAILED_STARTS && postgres.fatal?.includes("does not exist") !== true;
+    if (needsClone !== null || isDamaged) return true;
     const primaryId = this.#appointments.find((each) => each.epoch === epoch)?.memberId;
     const primary = this.#world.hosts.find(({ id }) => id === primaryId)?.postgres;
     if (primary === undefined || postgres.wal.length < primary.walFrom) return true;

@@ -136,6 +136,8 @@ export class ModelPostgres {
   #openedServer = 0;
   /** Its host lacks the locale of a database. */
   lacksLocale = false;
+  /** Why it has ended by itself. Null: it has not, or did not say. */
+  fatal: string | null = null;
   /** Nothing can be written. */
   isDiskStuck = false;
   /** It ended as a primary, and its last record is the checkpoint that it ended with. */
@@ -238,6 +240,7 @@ export class ModelPostgres {
     if (this.kind !== "stopped" || this.isDiskStuck) return false;
     this.kind = "standby";
     this.isShutDownInRecovery = false;
+    this.fatal = null;
     this.server += 1;
     this.hasStandbySignal = true;
     this.effective = settings;
@@ -651,6 +654,7 @@ export class ModelPostgres {
       const next = upstream.ancestors[at + 1]?.timeline ?? upstream.timeline;
       // `checkTimeLineSwitch()` in xlogrecovery.c: what it needs lies on a timeline that is left here, and the server ends (PANIC).
       if (this.consistentAt !== null && next > this.consistentAt.timeline) {
+        this.fatal = "PANIC: unexpected timeline ID, before reaching minimum recovery point";
         this.crash();
         return;
       }

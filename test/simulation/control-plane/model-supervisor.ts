@@ -118,6 +118,8 @@ export class ModelSupervisor {
   otherVolume: "noticed" | "unnoticed" | null = null;
   /** So many starts to come fail. */
   failingStarts = 0;
+  /** They do because of its host, not because of its data. */
+  lacksDirectory = false;
   /** So often the server ended since its member last saw it take connections. */
   failedStarts = 0;
   /** The next rewind breaks off in the middle. */
@@ -302,7 +304,7 @@ export class ModelSupervisor {
   look(isStarting?: true): SupervisorReport {
     const { settings, stampMs } = this;
     const { kind, isFrozen, isRunning, server, hasStandbySignal, ancestors, newestHistory } = this.#postgres;
-    const { timeline, timelineMark } = this.#postgres;
+    const { timeline, timelineMark, fatal } = this.#postgres;
     if (this.promises.walEpoch > 0 && this.promises.dataId === undefined)
       this.promises = { ...this.promises, dataId: this.#world.newDataId() };
     const isInUse = kind === "primary" || (isRunning && settings !== null && receivesWal(settings));
@@ -340,7 +342,7 @@ export class ModelSupervisor {
       ancestors,
       ancestorsOf: newestHistory as TimelineId,
       ...(isOfNewest ? { timelineMark } : {}),
-      lastExit: null,
+      lastExit: fatal === null ? null : { code: 1, signal: null, logTail: fatal, fatal },
       hasAside: this.aside !== null,
       ...(this.isRestored ? { isRestored: true, foundRestore: FOUND } : {}),
     };
@@ -555,6 +557,8 @@ export class ModelSupervisor {
     if (this.failingStarts > 0 || this.#postgres.isDiskStuck) {
       this.failingStarts = Math.max(0, this.failingStarts - 1);
       this.failedStarts += 1;
+      const isOfHost = this.lacksDirectory || this.#postgres.isDiskStuck;
+      this.#postgres.fatal = isOfHost ? 'FATAL: directory "/disk" does not exist' : "PANIC: invalid page";
       return "ended-while-starting";
     }
     if (!this.#postgres.start(settings)) return "refused";

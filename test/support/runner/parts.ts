@@ -204,7 +204,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       },
       ...e2e("replication-slots", "paused-subscriptions"),
     ],
-    e2e("upstreams", "random-declarations", "delayed-standby"),
+    e2e("upstreams", "random-declarations", "delayed-standby", "failing-starts"),
   ],
   takeovers: lives(
     ...["former-start", "existing-replication", "takeover-plan"],

@@ -435,7 +435,7 @@ const table: readonly (readonly [string, MemberView, string])[] = [
   ],
   [
     "clones after PostgreSQL failed to start again and again",
-    view(STOPPED, m3Reigns, { ...after, failedStarts: 10 }),
+    view(STOPPED, m3Reigns, { ...after, failedStarts: 10, isDamaged: true }),
     "recloning: clone m3 replacing",
   ],
   [

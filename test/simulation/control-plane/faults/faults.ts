@@ -461,6 +461,7 @@ export class Faults {
       return;
     }
     supervisor.failingStarts = 1 + chance.below(14);
+    supervisor.lacksDirectory = supervisor.failingStarts % 2 === 0;
     this.#world.note(`${name}'s next ${supervisor.failingStarts} starts fail`);
   }
 }

@@ -130,6 +130,7 @@ describe("data that somebody restored by hand", () => {
       ...found,
       postgres: stopped,
       failedStarts: 20,
+      isDamaged: true,
     });
     expect(plan).toMatchObject({
       reason: "starting",

@@ -262,6 +262,7 @@ describe("the gate", () => {
       postgres: STOPPED,
       reach: at(80),
       failedStarts: 20,
+      isDamaged: true,
       promises: promises({ dataId: "own" }),
     };
     expect(plan(noting(), extra).actions).toMatchObject([
@@ -279,7 +280,7 @@ describe("the gate", () => {
     expect(plan(joining, { postgres: STOPPED }).actions).toEqual([]);
     const joined = noting({ data: "none" }, { reign: NEXT, spec: delayed });
     expect(plan(joined, forked(100)).reason).toBe("delayed-data-kept");
-    expect(plan(state, { postgres: STOPPED, failedStarts: 20 }).reason).toBe("starting");
+    expect(plan(state, { postgres: STOPPED, failedStarts: 20, isDamaged: true }).reason).toBe("starting");
     expect(plan(state, { postgres: STOPPED, needsClone: "a rewind failed" }).reason).toBe("recloning");
     expect(plan(noting({ data: "replace" }, { reign: NEXT, spec: delayed }), alien).reason).toBe("recloning");
   });

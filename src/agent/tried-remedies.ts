@@ -1,0 +1,24 @@
+import { isOpen, type PostgresStatus } from "../cluster/observation.ts";
+import { remedyOf, type TriedRemedy } from "../decision/members/spent-remedy.ts";
+import type { Plan } from "../decision/plan.ts";
+
+/** Counts how often in a row the member has carried out the same remedy. */
+export class TriedRemedies {
+  #last: { readonly name: string; readonly count: number; readonly atMs: number } | null = null;
+
+  seen(nowMs: number): TriedRemedy | null {
+    return this.#last && { name: this.#last.name, count: this.#last.count, agoMs: nowMs - this.#last.atMs };
+  }
+
+  noteDone(plan: Plan, atMs: number): void {
+    const name = remedyOf(plan);
+    if (name !== null)
+      this.#last = { name, count: (this.#last?.name === name ? this.#last.count : 0) + 1, atMs };
+  }
+
+  /** A server that serves or streams was cured, also if the trouble comes back. */
+  noteLook(postgres: PostgresStatus, isRefusing: boolean): void {
+    const isFed = postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming";
+    if (isOpen(postgres) && isFed && !isRefusing) this.#last = null;
+  }
+}

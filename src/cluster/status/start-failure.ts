@@ -1,0 +1,20 @@
+/**
+ * Why PostgreSQL ends at each start, by its last words. Only they can show that other data would help: whatever else they say, or a log in
+ * another language or place, may be a fault of the host, which a clone would meet again hours later.
+ */
+
+/** Begins the `startProblem` of a server that has read its data. */
+export const ENDS_AT_START = "PostgreSQL ends at each start";
+
+/** The messages of the C library, and of a tablespace without its directory. */
+const OF_HOST =
+  /No such file|does not exist|No space|quota|Permission denied|not permitted|Input\/output|Read-only file|Too many open|allocate memory|Stale file/;
+
+/** A recovery panics where WAL and pages contradict each other. The others are errors about the same. */
+const OF_DATA =
+  /^PANIC|invalid page|checkpoint record|redo location|timeline|WAL ends before|incorrect checksum|invalid data|invalid magic|corrupt|read only \d+ of|read too few bytes/;
+
+/** @param fatal the line of PostgreSQL's log that says why it ended. */
+export function showsDamage(fatal: string): boolean {
+  return OF_DATA.test(fatal) && !OF_HOST.test(fatal);
+}
