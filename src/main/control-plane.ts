@@ -232,6 +232,7 @@ async function startLoops(
     sealState: () => sealForBackup(consensus, clock, log),
     supervisor,
     probe: local?.probe ?? null,
+    postgres: () => memberLoop.status?.postgres,
     unloggedTables:
       local === null
         ? null

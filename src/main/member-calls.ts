@@ -21,6 +21,7 @@ import {
   type RequestOf,
 } from "../cluster/host-calls.ts";
 import type { SupportFile, SupportFileName } from "../cluster/monitoring/support-files.ts";
+import { isOpen, type PostgresStatus } from "../cluster/observation.ts";
 import { judgeSource } from "../cluster/site/judge-source.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { HostSurvey } from "../cluster/status/host-survey.ts";
@@ -37,6 +38,8 @@ export interface CalledMember {
   readonly state: () => ClusterState;
   readonly supervisor: SupervisorLink | null;
   readonly probe: Probe | null;
+  /** As of the member's last look. */
+  readonly postgres: () => PostgresStatus | undefined;
   readonly unloggedTables: ((deadlineMs: number) => Promise<UnloggedTables>) | null;
   readonly ownSettings: (() => OwnSettings) | null;
   readonly catalogLoop: CatalogLoop | null;
@@ -134,7 +137,10 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     return { ...look, ...judgeSource(state, source, look.primary, sourceFacts) };
   },
   "wal-end": async (called, _request, deadlineMs) => {
-    const seen = await called.probe?.look(deadlineMs / 2);
+    const last = called.postgres();
+    // SQL is fresher, where there is a session.
+    const asked = last?.kind === "standby" && !isOpen(last) ? last : await called.probe?.look(deadlineMs / 2);
+    const seen = asked?.kind === "closed" ? last : asked;
     if (seen?.kind !== "standby" || seen.isReplayingOwnWal === true) return null;
     const end = { timeline: seen.timeline, lsn: seen.receivedLsn };
     const { isShutdown } = await askSupervisor(called, { kind: "read-last-record", ...end }, deadlineMs / 2);

@@ -9,7 +9,11 @@ export const MANY_SAVEPOINTS = `DO $$ BEGIN FOR n IN 1..100 LOOP
 END LOOP; END $$`;
 
 /** Resolves once the statement is through. @returns the process id of its backend. */
-export async function leaveOpen(life: ClusterLife, member: LocalMember, statement: string): Promise<number> {
+export async function leaveOpen(
+  life: ClusterLife,
+  member: Pick<LocalMember, "socketDirectory" | "postgresPort">,
+  statement: string,
+): Promise<number> {
   const place = `host=${member.socketDirectory} port=${member.postgresPort} user=postgres dbname=postgres`;
   const psql = Bun.spawn([join(life.binDirectory, "psql"), "-XAtq", "-v", "ON_ERROR_STOP=1", place], {
     stdin: "pipe",

@@ -284,7 +284,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 
   sites: lives("handover", "operated-follower", "pooled-sites", "after-handover"),
 
-  sources: lives("follow-plain", "follow-patroni", "follow-least"),
+  sources: lives("follow-plain", "follow-patroni", "follow-least", "unopened-head"),
 
   "major-upgrade": lives("major-upgrade", "upgrade-crashes", "upgrade-layouts"),
 

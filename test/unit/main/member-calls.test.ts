@@ -23,6 +23,7 @@ const witness: CalledMember = {
     throw new Error("a witness answers these calls without the state");
   },
   sealState: async () => ({}),
+  postgres: () => undefined,
   supportFile: async (name) => ({ name, state: "none", text: "", note: null }),
   survey: async () => ({ disks: [], heardIds: [] }),
 };
