@@ -53,7 +53,9 @@ describeStory(
         async () => plain.sql(one, `SELECT bool_or(flush_lsn >= '${lsn}') FROM pg_stat_replication`) === "t",
       );
       await life.source.cluster.killEverything(one);
-      const { token } = JSON.parse(await life.command("site", "promote", "--dry-run", "--output", "json"));
+      const { token } = JSON.parse(
+        (await life.run("site", "promote", "--dry-run", "--output", "json")).stdout,
+      );
       await life.succeed("site", "promote", "--accept-loss", token);
       await life.untilWhole();
       expect(await life.hasNote(await life.primary(), "last")).toBe(true);
