@@ -188,7 +188,8 @@ export class ModelPostgres {
 
   /** What keeps sessions out of a standby until it replays a record of a later time. */
   get shutBy(): LongTransaction["kind"] | null {
-    const last = this.kind === "standby" ? this.wal[this.replay.at - 1] : undefined;
+    const isConsistent = this.kind === "standby" && this.consistentAt === null && this.replay.isOpen;
+    const last = isConsistent ? this.wal[this.replay.at - 1] : undefined;
     const kind = (last === undefined ? undefined : during.get(last)) ?? null;
     return kind === "savepoints" && this.#openedServer === this.server ? null : kind;
   }
