@@ -465,7 +465,8 @@ function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus
   const isPrepared =
     settings.synchronousStandbyNames === null || isConfigured(view, standbySettings(view, null));
   // Without a session there is no checkpoint, but a server that starts with the rule needs none.
-  if (!isPrepared && postgres.whyShut !== undefined) return restartWith(reign, settings);
+  const isShut = postgres.whyShut !== undefined && postgres.isPromoting !== true;
+  if (!isPrepared && isShut) return restartWith(reign, settings);
   const prepare: readonly Action[] = isPrepared
     ? [configure, reload]
     : [configure, reload, { kind: "checkpoint" }];
