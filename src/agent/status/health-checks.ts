@@ -11,6 +11,7 @@ import {
   type PostgresStatus,
   type PostmasterState,
   type StandbyStatus,
+  servedAs,
 } from "../../cluster/observation.ts";
 import type { CheckResult } from "../../cluster/probed-server.ts";
 import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
@@ -40,6 +41,7 @@ export class HealthChecks {
   readonly #clock: Clock;
   readonly #onNews: () => void;
   #isAsking = false;
+  #wasUp = false;
   #consideredAtMs = Number.POSITIVE_INFINITY;
   #askedAtMs = Number.NEGATIVE_INFINITY;
   #connectionFailingSinceMs: number | null = null;
@@ -103,15 +105,20 @@ export class HealthChecks {
    * @param seen a refusal that the look has shown.
    */
   consider(
-    postgres: PostgresStatus,
+    looked: PostgresStatus,
     postmasterState: PostmasterState | null,
-    instance: string | null = null,
+    named: string | null = null,
     seen: Refusal | null = null,
   ): Checks {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#consideredAtMs > PAUSED_MS) this.#countAnew(nowMs);
     this.#consideredAtMs = nowMs;
-    const isUp = isOpen(postgres) || postgres.kind === "unresponsive";
+    // What silences the supervisor, such as a disk, may have stopped PostgreSQL too. So the server that it named last is still asked.
+    const isAlone = looked.kind === "unknown";
+    const postgres = servedAs(looked);
+    const instance = isAlone ? this.#instance : named;
+    const isUp = isOpen(postgres) || postgres.kind === "unresponsive" || (isAlone && this.#wasUp);
+    this.#wasUp = isUp;
     this.#stoppedSinceMs = postmasterState === "stopped" ? (this.#stoppedSinceMs ?? nowMs) : null;
     if (!isUp || instance !== this.#instance) this.#forget();
     if (instance !== this.#instance) this.#refusing = null;

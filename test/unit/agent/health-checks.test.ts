@@ -162,3 +162,23 @@ test("replay is stuck once a whole record has waited, wherever later WAL ends", 
   expect([isStuck(61_000, endOfPage + 8), isStuck(80_000, 2 * endOfPage)]).toEqual([false, true]);
   expect(isStuck(81_000, 2 * endOfPage + 8, { isPaused: true })).toBe(false);
 });
+
+test("HealthChecks goes on asking, and counting, while the supervisor does not answer", async () => {
+  const { checks, at, answer, roles } = checked();
+  checks.consider(PRIMARY, "running", "1-1");
+  await answer({ ...WORKS, write: "failed" });
+  at(2_000);
+  const alone = { kind: "unknown", detail: "no answer" } as const;
+  expect(checks.consider({ ...alone, bySql: PRIMARY }, null).writeFailingMs).toBe(2_000);
+  await answer({ ...WORKS, connection: "failed" });
+  at(4_000);
+  expect(checks.consider(alone, null).connectionFailingMs).toBe(2_000);
+  expect(roles).toEqual([true, true, false]);
+});
+
+test("HealthChecks does not ask a server that did not run when the supervisor fell silent", () => {
+  const { checks, asked } = checked();
+  checks.consider({ kind: "absent" }, null);
+  expect(checks.consider({ kind: "unknown", detail: "no answer" }, null)).toEqual(NOTHING);
+  expect(asked()).toBe(0);
+});
