@@ -36,7 +36,7 @@ SEEDS ?= 100
 COMPILE = $(BUN) build --compile --minify-syntax --minify-whitespace --bytecode --format=esm --splitting --sourcemap \
   --no-compile-autoload-dotenv --no-compile-autoload-bunfig --compile-exec-argv=--use-system-ca \
   --define GUACAMOLE_VERSION='"$(VERSION)"' --define GUACAMOLE_COMMIT='"$(COMMIT)"' \
-  src/main/main.ts src/main/raft-worker.ts
+  src/main/main.ts src/main/raft-worker.ts src/main/disk-worker.ts
 # What executables for arm64 are made of.
 ARM64_BUN := $(TOOLS)/arm64/package/bin/bun
 # Before its release a version has the number of its commits, so that each build replaces the one before.

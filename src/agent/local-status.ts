@@ -115,11 +115,11 @@ export async function readLocalStatus(
 ): Promise<LocalStatus> {
   const { wantsWal = false, wantsLimits = false } = options;
   const first = await askSupervisor(local);
-  if (typeof first === "string") return unknown(first, await readBySql(local, watch));
+  if (typeof first === "string") return unknown(first, local, watch);
   const seen = await readPostgres(local, first, watch, options);
   const { supervisor } = seen;
   const end = await readEnd(local, seen);
-  if (typeof end === "string") return unknown(end, await readBySql(local, watch));
+  if (typeof end === "string") return unknown(end, local, watch);
   const { postgres, reach } = end;
   options.unopened?.note(postgres, instanceOf(supervisor));
   const isStandby = postgres.kind === "standby" || (postgres.kind === "starting" && supervisor.work === null);
@@ -433,6 +433,12 @@ export const NOTHING_SEEN: Omit<LocalStatus, "postgres"> = {
   stampMs: null,
 };
 
-function unknown(detail: string, bySql: StandbyStatus | PrimaryStatus | null): LocalStatus {
-  return { ...NOTHING_SEEN, postgres: { kind: "unknown", detail, ...(bySql === null ? {} : { bySql }) } };
+async function unknown(detail: string, local: LocalPostgres, watch: WatchPrimary): Promise<LocalStatus> {
+  const disks = local.supervisor.stalledDisks ?? [];
+  const bySql = await readBySql(local, watch);
+  return {
+    ...NOTHING_SEEN,
+    disks,
+    postgres: { kind: "unknown", detail, ...(bySql === null ? {} : { bySql }) },
+  };
 }

@@ -3,6 +3,7 @@
 import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import type { HooksStatus } from "../cluster/failover/hooks-status.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
+import type { DiskStatus } from "../cluster/observation.ts";
 import type { CheckQuestion, CheckResult, ProbedStatus } from "../cluster/probed-server.ts";
 import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import type { ReplicationReport } from "../cluster/replication/logical-replication.ts";
@@ -31,6 +32,8 @@ export interface SupervisorPort {
   /** Resolves with the supervisor's answer; rejects if it cannot be reached or the deadline passes. */
   request(request: SupervisorRequest, deadlineMs: number): Promise<SupervisorResponse>;
   onEvent(listener: (event: SupervisorEvent) => void): () => void;
+  /** What the supervisor said of its disks in place of the last look, which waited for one of them. Empty or absent: it did not. */
+  readonly stalledDisks?: readonly DiskStatus[];
 }
 
 /** The SQL connection to the local PostgreSQL. */

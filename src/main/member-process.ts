@@ -24,7 +24,7 @@ import { closeKeyToGroup, storeKeyPathOf } from "../store/store-key.ts";
 import { STAND_IN_VARIABLE } from "../supervisor/process/member-guard.ts";
 import { NextRelease } from "../supervisor/process/next-release.ts";
 import { ConnectionLimit } from "../supervisor/status/connection-limit.ts";
-import { openingFor } from "../supervisor/status/shared-port.ts";
+import { openingFor } from "../supervisor/status/opening-for.ts";
 import { apiPorts } from "./api-ports.ts";
 import { FromBackup } from "./backup/from-backup.ts";
 import { jobPlanner } from "./backup/plan-job.ts";

@@ -9,9 +9,10 @@ import { loadMemberConfig } from "./config/config-file.ts";
 import { CannotStart } from "./member-options.ts";
 import { MemberProcess } from "./member-process.ts";
 import { rememberingLog } from "./monitoring/recent-log.ts";
+import { openLog } from "./process/open-log.ts";
 import { ServiceManager } from "./process/service-manager.ts";
 import { systemClock } from "./process/system-clock.ts";
-import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, interrupted, openLog, selfCommand } from "./this-process.ts";
+import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, interrupted, selfCommand } from "./this-process.ts";
 import { RELEASE, VERSION } from "./version.ts";
 
 /** @returns the exit code. */

@@ -6,15 +6,7 @@ import { installationOf } from "../postgres/versions.ts";
 import { parseWatchdogMode, WATCHDOG_MODES } from "../supervisor/failover/watchdog.ts";
 import { runSupervisor } from "../supervisor/supervise.ts";
 import { systemClock } from "./process/system-clock.ts";
-import {
-  EXIT_FAILED,
-  EXIT_OK,
-  EXIT_USAGE,
-  fail,
-  openLog,
-  rehearsalCommand,
-  shutdownSignal,
-} from "./this-process.ts";
+import { EXIT_FAILED, EXIT_OK, EXIT_USAGE, fail, rehearsalCommand, shutdownSignal } from "./this-process.ts";
 import { RELEASE } from "./version.ts";
 
 /** @returns the exit code. */
@@ -37,7 +29,7 @@ export async function supervise({
       binDirectory: installation.value.binDirectory,
       socketPath,
       clock: systemClock,
-      log: openLog({ supervisor: dataDir }),
+      diskThread: new URL("./disk-worker.ts", import.meta.url).href,
       shutdown: shutdownSignal,
       isContainer: isContainer || process.pid === 1,
       stopMs: stopSeconds * 1_000,

@@ -9,7 +9,7 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { OwnTls, OwnTlsInUse } from "../cluster/identity/own-tls.ts";
-import type { SupervisorStatus } from "../cluster/observation.ts";
+import type { DiskStatus, SupervisorStatus } from "../cluster/observation.ts";
 import type { HealthNotice, HealthPlace } from "../cluster/status/health-notice.ts";
 import { processStartTicks } from "../supervisor/process/process-table.ts";
 import {
@@ -64,6 +64,7 @@ export class SupervisorLink implements SupervisorPort {
   #own: OwnTls = {};
   #takenOwn = "{}";
   #knowsSites = false;
+  #stalledDisks: readonly DiskStatus[] = [];
   #ownInUse: OwnTlsInUse | null | undefined = null;
   /** What the supervisor was last asked to answer for. */
   #shared: { readonly client: SupervisorClient; readonly key: string; isTaken: boolean } | null = null;
@@ -79,15 +80,21 @@ export class SupervisorLink implements SupervisorPort {
   }
 
   async request(request: SupervisorRequest, deadlineMs: number): Promise<SupervisorResponse> {
+    if (request.kind === "look") this.#stalledDisks = [];
     const client = this.#client ?? (await this.#connected());
     // It would take the server for a member.
     if (!this.#knowsSites && isAboutOutside(request))
       return { ok: false, code: "unavailable", message: KNOWS_NO_SITES };
     const response = await client.request(request, deadlineMs);
+    if (!response.ok && response.disks !== undefined) this.#stalledDisks = response.disks;
     if (!response.ok) return response;
     this.#release.saw(response.look);
     this.#ownInUse = response.look.ownTls;
     return response;
+  }
+
+  get stalledDisks(): readonly DiskStatus[] {
+    return this.#stalledDisks;
   }
 
   /** Null: none has answered yet. */

@@ -1,9 +1,6 @@
 /** This process as its commands see it: its terminal, the request to end, and the command that starts it again. */
 import { join } from "node:path";
-import type { Log } from "../base/log.ts";
-import { plainValue } from "../base/plain-text.ts";
 import { processTerminal } from "../cli/program/terminal.ts";
-import { type LogFormat, type LogLevel, processLog } from "./process/process-log.ts";
 
 export const EXIT_OK = 0;
 export const EXIT_USAGE = 2;
@@ -42,20 +39,6 @@ export const REHEARSAL_JOB = "rehearsal-job";
 /** Starts this very build, even after an upgrade has replaced its file. */
 export function rehearsalCommand(): readonly string[] {
   return [...(Bun.isStandaloneExecutable ? ["/proc/self/exe"] : selfCommand()), REHEARSAL_JOB];
-}
-
-/** This process's log, as GUACAMOLE_LOG_LEVEL and GUACAMOLE_LOG_FORMAT want it. @param bound fields of every line. */
-export function openLog(bound: Readonly<Record<string, unknown>>): Log {
-  return processLog(logLevel(), logFormat(), bound);
-}
-
-function logLevel(): LogLevel {
-  const wanted = plainValue(process.env["GUACAMOLE_LOG_LEVEL"] ?? "");
-  return wanted === "debug" || wanted === "warn" || wanted === "error" ? wanted : "info";
-}
-
-function logFormat(): LogFormat {
-  return plainValue(process.env["GUACAMOLE_LOG_FORMAT"] ?? "") === "text" ? "text" : "json";
 }
 
 /** Prints the message on standard error. @returns the exit code, for the caller to return */

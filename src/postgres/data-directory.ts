@@ -5,6 +5,7 @@ import { parseJson } from "../base/nesting.ts";
 import type { Marker } from "../cluster/failover/noted-data.ts";
 import { removeDurably } from "../disk/durable-file.ts";
 import { isMountPoint } from "../disk/mount-point.ts";
+import { MARKER } from "./data-conventions.ts";
 import { writeDataFile } from "./data-files.ts";
 import { type DirectoryId, directoryId } from "./own-processes.ts";
 
@@ -23,9 +24,6 @@ export type DirectoryContents =
       readonly systemIdentifier?: string;
     }
   | { readonly kind: "ours"; readonly clusterId: ClusterId };
-
-/** In the data directory, so that it is copied and moved with the data. */
-export const MARKER = "guacamole.json";
 
 /** Looks only at the files. `major` is that of the programs: data of another major version is not touched. */
 export function inspectDataDirectory(dataDirectory: string, major: number): DirectoryContents {

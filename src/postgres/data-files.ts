@@ -2,18 +2,12 @@
  * The mode of what guacamole writes into a data directory. As in PostgreSQL, the group may read a file if it may read the directory
  * (`initdb --allow-group-access`): a backup by a user of the group fails at the first file that is closed to it.
  */
-import { chmodSync, mkdirSync, type Stats, statSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { type Contents, writeDurably } from "../disk/durable-file.ts";
+import { fileModeIn, GROUP_READS, OWNER_ONLY } from "./data-conventions.ts";
 
-const OWNER_ONLY = 0o600;
-const GROUP_READS = 0o040;
 const OTHERS_READ = 0o004;
-
-/** For a file in this directory. */
-export function fileModeIn(directory: Pick<Stats, "mode">): number {
-  return OWNER_ONLY | (directory.mode & GROUP_READS);
-}
 
 /**
  * Writes durably.

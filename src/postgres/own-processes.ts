@@ -95,6 +95,15 @@ export function postgresChildrenOf({ pid, directory }: OwnProcess): readonly Own
   return (children.match(/\d+/g) ?? []).flatMap((child) => postgresIn(directory, Number(child)) ?? []);
 }
 
+/** The children of a process, by the process table alone: no disk is asked. None if it has ended. */
+export function childrenOf({ pid, startTicks }: StartedProcess): readonly StartedProcess[] {
+  if (childOf(pid)?.startTicks !== startTicks) return [];
+  return allProcesses().flatMap((each) => {
+    const stat = processStat(each);
+    return stat !== null && Number(stat[1]) === pid ? [{ pid: each, startTicks: startTicksIn(stat) }] : [];
+  });
+}
+
 /** Whether a process of this group works in the directory. The group's leader may have ended. */
 export function hasGroupIn(directory: DirectoryId, group: number): boolean {
   return allProcesses().some(

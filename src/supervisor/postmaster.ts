@@ -21,6 +21,7 @@ import {
   type OwnProcess,
   postgresChildrenOf,
   postgresIn,
+  type StartedProcess,
   signalOwn,
   workingDirectoryOf,
 } from "../postgres/own-processes.ts";
@@ -30,6 +31,7 @@ import { giveOrdinaryPriority, serverEnvironment } from "../postgres/program.ts"
 import { lostSocket } from "./lost-socket.ts";
 import { onProcessEnd } from "./process/process-end.ts";
 import { parentOf, processState, processTitle } from "./process/process-table.ts";
+import { IMMEDIATE_DEADLINE_MS } from "./socket/protocol.ts";
 
 export interface RunningPostmaster {
   readonly pid: number;
@@ -60,6 +62,8 @@ export interface PostmasterOptions {
   readonly logFile: string;
   readonly clock: Clock;
   readonly log: Log;
+  /** Told of a start before any file is touched, and of an end together with `onExited`. */
+  readonly onServer?: (server: StartedProcess | null) => void;
   readonly onStarted: (postmaster: RunningPostmaster) => void;
   readonly onExited: (exit: PostmasterExit) => void;
 }
@@ -73,8 +77,6 @@ const SENDERS_LOOK_MS = 150;
 const SENDERS_GRACE_MS = 400;
 /** From spawn to sockets bound; PostgreSQL needs some 20 ms. */
 const START_DEADLINE_MS = 10_000;
-/** PostgreSQL itself kills its children five seconds into an immediate shutdown. */
-const IMMEDIATE_DEADLINE_MS = 6_000;
 const KILL_DEADLINE_MS = 10_000;
 const LOG_TAIL_BYTES = 4096;
 /** Modes with which PostgreSQL does not start: its group may only read, and others may do nothing. */
@@ -340,6 +342,7 @@ export class Postmaster {
     this.#running = { ...postmaster, ended: Promise.withResolvers<void>() };
     this.#isStopping = false;
     this.#isReloadOwed = false;
+    this.#options.onServer?.(postmaster.own);
     this.#options.onStarted(postmaster);
   }
 
@@ -350,6 +353,7 @@ export class Postmaster {
     this.#running = null;
     const isBeforeData = !hasReachedData(this.#options.dataDirectory);
     const logTail = this.#logTail();
+    this.#options.onServer?.(null);
     this.#options.onExited({ code, signal, logTail, wasStopped: this.#isStopping, isBeforeData });
     running.ended.resolve();
   }

@@ -260,3 +260,8 @@ export class StateLock {
     this.#file = null;
   }
 }
+
+/** The default socket of a data directory's supervisor. */
+export function defaultSocketPath(dataDirectory: string): string {
+  return statePaths(dataDirectory).socketFile;
+}

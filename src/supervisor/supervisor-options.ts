@@ -2,6 +2,9 @@
 
 import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
+import type { DiskStatus } from "../cluster/observation.ts";
+import type { StartedProcess } from "../postgres/own-processes.ts";
+import type { Lease } from "./failover/lease.ts";
 import type { Watchdog } from "./failover/watchdog.ts";
 import type { HostTime } from "./process/host-time.ts";
 import type { MemberGuard } from "./process/member-guard.ts";
@@ -20,6 +23,12 @@ export interface SupervisorOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly onEvent: (event: SupervisorEvent) => void;
+  /** The thread that waits for no disk. It tests them, and ends PostgreSQL if this one cannot (`DiskNews`). */
+  readonly front: {
+    readonly disks: () => readonly DiskStatus[];
+    readonly onServer: (server: StartedProcess | null) => void;
+    readonly onLease: (lease: Lease | null) => void;
+  };
   readonly hostTime: HostTime;
   readonly watchdog: Watchdog;
   /** Null in a container: the member's process is not to be seen from here. */

@@ -28,13 +28,14 @@ import {
 } from "./failover/fencing-state.ts";
 import { LeaseKeeper } from "./failover/lease-keeper.ts";
 import { PromotionMark } from "./failover/promotion-mark.ts";
+import type { DiskFacts } from "./front/thread-protocol.ts";
 import { AccessRules } from "./hba/access-rules.ts";
 import { LocalData } from "./local-data.ts";
 import { Upgrading } from "./major/upgrading.ts";
 import { PoolerKeeper } from "./pooler/pooler-keeper.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
 import { LogRotation } from "./process/log-rotation.ts";
-import { parentOf, processState } from "./process/process-table.ts";
+import { processState } from "./process/process-table.ts";
 import type { Programs } from "./programs.ts";
 import { Cloning } from "./replication/cloning.ts";
 import { Rewinding } from "./replication/rewinding.ts";
@@ -49,10 +50,8 @@ import { notRunning, RequestRefused, refuseIf, refuseSuperseded } from "./socket
 import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
-import { DiskWatch } from "./status/disk-watch.ts";
 import { reportData } from "./status/report-data.ts";
 import { reportPostmaster } from "./status/report-postmaster.ts";
-import type { KnownAlone } from "./status/view-alone.ts";
 import type { SupervisorOptions } from "./supervisor-options.ts";
 import { ExistingData } from "./takeover/existing-data.ts";
 
@@ -62,8 +61,6 @@ export type SupervisorWork = Exclude<
   { kind: "hand-over" | "list-shared-ports" | "share-health" }
 >;
 
-/** A disk that hangs does not hold up the end of this process for longer. */
-const DISKS_STOP_MS = 500;
 const GUARD_TICK_MS = 20;
 const LOG_BYTES_MAX = 16 * 1024 * 1024;
 /** How long an immediate stop may take before it becomes a kill, where a pledge waits for it. */
@@ -103,7 +100,6 @@ export class Supervisor {
   readonly #upgrading: Upgrading;
   readonly #walReach: WalReach;
   readonly #standby: StandbyFiles;
-  readonly #disks: DiskWatch;
   readonly #logs: LogRotation;
   readonly #leases: LeaseKeeper;
   readonly #breakGlass: BreakGlassAccess;
@@ -152,6 +148,7 @@ export class Supervisor {
       logFile: paths.postgresLogFile,
       clock,
       log,
+      onServer: options.front.onServer,
       onStarted: ({ pid }) => options.onEvent({ kind: "postmaster-started", pid }),
       onExited: (exit) => this.#postmasterExited(exit),
     });
@@ -237,7 +234,6 @@ export class Supervisor {
       rehearsing: this.#rehearsing,
       upgrading: this.#upgrading,
     };
-    this.#disks = new DiskWatch(paths, clock);
     const logFiles = [paths.postgresLogFile, paths.supervisorLogFile, paths.poolerLogFile];
     this.#logs = new LogRotation(logFiles, LOG_BYTES_MAX, log);
     const { dataDirectory } = paths;
@@ -271,6 +267,7 @@ export class Supervisor {
       isPrimary: () => this.#postmaster.running !== null && !isStandby(paths.dataDirectory),
       isPledged: (epoch) => epoch <= fencing.current.pledgedEpoch,
       onReigning: ({ durationMs }) => options.memberGuard?.consider(durationMs),
+      onLease: options.front.onLease,
       onEnded: (epoch) => options.onEvent({ kind: "lease-ended", epoch }),
     });
     this.#breakGlass.start();
@@ -280,7 +277,6 @@ export class Supervisor {
       starting: this.#starting,
       leases: this.#leases,
     });
-    this.#disks.start();
     this.#logs.start();
   }
 
@@ -291,15 +287,12 @@ export class Supervisor {
     return isAwake ? `${running.pid} ${running.startTicks}` : null;
   }
 
-  /** The supervisor's own view, for health checks without the member. `server`: the PostgreSQL that the member saw last. */
-  knownAlone(server: string | null): Omit<KnownAlone, "silentMs"> {
-    const postmaster = this.#postmaster.running?.pid;
+  /** For health checks without the member. */
+  get facts(): DiskFacts {
     return {
-      isSameServer: server !== null && server === this.server,
       hasStandbySignal: isStandby(this.#paths.dataDirectory),
       promises: this.#fencing.current,
-      leasedEpoch: this.#leases.held?.epoch ?? null,
-      isSending: (pid) => postmaster !== undefined && parentOf(pid) === postmaster,
+      pooler: this.pooler.report.state,
     };
   }
 
@@ -312,7 +305,6 @@ export class Supervisor {
     this.#expiring.stop();
     const closed = [this.#rehearsing, this.#upgrading, this.pooler].map((each) => each.close());
     await Promise.all([this.#task.idle(), ...closed]);
-    await this.#disks.stop(DISKS_STOP_MS);
     await this.#logs.stop();
     this.#postmaster.release();
   }
@@ -603,7 +595,7 @@ export class Supervisor {
     const { lent, report: upgrade } = this.#upgrading;
     const parts = { path: this.#paths.dataDirectory, data: this.#data, walReach: this.#walReach, lent };
     const isRunning = () => this.#postmaster.running !== null;
-    const data = await reportData({ ...parts, isRunning, disks: this.#disks.status }, asked);
+    const data = await reportData({ ...parts, isRunning, disks: this.#options.front.disks() }, asked);
     const isRecovering = lent === null && isStandby(this.#paths.dataDirectory);
     const standby = isRecovering ? await this.#standby.look(asked) : {};
     this.#configuration.tellTolerated();
@@ -622,7 +614,7 @@ export class Supervisor {
       hasStandbySignal: isStandby(this.#paths.dataDirectory),
       stampMs,
       lease: this.#leases.held,
-      disks: this.#disks.status,
+      disks: this.#options.front.disks(),
       promises: this.#fencing.current,
       work: this.#task.work,
       settingsHash: this.#configuration.hash,

@@ -10,7 +10,7 @@ import type { PoolerHost } from "../../cluster/pooler/pooler.ts";
 import { type Balancing, parseCustomTags } from "../../cluster/status/balancing.ts";
 import type { FoundingConfig } from "../../founding/founder.ts";
 import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../../supervisor/failover/watchdog.ts";
-import { defaultSocketPath } from "../../supervisor/supervise.ts";
+import { defaultSocketPath } from "../../supervisor/state-directory.ts";
 import { buildBackupTool } from "../backup/backup-config.ts";
 import { FACILITIES, parseSyslogTarget, type SyslogConfig } from "../history/syslog-target.ts";
 import { buildKubernetes, type KubernetesConfig } from "../kubernetes/kubernetes-config.ts";

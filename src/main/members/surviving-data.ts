@@ -13,8 +13,7 @@ import { allPostgresIn, directoryId } from "../../postgres/own-processes.ts";
 import { readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { endOfWal } from "../../postgres/wal/wal-end.ts";
 import { INITIAL_FENCING_STATE, parseFencingState } from "../../supervisor/failover/fencing-state.ts";
-import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
-import { defaultSocketPath } from "../../supervisor/supervise.ts";
+import { defaultSocketPath, type StatePaths, statePaths } from "../../supervisor/state-directory.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
 
 export interface SurvivingData {

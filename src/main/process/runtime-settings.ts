@@ -3,10 +3,12 @@
  * only at its start. So the process replaces itself once, and keeps its id.
  */
 import { accessSync, constants } from "node:fs";
+import { IO_THREADS } from "../../disk/io-threads.ts";
 
 const SETTINGS: Readonly<Record<string, string>> = {
   // By default the allocator searches a waiting thread's pages for holes ten times a second, which takes a third of the processor time.
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "10000",
+  ...IO_THREADS,
 };
 
 /** Call it before anything is opened. A variable that is set already keeps its value. No program that is started later inherits ours. */

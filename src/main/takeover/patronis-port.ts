@@ -7,7 +7,7 @@ import { join } from "node:path";
 import type { PortClaim } from "../../api/server/awaited-port.ts";
 import type { Log } from "../../base/log.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
-import { MARKER } from "../../postgres/data-directory.ts";
+import { MARKER } from "../../postgres/data-conventions.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import { dynamicOf, hasPatroniFile, remembered } from "../../supervisor/takeover/patroni-files.ts";
 import type { MemberConfig } from "../config/config.ts";

@@ -5,7 +5,7 @@
 import { accessSync, constants, lstatSync, readdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { syncDirectory } from "../../disk/durable-file.ts";
-import { MARKER } from "../data-directory.ts";
+import { MARKER } from "../data-conventions.ts";
 
 const OF_POSTGRES =
   /^(?:PG_VERSION|base|global|pg_(?:commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp|subtrans|tblspc|twophase|wal|xact))$/;

@@ -20,6 +20,8 @@ export interface LeaseKeeperOptions {
   readonly isPledged: (epoch: Epoch) => boolean;
   /** Called often while PostgreSQL is primary under a lease. */
   readonly onReigning: (lease: Lease) => void;
+  /** The lease under which PostgreSQL is primary, or null. Told at each change, before any file is touched for it. */
+  readonly onLease: (lease: Lease | null) => void;
   /** The lease has ended, and so has the PostgreSQL that needed it. */
   readonly onEnded: (epoch: Epoch) => void;
 }
@@ -52,6 +54,7 @@ export class LeaseKeeper {
       log.warn("supervisor.file.damaged", { message: read.error, taken });
       this.#lease = { epoch: EPOCH_ZERO, untilMs: hostTime.nowMs(), durationMs: 0 };
       this.#isReigning = isReigning;
+      this.#tell();
       this.#startTicking();
       return;
     }
@@ -65,6 +68,7 @@ export class LeaseKeeper {
     const { epoch, untilMs, durationMs, isReigning } = kept;
     this.#lease = { epoch, untilMs, durationMs };
     this.#isReigning = isReigning;
+    this.#tell();
     log.info("supervisor.lease.found", { epoch, remainingMs: untilMs - hostTime.nowMs() });
     this.#startTicking();
   }
@@ -97,6 +101,7 @@ export class LeaseKeeper {
     const isKnown = isSame && isReigning === this.#isReigning;
     this.#lease = lease;
     this.#isReigning = isReigning;
+    this.#tell();
     this.#startTicking();
     if (isKnown) this.#keep();
     else await this.#file.keep(this.#kept());
@@ -112,6 +117,7 @@ export class LeaseKeeper {
     if (!this.#options.watchdog.arm(lease.durationMs))
       throw new RequestRefused("no-watchdog", "a watchdog device is required here, and none works");
     this.#isReigning = true;
+    this.#tell();
     await this.#file.keep(this.#kept());
     this.#requireStanding(epoch);
   }
@@ -127,6 +133,7 @@ export class LeaseKeeper {
   reignIsOver(): void {
     if (!this.#isReigning) return;
     this.#isReigning = false;
+    this.#tell();
     this.#options.watchdog.release();
     this.#keep();
   }
@@ -199,9 +206,14 @@ export class LeaseKeeper {
   #drop(): void {
     this.#lease = null;
     this.#isReigning = false;
+    this.#tell();
     this.#options.watchdog.release();
     this.#keep();
     this.stopTicking();
+  }
+
+  #tell(): void {
+    this.#options.onLease(this.#isReigning ? this.#lease : null);
   }
 
   #kept() {

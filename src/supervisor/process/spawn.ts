@@ -3,6 +3,7 @@ import { dirname } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { IO_THREADS } from "../../disk/io-threads.ts";
 import { makeOwned, openOwned } from "../../disk/owned-file.ts";
 import { isLibpqVariable } from "../../postgres/program.ts";
 import { connectSupervisor } from "../socket/client.ts";
@@ -26,8 +27,6 @@ const POLL_MS = 10;
 /** While the old supervisor still serves the member. */
 const REPLACED_POLL_MS = 50;
 const LOOK_DEADLINE_MS = 2_000;
-/** Each disk that hangs blocks a thread of the pool, and a small machine has only two. */
-const UV_THREADPOOL_SIZE = "8";
 const LOG_ROTATE_BYTES = 8 * 1024 * 1024;
 
 /** Variables that are not passed on: secrets, and those that change how programs work. */
@@ -224,7 +223,7 @@ function spawn(options: StartSupervisorOptions, identity: SystemUser | null, out
     stderr: output,
     cwd: "/",
     detached: true,
-    env: { ...supervisorEnvironment(options.environment), ...homeOf(identity), UV_THREADPOOL_SIZE },
+    env: { ...supervisorEnvironment(options.environment), ...homeOf(identity), ...IO_THREADS },
     ...(identity !== null && setpriv === null ? { uid: identity.uid, gid: identity.gid } : {}),
   });
 }

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { within } from "../../base/within.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
-import { MARKER } from "../../postgres/data-directory.ts";
+import { MARKER } from "../../postgres/data-conventions.ts";
 import { removeTablespaces, tablespacesOf } from "../../postgres/tablespaces.ts";
 import { removeSeparateWal } from "./separate-wal.ts";
 

@@ -89,6 +89,9 @@ export type SupervisorRequest =
   /** `fast` escalates to `immediate` after `deadlineMs`. Resolves once the postmaster is gone. */
   | { readonly kind: "stop"; readonly mode: "fast" | "immediate"; readonly deadlineMs: number };
 
+/** PostgreSQL itself kills its children five seconds into an immediate shutdown. */
+export const IMMEDIATE_DEADLINE_MS = 6_000;
+
 /** A message of the member that gets no answer: `{ health }`. Only to a supervisor that took a `share-health` from it. */
 export interface MemberNotice {
   readonly health: HealthNotice;
@@ -231,11 +234,17 @@ export type SupervisorResponse =
       /** Where this supervisor listens, beside the member or in its place. */
       readonly sharedPorts?: readonly number[];
     })
-  | { readonly ok: false; readonly code: SupervisorErrorCode; readonly message: string };
+  | {
+      readonly ok: false;
+      readonly code: SupervisorErrorCode;
+      readonly message: string;
+      /** Of a look that waits for one of these disks. Absent otherwise, and before 0.5.0. */
+      readonly disks?: readonly DiskStatus[];
+    };
 
 /** Pushed to every connected member. */
 export type SupervisorEvent =
-  /** The postmaster ended, for any reason. Sent within milliseconds. */
+  /** The postmaster ended, for any reason. Sent within milliseconds. While a disk hangs it takes a second or two, and has no code and no signal. */
   | {
       readonly kind: "postmaster-exited";
       readonly code: number | null;

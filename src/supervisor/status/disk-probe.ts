@@ -3,7 +3,7 @@ import { access, chmod, stat, statfs, truncate, writeFile } from "node:fs/promis
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
-import { fileModeIn } from "../../postgres/data-files.ts";
+import { fileModeIn } from "../../postgres/data-conventions.ts";
 
 /** A directory whose disk is tested. */
 export interface ProbedPlace {

@@ -2,7 +2,7 @@ import { lstat, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
-import { MARKER } from "../../postgres/data-directory.ts";
+import { MARKER } from "../../postgres/data-conventions.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { DiskProbe, exists, PROBE_FILE, type ProbedPlace } from "./disk-probe.ts";
 

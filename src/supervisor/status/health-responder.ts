@@ -20,7 +20,8 @@ import { type KnownAlone, viewAlone } from "./view-alone.ts";
 export interface HealthResponderOptions {
   readonly clock: Clock;
   readonly log: Log;
-  readonly known: (server: string | null) => Omit<KnownAlone, "silentMs">;
+  /** `server`: the PostgreSQL that the member saw last. `wantsExisting`: it is not taken over yet. */
+  readonly known: (server: string | null, wantsExisting: boolean) => Promise<Omit<KnownAlone, "silentMs">>;
   /** Names the PostgreSQL that runs; null: none does. */
   readonly server: () => string | null;
 }
@@ -143,7 +144,7 @@ export class HealthResponder {
   #open(): void {
     if (this.#place === null) return;
     const { secure, plain } = this.#place;
-    const answer = (request: Request): Response => this.#answer(request);
+    const answer = (request: Request): Promise<Response> => this.#answer(request);
     const opened: SharedPort[] = [];
     try {
       if (secure !== null) opened.push(openSharedPort({ ...secure, answer }));
@@ -166,7 +167,7 @@ export class HealthResponder {
     this.#ports = [];
   }
 
-  #answer(request: Request): Response {
+  async #answer(request: Request): Promise<Response> {
     // Of a request without a host, as HAProxy sends it, the runtime gives the path alone.
     const { pathname, searchParams } = new URL(request.url, "http://localhost");
     const check = Object.hasOwn(HEALTH_CHECKS, pathname) ? HEALTH_CHECKS[pathname] : undefined;
@@ -175,8 +176,11 @@ export class HealthResponder {
     const silentMs = this.#options.clock.nowMs() - this.#heardAtMs;
     try {
       const told = this.#told && { ...this.#told.read(), server: this.#told.server };
+      const isForeign = told?.view?.self?.postgres.kind === "foreign";
       const view =
-        told?.view == null ? null : viewAlone(told.view, { ...this.#options.known(told.server), silentMs });
+        told?.view == null
+          ? null
+          : viewAlone(told.view, { ...(await this.#options.known(told.server, isForeign)), silentMs });
       const verdict = check(view, searchParams, "the member does not answer: its supervisor does");
       const status = statusCodeOf(verdict);
       if (request.method !== "GET") return new Response(null, { status, headers });

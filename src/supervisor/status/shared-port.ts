@@ -1,13 +1,12 @@
 import type { PortCertificate } from "../../cluster/status/health-notice.ts";
-import { createAs, steerConnections } from "../process/libc.ts";
-import { systemUser } from "../process/spawn.ts";
+import { steerConnections } from "../process/libc.ts";
 
 export interface SharedPortOptions {
   readonly hostname: string;
   readonly port: number;
   /** Null: without TLS. */
   readonly certificates: readonly PortCertificate[] | null;
-  readonly answer: (request: Request) => Response;
+  readonly answer: (request: Request) => Response | Promise<Response>;
 }
 
 export interface SharedPort {
@@ -32,23 +31,6 @@ export function openSharedPort({ hostname, port, certificates, answer }: SharedP
     fetch: answer,
   });
   return { close: () => void server.stop(false) };
-}
-
-/**
- * How a member has to open the ports that it shares with its supervisor: the kernel lets only sockets of one system user share one, and a
- * member may run as root.
- *
- * @param user that the supervisor runs as.
- */
-export function openingFor(user: string): <Made>(open: () => Made) => Made {
-  if (process.getuid?.() !== 0) return (open) => open();
-  try {
-    const { uid } = systemUser(user);
-    return (open) => createAs(uid, open);
-  } catch {
-    // Without that user there is no supervisor either, and whoever starts it says so.
-    return (open) => open();
-  }
 }
 
 /** For every port that this process shares. */

@@ -9,6 +9,8 @@ import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
 export interface KnownAlone {
   /** The PostgreSQL runs that the member told of. */
   readonly isSameServer: boolean;
+  /** The disk of its data or WAL has not answered for long. Absent: it has. */
+  readonly isDiskDead?: boolean;
   readonly hasStandbySignal: boolean;
   readonly promises: FencingState;
   /** PostgreSQL may reign under a lease of this epoch. Null: it has none. */
@@ -59,6 +61,7 @@ function postgresAlone({ state }: HealthView, told: PostgresStatus, known: Known
   if (told.kind === "standby")
     return known.hasStandbySignal ? told : { kind: "starting", detail: "it is being promoted" };
   const unknown = (detail: string): PostgresStatus => ({ kind: "unresponsive", detail });
+  if (known.isDiskDead === true) return unknown("its disk hangs");
   const { reign } = state;
   if (reignsUnderLease(state) && known.leasedEpoch !== reign?.epoch) return unknown("its lease is over");
   const hasOthers = state.members.filter(({ kind }) => kind === "data").length > 1;

@@ -5,7 +5,8 @@ import { existsSync, readFileSync, renameSync, utimesSync, writeFileSync } from 
 import { join } from "node:path";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import type { NotedData } from "../../../src/cluster/failover/noted-data.ts";
-import { MARKER, readMarker } from "../../../src/postgres/data-directory.ts";
+import { MARKER } from "../../../src/postgres/data-conventions.ts";
+import { readMarker } from "../../../src/postgres/data-directory.ts";
 import { readDataTrace } from "../../../src/postgres/failover/data-trace.ts";
 import { DataWatch } from "../../../src/supervisor/failover/data-watch.ts";
 import { FencingStore } from "../../../src/supervisor/failover/fencing-state.ts";

@@ -45,7 +45,7 @@ import type {
 } from "../../../src/supervisor/socket/protocol.ts";
 import type { Answers, Question } from "../../../src/supervisor/socket/questions.ts";
 import { type StatePaths, statePaths } from "../../../src/supervisor/state-directory.ts";
-import { TinyDisk } from "../hosts/small-disk.ts";
+import { FreezableDisk, TinyDisk } from "../hosts/small-disk.ts";
 import { WAIT_MS_MAX } from "../limits.ts";
 import { freePort } from "../ports-in-turn.ts";
 import { until } from "../until.ts";
@@ -66,7 +66,7 @@ export class PostgresFarm {
   readonly #root: string;
   readonly #authority: CertificateAuthority;
   readonly #servers: TestServer[] = [];
-  readonly #disks: TinyDisk[] = [];
+  readonly #disks: (TinyDisk | FreezableDisk)[] = [];
 
   private constructor(installation: Installation, root: string, authority: CertificateAuthority) {
     this.installation = installation;
@@ -90,6 +90,13 @@ export class PostgresFarm {
     this.#servers.push(server);
     await server.supervise();
     return server;
+  }
+
+  /** The disk of the server of this name, which is added next. */
+  freezableDiskFor(name: string, megabytes: number): FreezableDisk {
+    const disk = FreezableDisk.mount(join(this.#root, name), megabytes);
+    this.#disks.push(disk);
+    return disk;
   }
 
   /** One that reigns alone under epoch 1, as a new cluster's first. */
@@ -393,6 +400,11 @@ export class TestServer {
     if (this.#client === null) await this.supervise();
     await this.#request({ kind: "stop", mode: "immediate", deadlineMs: 5_000 });
     await this.endSupervisor("SIGTERM");
+  }
+
+  /** Asks, and expects nothing. */
+  respond(request: SupervisorRequest): Promise<SupervisorResponse> {
+    return this.#request(request);
   }
 
   #request(request: SupervisorRequest): ReturnType<SupervisorClient["request"]> {

@@ -7,7 +7,7 @@ import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { parseWatchdogMode } from "../../../src/supervisor/failover/watchdog.ts";
 import { runSupervisor } from "../../../src/supervisor/supervise.ts";
-import { realClock, stderrLog } from "./postgres-clock.ts";
+import { realClock } from "./postgres-clock.ts";
 
 const { values } = parseArgs({
   args: process.argv.slice(2),
@@ -28,7 +28,7 @@ try {
     binDirectory: values["bin-dir"] ?? "",
     socketPath: values.socket ?? null,
     clock: realClock,
-    log: stderrLog,
+    diskThread: new URL("./postgres-disk-thread.ts", import.meta.url).href,
     shutdown: shutdown.signal,
     isContainer: false,
     stopMs: 20_000,

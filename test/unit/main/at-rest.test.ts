@@ -25,6 +25,7 @@ import { Programs } from "../../../src/supervisor/programs.ts";
 import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
 import { createStateDirectory, statePaths } from "../../../src/supervisor/state-directory.ts";
 import { CALM_DESCRIPTORS_MIN, descriptorsMax } from "../../../src/supervisor/status/connection-limit.ts";
+import { DiskWatch } from "../../../src/supervisor/status/disk-watch.ts";
 import { HealthResponder } from "../../../src/supervisor/status/health-responder.ts";
 import { Supervisor } from "../../../src/supervisor/supervisor.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
@@ -294,14 +295,17 @@ test("the timers of a supervisor that hears its member stay within their budget"
     clock,
     log: QUIET,
     onEvent: () => {},
+    front: { disks: () => [], onServer: () => undefined, onLease: () => undefined },
     hostTime: hostTime(),
     watchdog: new Watchdog({ mode: "off", open: () => expect.unreachable(), nowMs: clock.nowMs, log: QUIET }),
     memberGuard: null,
   });
+  const disks = new DiskWatch(paths, clock);
+  disks.start();
   const responder = new HealthResponder({
     clock,
     log: QUIET,
-    known: (server) => supervisor.knownAlone(server),
+    known: () => expect.unreachable(),
     server: () => supervisor.server,
   });
   const place = { secure: null, plain: null, program: process.execPath };
@@ -322,6 +326,7 @@ test("the timers of a supervisor that hears its member stay within their budget"
   const tooOften = await overspent(clock, SUPERVISOR);
   relay.stop();
   responder.close();
+  await disks.stop(0);
   await supervisor.close();
   expect(tooOften).toEqual([]);
 });

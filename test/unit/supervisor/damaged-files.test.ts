@@ -43,6 +43,7 @@ function begin(): Supervisor {
     clock: realClock,
     log,
     onEvent: () => undefined,
+    front: { disks: () => [], onServer: () => undefined, onLease: () => undefined },
     hostTime: hostTime(),
     watchdog: new Watchdog({
       mode: "off",

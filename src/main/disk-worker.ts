@@ -1,0 +1,6 @@
+/** Entry file of the supervisor's disk thread. The compiled binary needs its workers beside its own entry file. */
+import { serveDiskThread } from "../supervisor/disk-thread.ts";
+import { openLog } from "./process/open-log.ts";
+import { systemClock } from "./process/system-clock.ts";
+
+serveDiskThread(systemClock, ({ dataDirectory }) => openLog({ supervisor: dataDirectory }));

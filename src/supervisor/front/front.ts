@@ -1,0 +1,223 @@
+/**
+ * What the supervisor does whatever its disks do. Requests go to the disk thread in the order in which they came, and only its answers say
+ * that something was done. So nothing that is said here can count as a pledge, a position or a stamp for a lease.
+ */
+import type { Clock } from "../../base/clock.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { DiskStatus } from "../../cluster/observation.ts";
+import { hostTime } from "../process/host-time.ts";
+import { parentOf } from "../process/process-table.ts";
+import { MemberLines } from "../socket/member-lines.ts";
+import type { SupervisorEvent, SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
+import { DiskWatch } from "../status/disk-watch.ts";
+import { HealthResponder } from "../status/health-responder.ts";
+import type { KnownAlone } from "../status/view-alone.ts";
+import { DiskLink } from "./disk-link.ts";
+import { ServerGuard } from "./server-guard.ts";
+import type { DiskFacts, DiskNews, SupervisorSettings } from "./thread-protocol.ts";
+
+export interface FrontOptions {
+  /** As for `DiskLink`. */
+  readonly diskThread: string;
+  readonly clock: Clock;
+  readonly onEvent: (event: SupervisorEvent) => void;
+  readonly onTurn: (why: "granted" | "covered") => void;
+}
+
+/** A member gives a look two seconds, and is to hear of the disks before. */
+const LOOK_PATIENCE_MS = 1_500;
+const LOOK_AGAIN_MS = 100;
+/** A look is given up only if the test of a disk has waited for so long, too. Otherwise the host is just busy. */
+const STALLED_MS = 1_000;
+/** A load balancer gives a check half a second. */
+const FACTS_PATIENCE_MS = 200;
+/** While the member is silent, no failover takes a primary out of the load balancers whose disk has hung for so long. */
+const DEAD_DISK_MS = 10_000;
+/** More requests than this are not kept for a thread that waits for a disk. */
+const WAITING_MAX = 1_000;
+/** A disk that hangs does not hold up the end of the tests for longer. */
+const DISKS_STOP_MS = 500;
+
+export class Front {
+  readonly link: DiskLink;
+  readonly health: HealthResponder;
+  readonly lines = new MemberLines();
+  readonly #options: FrontOptions;
+  readonly #guard: ServerGuard;
+  #disks: DiskWatch | null = null;
+  /** The looks that the disk thread has not answered, oldest first. */
+  readonly #looks = new Set<{ readonly sinceMs: number }>();
+  #waiting = 0;
+  #isEnding = false;
+  /** The end of PostgreSQL was told from here, and a member counts each that it hears of. */
+  #hasToldOfEnd = false;
+  #facts: DiskFacts | null = null;
+  /** Resolves when the facts are new, or have been waited for long enough. It stays until they come, so that no questions pile up. */
+  #asking: Promise<void> | null = null;
+
+  constructor(options: FrontOptions) {
+    const { clock } = options;
+    this.#options = options;
+    this.link = new DiskLink(options.diskThread, (news) => this.#hear(news));
+    const { log } = this.link;
+    this.#guard = new ServerGuard({
+      clock,
+      hostTime: hostTime(),
+      log,
+      onUntoldEnd: () => this.#tellOfEnd(),
+    });
+    this.health = new HealthResponder({
+      clock,
+      log,
+      known: (server, wantsExisting) => this.#known(server, wantsExisting),
+      server: () => this.#guard.awakeName,
+    });
+  }
+
+  /** @returns the path of the socket, which is free. @throws {Error} as `runSupervisor` does. */
+  async begin(settings: SupervisorSettings): Promise<string> {
+    const { paths, socketPath } = await this.link.call("begin", settings);
+    this.#disks = new DiskWatch(paths, this.#options.clock);
+    this.#disks.start();
+    return socketPath;
+  }
+
+  /** From now on a member can only look, and stop PostgreSQL. */
+  refuseWork(): void {
+    this.#isEnding = true;
+  }
+
+  /** PostgreSQL lives on. A lease is enforced until this resolves. */
+  async end(): Promise<void> {
+    await this.#disks?.stop(DISKS_STOP_MS);
+    await this.link.call("end", null);
+    this.#guard.watch(null);
+  }
+
+  /**
+   * Never rejects.
+   *
+   * @param line the number of the connection. Null: the supervisor asks itself.
+   * @returns null if this supervisor ends instead.
+   */
+  async handle(request: SupervisorRequest, line: number | null): Promise<SupervisorResponse | null> {
+    if (request.kind === "look") return this.#look(request, line);
+    if (this.#isEnding && request.kind !== "stop")
+      return { ok: false, code: "unavailable", message: "the supervisor ends" };
+    // The first request of a member on each connection.
+    if (request.kind === "install-certificates" && line !== null) this.lines.claim(line);
+    if (request.kind === "share-health" && line !== null) this.health.share(request.place, line);
+    let isAnswered = false;
+    if (request.kind === "stop" && (line === null || this.lines.isCurrentMember(line)))
+      void this.#guard.backUp(request, () => isAnswered);
+    if (request.kind !== "stop" && this.#waiting >= WAITING_MAX)
+      return { ok: false, code: "unavailable", message: "too many requests wait for the supervisor's disk" };
+    const response = await this.#forward(request, line);
+    isAnswered = true;
+    const isAboutPorts = request.kind === "list-shared-ports" || request.kind === "share-health";
+    return isAboutPorts && response?.ok ? { ...response, sharedPorts: this.health.sharedPorts } : response;
+  }
+
+  get #diskStatus(): readonly DiskStatus[] {
+    return this.#disks?.status ?? [];
+  }
+
+  get #stalledDisk(): DiskStatus | undefined {
+    return this.#diskStatus.find(({ pendingMs }) => (pendingMs ?? 0) >= STALLED_MS);
+  }
+
+  /** Only if a disk is to blame: the disk thread's own word says how PostgreSQL ended. @returns whether it was told. */
+  #tellOfEnd(): boolean {
+    if (this.#stalledDisk === undefined) return false;
+    this.#hasToldOfEnd = true;
+    this.#options.onEvent({ kind: "postmaster-exited", code: null, signal: null });
+    return true;
+  }
+
+  #pass(event: SupervisorEvent): void {
+    if (event.kind === "postmaster-exited" && this.#hasToldOfEnd) this.#hasToldOfEnd = false;
+    else this.#options.onEvent(event);
+  }
+
+  async #forward(request: SupervisorRequest, line: number | null): Promise<SupervisorResponse | null> {
+    this.#waiting += 1;
+    try {
+      const response = await this.link.call("request", { request, line, disks: this.#diskStatus });
+      if (response?.ok !== true) return response;
+      const { hasStandbySignal = true, promises } = response.look;
+      this.#facts = { ...this.#facts, hasStandbySignal, promises };
+      return { ...response, look: { ...response.look, disks: this.#diskStatus } };
+    } catch (error) {
+      return { ok: false, code: "unavailable", message: messageOf(error) };
+    } finally {
+      this.#waiting -= 1;
+    }
+  }
+
+  async #look(request: SupervisorRequest, line: number | null): Promise<SupervisorResponse | null> {
+    const atOnce = this.#stalledAnswer();
+    if (atOnce !== null) return atOnce;
+    const look = { sinceMs: this.#options.clock.nowMs() };
+    this.#looks.add(look);
+    const given = Promise.withResolvers<SupervisorResponse>();
+    const consider = (): void => {
+      const stalled = this.#stalledAnswer();
+      if (stalled === null) timer = setTimeout(consider, LOOK_AGAIN_MS);
+      else given.resolve(stalled);
+    };
+    let timer = setTimeout(consider, LOOK_PATIENCE_MS);
+    const answered = this.#forward(request, line).finally(() => {
+      clearTimeout(timer);
+      this.#looks.delete(look);
+    });
+    return Promise.race([answered, given.promise]);
+  }
+
+  /** Null: no look is overdue, or no disk is to blame. */
+  #stalledAnswer(): SupervisorResponse | null {
+    const [oldest] = this.#looks;
+    if (oldest === undefined || this.#options.clock.nowMs() - oldest.sinceMs < LOOK_PATIENCE_MS) return null;
+    const stalled = this.#stalledDisk;
+    if (stalled === undefined) return null;
+    const message = `the supervisor waits for the disk of its ${stalled.place} directory`;
+    return { ok: false, code: "unavailable", message, disks: this.#diskStatus };
+  }
+
+  async #known(server: string | null, wantsExisting: boolean): Promise<Omit<KnownAlone, "silentMs">> {
+    this.#asking ??= this.#askForFacts(wantsExisting);
+    await this.#asking;
+    if (this.#facts === null) throw new Error("the disk thread has told nothing yet");
+    const { existingServes, ...facts } = this.#facts;
+    const postmaster = this.#guard.server?.pid;
+    const epoch = this.#guard.standingLease?.epoch;
+    return {
+      ...facts,
+      ...(existingServes === undefined ? {} : { existingServes: () => existingServes }),
+      isSameServer: server !== null && server === this.#guard.awakeName,
+      isDiskDead: this.#diskStatus.some(
+        ({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= DEAD_DISK_MS,
+      ),
+      leasedEpoch: epoch !== undefined && epoch > facts.promises.pledgedEpoch ? epoch : null,
+      isSending: (pid) => postmaster !== undefined && parentOf(pid) === postmaster,
+    };
+  }
+
+  async #askForFacts(wantsExisting: boolean): Promise<void> {
+    const told = this.link
+      .call("facts", { wantsExisting })
+      .then((facts) => {
+        this.#facts = facts;
+      })
+      .finally(() => {
+        this.#asking = null;
+      });
+    await Promise.race([told, this.#options.clock.sleep(FACTS_PATIENCE_MS)]);
+  }
+
+  #hear(news: DiskNews): void {
+    if (news.kind === "event") this.#pass(news.event);
+    else if (news.kind === "server") this.#guard.watch(news.server);
+    else if (news.kind === "lease") this.#guard.enforce(news.lease);
+    else this.#options.onTurn(news.kind);
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * Sees PostgreSQL end, and ends it, by the process table and signals alone. The disk thread does both first, and knows more. This stands
+ * behind it, because that thread may wait for a disk at any moment. PostgreSQL ignores the second signal of a kind, so neither asks the other.
+ */
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { childrenOf, type StartedProcess, signalProcess } from "../../postgres/own-processes.ts";
+import { type Lease, stopsAtMs, stopTimes } from "../failover/lease.ts";
+import type { HostTime } from "../process/host-time.ts";
+import { onProcessEnd } from "../process/process-end.ts";
+import { isSameProcess, killProcess, processState } from "../process/process-table.ts";
+import { IMMEDIATE_DEADLINE_MS, type SupervisorRequest } from "../socket/protocol.ts";
+
+export interface ServerGuardOptions {
+  readonly clock: Clock;
+  readonly hostTime: HostTime;
+  readonly log: Log;
+  /** PostgreSQL has ended, and the disk thread has not said so. Called again and again, until it has or this returns true. */
+  readonly onUntoldEnd: () => boolean;
+}
+
+/** How long the disk thread has to tell of an end, or to carry out a stop. */
+const GRACE_MS = 250;
+/** A timer does not count the time of a suspended host, so the host's own time is read this often. */
+const LEASE_LOOK_MS = 100;
+
+export class ServerGuard {
+  readonly #options: ServerGuardOptions;
+  #server: StartedProcess | null = null;
+  #unwatch: (() => void) | null = null;
+  #endTimer: Timer | undefined;
+  #lease: Lease | null = null;
+  #leaseTimer: Timer | undefined;
+  /** The server that is being ended because its lease is over. */
+  #expired: StartedProcess | null = null;
+
+  constructor(options: ServerGuardOptions) {
+    this.#options = options;
+  }
+
+  /** The postmaster that the disk thread has named last. It may have ended since. */
+  get server(): StartedProcess | null {
+    return this.#server;
+  }
+
+  /** Names the PostgreSQL that runs; null: none does, or it was stopped by a signal. */
+  get awakeName(): string | null {
+    if (this.#server === null) return null;
+    const { pid, startTicks } = this.#server;
+    return isSameProcess(pid, startTicks) && processState(pid) !== "stopped" ? `${pid} ${startTicks}` : null;
+  }
+
+  /** The lease that PostgreSQL may still be primary under. */
+  get standingLease(): Lease | null {
+    const lease = this.#lease;
+    return lease !== null && this.#options.hostTime.nowMs() < stopsAtMs(lease) ? lease : null;
+  }
+
+  watch(server: StartedProcess | null): void {
+    this.#unwatch?.();
+    clearTimeout(this.#endTimer);
+    this.#server = server;
+    const remind = (): void => {
+      this.#endTimer = setTimeout(() => this.#options.onUntoldEnd() || remind(), GRACE_MS);
+    };
+    this.#unwatch = server && onProcessEnd(server, remind);
+  }
+
+  enforce(lease: Lease | null): void {
+    this.#lease = lease;
+    this.#lookAtLease();
+  }
+
+  /** Ends the present server, unless the disk thread answers the same request in a moment. */
+  async backUp(
+    { mode, deadlineMs }: Extract<SupervisorRequest, { kind: "stop" }>,
+    isAnswered: () => boolean,
+  ): Promise<void> {
+    const server = this.#server;
+    await this.#options.clock.sleep(GRACE_MS);
+    if (server === null || isAnswered()) return;
+    if (mode === "fast") await this.#end(server, deadlineMs, IMMEDIATE_DEADLINE_MS);
+    else await this.#end(server, null, deadlineMs);
+  }
+
+  #lookAtLease(): void {
+    clearTimeout(this.#leaseTimer);
+    const [lease, server] = [this.#lease, this.#server];
+    if (lease === null) return;
+    const nowMs = this.#options.hostTime.nowMs();
+    const leftMs = stopsAtMs(lease) - nowMs;
+    const delayMs = leftMs > 0 ? Math.min(leftMs, LEASE_LOOK_MS) : LEASE_LOOK_MS;
+    this.#leaseTimer = setTimeout(() => this.#lookAtLease(), delayMs);
+    if (leftMs > 0 || server === null || server === this.#expired) return;
+    this.#expired = server;
+    const { fastMs, immediateMs } = stopTimes(lease, nowMs);
+    void this.#end(server, fastMs, immediateMs);
+  }
+
+  /** @param fastMs null: it begins with an immediate stop. */
+  async #end(server: StartedProcess, fastMs: number | null, immediateMs: number): Promise<void> {
+    const { clock, log } = this.#options;
+    if (fastMs !== null) {
+      signalProcess(server, "SIGINT");
+      await clock.sleep(fastMs);
+    }
+    signalProcess(server, "SIGQUIT");
+    await clock.sleep(immediateMs);
+    if (!isSameProcess(server.pid, server.startTicks)) return;
+    // A postmaster that waits for its disk passes no signal on, and does not die, so its children go on serving. It may fork until it is hit.
+    const children = childrenOf(server);
+    for (const each of [server, ...children]) killProcess(each);
+    for (const each of childrenOf(server)) killProcess(each);
+    log.warn("supervisor.stop.killed-all", { pid: server.pid, children: children.length });
+  }
+}
