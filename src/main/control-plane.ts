@@ -24,6 +24,7 @@ import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import { memberById, memberName } from "../cluster/state.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
 import { readUnloggedTables } from "../postgres/failover/unlogged-tables.ts";
+import { readCodeAuthors } from "../postgres/major/code-authors.ts";
 import { storePaths } from "../store/marker.ts";
 import { hostTime } from "../supervisor/process/host-time.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
@@ -233,6 +234,10 @@ async function startLoops(
     supervisor,
     probe: local?.probe ?? null,
     postgres: () => memberLoop.status?.postgres,
+    codeAuthors:
+      local === null
+        ? null
+        : (deadlineMs) => readCodeAuthors({ ...local.settings, clock }, local.probe.home, deadlineMs),
     unloggedTables:
       local === null
         ? null

@@ -41,6 +41,7 @@ export interface CalledMember {
   /** As of the member's last look. */
   readonly postgres: () => PostgresStatus | undefined;
   readonly unloggedTables: ((deadlineMs: number) => Promise<UnloggedTables>) | null;
+  readonly codeAuthors: ((deadlineMs: number) => Promise<readonly string[]>) | null;
   readonly ownSettings: (() => OwnSettings) | null;
   readonly catalogLoop: CatalogLoop | null;
   readonly hooks: Hooks | null;
@@ -147,6 +148,8 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     return { ...end, isShutdown: requireField(isShutdown) };
   },
 
+  "code-authors": ({ codeAuthors }, _request, deadlineMs) =>
+    requirePostgres(codeAuthors)(deadlineMs - WAY_BACK_MS),
   "read-upgraded": async (called, request, deadlineMs) =>
     requireField((await askSupervisor(called, { ...request, kind: "read-upgraded" }, deadlineMs)).piece),
 

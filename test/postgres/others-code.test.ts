@@ -3,6 +3,7 @@ import { beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { changedDeclaration, insideQuestions } from "../../src/cluster/roles/declared.ts";
 import { readUnloggedTables } from "../../src/postgres/failover/unlogged-tables.ts";
+import { readCodeAuthors } from "../../src/postgres/major/code-authors.ts";
 import { analyzePartitioned, superuserAt, surveyServer } from "../../src/postgres/major/survey-server.ts";
 import { runProgram } from "../../src/postgres/program.ts";
 import { readExistingServer } from "../../src/postgres/takeover/existing-server.ts";
@@ -72,6 +73,9 @@ describePrimary(
       );
       expect(unlogged.unreadDatabases).toBe(0);
       expect((await surveyServer(server)).authors).toEqual(["app"]);
+      expect(
+        await readCodeAuthors({ ...server, clock: realClock }, primary.server.probe.home, 60_000),
+      ).toEqual(["app"]);
       expect(wires.take()).toEqual([]);
     });
 

@@ -1,5 +1,6 @@
 /** The major upgrade of PostgreSQL, and the way back. */
 
+import { CODE_AUTHORS } from "../../cluster/major/calls.ts";
 import type { WayBack } from "../../cluster/major/major-upgrade.ts";
 import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
@@ -14,6 +15,7 @@ import { ApiProblem, outcomeProblem } from "../http/problem.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { planUpgrade } from "./plan-upgrade.ts";
 import {
+  CodeAuthorsSchema,
   type MajorDocument,
   MajorSchema,
   RollbackRequestSchema,
@@ -27,6 +29,19 @@ export const majorRoutes = [
     summary: "Show the major version of each member, a running upgrade, and the way back",
     answers: { 200: MajorSchema },
     show: ({ snapshot }) => describeMajor(snapshot),
+  }),
+  read("GET /v1/postgres/major/code-authors", {
+    scope: "admin",
+    group: "postgres",
+    summary: "List the roles whose code an upgrade may run as the superuser",
+    description:
+      "They are no superusers, and own immutable functions or domains with a check. `pg_upgrade` may run these, also in a rehearsal. Ask before either.",
+    answers: { 200: CodeAuthorsSchema },
+    async show({ ports, snapshot }) {
+      const { reign } = snapshot.state;
+      const answer = reign === null ? null : await ports.ask(reign.primaryId, CODE_AUTHORS, null);
+      return { roles: answer?.ok === true ? [...answer.value] : null };
+    },
   }),
   operation("POST /v1/postgres/major/upgrade", {
     scope: "admin",

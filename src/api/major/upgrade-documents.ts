@@ -47,6 +47,13 @@ export const RollbackRequestSchema = t.Object(
   { ...closed, title: "RollbackRequest", examples: [{ acceptLoss: true }] },
 );
 
+export const CodeAuthorsSchema = t.Object(
+  {
+    roles: orNull(t.Array(t.String(), { description: "The first 20. Null: the primary has not answered" })),
+  },
+  { title: "CodeAuthors" },
+);
+
 export const MajorSchema = t.Object(
   {
     members: t.Array(

@@ -8,6 +8,7 @@ import { list, seconds, wholeNumber } from "../client/typed-values.ts";
 import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { renderUnlogged } from "../failover/render-explanation.ts";
+import { warnOfCode } from "./warn-of-code.ts";
 
 /** A hook may take its time. */
 const HOOK_DEADLINE_MS = 90_000;
@@ -96,6 +97,7 @@ function upgradeCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const { to, dryRun, rehearse, clone, archiveCommand, restoreCommand, giveUpReplication, interrupt } =
         options;
+      await warnOfCode(ports, client, dryRun !== true && options.yes !== true);
       const losses = renderUnlogged(await client.get("/v1/explain")).map(withoutControls);
       await warnFirst(
         ports,

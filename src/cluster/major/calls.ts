@@ -1,4 +1,4 @@
-import { hostCall, trusted } from "../host-call.ts";
+import { hostCall, nothing, trusted } from "../host-call.ts";
 
 /** A place in the bundle, or in a file of the new data. */
 export interface PiecePlace {
@@ -13,4 +13,12 @@ export const READ_UPGRADED = hostCall({
   deadlineMs: 10_000,
   request: trusted<PiecePlace & { readonly operationId: string }>,
   answer: trusted<string>,
+});
+
+/** The roles whose code `pg_upgrade` may run as the superuser. */
+export const CODE_AUTHORS = hostCall({
+  method: "code-authors",
+  deadlineMs: 8_000,
+  request: nothing,
+  answer: trusted<readonly string[]>,
 });

@@ -136,3 +136,8 @@ export function holdsData(report: UpgradeReport | null | undefined): boolean {
 export function rehearserOf({ standbyIds, primaryId }: UpgradePlan): MemberId {
   return standbyIds[0] ?? primaryId;
 }
+
+/** @param authors roles that are no superusers, and have such code. */
+export function codeNote(authors: readonly string[]): string {
+  return `pg_upgrade may run immutable functions and checks of domains as the superuser, and the roles ${authors.join(", ")} have some. Read their definitions first, unless you trust these roles with this host`;
+}

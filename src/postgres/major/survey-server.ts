@@ -29,7 +29,7 @@ export interface Survey {
   readonly authors: readonly string[];
 }
 
-const NAMED_MAX = 20;
+export const NAMED_MAX = 20;
 
 /** Options of a program, without another command. */
 const OPTIONS = '(?:[^;&|"]|"[^"]*")*';
@@ -41,7 +41,8 @@ const ANALYZE_PARTITIONED = `SELECT format('ANALYZE %s', c.oid::regclass) FROM p
   WHERE relkind = 'p' AND NOT relispartition AND (NOT EXISTS (SELECT FROM pg_statistic WHERE starelid = c.oid)
     OR EXISTS (SELECT FROM pg_statistic_ext WHERE stxrelid = c.oid)) \\gexec`;
 
-const DATABASES = "SELECT json_agg(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
+export const DATABASES =
+  "SELECT json_agg(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
 
 const SERVER_QUERY = `SELECT json_build_object(
   'databases', (${DATABASES}),
@@ -67,7 +68,7 @@ const SERVER_QUERY = `SELECT json_build_object(
     ELSE 'command' END FROM pg_settings WHERE name = 'archive_command'))::jsonb`;
 
 /** Defining a table or a view folds immutable functions, and checks the literals of domains. */
-const AUTHORS = `SELECT rolname FROM pg_roles WHERE NOT rolsuper AND oid IN (
+export const AUTHORS = `SELECT rolname FROM pg_roles WHERE NOT rolsuper AND oid IN (
   SELECT proowner FROM pg_proc WHERE provolatile = 'i' AND prolang IN (SELECT oid FROM pg_language WHERE lanpltrusted)
   UNION SELECT typowner FROM pg_type JOIN pg_constraint ON contypid = pg_type.oid AND contype = 'c')`;
 

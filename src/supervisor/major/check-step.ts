@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { renderBytes } from "../../base/byte-size.ts";
-import { KEEPS_REPLICATION_FROM } from "../../cluster/major/major-upgrade.ts";
+import { codeNote, KEEPS_REPLICATION_FROM } from "../../cluster/major/major-upgrade.ts";
 import { requireMovable } from "../../postgres/major/own-entries.ts";
 import { askAlone, initdbLike, pgUpgrade, type UpgradeRun } from "../../postgres/major/pg-upgrade.ts";
 import { surveyServer } from "../../postgres/major/survey-server.ts";
@@ -45,8 +45,10 @@ export async function check(job: UpgradeJob): Promise<StepResult> {
   if (request.isUpgrader !== true) await removeNewData(paths, null);
   const own = `the subscriptions ${ownSubscriptions.join(", ")} end with the server that they receive from. Stop the writers of their source databases first: if a change is left over, the upgrade is undone`;
   const isAtRisk = ownSubscriptions.length > 0 && installation.major >= KEEPS_REPLICATION_FROM;
-  const code = `pg_upgrade may run immutable functions and checks of domains as the superuser, and the roles ${authors.join(", ")} have some. Read their definitions first, unless you trust these roles with this host`;
-  return { facts, notes: [...notes, ...(isAtRisk ? [own] : []), ...(authors.length > 0 ? [code] : [])] };
+  return {
+    facts,
+    notes: [...notes, ...(isAtRisk ? [own] : []), ...(authors.length > 0 ? [codeNote(authors)] : [])],
+  };
 }
 
 function requireFreePlaces({ paths: { asideDirectory, dataDirectory }, request }: UpgradeJob): void {

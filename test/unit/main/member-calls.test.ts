@@ -11,6 +11,7 @@ const witness: CalledMember = {
   supervisor: null,
   probe: null,
   unloggedTables: null,
+  codeAuthors: null,
   ownSettings: null,
   catalogLoop: null,
   notifier: null,

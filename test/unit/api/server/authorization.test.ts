@@ -60,6 +60,7 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "put /v1/access/identity-providers": "admin",
   "post /v1/access/identity-providers/explain": "admin",
   "get /v1/postgres/major": "viewer",
+  "get /v1/postgres/major/code-authors": "admin",
   "post /v1/postgres/major/upgrade": "admin",
   "post /v1/postgres/major/finish": "admin",
   "post /v1/postgres/major/rollback": "admin",
