@@ -4,7 +4,12 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { declaredSubscriptions } from "../../cluster/replication/paused-subscriptions.ts";
-import type { SubscriptionSample, SubscriptionTrouble } from "../../cluster/replication/subscriptions.ts";
+import type {
+  ExposedTable,
+  ExposedTables,
+  SubscriptionSample,
+  SubscriptionTrouble,
+} from "../../cluster/replication/subscriptions.ts";
 import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { errorIn, type Progress, progressAfter } from "../../decision/replication/subscription-progress.ts";
@@ -35,6 +40,8 @@ export class SubscriptionWatch {
   readonly #options: SubscriptionWatchOptions;
   readonly #loop: WakeableLoop;
   #progress = new Map<number, Progress>();
+  /** By the last thorough look. */
+  #exposed = new Map<number, ExposedTables | undefined>();
   #troubles: readonly SubscriptionTrouble[] = [];
   #lookedAtMs = Number.NEGATIVE_INFINITY;
   #thoroughAtMs = 0;
@@ -97,6 +104,7 @@ export class SubscriptionWatch {
     this.#progress = new Map(
       samples.map((each) => [each.id, progressAfter(this.#progress.get(each.id) ?? null, each, nowMs)]),
     );
+    this.#exposed = new Map(samples.map(({ id, exposed }) => [id, exposed ?? this.#exposed.get(id)]));
     const isStalled = [...this.#progress.values()].some(({ stall }) => stall !== null);
     const tail = isStalled ? await catalog.logTail() : "";
     this.#troubles = samples.flatMap((sample): readonly SubscriptionTrouble[] => {
@@ -110,5 +118,29 @@ export class SubscriptionWatch {
         ...(isSafe || !isEnabled ? [] : [{ database, name, kind: "unsafe", detail: "" } as const]),
       ];
     });
+    // Last, since only the first troubles are reported. Release 0.4.0 would take these kinds for `unsafe`.
+    if (consensus.state.featureLevel >= 7)
+      this.#troubles = [
+        ...this.#troubles,
+        ...samples.flatMap((each) => exposuresOf(each, this.#exposed.get(each.id))),
+      ];
   }
+}
+
+function exposuresOf(
+  { database, name }: SubscriptionSample,
+  exposed: ExposedTables | undefined,
+): readonly SubscriptionTrouble[] {
+  const told = (kind: SubscriptionTrouble["kind"], tables: readonly ExposedTable[] = []) =>
+    tables.length === 0
+      ? []
+      : [
+          {
+            database,
+            name,
+            kind,
+            detail: tables.map(({ table, role }) => `${table} (role ${role})`).join(", "),
+          },
+        ];
+  return [...told("exposed", exposed?.here), ...told("exposed-source", exposed?.atSource)];
 }

@@ -233,7 +233,9 @@ export class CatalogLoop {
       inside.size > 0 && nowMs - (this.#settled?.atMs ?? nowMs) >= (isTroubled ? TROUBLED_MS : INSIDE_MS);
     if (settled !== null && fingerprint !== settled.fingerprint) this.#hurry();
     if (isSame && !isInsideDue && nowMs < this.#retryAtMs()) return LOOK_MS;
-    const plan = planCatalog(declared, await catalog.read(inside), held, consensus.state.slotsBeforeLoss);
+    const observed = await catalog.read(inside);
+    const { slotsBeforeLoss, featureLevel } = consensus.state;
+    const plan = planCatalog(declared, observed, held, slotsBeforeLoss, featureLevel);
     const { due, drifted } = this.#sort(plan, declared);
     // What was read before is not what is there now: only a look that finds nothing to do is the last, and is told.
     if (await this.#carryOut(due, declared)) return 0;

@@ -97,6 +97,10 @@ export const STATUS_WARNINGS = {
     "A subscription confirms changes before a standby has them, so a failover would lose them.",
     "Run `ALTER SUBSCRIPTION … SET (synchronous_commit = on)` in its database.",
   ),
+  "subscription-lends-superuser": warning(
+    "PostgreSQL may run code of an ordinary role's table as the superuser for a subscription, so that role can run programs on the host.",
+    "Remove the code from the tables that the warning names, or read it and give the tables and their functions to a superuser. From PostgreSQL 16 on, a declared subscription runs without powers if no powerful role owns any of its tables. For published tables, subscribe with hosts and a role that is no superuser.",
+  ),
   "passwords-overlap": info(
     "After a rotation, the previous password of a role still works.",
     "Give all clients the new one. `guacamole role overlap --help` says how to end or extend that time.",

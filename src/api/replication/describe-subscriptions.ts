@@ -1,4 +1,4 @@
-/** Warnings about subscriptions that make no progress, miss rows, or would lose some in a failover. */
+/** Warnings about subscriptions that make no progress, miss rows, would lose some in a failover, or lend the superuser to owners of tables. */
 import type { SubscriptionTrouble } from "../../cluster/replication/subscriptions.ts";
 import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
@@ -28,6 +28,20 @@ export function describeSubscriptionTroubles(snapshot: ClusterSnapshot): Warning
         about,
         text: `The subscription ${name} in ${database} makes no progress: ${detail}.`,
         hint: "Its publisher keeps WAL for it meanwhile. PostgreSQL's log on the primary has the details.",
+      };
+    if (kind === "exposed")
+      return {
+        code: "subscription-lends-superuser" as const,
+        about,
+        text: `The subscription ${name} in ${database} may run code of these tables as the superuser: ${detail}.`,
+        hint: "Remove that code, or read it and give the tables and their functions to a superuser. From PostgreSQL 16 on, a declared subscription runs without powers if no powerful role owns any of its tables.",
+      };
+    if (kind === "exposed-source")
+      return {
+        code: "subscription-lends-superuser" as const,
+        about: `the source of ${about}`,
+        text: `A first copy by the subscription ${name} in ${database} may run code of these published tables as the superuser: ${detail}.`,
+        hint: "Remove that code, or read it and give the tables and their functions to a superuser. Or name the members and a role that is no superuser in --from.",
       };
     return {
       code: "subscription-unsafe" as const,

@@ -19,6 +19,46 @@ export interface ObservedSubscription {
   /** People's own part of its comment. */
   readonly comment: string;
   readonly record: TableRecord | null;
+  readonly ownership: SubscriptionOwnership;
+}
+
+/** Who owns a subscription, and what its own role lacks for that. */
+export interface SubscriptionOwnership {
+  /** The name of its own role, which may not exist. */
+  readonly role: string;
+  /** `other`: somebody has given it to an ordinary role. */
+  readonly owner: "role" | "superuser" | "other";
+  /** Somebody has set `run_as_owner`, so its triggers may rely on its owner's rights. */
+  readonly runsAsOwner: boolean;
+  readonly tableOwners: readonly string[];
+  /** Those of them that are as good as a superuser. */
+  readonly powerfulOwners: readonly string[];
+  /** Of its role. */
+  readonly memberOf: readonly string[];
+  readonly closedSchemas: readonly string[];
+  /** A worker of its role can connect, here and to the publisher. */
+  readonly isReady: boolean;
+}
+
+/** A subscription's own role, with the changes of its memberships, and the schemas that it gets the use of. */
+export interface SubscriptionRole {
+  readonly role: string;
+  readonly joins: readonly string[];
+  readonly leaves: readonly string[];
+  readonly schemas: readonly string[];
+}
+
+/** A table of an ordinary role, with code that PostgreSQL runs as the superuser. */
+export interface ExposedTable {
+  /** With database and schema. */
+  readonly table: string;
+  readonly role: string;
+}
+
+/** The first few of a subscription: among its own tables, and among those that it copies from this cluster. */
+export interface ExposedTables {
+  readonly here: readonly ExposedTable[];
+  readonly atSource: readonly ExposedTable[];
 }
 
 /** What the server says from which a subscription receives. */
@@ -84,6 +124,8 @@ export type SubscriptionStatement = OfSubscription &
         /** Its new comment. */
         readonly comment?: string;
       }
+    /** `to` null: the superuser. */
+    | { readonly kind: "own-subscription"; readonly to: SubscriptionRole | null }
     /** It copies the tables that are new, and forgets those that have left. */
     | { readonly kind: "refresh-subscription"; readonly tables: readonly string[] }
     /** `isDetached`: the publisher keeps the slot. Absent: it is asked to drop it. */
@@ -112,6 +154,7 @@ export interface SubscriptionSample {
   readonly errors: number;
   /** Absent: this look was not thorough. */
   readonly marks?: ProgressMarks;
+  readonly exposed?: ExposedTables;
 }
 
 /** Each stays the same while that work stands still. Null: there is no such work, or it is not known. */
@@ -125,7 +168,7 @@ export interface ProgressMarks {
 export interface SubscriptionTrouble {
   readonly database: string;
   readonly name: string;
-  /** `unmet`: it is not as declared, or rows are missing. */
-  readonly kind: "stalled" | "unsafe" | "unmet";
+  /** `unmet`: it is not as declared, or rows are missing. `exposed`, `exposed-source`: `ExposedTables`, from feature level 7 on. */
+  readonly kind: "stalled" | "unsafe" | "unmet" | "exposed" | "exposed-source";
   readonly detail: string;
 }

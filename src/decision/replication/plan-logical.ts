@@ -11,6 +11,7 @@ import { planSubscription } from "./plan-subscriptions.ts";
 /** What all databases share. */
 export interface LogicalView {
   readonly major: number;
+  readonly featureLevel: number;
   /** Subscriptions that a restore has paused. */
   readonly held: readonly SubscriptionPlace[];
   /** The logical slots that are declared in any database. */
@@ -24,9 +25,9 @@ export function planLogical(
   inside: string,
   { publications = {}, subscriptions = {}, logicalSlots = {} }: DatabaseSpec,
   observed: ObservedLogical,
-  { major, held, declaredSlots, slotsBeforeLoss }: LogicalView,
+  { major, featureLevel, held, declaredSlots, slotsBeforeLoss }: LogicalView,
 ): LogicalPlan {
-  const view = { inside, observed, major, declaredSlots };
+  const view = { inside, observed, major, featureLevel, declaredSlots };
   const plans = [
     planPublications(inside, publications, observed.publications),
     ...Object.entries(subscriptions).map(([name, spec]) =>

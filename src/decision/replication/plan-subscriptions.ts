@@ -15,6 +15,7 @@ import type {
 import { commentWith, entriesAfter, type TableRecord } from "../../cluster/replication/table-record.ts";
 import type { ObservedLogical } from "../../cluster/roles/catalog.ts";
 import type { LogicalPlan } from "../roles/catalog-step.ts";
+import { nextOwner, OWN_ROLE_FROM, whyNotWritten } from "./plan-subscription-owner.ts";
 
 export interface SubscriptionView {
   readonly inside: string;
@@ -22,6 +23,8 @@ export interface SubscriptionView {
   readonly observed: ObservedLogical;
   /** Of this server. */
   readonly major: number;
+  /** The cluster's. */
+  readonly featureLevel: number;
   /** A restore has paused it. */
   readonly isHeld: boolean;
   /** The logical slots that are declared in any database. */
@@ -119,6 +122,11 @@ function whyNoPublication({ publications }: SubscriptionSpec, publisher: Observe
   return missing.length === 0 ? null : `its publisher has no publication ${missing.join(", ")}`;
 }
 
+/** Release 0.4.0 would not give such a role the owners of new tables. */
+function getsOwnRole({ major, featureLevel }: SubscriptionView): boolean {
+  return major >= OWN_ROLE_FROM && featureLevel >= 7;
+}
+
 function creationOf(view: SubscriptionView, spec: SubscriptionSpec, publisher: ObservedPublisher): Next {
   const { inside, subscription, observed, major, declaredSlots } = view;
   // Nothing shows whose an existing slot is, so none is ever used or dropped. A subscription that has lost its slot would take a new one.
@@ -137,7 +145,8 @@ function creationOf(view: SubscriptionView, spec: SubscriptionSpec, publisher: O
     source: sourceText(spec, observed.place),
     publications: spec.publications,
     slot,
-    isEnabled: spec.isEnabled !== false,
+    // No worker starts before it has its owner.
+    isEnabled: spec.isEnabled !== false && !getsOwnRole(view),
     copiesData: spec.copiesData !== false,
     ownSource: publisher.isSelf ? spec.source.database : null,
     isKept: Math.min(major, publisher.major) >= 17 && !publisher.isStandby,
@@ -147,10 +156,11 @@ function creationOf(view: SubscriptionView, spec: SubscriptionSpec, publisher: O
 
 /** All that needs no answer from the publisher. */
 function changeOf(
-  { inside, subscription, isHeld }: SubscriptionView,
+  view: SubscriptionView,
   spec: SubscriptionSpec,
   present: ObservedSubscription,
 ): Next | null {
+  const { inside, subscription, isHeld } = view;
   const step = { kind: "set-subscription", inside, subscription } as const;
   // Earlier releases did not make subscriptions safe: nobody has changed that by hand.
   if (!present.isSafe) return { statement: { ...step, isSafe: true }, isUpkeep: true };
@@ -158,7 +168,13 @@ function changeOf(
   if (present.record?.isSlotLost === true)
     return present.isEnabled ? { statement: { ...step, isEnabled: false }, isUpkeep: true } : null;
   const isEnabled = spec.isEnabled !== false && !isHeld;
-  return isEnabled === present.isEnabled ? null : { statement: { ...step, isEnabled } };
+  if (present.isEnabled && !isEnabled) return { statement: { ...step, isEnabled } };
+  const owner = getsOwnRole(view) ? nextOwner(present.ownership) : null;
+  if (owner !== null) return { statement: { ...step, kind: "own-subscription", ...owner }, isUpkeep: true };
+  if (isEnabled === present.isEnabled) return null;
+  // Its first start belongs to its creation: nobody has disabled it by hand.
+  const isNew = getsOwnRole(view) && present.record === null;
+  return { statement: { ...step, isEnabled }, ...(isNew ? { isUpkeep: true } : {}) };
 }
 
 /** It gets another connection only to the same publisher: elsewhere, a slot of its name is somebody else's. Null: it has the declared one. */
@@ -296,7 +312,11 @@ function upkeepOf(
   ];
   if (isEnabled && obstacles.length === 0 && !isSameSet(tables, subscribed))
     return { statement: { kind: "refresh-subscription", inside, subscription, tables }, isUpkeep: true };
-  return [...obstacles, ...lossesOf(subscription, present, tables)];
+  return [
+    ...obstacles,
+    ...whyNotWritten(subscription, present.ownership),
+    ...lossesOf(subscription, present, tables),
+  ];
 }
 
 function whyFilled({ filled }: ObservedPublisher, wayOut: string): readonly string[] {

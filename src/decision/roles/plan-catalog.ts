@@ -1,3 +1,4 @@
+import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
 import type { SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
 import type { ObservedCatalog } from "../../cluster/roles/catalog.ts";
 import type { DeclaredSpec } from "../../cluster/roles/declared.ts";
@@ -17,9 +18,10 @@ export function planCatalog(
   observed: ObservedCatalog,
   held: readonly SubscriptionPlace[] = [],
   slotsBeforeLoss: readonly string[] = [],
+  featureLevel: number = FEATURE_LEVEL,
 ): CatalogPlan {
   const roles = planRoles(declared, observed);
-  const databases = planDatabases(declared, observed, held, slotsBeforeLoss);
+  const databases = planDatabases(declared, observed, held, slotsBeforeLoss, featureLevel);
   return {
     steps: [
       ...roles.attributes,

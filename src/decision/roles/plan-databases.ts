@@ -43,6 +43,7 @@ export function planDatabases(
   observed: ObservedCatalog,
   held: readonly SubscriptionPlace[],
   slotsBeforeLoss: readonly string[],
+  featureLevel: number,
 ): DatabasePlan {
   const creations: CatalogStep[] = [];
   const changes: CatalogStep[] = [];
@@ -50,7 +51,7 @@ export function planDatabases(
   const drops: CatalogStep[] = [];
   const impossible: DeclaredProblem[] = [];
   const declaredSlots = new Set(declaredLogicalSlots(declared).map(({ name }) => name));
-  const shared = { major: observed.major, held, declaredSlots, slotsBeforeLoss };
+  const shared = { major: observed.major, featureLevel, held, declaredSlots, slotsBeforeLoss };
   let found: ReadonlySet<string> | null = null;
   const powerful = () => {
     found ??= powerfulRoles(observed, declared.roles);

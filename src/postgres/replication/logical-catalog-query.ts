@@ -5,6 +5,7 @@ import type { ObservedSubscription } from "../../cluster/replication/subscriptio
 import { readComment, type TableEntries, withReplaced } from "../../cluster/replication/table-record.ts";
 import type { ObservedLogical } from "../../cluster/roles/catalog.ts";
 import { literal } from "../quote-sql.ts";
+import { OWNERSHIP } from "./subscription-owner.ts";
 
 const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${parameter}::text::json))`;
 
@@ -34,7 +35,7 @@ export const LOGICAL_QUERY = `
     (SELECT coalesce(json_agg(json_build_object(
         'name', subname, 'isEnabled', subenabled, 'isSafe', ${IS_SAFE}, 'source', coalesce(subconninfo, ''),
         'isConnected', EXISTS (SELECT FROM pg_stat_subscription WHERE subid = own.oid AND relid IS NULL AND received_lsn IS NOT NULL),
-        'publications', to_json(subpublications), 'slot', subslotname,
+        'publications', to_json(subpublications), 'slot', subslotname, 'ownership', ${OWNERSHIP},
         'comment', coalesce(obj_description(own.oid, 'pg_subscription'), ''),
         'sharesSlotWith', (SELECT min(datname::text) FROM pg_subscription AS other JOIN pg_database ON pg_database.oid = other.subdbid
           WHERE other.oid <> own.oid AND other.subslotname = own.subslotname AND ${publisherOf("other")} = ${publisherOf("own")}),

@@ -3,6 +3,7 @@ import { unreachable } from "../../base/assert.ts";
 import { slotMark } from "../../cluster/replication/logical-replication.ts";
 import type { SlotStatement, SubscriptionStatement } from "../../cluster/replication/subscriptions.ts";
 import { identifier, literal } from "../quote-sql.ts";
+import { ownerChange, roleRemoval } from "./subscription-owner.ts";
 
 export interface LogicalSql {
   /** One statement each, for the extended protocol. */
@@ -90,12 +91,14 @@ function ofSubscription(statement: SubscriptionStatement): LogicalSql {
       ];
       return { texts, isTransaction: true };
     }
+    case "own-subscription":
+      return { texts: ownerChange(statement), isTransaction: true };
     case "refresh-subscription":
       return { texts: [`${alter} REFRESH PUBLICATION`] };
     case "drop-subscription": {
-      const drop = `DROP SUBSCRIPTION ${name}`;
-      if (statement.isDetached !== true) return { texts: [drop] };
-      return { texts: [`${alter} DISABLE`, `${alter} SET (slot_name = NONE)`, drop], isTransaction: true };
+      const drop = [`DROP SUBSCRIPTION ${name}`, roleRemoval(statement.subscription)];
+      if (statement.isDetached !== true) return { texts: drop };
+      return { texts: [`${alter} DISABLE`, `${alter} SET (slot_name = NONE)`, ...drop], isTransaction: true };
     }
     default:
       return unreachable(statement);

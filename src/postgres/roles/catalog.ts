@@ -19,6 +19,7 @@ import { maskedText } from "../../cluster/spec/secrets.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
 import { mayStand, openSession, type SuperuserHome } from "../own-session.ts";
 import { END_POOLED_QUERY } from "../pooler/login-function.ts";
+import { readExposedAtSource, readExposedHere } from "../replication/exposed-tables.ts";
 import { keepPaused } from "../replication/keep-paused.ts";
 import {
   carryOutLogical,
@@ -161,7 +162,35 @@ export class Catalog {
       );
     });
     const marks = new Map(read.flat());
-    return samples.map((each) => ({ ...each, marks: marks.get(each.id) ?? { changes: null, copy: null } }));
+    return inLanes(samples, 1, async (each) => ({
+      ...each,
+      marks: marks.get(each.id) ?? { changes: null, copy: null },
+      ...(await this.#exposedBy(each, declared)),
+    }));
+  }
+
+  /** Empty: a database takes no connections or is locked, so what was found before still holds. */
+  async #exposedBy(
+    { id, database, name, isEnabled }: SubscriptionSample,
+    declared: Readonly<Record<string, DatabaseSpec>>,
+  ): Promise<Pick<SubscriptionSample, "exposed">> {
+    if (!isEnabled) return { exposed: { here: [], atSource: [] } };
+    const { subscriptions = {} } = Object.hasOwn(declared, database) ? (declared[database] ?? {}) : {};
+    const spec = Object.hasOwn(subscriptions, name) ? (subscriptions[name] ?? null) : null;
+    const ask = <T>(inside: string, read: (sql: postgres.Sql) => Promise<T>) =>
+      this.#in(inside, SESSION, (sql) => this.#race(read(sql), DEADLINE_MS));
+    try {
+      const here = await ask(database, (sql) => readExposedHere(sql, id));
+      const atSource =
+        spec === null || spec.source.hosts !== undefined
+          ? []
+          : await ask(spec.source.database, (sql) => readExposedAtSource(sql, spec.publications));
+      return { exposed: { here, atSource } };
+    } catch (error) {
+      if (error instanceof postgres.PostgresError && (error.severity === "FATAL" || PASSING.test(error.code)))
+        return {};
+      throw error;
+    }
   }
 
   /** Empty: the server logs elsewhere. */

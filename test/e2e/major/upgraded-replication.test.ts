@@ -30,6 +30,8 @@ class ReplicatedLife extends UpgradedLife {
     await this.untilWhole();
     await this.startWriting();
     await this.onPrimary("ALTER ROLE ledger REPLICATION; CREATE TABLE news (id int)");
+    // So the subscription has a role of its own, which the upgrade has to take along.
+    await this.onPrimary("CREATE ROLE editor; ALTER TABLE news OWNER TO editor");
     await this.command("slot", "add", "changes", "--database", LOGIN.database, "--plugin", "test_decoding");
     this.other.sql("CREATE TABLE news (id int); CREATE PUBLICATION news FOR TABLE news");
     const from = [

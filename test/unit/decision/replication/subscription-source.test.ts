@@ -17,6 +17,16 @@ function planWith(slots: readonly PublisherSlot[], isConnected: boolean) {
     publications: ["p"],
     slot: "s",
     sharesSlotWith: null,
+    ownership: {
+      role: "own",
+      owner: "role" as const,
+      runsAsOwner: false,
+      powerfulOwners: [],
+      tableOwners: [],
+      memberOf: [],
+      closedSchemas: [],
+      isReady: true,
+    },
     tables: [],
     comment: "",
     record: { system: "7", tables: {} },
@@ -33,7 +43,7 @@ function planWith(slots: readonly PublisherSlot[], isConnected: boolean) {
     slotMarks: new Set<string>(),
   };
   const view = { inside: "copy", subscription: "s", observed, major: 18, isHeld: false };
-  return planSubscription({ ...view, declaredSlots: new Set() }, SPEC);
+  return planSubscription({ ...view, featureLevel: 7, declaredSlots: new Set() }, SPEC);
 }
 
 test("it gets another address of the server that it receives from", () => {

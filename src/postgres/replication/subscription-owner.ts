@@ -1,0 +1,80 @@
+/** The role without powers that owns a declared subscription, from PostgreSQL 16 on (`roadmap/0019-logical-replication.md`). */
+import type { SubscriptionStatement } from "../../cluster/replication/subscriptions.ts";
+import { POWERFUL_ROLES } from "../../cluster/roles/declared.ts";
+import { SUPERUSER } from "../login-fallbacks.ts";
+import { identifier, literal } from "../quote-sql.ts";
+
+/** By names, since `pg_upgrade` gives a subscription another OID. */
+const roleOf = (subscription: string) =>
+  `('guacamole_subscription_' || left(encode(sha256(convert_to(
+    json_build_array(current_database(), ${subscription})::text, getdatabaseencoding())), 'hex'), 24))`;
+
+/** The OIDs of the tables that this query selects, and of their partitions. */
+export const withPartitions = (tables: string) => `(
+  WITH RECURSIVE parts (id) AS (${tables}
+    UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id JOIN pg_class AS part ON part.oid = inhrelid AND part.relispartition)
+  SELECT id FROM parts)`;
+
+const SUBSCRIBED = withPartitions("SELECT srrelid FROM pg_subscription_rel WHERE srsubid = own.oid");
+
+/** `pg_database_owner` takes no members, and its one member stands for it. */
+const TABLE_OWNERS = `(
+  SELECT CASE WHEN relowner = 'pg_database_owner'::regrole THEN datdba ELSE relowner END AS id
+  FROM pg_class, pg_database WHERE pg_class.oid IN ${SUBSCRIBED} AND pg_database.oid = own.subdbid)`;
+
+/** `SubscriptionOwnership` of the row `own` of `pg_subscription`. */
+export const OWNERSHIP = `(
+  SELECT json_build_object(
+    'role', wanted.name,
+    'owner', CASE WHEN subowner = role.oid THEN 'role'
+      WHEN (SELECT rolsuper FROM pg_roles WHERE oid = subowner) THEN 'superuser' ELSE 'other' END,
+    'runsAsOwner', to_jsonb(own) @> '{"subrunasowner": true}',
+    'tableOwners', ARRAY(SELECT DISTINCT pg_get_userbyid(id) FROM ${TABLE_OWNERS} AS owners WHERE id IS DISTINCT FROM role.oid ORDER BY 1),
+    'powerfulOwners', ARRAY(SELECT DISTINCT pg_get_userbyid(id) FROM ${TABLE_OWNERS} AS owners, pg_roles AS power
+      WHERE (power.rolsuper OR power.rolcreaterole OR power.rolreplication
+          OR power.rolname IN (${[...POWERFUL_ROLES].map(literal).join(", ")}))
+        AND pg_has_role(owners.id, power.oid, 'MEMBER') ORDER BY 1),
+    'memberOf', ARRAY(SELECT DISTINCT pg_get_userbyid(roleid) FROM pg_auth_members WHERE member = role.oid ORDER BY 1),
+    'closedSchemas', ARRAY(SELECT nspname FROM pg_namespace
+      WHERE oid IN (SELECT relnamespace FROM pg_class WHERE oid IN ${SUBSCRIBED})
+        AND has_schema_privilege(role.oid, pg_namespace.oid, 'USAGE') IS NOT TRUE ORDER BY 1),
+    'isReady', coalesce(role.rolcanlogin AND has_database_privilege(role.oid, subdbid, 'CONNECT')
+      AND to_jsonb(own) @> '{"subpasswordrequired": false}', false))
+  FROM (SELECT ${roleOf("own.subname")} AS name) AS wanted LEFT JOIN pg_roles AS role ON role.rolname = wanted.name)`;
+
+/** For one transaction. The worker starts anew under its owner, and goes on at its replication origin. */
+export function ownerChange({
+  inside,
+  subscription,
+  to,
+}: Extract<SubscriptionStatement, { kind: "own-subscription" }>): readonly string[] {
+  const alter = `ALTER SUBSCRIPTION ${identifier(subscription)}`;
+  if (to === null) return [`${alter} OWNER TO ${identifier(SUPERUSER)}`, roleRemoval(subscription)];
+  const role = identifier(to.role);
+  return [
+    `DO ${literal(`BEGIN CREATE ROLE ${role}; EXCEPTION WHEN duplicate_object THEN NULL; END`)}`,
+    // A worker needs LOGIN. A role may give itself a password, but cannot make it valid.
+    `ALTER ROLE ${role} LOGIN VALID UNTIL '1970-01-01 00:00:00+00'`,
+    `GRANT CONNECT ON DATABASE ${identifier(inside)} TO ${role}`,
+    ...to.schemas.map((schema) => `GRANT USAGE ON SCHEMA ${identifier(schema)} TO ${role}`),
+    ...to.leaves.map((other) => `REVOKE ${identifier(other)} FROM ${role}`),
+    ...to.joins.map((other) => `GRANT ${identifier(other)} TO ${role}`),
+    // With this only a superuser alters the subscription. Its owner could otherwise lead it to this server's socket.
+    `${alter} SET (password_required = false)`,
+    `${alter} OWNER TO ${role}`,
+  ];
+}
+
+/** Once it owns the subscription no more. If it owns anything else, or has rights in another database, it stays without a login. */
+export function roleRemoval(subscription: string): string {
+  return `DO ${literal(`
+    DECLARE name text := ${roleOf(`${literal(subscription)}::text`)};
+    BEGIN
+      IF to_regrole(name) IS NULL THEN RETURN; END IF;
+      EXECUTE format('ALTER ROLE %I NOLOGIN', name);
+      IF EXISTS (SELECT FROM pg_shdepend WHERE refobjid = to_regrole(name) AND (deptype = 'o'
+        OR dbid NOT IN (0, (SELECT oid FROM pg_database WHERE datname = current_database())))) THEN RETURN; END IF;
+      EXECUTE format('DROP OWNED BY %I', name);
+      EXECUTE format('DROP ROLE %I', name);
+    END`)}`;
+}

@@ -1,0 +1,77 @@
+/** Code that a subscription may run as the superuser is a warning for as long as it is there. */
+import { expect, test } from "bun:test";
+import { SubscriptionWatch } from "../../../src/agent/replication/subscription-watch.ts";
+import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
+import type { Clock } from "../../../src/base/clock.ts";
+import type { ExposedTables, SubscriptionTrouble } from "../../../src/cluster/replication/subscriptions.ts";
+import { living, M1, PRIMARY, read, request, statusOf } from "../api/fixture.ts";
+
+const SAMPLE = {
+  id: 1,
+  database: "copy",
+  name: "all",
+  isEnabled: true,
+  isSafe: true,
+  pid: 7,
+  silentMs: 0,
+  waitsFor: null,
+  errors: 0,
+};
+const FOUND = {
+  here: [{ table: "copy.public.orders", role: "app" }],
+  atSource: [{ table: "shop.public.orders", role: "etl" }],
+};
+
+/** @param looks what each look finds; undefined: it is not thorough. @returns the troubles after each. */
+async function troublesAfter(featureLevel: number, looks: readonly (ExposedTables | undefined)[]) {
+  const { ports } = living({ featureLevel });
+  const consensus = ports.consensus();
+  if (consensus === null) throw new Error("the fixture has one");
+  const seen: (readonly SubscriptionTrouble[])[] = [];
+  const done = Promise.withResolvers<void>();
+  const clock: Clock = {
+    nowMs: () => 0,
+    wallMs: () => 0,
+    sleep: () => new Promise((resolve) => setImmediate(resolve)),
+  };
+  const watch: SubscriptionWatch = new SubscriptionWatch({
+    consensus,
+    catalog: {
+      async sampleSubscriptions() {
+        const exposed = looks[seen.length];
+        if (seen.push(watch.troubles) > looks.length) done.resolve();
+        return [exposed === undefined ? SAMPLE : { ...SAMPLE, exposed }];
+      },
+      logTail: async () => "",
+      close: async () => {},
+    },
+    isPrimary: () => true,
+    clock,
+    log: ports.log,
+  });
+  watch.start();
+  await done.promise;
+  await watch.stop();
+  return seen.slice(1, looks.length + 1);
+}
+
+test("it lasts between thorough looks, and ends with the code", async () => {
+  const seen = await troublesAfter(7, [FOUND, undefined, { here: [], atSource: [] }]);
+  expect(seen.map(({ length }) => length)).toEqual([2, 2, 0]);
+});
+
+test("members of 0.4.0 are sent none", async () => {
+  expect(await troublesAfter(6, [FOUND])).toEqual([[]]);
+});
+
+test("the status names table, role and way out", async () => {
+  const [subscriptionTroubles = []] = await troublesAfter(7, [FOUND]);
+  const fake = living({ featureLevel: 7 });
+  fake.local = statusOf(M1, PRIMARY, {
+    declared: { revision: null, impossible: 0, drift: 0, pending: 0, subscriptionTroubles },
+  });
+  const { warnings } = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
+  const told = JSON.stringify(warnings);
+  for (const part of ["copy.public.orders (role app)", "shop.public.orders (role etl)", "Remove that code"])
+    expect(told).toContain(part);
+});
