@@ -262,6 +262,8 @@ export type Change =
       readonly scheduleId?: string;
       /** As in `Switchover`. */
       readonly interrupts?: true;
+      /** An operator has named a target that is outside the cohort because it is unfit. It needs the primary's last record. */
+      readonly isOutside?: true;
     }
   /**
    * Schedules a switchover away from this primary, by the leader's wall clock. `targetId` null: to the best standby

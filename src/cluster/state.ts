@@ -323,8 +323,10 @@ export interface Reign {
    * everything that the primary had at its appointment.
    */
   readonly inheritedRules: readonly Cohort[];
-  /** Where this cluster took over from a primary elsewhere (`site/takeover-point.ts`). Absent: it has never followed one. */
-  readonly tookOverAt?: EpochPosition;
+  /** Where this cluster took over from a primary elsewhere, or from restored data (`site/takeover-point.ts`). Absent: it never has. */
+  readonly tookOverAt?: EpochPosition & { readonly isRestored?: true };
+  /** The highest timeline that an earlier appointment may have begun. Absent: none above `appointedAt`, or below feature level 7. */
+  readonly takenTimeline?: TimelineId;
   /** The epochs that wrote the timelines in this epoch's history. */
   readonly timelines: readonly TimelineEpoch[];
   /** The epoch's timeline. Null until the promotion was seen. */

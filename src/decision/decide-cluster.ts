@@ -26,6 +26,7 @@ import {
 } from "../cluster/state.ts";
 import { isWritable } from "../cluster/status/writable.ts";
 import { MAKE_ROOM } from "../cluster/takeover/make-room.ts";
+import { endAdoption } from "./backup/end-adoption.ts";
 import { type ClusterDecision, hold, propose } from "./cluster-decision.ts";
 import {
   type ClusterView,
@@ -154,6 +155,8 @@ function decideSuccession(view: ClusterView, reign: Reign): ClusterDecision {
   switch (succession.kind) {
     case "waiting":
       return hold("waiting-for-pledges", `missing: ${succession.missing.map(nameOf).join(", ")}`);
+    case "unrestored":
+      return hold("restored-data-missing", `${nameOf(reign.primaryId)} has it`);
     case "lease":
       return hold("waiting-for-lease-end", nameOf(reign.primaryId), succession.untilMs);
     case "patience":
@@ -170,7 +173,7 @@ function decideSuccession(view: ClusterView, reign: Reign): ClusterDecision {
     case "blocked":
       return hold("most-advanced-not-eligible", nameOf(succession.byId));
     case "unfit":
-      return hold("successor-unfit", `${nameOf(succession.offer.memberId)} ${succession.why}`);
+      return hold("successor-unfit", `${nameOf(succession.memberId)} ${succession.why}`, succession.untilMs);
     case "diverged":
       return hold("successor-diverged", nameOf(succession.offer.memberId));
     case "too-far-behind":
@@ -447,6 +450,7 @@ function decideOperation(
   streams: (member: Member) => boolean,
 ): ClusterDecision | null {
   const { state } = view;
+  if (operation.kind === "restore-adopt") return endAdoption(state, operation, streams);
   if (isHostOperation(operation.kind)) return null;
   const name = memberName(state, operation.memberId);
   const done = (message: string, status: "succeeded" | "failed" = "succeeded") =>

@@ -8,6 +8,7 @@
 
 import { unreachable } from "../base/assert.ts";
 import { formatLsn } from "../base/lsn.ts";
+import { timelinesToSkip } from "../cluster/backup/histories.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
@@ -66,7 +67,7 @@ import {
   withWhyStarved,
 } from "./site/follow-source.ts";
 import { forkCare } from "./site/keep-followed-data.ts";
-import { aboveGivenUp, decideOldSlots } from "./site/left-by-reign.ts";
+import { decideOldSlots } from "./site/left-by-reign.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./takeover/decide-existing.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
@@ -446,7 +447,7 @@ function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus
     kind: "promote",
     ...reignOf(reign),
     needsLease: isLeaseNeeded,
-    ...aboveGivenUp(view.state, reign),
+    ...timelinesToSkip(view.state, reign),
   };
   const hasLease = holdsLease(view, reign);
   if (isConfigured(view, settings)) {

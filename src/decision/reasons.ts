@@ -56,7 +56,8 @@ export const REASONS = {
   "postmaster-frozen": "PostgreSQL is frozen on the primary: it accepts no connections.",
   "not-taking-connections": "The primary accepts no new connections.",
   "restarting-sick": "PostgreSQL refuses new sessions until it is restarted, so it is restarted.",
-  "successor-unfit": "Applications would not work on the only member that could take over.",
+  "successor-unfit":
+    "Some applications would not work on the only member that could take over, so a better one gets a moment to come back.",
   "writes-stalled": "Writes hang on the primary.",
   "disk-stalled": "The primary's disk does not respond.",
   "disk-full": "The disk is full.",
@@ -102,6 +103,8 @@ export const REASONS = {
   "standbys-recovering":
     "Standbys that may have more commits than the old primary are still replaying their WAL.",
   "switchover-undoing": "No standby has received all commits, so the old primary starts again.",
+  "restored-data-missing":
+    "No member that answers has the restored data, and the data from before the restore was given up.",
   "waiting-for-pledges": "Too few standbys have confirmed that they stopped receiving from the old primary.",
   "standbys-not-eligible":
     "Too few standbys have confirmed that they stopped receiving from the old primary, and those are excluded from failover.",

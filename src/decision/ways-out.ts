@@ -37,8 +37,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "Repair a standby that can take over: 'guacamole status' shows what each one waits for.",
   "not-taking-connections":
     "Repair a standby that can take over, or the primary: its log says why it refuses.",
-  "successor-unfit":
-    "Repair that host, or start the old primary: the failover continues by itself. 'guacamole failover --accept-loss' appoints that member as it is.",
+  "successor-unfit": "It continues by itself within five seconds, if need be with that member.",
   "writes-stalled": "Repair a standby that can take over, or the disk with the primary's WAL.",
   "disk-stalled": "Repair a standby that can take over, or the disk.",
   "disk-full": "Free space on the disk, or repair a standby whose disk has space.",
@@ -51,6 +50,8 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   paused: "'guacamole resume' ends the pause. 'guacamole failover' works during it.",
   "crash-loop":
     "Find out why each primary crashes: see the last lines of its log. The next attempt comes by itself; 'guacamole failover' starts it now.",
+  "restored-data-missing":
+    "Start the member that has the restored data; if 'guacamole status' calls that data unknown, run 'guacamole restore adopt NAME' again. If it is lost for good, restore on another member: 'guacamole restore begin --member NAME', with the same target. Or 'guacamole failover --accept-loss' goes back to the data from before the restore.",
   "waiting-for-pledges":
     "Start one of the missing members; its supervisor is enough. If 'guacamole status' finds other data on one, put the right data back. If they are lost for good, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
   "standbys-recovering": "It continues by itself when they have, or after a minute.",

@@ -150,16 +150,15 @@ function describeOffer(
   const expiresAtMs = ports.clock.wallMs() + OFFER_MS;
   const { timeline, lsn } = offer.position;
   const loss = { epoch: reign.epoch, memberId: offer.memberId, position: { timeline, lsn }, expiresAtMs };
-  const hasEveryCommit =
-    reason === "successor-unfit" && rulesOf(reign).every(({ isLeased }) => isLeased !== true);
   return {
     token: formatLossOffer(loss, snapshot.state.authority.privateKeyPem),
     epoch: reign.epoch,
     member: memberName(snapshot.state, offer.memberId),
     position: formatPosition(offer.position),
-    wouldLose: hasEveryCommit
-      ? `no acknowledged commit, but ${detail}`
-      : `every commit that was acknowledged after ${formatPosition(offer.position)}; no reachable member knows how many${detail === null ? "" : ` (${detail})`}${mayGoOn(snapshot, reign)}`,
+    wouldLose:
+      reason === "restored-data-missing"
+        ? `the restore, and all that was written since: ${memberName(snapshot.state, offer.memberId)} has the data that the restore replaced${mayGoOn(snapshot, reign)}`
+        : `every commit that was acknowledged after ${formatPosition(offer.position)}; no reachable member knows how many${detail === null ? "" : ` (${detail})`}${mayGoOn(snapshot, reign)}`,
     expiresAt: toInstant(expiresAtMs),
   };
 }

@@ -13,7 +13,7 @@ import {
   memberName,
   type Reign,
 } from "../../cluster/state.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { whyUseless } from "../../cluster/status/fitness.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
@@ -249,7 +249,7 @@ function objectionTo(snapshot: ClusterSnapshot, { primaryId }: Reign, member: Me
   const { id, kind, isLeaving, stopped } = member;
   if (id === primaryId) return "is the primary";
   if (kind === "witness") return "has no PostgreSQL";
-  const never = whyNeverPrimary(snapshot.state.spec, member) ?? whyUnfit(snapshot, statusOf(snapshot, id));
+  const never = whyNeverPrimary(snapshot.state.spec, member) ?? whyUseless(snapshot, statusOf(snapshot, id));
   if (never !== null) return never;
   if (isLeaving) return "is being removed";
   if (stopped !== undefined) return "was stopped by an operator";

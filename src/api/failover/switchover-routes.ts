@@ -18,7 +18,7 @@ import {
   SwitchoverRequestSchema,
 } from "../status/cluster-documents.ts";
 import { describeScheduled } from "../status/describe-cluster.ts";
-import { awaitTarget, neverTarget, unsuitable } from "./switchover-target.ts";
+import { awaitTarget, isSpare, neverTarget, unsuitable } from "./switchover-target.ts";
 
 /** Switchovers, now or scheduled. */
 export const switchoverRoutes = [
@@ -151,7 +151,8 @@ async function beginNow(
     await askHook(ports, snapshot, reign, memberName(snapshot.state, targetId));
   // Below that level no pooler runs.
   const interrupts = interrupt && snapshot.state.featureLevel >= 6 ? ({ interrupts: true } as const) : {};
-  return { kind: "begin-switchover", targetId, operationId, epoch: reign.epoch, ...interrupts };
+  const outside = isSpare(snapshot, reign, targetId) ? ({ isOutside: true } as const) : {};
+  return { kind: "begin-switchover", targetId, operationId, epoch: reign.epoch, ...interrupts, ...outside };
 }
 
 /** The hook on the primary's host can refuse before anything starts. @throws {ApiProblem} 409 `hook-refused`. */

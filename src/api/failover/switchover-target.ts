@@ -8,7 +8,7 @@ import { positionOf, replayObjection } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import type { Reign } from "../../cluster/state.ts";
 import { memberById } from "../../cluster/state.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
@@ -30,6 +30,23 @@ export interface Target {
   readonly snapshot: ClusterSnapshot;
   readonly reign: Reign;
   readonly targetId: MemberId;
+}
+
+/** From this level on the target of a switchover may be outside the cohort. */
+const OUTSIDER_LEVEL = 7;
+
+/** Whether the member acknowledges no commits only because it is unfit. An operator who names it overrides that. */
+export function isSpare(snapshot: ClusterSnapshot, reign: Reign, id: MemberId): boolean {
+  const { state } = snapshot;
+  const member = memberById(state, id);
+  if (member === undefined || state.featureLevel < OUTSIDER_LEVEL || isInCohort(reign, id)) return false;
+  const isUnfit = whyUnfit(snapshot, statusOf(snapshot, id)) !== null;
+  return isUnfit && whyOutside(state, reign.primaryId, member) === null;
+}
+
+function isInCohort({ cohort, pendingCohort }: Reign, id: MemberId): boolean {
+  const rules = [cohort, pendingCohort ?? cohort];
+  return rules.every(({ isLeased, standbyIds }) => isLeased === true || standbyIds.includes(id));
 }
 
 /**
@@ -81,22 +98,25 @@ interface Objection {
   readonly mayPass: boolean;
 }
 
+/** As `objectionTo`, for a standby that nobody has named: a primary that serves all databases is not given up for one that does not. */
+function objectionToUnnamed(snapshot: ClusterSnapshot, reign: Reign, member: Member): Objection | null {
+  const objection = objectionTo(snapshot, reign, member);
+  const unfit = whyUnfit(snapshot, statusOf(snapshot, member.id));
+  if (unfit === null || objection?.mayPass === false) return objection;
+  return { why: `${unfit}, and takes over only if you name it`, mayPass: false };
+}
+
 /** Why a standby cannot take over now; null: it can. */
-function objectionTo(
-  snapshot: ClusterSnapshot,
-  { cohort, pendingCohort, primaryId }: Reign,
-  member: Member,
-): Objection | null {
+function objectionTo(snapshot: ClusterSnapshot, reign: Reign, member: Member): Objection | null {
   const stays = (why: string) => ({ why, mayPass: false });
   const passes = (why: string) => ({ why, mayPass: true });
   const never =
-    whyNeverPrimary(snapshot.state.spec, member) ?? whyUnfit(snapshot, statusOf(snapshot, member.id));
+    whyNeverPrimary(snapshot.state.spec, member) ?? whyUseless(snapshot, statusOf(snapshot, member.id));
   if (never !== null) return stays(never);
   if (member.isLeaving) return stays("is being removed");
   if (member.stopped !== undefined) return stays("was stopped by an operator");
-  const rules = [cohort, pendingCohort ?? cohort];
-  if (rules.some(({ isLeased, standbyIds }) => isLeased !== true && !standbyIds.includes(member.id)))
-    return passes(whyOutside(snapshot.state, primaryId, member) ?? "is not a synchronous standby");
+  if (!isInCohort(reign, member.id) && !isSpare(snapshot, reign, member.id))
+    return passes(whyOutside(snapshot.state, reign.primaryId, member) ?? "is not a synchronous standby");
   if (isUnreachable(snapshot, member.id)) return passes("cannot be reached");
   const postgres = statusOf(snapshot, member.id)?.postgres;
   if (postgres?.kind !== "standby" || postgres.walReceiver?.status !== "streaming")
@@ -155,7 +175,7 @@ function isPreferredComing(
     (member) =>
       byPreference(wished(member), wished(best)) < 0 &&
       whyOutside(state, reign.primaryId, member) === null &&
-      objectionTo(snapshot, reign, member)?.mayPass === true,
+      objectionToUnnamed(snapshot, reign, member)?.mayPass === true,
   );
 }
 
@@ -170,7 +190,7 @@ function bestTarget(
     return {
       member,
       position: postgres === undefined ? null : positionOf(postgres),
-      objection: objectionTo(snapshot, reign, member),
+      objection: objectionToUnnamed(snapshot, reign, member),
     };
   });
   const [best] = looked

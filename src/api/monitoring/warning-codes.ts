@@ -147,7 +147,7 @@ export const STATUS_WARNINGS = {
   ),
   "database-unusable": warning(
     "A database cannot be used on a host, which lacks a locale or an extension's library.",
-    "Install it there, and run `guacamole member restart NAME`. Until then that member does not take over.",
+    "Install it there, and run `guacamole member restart NAME`. Until then that member takes over only if no other one can, or if you name it. After an update of an extension's package on all hosts, run `ALTER EXTENSION … UPDATE`.",
   ),
   "collation-differs": warning(
     "A host sorts text differently than the indexes were built, so they may give wrong results there.",

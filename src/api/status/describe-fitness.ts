@@ -89,7 +89,7 @@ export function describeDatabaseTroubles(snapshot: ClusterSnapshot): Warning[] {
     const consequence =
       unfit.length === 0
         ? ""
-        : ` Until that is repaired, ${unfit.join(" and ")} will get no readers and not take over.`;
+        : ` Until that is repaired, ${unfit.join(" and ")} will take over only if no other member can, or if you name it.`;
     return [
       {
         code: "database-unusable",

@@ -1,11 +1,18 @@
 import type { Lsn } from "../../base/lsn.ts";
 import { doubtOf } from "../../cluster/failover/known-data.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberById } from "../../cluster/state.ts";
 import { balancingOf } from "../../cluster/status/balancing.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { turnsReadersAway } from "../../cluster/status/fitness.ts";
 import { type HealthView, healthStateOf } from "../../cluster/status/health.ts";
 import { keepsAllOut } from "../../cluster/status/refusal.ts";
-import { newestLsnOf, tryReadSnapshot } from "../http/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  isUnreachable,
+  newestLsnOf,
+  statusOf,
+  tryReadSnapshot,
+} from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 
 /**
@@ -42,9 +49,21 @@ export class HealthObserver {
       ...(selfStatus?.reason === "cut-off" ? { isCutOff: true } : {}),
       ...(selfStatus !== null && doubtOf(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),
       ...(keepsAllOut(selfStatus?.checks?.refusal) ? { isRefusing: true } : {}),
-      ...(whyUnfit(snapshot, selfStatus) === null ? {} : { isUnfit: true }),
+      ...(leavesReadersToOthers(snapshot, selfStatus) ? { isUnfit: true } : {}),
       ...(selfStatus?.pooler === undefined ? {} : { pooler: selfStatus.pooler.state }),
       balancing: balancingOf(this.#ports.balancing, memberById(state, selfId)?.tags, existing?.balancing),
     };
   }
+}
+
+/** A health check names no database. So a standby that lets nobody into one keeps the readers of the others, unless another standby serves all. */
+function leavesReadersToOthers(snapshot: ClusterSnapshot, self: MemberStatus | null): boolean {
+  if (!turnsReadersAway(snapshot, self)) return false;
+  return snapshot.state.members.some(({ id, tags }) => {
+    const status = statusOf(snapshot, id);
+    if (status?.postgres.kind !== "standby" || isUnreachable(snapshot, id)) return false;
+    const isExcluded = tags.isNoLoadBalance === true || status.isNoLoadBalance === true;
+    const isCurrent = status.postgres.whyShut === undefined && status.postgres.late === undefined;
+    return isCurrent && !isExcluded && !turnsReadersAway(snapshot, status);
+  });
 }

@@ -213,6 +213,9 @@ function failureOf({ member, problem, output, copyIn }: RestoreDocument): CliErr
   );
 }
 
+const ONE_COPY =
+  "Until another member is cloned it alone has the restored data: 'guacamole operation list' shows when the restore is safe.";
+
 /** @param formerEpoch the member that is asked may not know yet that it has ended. */
 async function untilWritable(
   ports: CliPorts,
@@ -229,12 +232,16 @@ async function untilWritable(
       isKnown && cluster.isWritable && cluster.reign?.epoch !== formerEpoch
         ? cluster.reign?.primary
         : undefined;
-    if (primary === member) return;
+    if (primary === member) {
+      if (isKnown && cluster.reign?.cohort.k === 0 && cluster.members.length > 1)
+        printProgress(ports, `${member} takes writes. ${ONE_COPY}`);
+      return;
+    }
     if (primary !== undefined)
       throw new CliError(
         EXIT.unknown,
         `${primary} is primary now, not ${member}.`,
-        `'guacamole history list' shows whether it took over from ${member}, and so has the restored data.`,
+        "'guacamole operation list' shows whether it has the restored data.",
       );
     const why = isKnown ? waitsOf(cluster) : cluster;
     if (why !== shown.why && ports.clock.nowMs() - shown.atMs >= PROGRESS_MS) {

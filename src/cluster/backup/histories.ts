@@ -66,8 +66,27 @@ export function replacedHistoryAt(
 
 /** The highest number that a primary of this cluster has taken for its timeline, or is about to take. */
 export function highestTimeline({ reign, replacedHistories = [] }: ClusterState): TimelineId {
-  const present = reign?.lineage?.timeline ?? (reign?.appointedAt?.timeline ?? 0) + 1;
-  return Math.max(present, ...replacedHistories.map((each) => each.givenUpTo ?? each.timeline)) as TimelineId;
+  const { takenTimeline: taken = 0, appointedAt, lineage } = reign ?? {};
+  const present = lineage?.timeline ?? Math.max(appointedAt?.timeline ?? 0, taken) + 1;
+  return Math.max(
+    present,
+    taken,
+    ...replacedHistories.map((each) => each.givenUpTo ?? each.timeline),
+  ) as TimelineId;
+}
+
+/** The part of the next reign, whose primary may never have heard of the timelines that others began. */
+export function takenAtAppointment(state: ClusterState, at: Position | null): Pick<Reign, "takenTimeline"> {
+  const takenTimeline = highestTimeline(state);
+  return state.featureLevel >= 7 && at !== null && takenTimeline > at.timeline ? { takenTimeline } : {};
+}
+
+/** Of a promotion: the archive may have files of these numbers, so the new timeline takes none of them. */
+export function timelinesToSkip(state: ClusterState, reign: Reign): Pick<Reign, "takenTimeline"> {
+  const takenTimeline = reign.takenTimeline ?? givenUpTimeline(state);
+  return takenTimeline !== null && takenTimeline > (reign.appointedAt?.timeline ?? 0)
+    ? { takenTimeline }
+    : {};
 }
 
 /** Whether all WAL up to this position is part of the history. Where its ancestors are not recorded, an earlier timeline may be one. */

@@ -113,7 +113,9 @@ function withOutdated(record: JobRecord, before: ClusterState, after: ClusterSta
   const isScheduled = after.spec.backups?.schedule !== undefined;
   const hadBackups = (record.succeeded ?? record.isOwed ?? before.upgrade?.hasBackups) !== undefined;
   const isOwed = isOtherMajor(before, after) && (isScheduled || hadBackups);
-  if (!isOwed && !(isScheduled && (isReplaced || isPromoted(before, after)))) return record;
+  // Tools that count up to the newest timeline stop at a skipped number that the archive lacks, unless their backup begins after it.
+  const isSkipping = after.reign?.takenTimeline !== undefined && before.reign?.epoch !== after.reign.epoch;
+  if (!isOwed && !(isScheduled && (isReplaced || isSkipping || isPromoted(before, after)))) return record;
   const last = record.turn === undefined ? [] : [record.turn.operationId];
   return { ...record, outdatedBut: [...last, ...running(after, "backup")], ...(isOwed && { isOwed }) };
 }

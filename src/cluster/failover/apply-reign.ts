@@ -4,7 +4,7 @@ import { EPOCH_ZERO } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import type { Applied, ChangeOf } from "../applied.ts";
 import { accept, event, refuse } from "../applied.ts";
-import { withReplaced } from "../backup/histories.ts";
+import { takenAtAppointment, withReplaced } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
 import type { CohortFields } from "../history/event-fields.ts";
 import { holdsAppointment } from "../major/major-upgrade.ts";
@@ -78,7 +78,8 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
         : following === null
           ? []
           : [{ standbyIds: [member.id], k: 1, isOfBefore: true }],
-    ...takeoverAtAppointment(state, change),
+    ...takeoverAtAppointment(state, change, epoch),
+    ...takenAtAppointment(state, change.position),
     timelines: change.timelines,
     lineage: null,
     fence: null,

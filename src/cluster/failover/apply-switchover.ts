@@ -129,7 +129,7 @@ export function beginSwitchover(
   const rules = reign.pendingCohort === null ? [reign.cohort] : [reign.cohort, reign.pendingCohort];
   // Under a lease no standby acknowledges. The primary stops first, and whoever has its last checkpoint has everything.
   const mayFollow = rules.every((rule) => rule.isLeased === true || rule.standbyIds.includes(target.id));
-  if (!mayFollow) return refuse(state, "member-unsuitable");
+  if (!mayFollow && change.isOutside !== true) return refuse(state, "member-unsuitable");
   const { operationId, epoch, targetId, interrupts } = change;
   const switchover = { operationId, epoch, targetId, ...(interrupts === undefined ? {} : { interrupts }) };
   const from = memberName(state, reign.primaryId);

@@ -1,22 +1,30 @@
 /** Which of several members that could all take over should do so. Every choice of a primary uses this order. */
 import type { Member } from "../member.ts";
 import type { ClusterState } from "../state.ts";
-import { type Hosts, sortsOtherwise } from "../status/fitness.ts";
+import { type Hosts, sortsOtherwise, whyUnfit } from "../status/fitness.ts";
+import { keepsAllOut } from "../status/refusal.ts";
 
 export interface Preference {
+  readonly refusesAll: boolean;
+  readonly isUnfit: boolean;
   readonly sortsOtherwise: boolean;
   readonly lacksSocket: boolean;
   readonly isInPreferredZone: boolean;
   readonly priority: number;
+  /** It admits no session yet. That is no defect, since a promotion opens it, but nobody has tried its databases. */
+  readonly isShut: boolean;
 }
 
-/** The better one first: a sound host, then the preferred zone, then the highest `failover-priority`. */
+/** The better one first: a sound host, then the preferred zone, then the highest `failover-priority`, then one that is open. */
 export function byPreference(one: Preference, other: Preference): number {
   return (
+    Number(one.refusesAll) - Number(other.refusesAll) ||
+    Number(one.isUnfit) - Number(other.isUnfit) ||
     Number(one.sortsOtherwise) - Number(other.sortsOtherwise) ||
     Number(one.lacksSocket) - Number(other.lacksSocket) ||
     Number(other.isInPreferredZone) - Number(one.isInPreferredZone) ||
-    other.priority - one.priority
+    other.priority - one.priority ||
+    Number(one.isShut) - Number(other.isShut)
   );
 }
 
@@ -26,6 +34,9 @@ export function preferenceByTags(
   { zone, failoverPriority }: { readonly zone?: string | null; readonly failoverPriority: number },
 ): Preference {
   return {
+    refusesAll: false,
+    isUnfit: false,
+    isShut: false,
     sortsOtherwise: false,
     lacksSocket: false,
     isInPreferredZone: preferredZone !== undefined && zone === preferredZone,
@@ -41,6 +52,9 @@ export function preferenceOf(
   const status = hosts.observations.get(id)?.status;
   return {
     ...preferenceByTags(hosts.state.spec.placement?.preferredZone, tags),
+    refusesAll: keepsAllOut(status?.checks?.refusal),
+    isUnfit: whyUnfit(hosts, status) !== null,
+    isShut: status?.postgres.kind === "standby" && status.postgres.whyShut !== undefined,
     sortsOtherwise: sortsOtherwise(hosts, status),
     lacksSocket: status?.checks?.refusal?.cause.startsWith("socket") === true,
   };

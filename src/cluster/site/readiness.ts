@@ -88,7 +88,7 @@ export function objectionsToHandover(
     ];
   const reasons = fed.map(({ member, host }) => ({
     member,
-    why: whyNoPrimary(state, member, host.status, needs),
+    why: whyNoPrimary(state, member, host.status),
   }));
   const able = fed.filter((_, index) => reasons[index]?.why === null);
   return [
@@ -112,11 +112,18 @@ export function noticesOfHandover(
   needs: HandoverNeeds,
 ): readonly string[] {
   const statuses = [...hosts.values()].map(({ status }) => status);
-  const sorted = statuses
+  const troubles = statuses
     .flatMap(({ databases }) => databases?.troubles ?? [])
-    .filter((each) => each.kind === "version" && !needs.troubles.includes(troubleKey(each)));
+    .filter((each) => !needs.troubles.includes(troubleKey(each)));
+  const sorted = troubles.filter(({ kind }) => kind === "version");
+  const unusable = troubles.find(({ kind }) => kind !== "version");
   const databases = [...new Set(sorted.map(({ database }) => database))].sort();
   return [
+    ...(unusable === undefined
+      ? []
+      : [
+          `A member of the other site cannot use the database ${unusable.database} (${unusable.why}), and takes over if no other one can.`,
+        ]),
     ...(needs.hasArchive === true && statuses.every(({ archive }) => archive === undefined)
       ? [
           "No member of the other site reports an archive for WAL, and this site archives nothing while it follows. Set archive_mode and archive_command there.",
@@ -152,18 +159,12 @@ function whyBehind(
 function whyNoPrimary(
   { spec }: ClusterState,
   member: Member,
-  status: MemberStatus,
-  needs: HandoverNeeds,
+  { postgres, checks }: MemberStatus,
 ): string | null {
-  const { postgres, checks, databases } = status;
   const refusal = checks?.refusal;
-  const trouble = databases?.troubles.find(
-    (each) => each.kind !== "version" && !needs.troubles.includes(troubleKey(each)),
-  );
   return (
     whyNeverPrimary(spec, member) ??
     (keepsAllOut(refusal) ? `refuses new sessions (${refusal.why})` : null) ??
-    (trouble === undefined ? null : `cannot use the database ${trouble.database} (${trouble.why})`) ??
     (postgres.kind === "standby" ? replayObjection(postgres) : null)
   );
 }

@@ -1,6 +1,8 @@
 /**
  * Whether a host can serve the data that it has. Locales, libraries and collations belong to the host, and are not replicated. A trouble
  * that the primary has too says nothing against a standby: otherwise one that all share would leave nobody to take over.
+ *
+ * A trouble of one database is a rank, not a veto: the other databases work there, and its cure may need a primary.
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberStatus, Observation } from "../observation.ts";
@@ -15,15 +17,31 @@ export interface Hosts {
   readonly lastReports?: ReadonlyMap<MemberId, Observation>;
 }
 
-/** Why applications would not work on this member, as the end of a sentence that starts with its name. Null: nothing is known against it. */
+/** Why some applications would not work on this member, as the end of a sentence that starts with its name. Null: nothing is known against it. */
 export function whyUnfit(hosts: Hosts, status: MemberStatus | null | undefined): string | null {
+  if (status == null) return null;
+  const trouble = ownTroubles(hosts, status).find(({ kind }) => kind !== "version");
+  return (
+    whyUseless(hosts, status) ??
+    (trouble === undefined ? null : `cannot use the database ${trouble.database} (${trouble.why})`)
+  );
+}
+
+/** The same where no application would. A primary that still runs is never given up for such a member. */
+export function whyUseless(hosts: Hosts, status: MemberStatus | null | undefined): string | null {
   if (status == null || status.memberId === hosts.state.reign?.primaryId) return null;
   const refusal = status.checks?.refusal;
   if (refusal?.cause === "memory") return `needs a restart (${refusal.why})`;
-  if (keepsAllOut(refusal) && primaryOf(hosts)?.checks?.refusal?.cause !== refusal.cause)
-    return `refuses new sessions (${refusal.why})`;
-  const trouble = ownTroubles(hosts, status).find(({ kind }) => kind !== "version");
-  return trouble === undefined ? null : `cannot use the database ${trouble.database} (${trouble.why})`;
+  const isOwn = keepsAllOut(refusal) && primaryOf(hosts)?.checks?.refusal?.cause !== refusal.cause;
+  return isOwn ? `refuses new sessions (${refusal.why})` : null;
+}
+
+/** The readers of some database get no session here. A missing library or collation only fails the statements that use it. */
+export function turnsReadersAway(hosts: Hosts, status: MemberStatus | null | undefined): boolean {
+  if (status == null) return false;
+  return (
+    whyUseless(hosts, status) !== null || ownTroubles(hosts, status).some(({ kind }) => kind === "login")
+  );
 }
 
 /** It sorts text by another version of a collation than the one that the indexes were made with, and the primary does not. */

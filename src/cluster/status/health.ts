@@ -44,7 +44,7 @@ export interface HealthView {
   readonly isUnknown?: true;
   /** PostgreSQL runs, and lets no application in (`refusal.ts`). Absent: it does. */
   readonly isRefusing?: true;
-  /** A database cannot be used here that can on the primary (`fitness.ts`). Absent: not so. */
+  /** A database lets nobody in here, and does on the primary and on another standby (`fitness.ts`). Absent: not so. */
   readonly isUnfit?: true;
   /** The cluster follows a primary elsewhere, and this member is to stream from it. Absent: not so. */
   readonly isHead?: true;

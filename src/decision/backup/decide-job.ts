@@ -2,6 +2,7 @@
  * Whether the leader begins a backup or a rehearsal now (`roadmap/0022-backups.md`). Times are those of its wall clock, because people set
  * schedules by such a clock.
  */
+
 import { lastDue } from "../../base/schedule.ts";
 import { BACKUP_TYPES, type BackupType } from "../../cluster/backup/backup-tool.ts";
 import { type JobSchedule, nextOf, schedulesOf } from "../../cluster/backup/backups-spec.ts";
@@ -16,6 +17,7 @@ import {
 } from "../../cluster/backup/job-records.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { ONLY_COPY } from "./end-adoption.ts";
 
 export interface JobView {
   readonly state: ClusterState;
@@ -154,8 +156,8 @@ function whyNotNow(view: JobView, job: Job): Hindrance | null {
   const { reign, operations } = state;
   const runs = (kind: string) => operations.filter((each) => each.kind === kind && each.status === "running");
   if (runs(job).length > 0) return "running";
-  if (runs("restore-adopt").length > 0 || (job === "rehearsal" && runs("restore").length > 0))
-    return "restoring";
+  const isAdopting = runs("restore-adopt").some(({ phase }) => phase !== ONLY_COPY);
+  if (isAdopting || (job === "rehearsal" && runs("restore").length > 0)) return "restoring";
   // It stops every server, and pgBackRest takes the other major only at its end.
   if (state.upgrade?.goal === "upgrade" || state.upgrade?.goal === "rollback") return "upgrading";
   // A change of the primary would break the run, and after a restore the standbys still have the old data.

@@ -5,6 +5,7 @@ import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
+import { ONLY_COPY } from "./end-adoption.ts";
 
 export interface HostOperationView {
   readonly operation: Operation;
@@ -47,9 +48,14 @@ function newsOf({ operation, reign, backups, restore, rehearsal }: HostOperation
   if (restore?.operationId === operation.id) return ofRestore(restore);
   if (rehearsal?.operationId === operation.id) return ofRehearsal(rehearsal, reign);
   const isPrimary = reign?.primaryId === operation.memberId && reign.lineage !== null;
-  return operation.kind === "restore-adopt" && restore?.phase === "adopted" && isPrimary
-    ? { status: "succeeded", message: "it is primary with the restored data; the others are cloned from it" }
-    : null;
+  if (operation.kind !== "restore-adopt" || restore?.phase !== "adopted" || !isPrimary) return null;
+  // Below feature level 7 the leader may be of a release that would never end it.
+  return reign.tookOverAt?.isRestored === true
+    ? {
+        phase: ONLY_COPY,
+        message: "it is primary, and alone has the restored data until another member is cloned",
+      }
+    : { status: "succeeded", message: "it is primary with the restored data; the others are cloned from it" };
 }
 
 function ofBackup(
@@ -107,6 +113,7 @@ function ofRehearsal(report: RehearsalReport, reign: ClusterState["reign"]): New
 function unheardOf({ operation, seenForMs }: HostOperationView): News | null {
   const isPassedOn = ["backup", "restore", "rehearsal"].includes(operation.kind);
   if (operation.cancelledBy !== undefined) return { status: "failed", message: "it was cancelled" };
+  if (operation.kind === "restore-adopt" && operation.phase === ONLY_COPY) return null;
   if (operation.phase !== "starting")
     return {
       status: "failed",

@@ -12,7 +12,7 @@ export interface Candidate extends Preference {
   readonly timelines: readonly TimelineEpoch[];
   readonly replayLeftBytes: number;
   readonly isEligible: boolean;
-  /** Its pledge counts, but only an operator can have it appointed. Null: nothing is known against it. */
+  /** The words for `isUnfit`. */
   readonly whyUnfit: string | null;
   readonly isPreferred: boolean;
   /** The old primary, after an operator has ended its epoch: among equals another member is chosen. */
@@ -47,7 +47,7 @@ function whyAbsent(view: ClusterView, id: MemberId): string {
 
 function whyLess(chosen: Candidate, other: Candidate): string {
   const behind = compareWal(chosen.position, other.position);
-  if (other.whyUnfit !== null) return other.whyUnfit;
+  if (other.whyUnfit !== null && !chosen.isUnfit) return other.whyUnfit;
   if (chosen.position.epoch > other.position.epoch) return `its WAL is of epoch ${other.position.epoch}`;
   if (behind > 0) return `behind by ${chosen.position.lsn - other.position.lsn} bytes`;
   if (!other.isEligible) return "tagged no-failover";
@@ -62,5 +62,5 @@ function whyLess(chosen: Candidate, other: Candidate): string {
     return `has ${other.replayLeftBytes} bytes left to replay`;
   if (chosen.isInPreferredZone && !other.isInPreferredZone) return "not in the preferred zone";
   if (other.priority < chosen.priority) return `priority ${other.priority} is lower`;
-  return "as good";
+  return other.isShut && !chosen.isShut ? "admits no session yet" : "as good";
 }

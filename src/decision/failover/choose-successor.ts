@@ -23,7 +23,7 @@ import {
 } from "../../cluster/failover/timelines.ts";
 import { shouldRun } from "../../cluster/member.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import { hasTakeoverPoint } from "../../cluster/site/takeover-point.ts";
+import { hasTakeoverPoint, isRecoveredWith } from "../../cluster/site/takeover-point.ts";
 import {
   failoverOf,
   isLeased as isLeasedSpec,
@@ -52,12 +52,14 @@ export type Succession =
     }
   /** The primary was stopped for a switchover, has commits that no standby has received, and is on its way back. */
   | { readonly kind: "undoing"; readonly untilMs: number; readonly offer: LossOffer }
+  /** All that have pledged have the data that a restore replaced. */
+  | { readonly kind: "unrestored"; readonly offer: LossOffer | null }
   /** As `waiting`, and of those that have pledged nobody may be promoted, not even with a loss. */
   | { readonly kind: "excluded"; readonly byId: MemberId; readonly missing: readonly MemberId[] }
   /** The only member with every commit may not be promoted. */
   | { readonly kind: "blocked"; readonly byId: MemberId; readonly offer: LossOffer | null }
-  /** Applications would not work on the only member that could be appointed. */
-  | { readonly kind: "unfit"; readonly why: string; readonly offer: LossOffer }
+  /** Some applications would not work on the only member that could be appointed, so a fit one gets time to pledge. */
+  | { readonly kind: "unfit"; readonly memberId: MemberId; readonly why: string; readonly untilMs: number }
   /** Under a lease: whoever may be promoted has WAL of another history, with timelines of the same numbers. */
   | { readonly kind: "diverged"; readonly offer: LossOffer }
   /** Under a lease: the most advanced member lacks more than may be lost without a confirmation. */
@@ -114,9 +116,7 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const isLeased = isLeasedReign(reign);
   const isLeaseOver = hasPrimaryStopped(view, reign) || view.nowMs >= view.leaseUntilMs;
   const [furthest] = ranked;
-  const hasSuccessorWithEnd = ranked.some(
-    (candidate) => hasEnd(candidate) && candidate.isEligible && candidate.whyUnfit === null,
-  );
+  const hasSuccessorWithEnd = ranked.some((candidate) => hasEnd(candidate) && candidate.isEligible);
   const isShownByStandbys =
     areEnoughPledged(
       reign,
@@ -124,7 +124,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
       isLeaseOver,
       inside.some((each) => hasBeginning(reign, each)),
     ) || hasSuccessorWithEnd;
-  const hasInherited = ({ position }: Candidate) => hasTakeoverPoint(reign, position);
+  const hasInherited = ({ memberId, position }: Candidate) =>
+    hasTakeoverPoint(reign, position) || isRecoveredWith(view.state, memberId);
   const isDiscovered =
     furthest !== undefined &&
     ranked.some(hasInherited) &&
@@ -136,6 +137,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
     if (taken !== undefined) return choose(view, reign, taken, offered, "a person took the loss");
     const missing = asked.filter((id) => !pledged.has(id));
     const offer = offerOf(offered);
+    if (reign.tookOverAt?.isRestored === true && offered.length > 0 && !offered.some(hasInherited))
+      return { kind: "unrestored", offer };
     const [excluded] = offered.filter(({ isEligible }) => !isEligible);
     if (offer === null && excluded !== undefined)
       return { kind: "excluded", byId: excluded.memberId, missing };
@@ -161,15 +164,19 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   // What a member is passed over for must cost no commits, also where none were promised.
   const isAsGood = (each: Candidate) =>
     hasEnd(each) || compareWal(each.position, (able[0] ?? each).position) === 0;
-  const chosen = taken ?? able.find((each) => each.whyUnfit === null && isAsGood(each));
+  const best = able.filter(isAsGood);
+  // Whoever names a member overrides what is known against it.
+  const isWanted = (each: Candidate) =>
+    each.memberId === reign.fence?.preferredId || !(each.isUnfit || each.refusesAll);
+  const chosen = taken ?? best.find(isWanted) ?? best[0];
   if (chosen === undefined) {
-    const [{ memberId, position, whyUnfit: why = null } = furthest] = able;
-    if (able.length > 0 && why !== null) return { kind: "unfit", why, offer: { memberId, position } };
     const offer = offerOf(offered);
     return furthest.isEligible && offer !== null
       ? { kind: "diverged", offer }
       : { kind: "blocked", byId: furthest.memberId, offer };
   }
+  const forFit = chosen === taken || isWanted(chosen) ? null : awaitFit(view, chosen, pledged, asked);
+  if (forFit !== null) return forFit;
   if (chosen === taken && !holdsEverything(chosen))
     return choose(view, reign, chosen, offered, "a person took the loss");
   const endsAsPrimary = inside.some(
@@ -185,6 +192,21 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
       offer: { memberId: chosen.memberId, position: chosen.position },
     };
   return choose(view, reign, chosen, candidates, leaseLoss(lacksBytes));
+}
+
+/** For so long all databases stay without a primary for the sake of one. A crashed primary is back within this time. */
+export const FIT_MS_MAX = 5_000;
+
+/** Null: the unfit member is appointed, because nobody else can come, or nobody has. */
+function awaitFit(
+  view: ClusterView,
+  { memberId, whyUnfit: why }: Candidate,
+  pledged: ReadonlySet<MemberId>,
+  asked: readonly MemberId[],
+): Succession | null {
+  const untilMs = (view.fenceSinceMs ?? view.nowMs) + FIT_MS_MAX;
+  const mayCome = view.nowMs < untilMs && asked.some((id) => !pledged.has(id));
+  return mayCome && why !== null ? { kind: "unfit", memberId, why, untilMs } : null;
 }
 
 function isPlanned({ fence }: Reign): boolean {
@@ -420,7 +442,7 @@ function outsiderInZone(view: ClusterView, reign: Reign, inside: readonly Candid
     .map(({ id }) => id);
   // It may win by its WAL alone, so nothing may speak against it.
   const [best = null] = pledgedCandidates(view, reign, ids)
-    .filter((each) => each.isInPreferredZone && each.isEligible && !each.isLeaving && each.whyUnfit === null)
+    .filter((each) => each.isInPreferredZone && each.isEligible && !each.isLeaving && !each.isUnfit)
     .filter((each) => !each.sortsOtherwise && !each.lacksSocket && hasAllOf(each, inside))
     .toSorted(byMerit);
   return best;

@@ -129,7 +129,7 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
     return member !== undefined && isInOtherZone(view.state, reign.primaryId, member);
   });
   const direct = (ids: readonly MemberId[]) => ids.filter((id) => !followsOther(view, reign, id));
-  // A standby that could not pledge would delay the next failover, and so would one that is unfit and alone has the last commits. One in the
+  // A standby that could not pledge would delay the next failover, and one that is unfit would win it if it alone had the last commits. One in the
   // primary's zone may be lost with it, and one that should follow another member keeps a slow line busy. But each is better than none.
   const zones = isAcrossZones(view.state.spec) ? [elsewhere, able] : [able];
   const isFit = (id: MemberId) => whyUnfit(view, view.observations.get(id)?.status) === null;

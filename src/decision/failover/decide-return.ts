@@ -11,6 +11,7 @@ import { preferenceOf } from "../../cluster/failover/preference.ts";
 import type { Member } from "../../cluster/member.ts";
 import { nextStart, openStart } from "../../cluster/members/window.ts";
 import { type ClusterState, memberById, type Reign } from "../../cluster/state.ts";
+import { whyUnfit } from "../../cluster/status/fitness.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type AbleSeen, type ClusterView, stayingDataMembers } from "../cluster-view.ts";
 import { whyNotNow } from "../members/decide-restart.ts";
@@ -37,7 +38,8 @@ function wantedReturn(state: ClusterState): WantedReturn | null {
 function whyUnable(view: ClusterView, member: Member): string | null {
   const { sortsOtherwise, lacksSocket } = preferenceOf(view, member);
   if (sortsOtherwise) return "has another version of a collation";
-  return lacksSocket ? "has lost its Unix socket" : objectionTo(view, member);
+  if (lacksSocket) return "has lost its Unix socket";
+  return whyUnfit(view, view.observations.get(member.id)?.status) ?? objectionTo(view, member);
 }
 
 /** Updates the record. Any gap, a restart and a new primary begin a member's time again. */

@@ -32,7 +32,7 @@ export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): C
   const notNow = whyNoSwitchover(view, otherwise);
   if (notNow !== null && !isPatient) return giveUp(scheduled, notNow);
   if (notNow !== null) return otherwise.reason === "steady" ? hold("switchover-due", notNow) : null;
-  const chosen = chooseTarget(view, scheduled);
+  const chosen = chooseTarget(view, scheduled, true);
   if ("why" in chosen) return isPatient ? hold("switchover-due", chosen.why) : giveUp(scheduled, chosen.why);
   const asking = askFirst(view, scheduled, chosen.id, (why) => giveUp(scheduled, why));
   return asking ?? begin(view, scheduled, chosen.id);

@@ -188,6 +188,8 @@ function whyHeld(
         reason: "waiting-for-pledges",
         detail: `missing: ${succession.missing.map(nameOf).join(", ")}`,
       };
+    case "unrestored":
+      return { reason: "restored-data-missing", detail: null };
     case "lease":
       return { reason: "waiting-for-lease-end", detail: null };
     case "patience":
@@ -199,7 +201,7 @@ function whyHeld(
     case "blocked":
       return { reason: "most-advanced-not-eligible", detail: nameOf(succession.byId) };
     case "unfit":
-      return { reason: "successor-unfit", detail: `${nameOf(succession.offer.memberId)} ${succession.why}` };
+      return { reason: "successor-unfit", detail: `${nameOf(succession.memberId)} ${succession.why}` };
     case "diverged":
       return { reason: "successor-diverged", detail: null };
     case "too-far-behind":

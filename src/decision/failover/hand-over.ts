@@ -8,7 +8,7 @@ import type { Member } from "../../cluster/member.ts";
 import { positionOf, replayObjection } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
 import { type ClusterDecision, hold } from "../cluster-decision.ts";
 import { type ClusterView, heardStandby, stayingDataMembers } from "../cluster-view.ts";
 
@@ -20,20 +20,28 @@ export interface WantedHandOver {
   readonly targetId: MemberId | null;
 }
 
-/** The named member if it can take over now. Otherwise the one that would be chosen, as for an immediate switchover. */
+/**
+ * The named member if it can take over now. Otherwise the one that would be chosen, as for an immediate switchover.
+ *
+ * @param mayStay the primary need not go, so it is not given up for an unfit member that nobody has named.
+ */
 export function chooseTarget(
   view: ClusterView,
   { id, targetId }: Pick<WantedHandOver, "id" | "targetId">,
+  mayStay = false,
 ): { readonly id: MemberId } | { readonly why: string } {
   const { reign } = view.state;
   const others = stayingDataMembers(view.state).filter((member) => member.id !== reign?.primaryId);
   const asked = view.handOver?.question.scheduleId === id ? view.handOver.question.targetId : null;
   const wanted = others.filter((member) => targetId === null || member.id === targetId);
-  const able = wanted.filter((member) => objectionTo(view, member) === null);
+  const whyNot = (member: Member) =>
+    (mayStay && targetId === null ? whyUnfit(view, view.observations.get(member.id)?.status) : null) ??
+    objectionTo(view, member);
+  const able = wanted.filter((member) => whyNot(member) === null);
   // The member that the hook was asked about stays the target.
   const best = able.find((member) => member.id === asked) ?? bestOf(view, able);
   if (best !== undefined) return { id: best.id };
-  const objections = wanted.map((member) => `${member.name} ${objectionTo(view, member)}`);
+  const objections = wanted.map((member) => `${member.name} ${whyNot(member)}`);
   return {
     why: objections.length === 0 ? "there is no other member with PostgreSQL" : objections.join("; "),
   };
@@ -57,7 +65,7 @@ function compareProgress(view: ClusterView, a: MemberId, b: MemberId): number {
 /** Why a standby cannot take over now, as the end of a sentence that begins with its name. Null: it can. */
 export function objectionTo(view: ClusterView, member: Member): string | null {
   const agreed =
-    agreedObjection(view.state, member) ?? whyUnfit(view, view.observations.get(member.id)?.status);
+    agreedObjection(view.state, member) ?? whyUseless(view, view.observations.get(member.id)?.status);
   if (agreed !== null) return agreed;
   const { reign } = view.state;
   const rules = reign === null ? [] : [reign.cohort, ...(reign.pendingCohort ? [reign.pendingCohort] : [])];

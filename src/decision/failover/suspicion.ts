@@ -21,7 +21,7 @@ import {
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
 import { memberName, type Reign, standbyNameOf } from "../../cluster/state.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
 import { isCuredByRestart, REFUSAL_MS_MAX } from "../../cluster/status/refusal.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { dataMembers, heardStandby, isHeard, postgresAddress, silentMs } from "../cluster-view.ts";
@@ -250,7 +250,8 @@ function judgeRefusal(view: ClusterView, reign: Reign, { checks, postgres }: Mem
       return isStreaming && view.observations.get(id)?.status.checks?.refusal === undefined;
     });
     const counted = sound.filter((member) => !isNeverSynchronous(view.state, member));
-    return counted.length > reign.cohort.k ? withSuccessor(view, reign, curable) : null;
+    const isFit = (id: MemberId) => whyUnfit(view, view.observations.get(id)?.status) === null;
+    return counted.length > reign.cohort.k ? withSuccessor(view, reign, curable, isFit) : null;
   }
   // When its epoch ends it starts again as a standby, and can be appointed like any other.
   const mayRestart = members.some((member) => member.id === reign.primaryId && mayBePrimary(view, member));
@@ -342,8 +343,8 @@ function withSuccessor(
 }
 
 function mayBePrimary(view: ClusterView, member: Member): boolean {
-  const isFit = whyUnfit(view, view.observations.get(member.id)?.status) === null;
-  return isFit && whyNeverPrimary(view.state.spec, member) === null && shouldRun(member);
+  const isOfUse = whyUseless(view, view.observations.get(member.id)?.status) === null;
+  return isOfUse && whyNeverPrimary(view.state.spec, member) === null && shouldRun(member);
 }
 
 /** This member has the same problem. */

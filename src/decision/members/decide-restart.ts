@@ -521,7 +521,7 @@ function restartPrimary(view: ClusterView, reign: Reign, restart: PlannedRestart
       "failed",
       `the switchover did not succeed: ${before.log.at(-1)?.message ?? before.phase}`,
     );
-  const chosen = chooseTarget(view, { id, targetId: null });
+  const chosen = chooseTarget(view, { id, targetId: null }, strategy === "auto");
   if ("why" in chosen)
     return strategy === "auto"
       ? begin(view, restart, primaryId, "in-place", reign)

@@ -4,7 +4,7 @@ import { type Member, shouldRun } from "../../cluster/member.ts";
 import { isOpen, type Observation } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { type ClusterState, restartStepOf, standbyNameOf } from "../../cluster/state.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { turnsReadersAway } from "../../cluster/status/fitness.ts";
 
 export interface ReaderView {
   readonly state: ClusterState;
@@ -28,7 +28,7 @@ export function servesReaders(view: ReaderView, member: Member, isPaused: boolea
   if (member.tags.isNoLoadBalance === true || status.isNoLoadBalance === true) return false;
   const { postgres } = status;
   if (postgres.kind !== "standby" || postgres.late !== undefined || postgres.isPaused === true) return false;
-  if (!isOpen(postgres) || whyUnfit(view, status) !== null) return false;
+  if (!isOpen(postgres) || turnsReadersAway(view, status)) return false;
   return isPaused || postgres.walReceiver?.status === "streaming" || !isLeftOut(view, member);
 }
 

@@ -8,7 +8,7 @@ import { type Following, isSameHistory } from "../../cluster/site/following.ts";
 import { type Offer, openOffer } from "../../cluster/site/link.ts";
 import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import type { ClusterState, Reign } from "../../cluster/state.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
+import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../cluster-view.ts";
 import { cleanEnd } from "../failover/choose-successor.ts";
@@ -53,14 +53,16 @@ export function decideOffer(view: ClusterView, following: Following): ClusterDec
   const members = runningDataMembers(view.state);
   const holders = members.filter((member) => hasEnd(view, following, offer, member));
   const needed = Math.min(members.length, isLeased(spec) ? 1 : synchronousStandbysOf(spec) + 1);
+  const untilMs = (view.offerSinceMs ?? view.nowMs) + OFFER_MS_MAX;
+  // A fit member is waited for as long as the offer may be.
+  const whyNot = view.nowMs < untilMs ? whyUnfit : whyUseless;
   const mayReign = holders.some(
     (member) =>
       whyNeverPrimary(spec, member) === null &&
-      whyUnfit(view, view.observations.get(member.id)?.status) === null,
+      whyNot(view, view.observations.get(member.id)?.status) === null,
   );
   if (holders.length >= needed && mayReign)
     return propose({ kind: "take-offer", term: offer.term, epoch: following.epoch }, "offer-taken");
-  const untilMs = (view.offerSinceMs ?? view.nowMs) + OFFER_MS_MAX;
   if (view.nowMs < untilMs) return hold("offer-awaiting-wal", null, untilMs);
   const why =
     holders.length < needed

@@ -9,7 +9,7 @@ import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, heardStandby, runningDataMembers } from "../cluster-view.ts";
 import { byMerit, LEASED_COHORT, pledgedCandidates } from "../failover/choose-successor.ts";
 
-/** How long a standby that is heard is waited for where it may have more WAL than the others. */
+/** How long a standby that is heard is waited for where it may have more WAL than the others, or be fitter. */
 const PLEDGE_MS_MAX = 4_000;
 /** The same where it is only wanted in the first cohort. */
 const COHORT_PLEDGE_MS_MAX = 150;
@@ -37,10 +37,11 @@ export function decideSitePromotion(
     const reason = `the source has written again after ${formatPosition(ending.position)}, so this site goes on following it`;
     return propose({ kind: "abort-promotion", operationId: ending.operationId, reason }, "source-moved");
   }
-  const chosen = pledged.find(
-    ({ position, isEligible, whyUnfit }) =>
-      compareWal(position, ending.position) >= 0 && isEligible && (whyUnfit === null || ending.loss !== null),
+  const able = pledged.filter(
+    ({ position, isEligible }) => compareWal(position, ending.position) >= 0 && isEligible,
   );
+  // After a loss each further byte may be a commit, so fitness only breaks ties.
+  const chosen = (ending.loss === null ? able.find(({ isUnfit }) => !isUnfit) : undefined) ?? able[0];
   const missing = members.filter(({ id }) => !pledged.some(({ memberId }) => memberId === id));
   if (chosen === undefined)
     return hold(
@@ -64,7 +65,8 @@ export function decideSitePromotion(
     .map(({ id }) => id)
     .sort();
   const k = Math.min(synchronousStandbysOf(spec), others.length);
-  const patienceMs = ending.loss !== null ? PLEDGE_MS_MAX : standbyIds.length < k ? COHORT_PLEDGE_MS_MAX : 0;
+  const mayImprove = ending.loss !== null || chosen.isUnfit;
+  const patienceMs = mayImprove ? PLEDGE_MS_MAX : standbyIds.length < k ? COHORT_PLEDGE_MS_MAX : 0;
   const untilMs = (view.fenceSinceMs ?? nowMs) + patienceMs;
   if (nowMs < untilMs && missing.some(({ id }) => heardStandby(view, id) !== null))
     return hold("standbys-pledging", memberName(state, chosen.memberId), untilMs);

@@ -1,7 +1,4 @@
 /** What an earlier reign of a linked site has left on a member must not pass for part of a later one. */
-import type { TimelineId } from "../../base/ids.ts";
-import { givenUpTimeline } from "../../cluster/backup/histories.ts";
-import type { ClusterState, Reign } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { restartStandby } from "../members/planned-stops.ts";
 import type { Plan } from "../plan.ts";
@@ -28,13 +25,4 @@ export function decideOldSlots(view: MemberView): Plan | null {
       each.kind === "start" ? { ...each, dropsLogicalSlots: true } : each,
     ),
   };
-}
-
-/** Of a promotion: the archive may have files of a history that was given up, so the new timeline takes none of its numbers. */
-export function aboveGivenUp(
-  state: ClusterState,
-  { appointedAt }: Reign,
-): { readonly takenTimeline?: TimelineId } {
-  const takenTimeline = givenUpTimeline(state);
-  return takenTimeline !== null && takenTimeline > (appointedAt?.timeline ?? 0) ? { takenTimeline } : {};
 }

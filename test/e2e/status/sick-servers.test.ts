@@ -121,7 +121,7 @@ describeLife(
       expect((await life.now()).reign?.epoch).toBe(reign?.epoch);
     });
 
-    part("a standby without a database's locale gets no readers, and is passed over", async (life) => {
+    part("a standby without a database's locale comes last, for readers and as the primary", async (life) => {
       const primary = await life.primary();
       const [lacking, sound] = await life.standbys();
       if (lacking === undefined || sound === undefined) throw new Error("two standbys");
@@ -145,11 +145,6 @@ describeLife(
       );
       await life.until("it gets no readers", async () => !(await isHealthy(life, lacking, "/replica")));
       expect(await isHealthy(life, sound, "/replica")).toBe(true);
-      const refused = await life.ask(primary, "switchover", lacking.name);
-      expect([refused.exitCode, refused.stderr]).toEqual([
-        3,
-        expect.stringContaining("cannot use the database shop"),
-      ]);
       for (const { name } of [sound, lacking]) await life.command("member", "restart", name);
       await life.seen(
         "it is left out again",
@@ -169,19 +164,26 @@ describeLife(
           reign.pendingCohort === null &&
           warnings.some(({ text }) => [primary, lacking].every(({ name }) => text.includes(name))),
       );
-      expect(await life.command("explain", "--if", `${sound.name} lost`)).toContain("No automatic failover");
+      for (const member of [primary, lacking]) expect(await isHealthy(life, member, "/replica")).toBe(true);
+      const refused = await life.ask(sound, "switchover");
+      expect([refused.exitCode, refused.stderr]).toEqual([3, expect.stringContaining("only if you name it")]);
+      expect(await life.command("explain", "--if", `${sound.name} lost`)).toContain("takes over");
       await life.cluster.killEverything(sound);
-      const { decision } = await life.seen(
-        "the leader holds",
-        (seen) => seen.decision?.reason === "successor-unfit" && seen.decision.wayOut !== null,
-      );
-      expect(decision?.wayOut).toContain("'guacamole failover --accept-loss'");
-      const { stderr } = await life.ask(lacking, "failover", "--accept-loss");
-      expect(stderr).toContain("no acknowledged commit, but");
-      const [, token = ""] = /add --accept-loss (\S+)/.exec(stderr) ?? [];
-      expect(await life.ask(lacking, "failover", "--accept-loss", token)).toMatchObject({ exitCode: 0 });
-      await life.successorOf(sound);
+      const successor = await life.successorOf(sound);
+      expect((await warning(life, "database-unusable"))?.text).toContain(successor.name);
       await life.cluster.start(sound);
+      await life.untilWhole();
+
+      // An operator overrides the verdict, also for a member on which no commit rests.
+      await life.command("switchover", sound.name);
+      install(primary);
+      await life.command("member", "restart", primary.name);
+      await life.seen(
+        "commits rest on the fit standby",
+        ({ reign }) => reign?.cohort.standbys.join() === primary.name && reign.pendingCohort === null,
+      );
+      await life.command("switchover", lacking.name);
+      expect(await life.primary()).toBe(lacking);
 
       for (const member of [primary, lacking]) install(member);
       await untilCalm(life);

@@ -3,6 +3,7 @@
  * production code does.
  */
 import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
+import { RESTORED_LOSS } from "../../../src/cluster/backup/restore.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { doubtOf } from "../../../src/cluster/failover/known-data.ts";
 import { epochOfTimeline } from "../../../src/cluster/failover/timelines.ts";
@@ -62,6 +63,13 @@ export class Invariants {
   /** Where the acknowledged commits were looked for last, and which have been acknowledged since. */
   #checkedBy = "";
   #fresh: WalRecord[] = [];
+
+  /** What the last restore has replaced. Null: there was none, or an operator has decided otherwise since. */
+  #givenUp: ReadonlySet<WalRecord> | null = null;
+  /** The member for which an operator has accepted a loss in this epoch. */
+  #acceptedId: Host["id"] | null = null;
+  /** Who has written each timeline, by system and number. */
+  readonly #timelines = new Map<string, string>();
 
   constructor(world: World) {
     this.#world = world;
@@ -219,6 +227,8 @@ export class Invariants {
     );
     for (const record of this.#acknowledged.keys()) if (!kept.has(record)) this.#acknowledged.delete(record);
     this.#newestPromoted = supervisor.promises.walEpoch;
+    this.#givenUp = null;
+    this.#timelines.clear();
   }
 
   #wasLossSaid(since: Epoch): boolean {
@@ -365,6 +375,7 @@ export class Invariants {
       if (host !== undefined) this.#toBeRebuilt.add(host.name);
     }
     if (reign === null) return;
+    if (change.kind === "accept-loss") this.#acceptedId = change.memberId;
     if (change.kind === "appoint") this.#appointed(change, reign);
     const before = this.#reign;
     this.#reign = reign;
@@ -379,9 +390,41 @@ export class Invariants {
     // A primary that goes on succeeds nobody but itself.
     if (change.continues === undefined) {
       this.#checkPosition(change);
+      this.#checkRestore(change);
       this.#checkLeasesAreOver(epoch);
     }
     this.#appointments.push({ epoch, memberId: primaryId, atMs: this.#world.nowMs, isLossy });
+  }
+
+  /** F18: only an operator goes back to what a restore has replaced. */
+  #checkRestore({ memberId, loss }: Extract<Change, { kind: "appoint" }>): void {
+    const { hosts, latest } = this.#world;
+    const host = hosts.find(({ id }) => id === memberId);
+    if (this.#acceptedId === memberId) this.#givenUp = null;
+    this.#acceptedId = null;
+    if (host === undefined || latest.featureLevel < 7) return;
+    if (loss === RESTORED_LOSS) {
+      const kept = new Set(host.postgres.wal);
+      this.#givenUp = new Set(
+        hosts.flatMap(({ postgres }) => postgres.wal).filter((each) => !kept.has(each)),
+      );
+    }
+    const back = host.postgres.wal.find((record) => this.#givenUp?.has(record));
+    if (back !== undefined)
+      this.#world.broken("F18", `${host.name} is appointed with record ${back.id}, which a restore replaced`);
+  }
+
+  /** F19: no two promotions take the same number. */
+  #checkTimelines(): void {
+    if (this.#world.latest.featureLevel < 7) return;
+    for (const { name, postgres, isUp } of this.#world.hosts) {
+      if (!isUp || (postgres.kind !== "primary" && postgres.promotion !== "opening")) continue;
+      const key = `${postgres.system} ${postgres.timeline}`;
+      const writer = this.#timelines.get(key) ?? name;
+      if (writer !== name)
+        this.#world.broken("F19", `${name} takes timeline ${postgres.timeline} of ${writer}`);
+      this.#timelines.set(key, name);
+    }
   }
 
   /** F12: whoever is appointed was known to the end of its WAL. */
@@ -434,6 +477,7 @@ export class Invariants {
   check(): void {
     this.#checkTrust();
     this.#checkPledges();
+    this.#checkTimelines();
     this.#checkCommits();
   }
 }

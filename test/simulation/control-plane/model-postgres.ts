@@ -153,6 +153,8 @@ export class ModelPostgres {
   consistentAt: { readonly timeline: number; readonly lsn: number; readonly record: WalRecord } | null = null;
   /** Of all timelines that its directory has the history of. */
   newestHistory = 1;
+  /** Its promotion takes a number above this one. */
+  #takenTimeline = 0;
   /** Read when it thaws. */
   #unread: ManagedSettings | null = null;
   /** Where it streams from: the connection, and when something came last. */
@@ -328,7 +330,8 @@ export class ModelPostgres {
   }
 
   /** The promote file and the signal. */
-  tellToPromote(): void {
+  tellToPromote(takenTimeline = 0): void {
+    this.#takenTimeline = takenTimeline;
     if (this.kind === "standby" && this.promotion === "none") this.promotion = "told";
   }
 
@@ -344,7 +347,7 @@ export class ModelPostgres {
       this.promotion = "opening";
       const fork = { timeline: this.timeline as TimelineId, endLsn: this.wal.length as Lsn };
       this.ancestors = [...this.ancestors, fork];
-      this.timeline += 1;
+      this.timeline = Math.max(this.timeline, this.#takenTimeline) + 1;
       this.newestHistory = Math.max(this.newestHistory, this.timeline);
     } else if (this.promotion === "opening") {
       this.promotion = "none";

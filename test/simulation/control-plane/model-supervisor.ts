@@ -591,7 +591,12 @@ export class ModelSupervisor {
     if (settings !== null && this.#mayGoOn(epoch, needsLease)) this.#postgres.resume(settings);
   }
 
-  #promote({ epoch, timelines, needsLease }: Extract<MachineRequest, { kind: "promote" }>): boolean {
+  #promote({
+    epoch,
+    timelines,
+    needsLease,
+    takenTimeline,
+  }: Extract<MachineRequest, { kind: "promote" }>): boolean {
     if (refusePledged(this.promises, epoch) !== null || this.#postgres.isDiskStuck) return false;
     if (needsLease && !this.#holdsLease(epoch)) return false;
     if (!this.#postgres.isRunning) return false;
@@ -599,7 +604,7 @@ export class ModelSupervisor {
     this.#promoted = this.#postgres.server;
     this.promises = withWal(this.promises, { epoch, timelines });
     this.isRestored = false;
-    this.#postgres.tellToPromote();
+    this.#postgres.tellToPromote(takenTimeline);
     return true;
   }
 

@@ -188,7 +188,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["rehearsals", "rehearsal-safety", "rehearsal-damage", "damaged-backup"],
   ),
   "from-backups": lives(
-    ...["lost-cluster", "clone-fallbacks", "clone-from-backup", "lost-archive"],
+    ...["lost-cluster", "clone-fallbacks", "clone-from-backup", "lost-archive", "lost-restored-host"],
     ...["lost-wal", "lost-wal-pgbackrest", "clone-hangs"],
   ),
   pooler: lives(

@@ -52,9 +52,9 @@ function objections(needs: Partial<HandoverNeeds>, status: Partial<MemberStatus>
   return objectionsToHandover(second, new Map(hosts), { ...NEEDS, ...needs }).join("; ");
 }
 
-test("it is ready with as many members as a commit needs, also with a trouble that the primary has too", () => {
+test("it is ready with as many members as a commit needs, also if a database has a trouble there", () => {
   expect(objections({})).toBe("");
-  expect(objections({ troubles: [troubleKey(trouble)] }, troubled)).toBe("");
+  expect(objections({}, troubled)).toBe("");
 });
 
 test.each<[string, Partial<HandoverNeeds>, Partial<MemberStatus>]>([
@@ -63,7 +63,6 @@ test.each<[string, Partial<HandoverNeeds>, Partial<MemberStatus>]>([
   ["m1 has PostgreSQL 17, not 18", { major: 18 }, {}],
   ["m2 lacks 59 MB of WAL; m3 cannot be reached", { lsn: (2 ** 26) as Lsn }, {}],
   ["m1 does not stream", {}, { postgres: { ...STANDBY, walReceiver: null } }],
-  ["m1 cannot use the database shop", {}, troubled],
   ["max_connections = 100, and the primary 200", { limits: { max_connections: 200 } }, {}],
   ["m2 lacks timescaledb in shared_preload_libraries", { libraries: ["timescaledb"] }, {}],
   ["wal_level = logical is not set there", { isLogical: true }, {}],
@@ -79,6 +78,8 @@ function notices(needs: Partial<HandoverNeeds>, status: Partial<MemberStatus> = 
 
 test("it says which protection would end", () => {
   expect(notices({})).toBe("");
+  expect(notices({}, troubled)).toContain("cannot use the database shop");
+  expect(notices({ troubles: [troubleKey(trouble)] }, troubled)).toBe("");
   expect(notices({ hasArchive: true })).toContain("No member of the other site reports an archive");
   expect(notices({ hasArchive: true }, { archive: { lastWal: null, fromWal: null } as never })).toBe("");
   expect(notices({ hasSchedule: true })).toContain("no schedule of backups");

@@ -3,9 +3,11 @@ import { describe, expect, test } from "bun:test";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { DatabaseTrouble } from "../../../../src/cluster/status/database-troubles.ts";
+import { turnsReadersAway } from "../../../../src/cluster/status/fitness.ts";
 import type { RefusalCause } from "../../../../src/cluster/status/refusal.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
-import { LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
+import { FIT_MS_MAX, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
+import { chooseTarget } from "../../../../src/decision/failover/hand-over.ts";
 import {
   clusterState,
   clusterView,
@@ -131,15 +133,19 @@ describe("a standby whose host lacks something", () => {
   const preferred = member("m2", { tags: { failoverPriority: 10, isNoFailover: false } });
   const state = clusterState({ members: [member("m1"), preferred, member("m3")], reign: reign({ fence }) });
   const promises = { pledgedEpoch: epoch(1) };
-  const afterLoss = (m1: More | null, m2: More, m3: More, behindBytes = 0) => {
+  const afterLoss = (m1: More | null, m2: More, m3: More, behindBytes = 0, fencedMs = 0) => {
     const ahead = pledgedStandby();
     const behind = { ...ahead, receivedLsn: lsn(ahead.receivedLsn - behindBytes) };
     return decideCluster(
-      clusterView(state, {
-        ...(m1 === null ? {} : { m1: { postgres: primary(1, ["m2", "m3"]), more: m1, silentMs: 5_000 } }),
-        m2: { postgres: ahead, promises, more: m2 },
-        m3: { postgres: behind, promises, more: m3 },
-      }),
+      clusterView(
+        state,
+        {
+          ...(m1 === null ? {} : { m1: { postgres: primary(1, ["m2", "m3"]), more: m1, silentMs: 5_000 } }),
+          m2: { postgres: ahead, promises, more: m2 },
+          m3: { postgres: behind, promises, more: m3 },
+        },
+        { fenceSinceMs: NOW_MS - fencedMs },
+      ),
     );
   };
   const appointed = (name: string) => ({ change: { kind: "appoint", memberId: id(name) } });
@@ -154,8 +160,9 @@ describe("a standby whose host lacks something", () => {
     expect(afterLoss(null, having("library"), having("library"))).toMatchObject(appointed("m2"));
   });
 
-  test("holds the failover if it alone has the last commits, unless it only sorts otherwise", () => {
+  test("is appointed after a moment if it alone has the last commits, and at once if it only sorts otherwise", () => {
     expect(afterLoss(having(), having("login"), having(), 8)).toMatchObject({ reason: "successor-unfit" });
+    expect(afterLoss(having(), having("login"), having(), 8, FIT_MS_MAX)).toMatchObject(appointed("m2"));
     expect(afterLoss(having(), having("version"), having(), 8)).toMatchObject(appointed("m2"));
   });
 
@@ -166,7 +173,61 @@ describe("a standby whose host lacks something", () => {
       m2: { postgres: ahead, promises, more: having("library") },
       m3: { postgres: { ...ahead, receivedLsn: lsn(ahead.receivedLsn - 8) }, promises, more: having() },
     });
-    expect(decideCluster(view)).toMatchObject({ reason: "successor-unfit" });
+    expect(decideCluster({ ...view, fenceSinceMs: NOW_MS - FIT_MS_MAX })).toMatchObject(appointed("m2"));
+  });
+
+  test("comes before one that lets nobody in", () => {
+    expect(afterLoss(having(), refusing("fault"), having("login"), 0, FIT_MS_MAX)).toMatchObject(
+      appointed("m3"),
+    );
+  });
+
+  test("is appointed at once if an operator has named it", () => {
+    const named = { ...state, reign: reign({ fence: { ...fence, preferredId: id("m2") } }) };
+    const view = clusterView(named, {
+      m2: { postgres: pledgedStandby(), promises, more: having("library") },
+      m3: { postgres: pledgedStandby(), promises, more: having() },
+    });
+    expect(decideCluster(view)).toMatchObject(appointed("m2"));
+  });
+
+  test("replaces a primary that serves nobody, and none that has only lost its socket", () => {
+    const lacking = { ...admitting(), ...having("library") };
+    expect(serving({ ...refusing("fault"), ...having() }, lacking)).toMatchObject(FENCED);
+    expect(serving({ ...refusing("socket"), ...having() }, lacking)).toMatchObject({ kind: "hold" });
+  });
+
+  test("takes over from a primary that has to go, and from another only if it is named", () => {
+    const view = clusterView(clusterState(), {
+      m1: { postgres: primary(1, ["m2", "m3"]), more: having() },
+      m2: { postgres: standby(), more: having("library") },
+      m3: { postgres: standby(), more: refusing("fault") },
+    });
+    const target = (name: string | null, mayStay: boolean) =>
+      chooseTarget(view, { id: "s", targetId: name === null ? null : id(name) }, mayStay);
+    expect([target(null, false), target("m2", true)]).toEqual([{ id: id("m2") }, { id: id("m2") }]);
+    expect(target(null, true)).toHaveProperty("why");
+    expect(target("m3", false)).toHaveProperty("why");
+  });
+
+  test.each([
+    ["library", false],
+    ["collation", false],
+    ["login", true],
+  ] as const)("loses its readers only if they get no session: %s", (kind, isLost) => {
+    const view = clusterView(clusterState(), {
+      m1: { postgres: primary(1, ["m2", "m3"]), more: having() },
+      m2: { postgres: standby(), more: having(kind) },
+    });
+    expect(turnsReadersAway(view, view.observations.get(id("m2"))?.status)).toBe(isLost);
+  });
+
+  test("or that admits no session yet, comes after an equal one", () => {
+    const view = clusterView(clusterState({ reign: reign({ fence }) }), {
+      m2: { postgres: { ...pledgedStandby(), whyShut: "no snapshot" }, promises },
+      m3: { postgres: pledgedStandby(), promises },
+    });
+    expect(decideCluster(view)).toMatchObject(appointed("m3"));
   });
 
   test("is only chosen last if it lacks its socket", () => {

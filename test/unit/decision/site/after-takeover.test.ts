@@ -1,6 +1,6 @@
 /** What a site owes to the other one's commits, and what its own earlier reign must not leave behind. */
 import { describe, expect, test } from "bun:test";
-import { givenUpTimeline, laterThan } from "../../../../src/cluster/backup/histories.ts";
+import { givenUpTimeline, laterThan, timelinesToSkip } from "../../../../src/cluster/backup/histories.ts";
 import { expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import type { StandbyStatus } from "../../../../src/cluster/observation.ts";
@@ -8,7 +8,6 @@ import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { chooseSuccessor, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
 import { planFollowerSlots } from "../../../../src/decision/replication/plan-logical-slots.ts";
-import { aboveGivenUp } from "../../../../src/decision/site/left-by-reign.ts";
 import {
   appointment,
   cededSite,
@@ -116,8 +115,8 @@ describe("a history that a site has given up", () => {
 
   test("shares no number with a later timeline of this site", () => {
     const appointedOn = (on: number) => reign({ appointedAt: { timeline: timeline(on), lsn: lsn(1) } });
-    expect(aboveGivenUp(gaveWay, appointedOn(1))).toEqual({ takenTimeline: timeline(2) });
-    expect(aboveGivenUp(gaveWay, appointedOn(2))).toEqual({});
+    expect(timelinesToSkip(gaveWay, appointedOn(1))).toEqual({ takenTimeline: timeline(2) });
+    expect(timelinesToSkip(gaveWay, appointedOn(2))).toEqual({});
   });
 });
 

@@ -1,0 +1,33 @@
+/** A restore is safe once a second member has its data. The restored host may be lost before that, so the leader decides. Pure. */
+import type { Member } from "../../cluster/member.ts";
+import type { ClusterState, Operation } from "../../cluster/state.ts";
+import { type ClusterDecision, propose } from "../cluster-decision.ts";
+import { runningDataMembers } from "../cluster-view.ts";
+
+/** The phase of an adoption from the promotion to the first clone. */
+export const ONLY_COPY = "cloning";
+
+/**
+ * While a primary runs. Null: the operation goes on.
+ *
+ * @param streams whether a member receives that primary's WAL.
+ */
+export function endAdoption(
+  state: ClusterState,
+  { id: operationId, phase }: Operation,
+  streams: (member: Member) => boolean,
+): ClusterDecision | null {
+  const { reign } = state;
+  if (phase !== ONLY_COPY || reign === null) return null;
+  const end = (status: "succeeded" | "failed", message: string) =>
+    propose({ kind: "finish-operation", operationId, status, message }, "operation-done");
+  if (reign.tookOverAt?.isRestored !== true)
+    return end("failed", "an operator has given up the restored data");
+  const others = runningDataMembers(state).filter(({ id }) => id !== reign.primaryId);
+  if (others.length === 0)
+    return end("succeeded", "it is primary with the restored data, and no other member is to have a copy");
+  const second = others.find(streams);
+  return second === undefined
+    ? null
+    : end("succeeded", `the primary and ${second.name} have the restored data`);
+}
