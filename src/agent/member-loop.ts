@@ -59,6 +59,7 @@ import { RetryLater } from "./retry-later.ts";
 import { endsServer, isFailoverStep, keyOf, mayOvertake, stepOf } from "./running-plans.ts";
 import { HealthChecks } from "./status/health-checks.ts";
 import { witnessesOf } from "./status/outside-view.ts";
+import { SilenceWatch } from "./status/silence-watch.ts";
 import { UnopenedStandby } from "./status/unopened-standby.ts";
 import { TriedRemedies } from "./tried-remedies.ts";
 import { WakeableLoop } from "./wakeable-loop.ts";
@@ -128,13 +129,9 @@ export class MemberLoop {
   readonly #unopened = new UnopenedStandby(() => this.#loop.wake());
   readonly streaming = new StreamingMonitor();
   readonly #checks: HealthChecks | null;
-  #unansweredSinceMs: number | null = null;
-  #replayingLsn: LocalStatus["replayingLsn"];
-  #startingSinceMs: number | null = null;
+  readonly #silence = new SilenceWatch();
   /** As the supervisor last reported it: it never goes back, and so holds while it does not answer. */
   #fencingState: FencingState = INITIAL_FENCING_STATE;
-  /** When the first look began that the supervisor, or PostgreSQL, did not answer. */
-  #silentSinceMs: number | null = null;
   readonly #cutOff = new CutOffWatch();
   readonly #down = new DownWatch();
   readonly #upstream = new UpstreamWatch();
@@ -317,14 +314,6 @@ export class MemberLoop {
     const takesConnections = status.postgres.kind === "standby" || status.postgres.kind === "primary";
     if (this.#isReloadOwed && takesConnections) await this.#reload(local);
     const nowMs = this.#options.clock.nowMs();
-    const isAnswered = status.postgres.kind !== "unknown" && status.postgres.kind !== "unresponsive";
-    this.#silentSinceMs = isAnswered ? null : (this.#silentSinceMs ?? beganAtMs);
-    // A standby that replays does not hang.
-    const isMute = status.postgres.kind === "unresponsive" && status.replayingLsn === this.#replayingLsn;
-    this.#replayingLsn = status.replayingLsn;
-    this.#unansweredSinceMs = isMute ? (this.#unansweredSinceMs ?? nowMs) : null;
-    const isStarting = status.postgres.kind === "starting";
-    this.#startingSinceMs = isStarting ? (this.#startingSinceMs ?? nowMs) : null;
     if (status.postgres.kind !== "unknown") this.#backupClone.noteWork(status.work);
     const view: MemberView = {
       ...this.#seeCluster(nowMs),
@@ -345,8 +334,7 @@ export class MemberLoop {
       isArchiveOfNoHelp: this.#fetches >= FETCHES_MAX,
       hasStandbySignal: status.hasStandbySignal,
       lease: status.lease ?? null,
-      unansweredMs: this.#unansweredSinceMs === null ? null : nowMs - this.#unansweredSinceMs,
-      startingMs: this.#startingSinceMs === null ? null : nowMs - this.#startingSinceMs,
+      ...this.#silence.note(status, beganAtMs, nowMs),
       isBeingStarted: this.#running?.plan.actions.some(({ kind }) => kind === "start") === true,
       isDiskFull: status.disks.some(({ isFull }) => isFull),
       lacksWalRoom: status.lacksWalRoom === true,
@@ -502,9 +490,7 @@ export class MemberLoop {
       featureLevel: FEATURE_LEVEL,
       ...(upgradedAtMs === undefined ? {} : { upgradedAtMs }),
       postmasterState: status.postmasterState,
-      ...(this.#silentSinceMs === null
-        ? {}
-        : { unansweredMs: Math.round(this.#options.clock.nowMs() - this.#silentSinceMs) }),
+      ...this.#silence.status(this.#options.clock.nowMs()),
       ...this.#down.status(this.#options.clock.nowMs()),
       disks: status.disks,
       lease: status.lease ?? null,

@@ -29,6 +29,7 @@ export function remedyOf({ reason, actions }: Plan): string | null {
   return null;
 }
 
+/** The plan, or a wait with the reason if its remedy is not due again yet. */
 export function unlessSpent(plan: Plan, tried: TriedRemedy | null | undefined): Plan {
   if (tried == null || tried.count < TRIES || tried.name !== remedyOf(plan)) return plan;
   const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** (tried.count - TRIES), PAUSE_MS_MAX);
