@@ -176,6 +176,7 @@ describeLife(
 
       // An operator overrides the verdict, also for a member on which no commit rests.
       await life.command("switchover", sound.name);
+      await life.untilWhole();
       install(primary);
       await life.command("member", "restart", primary.name);
       await life.seen(
