@@ -599,7 +599,7 @@ export class Supervisor {
     const isRecovering = lent === null && isStandby(this.#paths.dataDirectory);
     const standby = isRecovering ? await this.#standby.look(asked) : {};
     this.#configuration.tellTolerated();
-    if (this.#task.work === null) this.#configuration.guard.look();
+    void this.#configuration.guard.look(() => this.#task.work === null);
     const { problem } = this.#starting;
     const { found } = this.#restoring;
     const presence = this.#watch.presence.current;

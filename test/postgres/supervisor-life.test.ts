@@ -15,6 +15,7 @@ import type { TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
 import type { TimelineEpoch } from "../../src/cluster/failover/timelines.ts";
 import { hashSettings } from "../../src/postgres/parameters/render-config.ts";
+import { withoutGuard } from "../../src/postgres/takeover/start-guard.ts";
 import { makeOwned } from "../support/backup/backup-tools.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
@@ -181,16 +182,16 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       expect((await asBefore({ kind: "list-forks" })).ok).toBe(true);
     });
 
-    test("ALTER SYSTEM does not override guacamole's parameters, and the base file is not changed", async () => {
+    test("ALTER SYSTEM does not override guacamole's parameters, and the base file gets only the guard", async () => {
       m2.sql("ALTER SYSTEM SET primary_conninfo = 'host=elsewhere'");
       m2.sql("ALTER SYSTEM SET work_mem = '5MB'");
       await m2.follow(m1, epoch(1));
       await m2.ask({ kind: "reload" });
       await until("work_mem is 5MB", async () => (m2.sql("SHOW work_mem") === "5MB" ? true : null));
       expect(m2.sql("SHOW primary_conninfo")).toContain("127.0.0.1");
-      expect(readFileSync(join(m2.paths.dataDirectory, "postgresql.conf"), "utf8")).not.toContain(
-        "guacamole",
-      );
+      expect(
+        withoutGuard(readFileSync(join(m2.paths.dataDirectory, "postgresql.conf"), "utf8")),
+      ).not.toContain("guacamole");
     });
 
     test("settings that weaken the durability of commits are reported", async () => {

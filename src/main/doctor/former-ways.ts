@@ -3,7 +3,7 @@ import { messageOf } from "../../base/message-of.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
 import { openWays, unknownUnits } from "../../cluster/takeover/former-starts.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
-import { guardFileOf, isDataGuarded } from "../../postgres/takeover/start-guard.ts";
+import { guardFileOf, isDataGuarded, ownGuardFileOf } from "../../postgres/takeover/start-guard.ts";
 import { findFormerWays } from "../../supervisor/former/closing.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { PostgresConfig } from "../config/config.ts";
@@ -26,7 +26,9 @@ export async function examineFormerWays({ dataDir }: PostgresConfig): Promise<re
       "A running member writes both again, or logs why not. Keep your configuration tool from replacing that file.",
     );
     return [
-      ...(hasGuard && !isDataGuarded(paths) ? [unguarded] : []),
+      ...((hasGuard || existsSync(ownGuardFileOf(paths))) && !(await isDataGuarded(paths))
+        ? [unguarded]
+        : []),
       ...openWays(ways, hasGuard).map(({ what, remedy }) => doubt(what, remedy)),
       ...(ways.whyNoUnits === null || !hasGuard ? [] : [doubt(unknownUnits(ways.whyNoUnits), null)]),
     ];

@@ -8,7 +8,7 @@ import { type MemberFiles, renderConninfo } from "../conninfo.ts";
  * PostgreSQL's configuration, as far as guacamole owns it, from what was agreed: pure text from values.
  *
  * Our `postgresql.conf` lies outside the data directory. It sets defaults, includes the base file (the data directory's
- * own `postgresql.conf`, left alone) and then sets what is ours. What must not be overridden by ALTER SYSTEM and needs a
+ * own `postgresql.conf`, with the guard) and then sets what is ours. What must not be overridden by ALTER SYSTEM and needs a
  * restart anyway goes on the command line; what must be changeable by a reload is taken out of `postgresql.auto.conf`.
  */
 

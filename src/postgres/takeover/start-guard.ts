@@ -1,11 +1,12 @@
 /**
- * Keeps data that was taken over from being started as before. A primary's data has no `standby.signal`, so after a failover such a
+ * Keeps a member's data from being started without guacamole. A primary's data has no `standby.signal`, so after a failover such a
  * server would be a second primary.
  *
  * The guard is in the supervisor's state directory, and configuration files only include it. So it is in no backup, and it ends when
  * any release of guacamole lets the server go.
  */
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
+import { readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { writeDataFile } from "../data-files.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
@@ -19,6 +20,8 @@ export interface GuardPlaces {
 /** PostgreSQL and the backup tools leave files with this prefix out: a copy starts, also on the same host. */
 const POINTER = "pgsql_tmp.guacamole";
 const OWN_LINE = `include_if_exists = '${POINTER}'  # Only guacamole starts this server. Backups do not have that file.`;
+/** For data that was not taken over. A clone with the other line has its host close former services, and here there are none. */
+const PLAIN_LINE = `include_if_exists = '${POINTER}'  # Start guacamole, not this server. Backups do not have that file.`;
 const WRITTEN = "# Written by guacamole. 'guacamole release' lets PostgreSQL start without it.";
 
 /** For a configuration outside the data directory, which nothing of guacamole's reads. */
@@ -26,23 +29,29 @@ export function guardFileOf({ stateDirectory }: Pick<GuardPlaces, "stateDirector
   return join(stateDirectory, "guard-former.conf");
 }
 
-/** The line for such a configuration. */
+/** What the data directory's own configuration includes. */
+export function ownGuardFileOf({ stateDirectory }: Pick<GuardPlaces, "stateDirectory">): string {
+  return join(stateDirectory, "guard.conf");
+}
+
+/** The line for a configuration outside the data directory. */
 export function guardLineOf(places: Pick<GuardPlaces, "stateDirectory">): string {
   return `include_if_exists = ${quoteSetting(guardFileOf(places))}`;
 }
 
-/** Whether this host has the guard, or its data is a copy from a host that has it. */
+/** Whether this host has the guard of a takeover, or its data is a copy from a host that has it. */
 export function isGuarded(places: GuardPlaces): boolean {
-  return existsSync(guardFileOf(places)) || hasOwnLine(places);
+  return existsSync(guardFileOf(places)) || hasLine(textOf(baseFileOf(places)), OWN_LINE);
 }
 
-/** Writes what is missing of the guard. */
-export function writeGuard(places: GuardPlaces): void {
+/** Writes what is missing of the guard. @param isTakenOver configurations outside the data directory are closed by it, too. */
+export function writeGuard(places: GuardPlaces, isTakenOver = true): void {
   const { dataDirectory, stateDirectory, identFile } = places;
-  const ownFile = join(stateDirectory, "guard.conf");
+  const ownFile = ownGuardFileOf(places);
   const hbaFile = join(stateDirectory, "guard-hba.conf");
   // The data directory's own file is also read by guacamole's server and by pg_upgrade's. So this sets only what every release of
-  // guacamole sets itself, and what pg_upgrade either sets or can live with.
+  // guacamole sets itself, and what pg_upgrade either sets or can live with. Commits wait for no standby here: `postgres --single`
+  // reads this too, and would hang.
   const own = [
     "listen_addresses = ''",
     // PostgreSQL ends with this path in its message.
@@ -50,7 +59,6 @@ export function writeGuard(places: GuardPlaces): void {
     // For a command line that names other sockets.
     `hba_file = ${quoteSetting(hbaFile)}`,
     `ident_file = ${quoteSetting(identFile)}`,
-    "synchronous_standby_names = 'only_guacamole_starts_this_server'",
   ];
   const write = (file: string, ...lines: readonly string[]) => {
     const text = [WRITTEN, ...lines, ""].join("\n");
@@ -59,31 +67,40 @@ export function writeGuard(places: GuardPlaces): void {
   write(hbaFile, "local all postgres peer map=guacamole");
   write(ownFile, ...own);
   // No PostgreSQL knows this parameter. Debian's psql, which finds the socket in the same file, passes over it.
-  write(guardFileOf(places), "only_guacamole_starts_this_server = on");
+  if (isTakenOver) write(guardFileOf(places), "only_guacamole_starts_this_server = on");
   write(join(dataDirectory, POINTER), `include_if_exists = ${quoteSetting(ownFile)}`);
   const baseFile = baseFileOf(places);
-  if (hasOwnLine(places)) return;
+  const line = isTakenOver ? OWN_LINE : PLAIN_LINE;
+  if (hasLine(textOf(baseFile), line)) return;
   // It may have any encoding.
-  const base = existsSync(baseFile) ? readFileSync(baseFile, "latin1").replace(/\n+$/, "") : "";
-  writeDataFile(baseFile, (put) => put(Buffer.from(`${base}\n\n${OWN_LINE}\n`, "latin1")), baseFile);
+  const base = existsSync(baseFile) ? withoutGuard(readFileSync(baseFile, "latin1")).replace(/\n+$/, "") : "";
+  writeDataFile(baseFile, (put) => put(Buffer.from(`${base}\n\n${line}\n`, "latin1")), baseFile);
 }
 
 /** Whether the data directory has its part of the guard. */
-export function isDataGuarded(places: GuardPlaces): boolean {
-  return hasOwnLine(places) && existsSync(guardPointerOf(places.dataDirectory));
+export async function isDataGuarded(places: GuardPlaces): Promise<boolean> {
+  const base = await unlessMissing(readFile(baseFileOf(places), "utf8"));
+  const pointer = await unlessMissing(stat(guardPointerOf(places.dataDirectory)));
+  return pointer !== null && [OWN_LINE, PLAIN_LINE].some((line) => hasLine(base ?? "", line));
 }
 
 /** Changes when somebody writes or removes a file of that part. It reads none. */
-export function guardStampOf(places: GuardPlaces): string {
-  return [baseFileOf(places), guardPointerOf(places.dataDirectory)]
-    .map((file) => statSync(file, { throwIfNoEntry: false }))
-    .map((stat) => `${stat?.ino} ${stat?.ctimeMs} ${stat?.size}`)
-    .join();
+export async function guardStampOf(places: GuardPlaces): Promise<string> {
+  const base = await unlessMissing(stat(baseFileOf(places)));
+  const pointer = await unlessMissing(stat(guardPointerOf(places.dataDirectory)));
+  return [base, pointer].map((file) => `${file?.ino} ${file?.ctimeMs} ${file?.size}`).join();
+}
+
+function unlessMissing<T>(reading: Promise<T>): Promise<T | null> {
+  return reading.catch((error: unknown) => {
+    if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
+    throw error;
+  });
 }
 
 /** The text of the data directory's `postgresql.conf` without the guard's line. */
 export function withoutGuard(base: string): string {
-  return base.replace(`${OWN_LINE}\n`, "");
+  return base.replace(`${OWN_LINE}\n`, "").replace(`${PLAIN_LINE}\n`, "");
 }
 
 /** The file in the data directory that this line names. */
@@ -91,8 +108,8 @@ export function guardPointerOf(dataDirectory: string): string {
   return join(dataDirectory, POINTER);
 }
 
-function hasOwnLine(places: GuardPlaces): boolean {
-  return textOf(baseFileOf(places)).split(/\r?\n/).includes(OWN_LINE);
+function hasLine(text: string, line: string): boolean {
+  return text.split(/\r?\n/).includes(line);
 }
 
 function baseFileOf({ dataDirectory }: GuardPlaces): string {

@@ -12,8 +12,10 @@ import {
 export class GuardKeeper {
   readonly #places: GuardPlaces;
   readonly #log: Log;
-  /** False on a host without a guard, where a look costs nothing. */
+  /** False until this host has had the cluster's data. */
   #isWatched = false;
+  #isTakenOver = false;
+  #isLooking = false;
   #seen = "";
   #checked = "";
   #told = "";
@@ -25,42 +27,58 @@ export class GuardKeeper {
 
   /** Writes what is missing. */
   keep(): void {
-    this.#attempt(() => {
+    try {
       if (ownDirectory(this.#places.dataDirectory) === null) return;
-      this.#isWatched ||= isGuarded(this.#places);
-      if (this.#isWatched) writeGuard(this.#places);
-    });
+      this.#isWatched = true;
+      this.#write();
+    } catch (error) {
+      this.#complain(error);
+    }
   }
 
-  /** Writes it again if somebody has taken it away. PostgreSQL is not reloaded: that would put the rest of their file in force. */
-  look(): void {
-    if (!this.#isWatched) return;
-    this.#attempt(() => {
+  /**
+   * Writes it again if somebody has taken it away. PostgreSQL is not reloaded: that would put the rest of their file in force. It never
+   * rejects, and a disk that hangs holds up only this look.
+   *
+   * @param isIdle false while the supervisor replaces the data.
+   */
+  async look(isIdle: () => boolean): Promise<void> {
+    if (!this.#isWatched || this.#isLooking || !isIdle()) return;
+    this.#isLooking = true;
+    try {
       const { dataDirectory } = this.#places;
-      const stamp = guardStampOf(this.#places);
+      const stamp = await guardStampOf(this.#places);
       // Whoever still writes the file would lose the rest if it were replaced now.
       const isAtRest = stamp === this.#seen;
       this.#seen = stamp;
       if (!isAtRest || stamp === this.#checked) return;
-      if (ownDirectory(dataDirectory) === null || isToRecover(dataDirectory)) return;
-      if (!isDataGuarded(this.#places)) {
-        writeGuard(this.#places);
-        const why = "somebody has replaced postgresql.conf, or removed the file that it includes";
-        this.#log.warn("supervisor.guard.rewritten", { dataDirectory, why });
+      if (!(await isDataGuarded(this.#places))) {
+        if (!isIdle()) return;
+        // Other data gets the guard when it is configured as the cluster's.
+        if (ownDirectory(dataDirectory) !== null && !isToRecover(dataDirectory)) {
+          this.#write();
+          const why = "somebody has replaced postgresql.conf, or removed the file that it includes";
+          this.#log.warn("supervisor.guard.rewritten", { dataDirectory, why });
+        }
       }
       this.#checked = stamp;
       this.#told = "";
-    });
+    } catch (error) {
+      this.#complain(error);
+    } finally {
+      this.#isLooking = false;
+    }
+  }
+
+  #write(): void {
+    this.#isTakenOver ||= isGuarded(this.#places);
+    writeGuard(this.#places, this.#isTakenOver);
   }
 
   /** A full disk holds up no promotion for the guard. The next look tries again. */
-  #attempt(work: () => void): void {
-    try {
-      work();
-    } catch (error) {
-      if (String(error) === this.#told) return;
-      this.#told = String(error);
-      this.#log.warn("supervisor.guard.not-written", { error: this.#told });
-    }
+  #complain(error: unknown): void {
+    if (String(error) === this.#told) return;
+    this.#told = String(error);
+    this.#log.warn("supervisor.guard.not-written", { error: this.#told });
   }
 }

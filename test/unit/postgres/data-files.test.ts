@@ -95,10 +95,10 @@ test("a guard that was taken away is a warning, until it is written again into t
     () => writeFileSync(file, template),
   ]) {
     takeAway();
-    keeper.look();
+    await keeper.look(() => true);
     expect(await warnings()).toMatchObject([{ state: "doubtful" }]);
-    keeper.look();
-    expect(isDataGuarded(paths)).toBe(true);
+    await keeper.look(() => true);
+    expect(await isDataGuarded(paths)).toBe(true);
     expect(await warnings()).toEqual([]);
   }
   expect(readFileSync(file).subarray(0, template.length)).toEqual(template);
