@@ -37,6 +37,7 @@ import { audited } from "./history/audit.ts";
 import { advanceAuthority, replaceAuthority, steerAuthority } from "./identity/apply-authority.ts";
 import { createToken, noteTokenUse, revokeToken } from "./identity/apply-tokens.ts";
 import { advanceUpgrade, beginRollback, beginUpgrade, endWayBack } from "./major/apply-upgrade.ts";
+import { confirmRecovery } from "./members/apply-former.ts";
 import {
   addMember,
   askPassword,
@@ -177,6 +178,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "forget-member": forgetMember,
   "raise-feature-level": raiseFeatureLevel,
   "recover-group": recoverGroup,
+  "confirm-recovery": confirmRecovery,
   initialize,
   "record-system": recordSystem,
   fence,

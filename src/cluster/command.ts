@@ -128,7 +128,11 @@ export type Change =
       readonly epoch?: Epoch;
       /** All members are lost, and `memberId` is this new one. `history`: the lost cluster's last, by its archive. Absent: a member is left. */
       readonly newcomer?: { readonly member: Member; readonly history: Lineage };
+      /** The cluster that is left is remembered (`cluster/members/former-clusters.ts`). Absent before feature level 7. */
+      readonly former?: { readonly logIndex?: LogIndex; readonly isConfirmed?: true };
     }
+  /** The members of the clusters that this one was recovered from are to stop, whatever they object. */
+  | { readonly kind: "confirm-recovery" }
   /** Creates the PostgreSQL cluster: initdb on this member, clones on the others. */
   | {
       readonly kind: "initialize";

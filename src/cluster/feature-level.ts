@@ -97,6 +97,8 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "sign-out-all", level: 6 },
   ...[...SITE_CHANGES, ...UPGRADE_CHANGES].map((kind) => ({ kind, level: 6 })),
   { kind: "begin-switchover", field: ["isOutside"], level: 7 },
+  { kind: "recover-group", field: ["former"], level: 7 },
+  { kind: "confirm-recovery", level: 7 },
 ];
 
 /** Whether every member can apply this change. Raising the level itself is for the leader, who has asked them all. */

@@ -12,6 +12,7 @@ import type { AuthorityStep } from "./identity/authority-change.ts";
 import type { OwnTlsInUse } from "./identity/own-tls.ts";
 import type { PodStatus } from "./kubernetes/pod.ts";
 import type { UpgradeReport } from "./major/major-upgrade.ts";
+import type { FormersReport } from "./members/former-clusters.ts";
 import type { ReceiverStatus } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
 import type { PoolerStatus } from "./pooler/pooler.ts";
@@ -35,7 +36,7 @@ import type { ExistingData } from "./takeover/existing-data.ts";
  * The status that a member reports. It is sent to other members as JSON and kept in memory. It is never written to
  * the log, which only contains decisions.
  */
-export interface MemberStatus {
+export interface MemberStatus extends FormersReport {
   readonly memberId: MemberId;
   /** Changes with each start of the process, so that an old status can be dropped. */
   readonly bootId: string;

@@ -10,6 +10,7 @@ import type { AuthorityChange, CertificateAuthority } from "./identity/authority
 import type { Scope } from "./identity/identity.ts";
 import type { MajorUpgrade, WayBack } from "./major/major-upgrade.ts";
 import type { Member } from "./member.ts";
+import type { FormerCluster } from "./members/former-clusters.ts";
 import type { PlannedRestart, RestartStep } from "./members/restart.ts";
 import type { WindowRecord } from "./members/window.ts";
 import type { OpenWarning } from "./monitoring/open-warnings.ts";
@@ -56,6 +57,8 @@ export interface ClusterState {
   readonly members: readonly Member[];
   /** Removed members, oldest first, up to a limit. Absent: there are none. */
   readonly removed?: readonly RemovedMember[];
+  /** The clusters that this one was recovered from, oldest first. Absent: none, or before feature level 7. */
+  readonly formerClusters?: readonly FormerCluster[];
   readonly tokens: readonly ApiToken[];
   readonly joinTokens: readonly JoinToken[];
   /** Sessions of the console that were signed out, up to a limit. Absent: there was none. */

@@ -14,6 +14,7 @@ import type {
   StateBackup,
   StoredEvent,
 } from "../cluster/consensus.ts";
+import type { HeardFormer } from "../cluster/members/former-clusters.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { PeerProof } from "../peer/transport.ts";
@@ -53,6 +54,8 @@ export interface ConsensusOptions {
 export interface MemberConsensus extends Consensus {
   /** Uses this certificate for new connections. Existing ones continue. */
   renew(credentials: PeerProof): void;
+  /** Members of the clusters that this one was recovered from, which this member hears. */
+  readonly formerMembers: readonly HeardFormer[];
 }
 
 /** The worker could not start. The message says why, and what to do. */
@@ -85,6 +88,7 @@ const REQUESTS_MAX = 4096;
 const CLOSE_DEADLINE_MS = 3000;
 
 class ConsensusClient implements MemberConsensus {
+  formerMembers: readonly HeardFormer[] = [];
   readonly #options: ConsensusOptions;
   readonly #worker: Worker;
   readonly #listeners = new Set<() => void>();
@@ -302,6 +306,9 @@ class ConsensusClient implements MemberConsensus {
         return;
       case "fatal":
         this.#fatal(message.exitCode, message.message);
+        return;
+      case "formers":
+        this.formerMembers = message.formers;
         return;
       case "removed":
         this.#fatal(EXIT_REMOVED, message.message);

@@ -20,8 +20,10 @@ import { openDatabase } from "../store/database.ts";
 import { type StoreIdentity, verifyIdentity } from "../store/identity.ts";
 import { SqliteLogStore } from "../store/sqlite-log-store.ts";
 import { DiskFullError, StoreError } from "../store/store-error.ts";
+import { FormerWatch } from "./former-watch.ts";
 import { GuardedStore } from "./guarded-store.ts";
 import { IncomingCalls } from "./incoming-calls.ts";
+import { lastWorkOf } from "./last-work.ts";
 import type { LeaderWatch } from "./leadership/leader-watch.ts";
 import { type StepDownPorts, stepDownThen } from "./leadership/step-down.ts";
 import { loggedRules } from "./logged-rules.ts";
@@ -30,7 +32,15 @@ import { PendingConfigChange } from "./pending-config-change.ts";
 import { ProposalQueue } from "./proposals/proposal-queue.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { Reads } from "./reads.ts";
-import { otherDiskMessage, removalMessage, whyRemoved, writeRemovalNote } from "./removal-note.ts";
+import {
+  otherDiskMessage,
+  type Replacement,
+  removalMessage,
+  replacementMessage,
+  whyRemoved,
+  writeRemovalNote,
+  writeReplacementNote,
+} from "./removal-note.ts";
 import { RequestHandler } from "./request-handler.ts";
 import { seededRandom } from "./seeded-random.ts";
 import type { SnapshotTraffic } from "./snapshots/snapshot-traffic.ts";
@@ -66,6 +76,7 @@ export interface WorkerPorts {
   post(message: FromWorker): void;
   /** Monotonic, of this thread. */
   nowMs(): number;
+  wallMs(): number;
   /** Ends the process if the main thread hangs for so long. */
   killProcess(graceMs?: number): void;
 }
@@ -78,6 +89,7 @@ export class ConsensusWorker {
   readonly #store: SqliteLogStore;
   readonly #guarded: GuardedStore;
   readonly #transport: PeerTransport;
+  readonly #formers: FormerWatch;
   readonly #exchange: StatusExchange;
   readonly #desk: ProposalQueue;
   readonly #proposals: Proposals;
@@ -129,6 +141,7 @@ export class ConsensusWorker {
       log,
     });
     this.#transport = this.#makeTransport();
+    this.#formers = this.#makeFormers();
     const core = this.#asCore();
     this.#exchange = makeExchange(core);
     this.#incoming = new IncomingCalls((requestId, from, method, payload) =>
@@ -164,6 +177,7 @@ export class ConsensusWorker {
     const port = await this.#transport.listen();
     this.#ports.post({ type: "listening", port });
     this.#connectPeers();
+    void this.#formers.look();
     this.#guard(() => {
       this.#node.campaign();
       this.#turn();
@@ -372,6 +386,8 @@ export class ConsensusWorker {
       identity: { clusterId, memberId, recoveryEpoch, ...this.#start.credentials },
       listen: this.#start.listen,
       log: this.#log,
+      onStranger: (socket, stranger) => void this.#formers.meet(socket, stranger),
+      onLook: () => void this.#formers.look(),
       disk: {
         life: crypto.randomUUID(),
         logIndex: () => this.#node.status().lastIndex,
@@ -399,6 +415,23 @@ export class ConsensusWorker {
         onHeard: (from) => this.#exchange.board.heard(from, this.#ports.nowMs()),
         onConnected: (id, isConnected) => this.#guard(() => this.#onConnected(id, isConnected)),
       },
+    });
+  }
+
+  #makeFormers(): FormerWatch {
+    return new FormerWatch({
+      clusterId: this.#identity.clusterId,
+      selfId: this.#identity.memberId,
+      workedAtMs: lastWorkOf(this.#store),
+      state: () => this.#store.state,
+      credentials: () => this.#transport.credentials(),
+      isConnected: (id) => this.#transport.isConnected(id),
+      hasLeader: () => this.#mode() !== "watchful",
+      nowMs: () => this.#ports.nowMs(),
+      wallMs: () => this.#ports.wallMs(),
+      onHeard: (formers) => this.#ports.post({ type: "formers", formers }),
+      onReplaced: (replacement) => this.#guard(() => this.#giveWay(replacement)),
+      log: this.#log,
     });
   }
 
@@ -479,6 +512,19 @@ export class ConsensusWorker {
     this.#retire(removalMessage(index, dirname(databasePath)));
   }
 
+  /** A recovery has replaced this member's cluster. */
+  #giveWay(replacement: Replacement): void {
+    if (this.#isLeaving) return;
+    const { databasePath } = this.#start;
+    try {
+      writeReplacementNote(databasePath, replacement);
+    } catch (error) {
+      // It stops all the same, and is told again at its next start.
+      this.#log.warn("member.replacement-not-kept", { problem: messageOf(error) });
+    }
+    this.#retire(replacementMessage(replacement, databasePath));
+  }
+
   /** It takes part no more, and neither does its PostgreSQL. */
   #retire(message: string): void {
     if (this.#isLeaving) return;
@@ -520,6 +566,7 @@ export class ConsensusWorker {
     this.#isEnded = true;
     this.#waker.stop();
     this.#snapshots.close();
+    this.#formers.close();
     this.#transport.close();
   }
 

@@ -43,7 +43,7 @@ const log: Log = { error: write("error"), warn: write("warn"), info: write("info
 
 async function start(message: ToWorker & { type: "start" }): Promise<void> {
   try {
-    worker = new ConsensusWorker(message.start, { post, nowMs, killProcess }, log);
+    worker = new ConsensusWorker(message.start, { post, nowMs, wallMs: () => Date.now(), killProcess }, log);
     await worker.run();
   } catch (error) {
     worker?.abandon();

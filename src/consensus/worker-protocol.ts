@@ -2,6 +2,7 @@
  * Messages between the main thread and the Raft worker. Times are monotonic milliseconds of the worker. Each thread of Bun counts from
  * its own start, so the client measures the difference once and converts.
  */
+
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { LogFields } from "../base/log.ts";
 import type { Command, Outcome } from "../cluster/command.ts";
@@ -13,6 +14,7 @@ import type {
   StateBackup,
   StoredEvent,
 } from "../cluster/consensus.ts";
+import type { HeardFormer } from "../cluster/members/former-clusters.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { PeerProof } from "../peer/transport.ts";
 import type { EngineLimits } from "../raft/engine/limits.ts";
@@ -104,7 +106,9 @@ export type FromWorker =
       readonly event: string;
       readonly fields: LogFields;
     }
-  /** This member was removed from its cluster, or does not run on its own disk. It must end, and not start again. */
+  /** The members of former clusters that run have changed. */
+  | { readonly type: "formers"; readonly formers: readonly HeardFormer[] }
+  /** This member was removed from its cluster, is replaced, or does not run on its own disk. It must end, and not start again. */
   | { readonly type: "removed"; readonly message: string }
   /** The member must end now, with this exit code. */
   | { readonly type: "fatal"; readonly exitCode: number; readonly message: string }

@@ -192,6 +192,7 @@ async function startLoops(
       roomWatch.status,
       {
         certificates: ownTls?.addTo(certificates.status) ?? certificates.status,
+        formerMembers: consensus.formerMembers.length === 0 ? null : consensus.formerMembers,
         syslog: syslogForwarder?.status,
         supervisor: supervisor?.status,
         isNoLoadBalance: config.balancing.isExcluded || isEnding || undefined,

@@ -6,7 +6,7 @@
  *                  └── form / join over the Unix socket ──────^
  * ```
  */
-import { closeSync } from "node:fs";
+import { closeSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import type { PlanJob } from "../agent/backup/job-loop.ts";
 import type { Formed, FormRequest, Joined, JoinRequest, Refusal } from "../api/http/ports.ts";
@@ -74,6 +74,7 @@ export class MemberProcess {
   #recoveryEpoch = 0;
   readonly #enrolment: Enrolment;
   #startingPlane = new AbortController();
+  #planeStart: Promise<ControlPlane> | null = null;
 
   constructor(options: MemberProcessOptions) {
     this.#options = options;
@@ -103,7 +104,11 @@ export class MemberProcess {
     const { database } = storePaths(config.dataDir);
     if (closeKeyToGroup(storeKeyPathOf(database))) log.warn("member.key-closed", { to: "its group" });
     const removed = whyRemoved(database);
-    if (removed !== null) throw new CannotStart(removed, EXIT_REMOVED);
+    if (removed !== null) {
+      // The process that wrote the note may have ended before PostgreSQL did.
+      if (config.postgres !== null && existsSync(config.supervisorSocket)) await this.#retire();
+      throw new CannotStart(removed, EXIT_REMOVED);
+    }
     const identity = loadIdentity(database);
     this.#memberId = identity?.memberId ?? null;
     this.#recoveryEpoch = identity?.recoveryEpoch ?? 0;
@@ -276,7 +281,7 @@ export class MemberProcess {
     const { kubernetes, dataDir } = this.#options.config;
     if (kubernetes !== null) requireHomeNamespace(dataDir, memberId, this.#recoveryEpoch);
     const api = defined(this.#api, "the API listens before the control plane starts");
-    this.#plane = await startControlPlane(this.#options, {
+    this.#planeStart = startControlPlane(this.#options, {
       memberId,
       readyFromIndex,
       listener: defined(this.#listener, "the API listens before the control plane starts"),
@@ -289,6 +294,7 @@ export class MemberProcess {
       onFatal: (exitCode, message) => this.#onFatal(exitCode, message),
       signal: this.#startingPlane.signal,
     });
+    this.#plane = await this.#planeStart;
     const { supervisor, consensus, memberLoop } = this.#plane;
     if (supervisor === null || this.#startingPlane.signal.aborted) return;
     this.#healthRelay = new HealthRelay({
@@ -310,8 +316,10 @@ export class MemberProcess {
     void this.#retire().finally(() => onFatal(exitCode, message));
   }
 
-  /** This member was removed. */
+  /** This member was removed or replaced. */
   async #retire(): Promise<void> {
+    // A member that boots is told within its start. Loops that began after the stop would start PostgreSQL again.
+    await Promise.allSettled([this.#planeStart]);
     const { postgres } = this.#options.config;
     const plane = this.#plane;
     await plane?.certificates.stop();

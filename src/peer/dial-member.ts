@@ -1,4 +1,5 @@
 /** Opens a connection to a member: TLS, the check of its certificate, and its hello. */
+
 import type { ClusterId, MemberId } from "../base/ids.ts";
 import { err, type Result } from "../base/result.ts";
 import { memberIdOf } from "../cluster/identity/common-name.ts";
@@ -6,6 +7,7 @@ import { parseAddress } from "./address.ts";
 import { Connection, type ConnectionEvents, type ConnectionLimits } from "./connection.ts";
 import type { Hello } from "./hello.ts";
 import { type Credentials, dialSecurely, type SecureSocket } from "./secure-socket.ts";
+import { type Stranger, strangerAt } from "./stranger.ts";
 
 export interface DialOptions {
   readonly id: MemberId;
@@ -15,6 +17,8 @@ export interface DialOptions {
   readonly hello: Hello;
   readonly deadlineMs: number;
   readonly limits: ConnectionLimits;
+  /** Takes over the socket if a member of another cluster answers. The attempt fails all the same. */
+  readonly onStranger: (socket: SecureSocket, stranger: Stranger) => void;
   readonly events: Pick<ConnectionEvents, "onFrame" | "onCall" | "onHeard"> & {
     /** Called once. Later `onClosed` reports the end. */
     onOpen(connection: Connection): void;
@@ -56,7 +60,9 @@ export function dialMember(options: DialOptions): () => void {
   const onSecure = (socket: SecureSocket): void => {
     const who = whoIs(socket, hello.clusterId);
     if (!who.ok || who.value !== id || isOver) {
-      socket.destroy();
+      const stranger = isOver ? null : strangerAt(socket, hello.clusterId);
+      if (stranger === null) socket.destroy();
+      else options.onStranger(socket, stranger);
       if (!who.ok) end(who.error);
       else if (who.value !== id) end(`member ${who.value} answers at ${text}`, who.value);
       return;

@@ -36,6 +36,7 @@ import {
 import { PeerError } from "./peer-error.ts";
 import { type Credentials, listenSecurely, type SecureListener, type SecureSocket } from "./secure-socket.ts";
 import { type AgedStatus, type DigestEntry, parseAgedStatus, parseDigest } from "./status-codec.ts";
+import { type Stranger, strangerAt } from "./stranger.ts";
 
 /** The identity of this member, and its proof. */
 export interface PeerIdentity extends PeerProof {
@@ -80,6 +81,10 @@ export interface TransportOptions {
   readonly limits?: Partial<ConnectionLimits>;
   /** Absent: nobody is held to the disk that he had. */
   readonly disk?: DiskFacts;
+  /** Takes over each socket with a member of another cluster. Absent: it is closed. */
+  readonly onStranger?: (socket: SecureSocket, stranger: Stranger) => void;
+  /** Called about once a second. */
+  readonly onLook?: () => void;
 }
 
 /** A connection for the bytes of a snapshot, so that nothing else waits behind them. */
@@ -114,6 +119,7 @@ export class PeerTransport implements Transport {
   readonly #options: TransportOptions;
   readonly #limits: ConnectionLimits;
   readonly #hello: Hello;
+  readonly #onStranger: NonNullable<TransportOptions["onStranger"]>;
   #proof: PeerProof;
   readonly #links = new Map<MemberId, Link>();
   readonly #incoming = new Map<MemberId, Connection>();
@@ -138,6 +144,7 @@ export class PeerTransport implements Transport {
     this.#limits = { ...DEFAULT_CONNECTION_LIMITS, ...options.limits };
     const { clusterId, memberId, recoveryEpoch } = options.identity;
     this.#proof = options.identity;
+    this.#onStranger = options.onStranger ?? ((socket) => socket.destroy());
     this.#hello = { protocol: PROTOCOL_VERSION, clusterId, memberId, recoveryEpoch, purpose: "raft" };
   }
 
@@ -191,7 +198,7 @@ export class PeerTransport implements Transport {
   }
 
   #open(address: Address): SecureListener {
-    return listenSecurely(address, this.#credentials(), HANDSHAKES, {
+    return listenSecurely(address, this.credentials(), HANDSHAKES, {
       onSecure: (socket) => this.#accept(socket),
       onRefused: (reason, from) => this.#refused(reason, { address: from }),
     });
@@ -311,7 +318,7 @@ export class PeerTransport implements Transport {
     this.#server?.stop();
   }
 
-  #credentials(): Credentials {
+  credentials(): Credentials {
     const { certificatePem, privateKeyPem, authorityPem } = this.#proof;
     return { cert: certificatePem, key: privateKeyPem, ca: authorityPem };
   }
@@ -330,7 +337,9 @@ export class PeerTransport implements Transport {
     const who = whoIs(socket, this.#hello.clusterId);
     if (!who.ok || this.#isClosed) {
       if (!who.ok) this.#refused(who.error, { address: socket.remoteAddress });
-      socket.destroy();
+      const stranger = this.#isClosed ? null : strangerAt(socket, this.#hello.clusterId);
+      if (stranger === null) socket.destroy();
+      else this.#onStranger(socket, stranger);
       return;
     }
     const events: ConnectionEvents = {
@@ -493,10 +502,11 @@ export class PeerTransport implements Transport {
     return {
       id: link.id,
       address: link.address,
-      credentials: this.#credentials(),
+      credentials: this.credentials(),
       hello: this.#greeting(purpose),
       deadlineMs: DIAL_DEADLINE_MS,
       limits: this.#limits,
+      onStranger: this.#onStranger,
     };
   }
 
@@ -610,6 +620,7 @@ export class PeerTransport implements Transport {
 
   #look(): void {
     this.#looks += 1;
+    this.#options.onLook?.();
     if (this.#server === null) this.#reopen();
     for (const { outgoing } of this.#links.values()) outgoing?.look();
     for (const connection of this.#accepted) connection.look();

@@ -21,6 +21,11 @@ export const FromBackupRequestSchema = t.Object(
     ),
     restoreCommand: t.Optional(line("For this recovery, in place of the spec's `restore_command`")),
     acceptShorter: t.Optional(t.Literal(true, { description: "Also if WAL is seen to be missing" })),
+    confirm: t.Optional(
+      t.Literal(true, {
+        description: "No drill: members of the lost cluster that come back are told to stop",
+      }),
+    ),
     skipVerify: RestoreRequestSchema.properties.skipVerify,
     ignoredAddresses: t.Optional(
       t.Array(line("host:port"), {

@@ -8,6 +8,8 @@ type Sentences = { readonly [Name in EventName]: (fields: EventFields[Name] & { 
 export const EVENT_SENTENCES: Sentences = {
   "cluster.formed": ({ member, cluster }) => `${member} formed the cluster '${cluster}'`,
   "cluster.recovered": ({ member }) => `the cluster was recovered from ${member} alone`,
+  "cluster.recovery-confirmed": ({ members }) =>
+    `the recovery is confirmed: former members are told to stop${members === "" ? "" : ` (${members})`}`,
   "cluster.feature-level": ({ level }) => `the upgrade is finished: every member uses feature level ${level}`,
   "postgres.initialize": ({ member }) => `PostgreSQL is being initialised on ${member}`,
   "postgres.initialized": ({ member }) => `initdb is done on ${member}`,

@@ -97,6 +97,7 @@ export const PROBLEM_MEANINGS = {
   "too-many-sign-ins": "This caller has asked for too many links and sessions of the console within an hour.",
   "too-many-slots": "The maximum number of replication slots is declared.",
   "unknown-outcome": "The change may be committed now or later, or never.",
+  "not-recovered": "The cluster knows of none that it was recovered from.",
   "upgrade-not-pending": "There is no upgrade that could be finished now.",
   "upgrade-refused": "The cluster cannot be upgraded to that major now.",
   "zone-unknown": "No member is in this zone.",

@@ -29,6 +29,10 @@ export const STATUS_WARNINGS = {
     "Too few members reach each other. There is no failover, and no change of settings.",
     "Start guacamole on the other hosts, or repair the network between them. If most hosts are lost for good, see `guacamole recover force-new-group --help`.",
   ),
+  "former-member-runs": critical(
+    "A member of the cluster that this one was recovered from runs. Two primaries may accept writes.",
+    "`guacamole status` says why it has not stopped. If this cluster is the one to keep, run `guacamole recover confirm CLUSTER`. Stop members of releases before 0.5.0, and those of another recovery, on their hosts.",
+  ),
   "disk-full": critical(
     "A disk has no room left.",
     "Enlarge it, or free space: `guacamole status` names the disk and its largest contents. Never delete files in `pg_wal`. PostgreSQL starts again by itself.",

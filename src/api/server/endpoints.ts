@@ -26,6 +26,7 @@ import type { TokenUse } from "../identity/token-use.ts";
 import { kubernetesRoutes } from "../kubernetes/kubernetes-routes.ts";
 import { majorRoutes } from "../major/major-routes.ts";
 import { consensusRoutes } from "../members/consensus-routes.ts";
+import { formerRoutes } from "../members/former-routes.ts";
 import { initializeRoutes } from "../members/initialize-routes.ts";
 import { memberRoutes } from "../members/member-routes.ts";
 import { restartRoutes } from "../members/restart-routes.ts";
@@ -119,6 +120,7 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     breakGlassRoutes,
     policyRoutes,
     upgradeRoutes,
+    formerRoutes,
     tokenRoutes(tokenUse),
     identityRoutes(gate),
     clientCertificateRoutes,

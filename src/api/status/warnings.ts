@@ -19,6 +19,7 @@ import { toInstant } from "../http/instant.ts";
 import { describeAuthorityChange } from "../identity/describe-authority.ts";
 import { describeDifferentTls } from "../identity/describe-own-tls.ts";
 import { describeKubernetesTroubles } from "../kubernetes/describe-kubernetes.ts";
+import { describeFormerMembers } from "../members/describe-former-members.ts";
 import { describeKeptData } from "../members/describe-kept-data.ts";
 import { describeStop } from "../members/describe-member.ts";
 import { describeReleases } from "../members/describe-releases.ts";
@@ -50,6 +51,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
 export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] {
   return [
     ...describeLostMajority(snapshot),
+    ...describeFormerMembers(snapshot),
     ...describeDisks(snapshot),
     ...describeSiteTroubles(snapshot, Date.parse(now)),
     ...describeKubernetesTroubles(snapshot),

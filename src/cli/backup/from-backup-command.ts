@@ -30,6 +30,7 @@ export function fromBackupCommand(ports: CliPorts) {
     )
     .option("--timeline <number>", "follow this timeline (default: the newest of the archive)", parseTimeline)
     .option("--restore-command <command>", "fetch WAL with this command (default: the spec's in the backup)")
+    .option("--confirm", "this is no drill: members of the lost cluster that come back are told to stop")
     .option("--skip-verify", "take a backup of pg_basebackup even if its files are damaged")
     .option("--accept-shorter", "go on if the archive has a gap, or ends before the target")
     .option(
@@ -60,7 +61,17 @@ export function fromBackupCommand(ports: CliPorts) {
         ignoreAddress: ignoredAddresses,
       } = options;
       await client.post("/v1/recover", {
-        body: { keys, backup, to, timeline, restoreCommand, acceptShorter, skipVerify, ignoredAddresses },
+        body: {
+          keys,
+          backup,
+          to,
+          timeline,
+          restoreCommand,
+          acceptShorter,
+          skipVerify,
+          ignoredAddresses,
+          confirm: options.confirm,
+        },
         takesKey: false,
       });
       const made = await untilMade(ports, client);

@@ -8,6 +8,7 @@ import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readText } from "../client/read-text.ts";
 import { compareInspections } from "./compare-survivors.ts";
+import { confirmCommand } from "./confirm-command.ts";
 import type { Inspection, MemberPlace, MovedMember, NewGroup, NewGroupPlan } from "./recover-ports.ts";
 import { renderComparison, renderInspection, renderPlan } from "./render-recovery.ts";
 
@@ -30,7 +31,7 @@ export function recoverCommand(ports: CliPorts) {
   return new Command("recover")
     .summary("recover a cluster that has lost most of its hosts for good")
     .description(
-      "Recovers a cluster that has lost most of its members for good. Except for from-backup, these commands work on the files of this host; guacamole must be stopped here.",
+      "Recovers a cluster that has lost most of its members for good. Except for from-backup and confirm, these commands work on the files of this host; guacamole must be stopped here.",
     )
     .addHelpText("after", STEPS)
     .addCommand(inspectCommand(ports))
@@ -38,6 +39,7 @@ export function recoverCommand(ports: CliPorts) {
     .addCommand(forceCommand(ports))
     .addCommand(restoreCommand(ports))
     .addCommand(fromBackupCommand(ports))
+    .addCommand(confirmCommand(ports))
     .addCommand(setAddressCommand(ports));
 }
 
@@ -116,7 +118,7 @@ function forceCommand(ports: CliPorts) {
   return memberCommand("force-new-group")
     .summary("make the member on this host a new cluster of one")
     .description(
-      "Makes the stopped member on this host a new cluster of one, with everything in its log. All other members are removed, and must never run again with their old data. Asks for the cluster's name first.",
+      "Makes the stopped member on this host a new cluster of one, with everything in its log. All other members are removed, and are told to stop if they boot again. Asks for the cluster's name first.",
     )
     .option(
       "--dry-run",

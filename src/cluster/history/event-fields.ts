@@ -22,6 +22,7 @@ export interface EventFields {
     clusterId: string;
     makePrimary: boolean;
   };
+  readonly "cluster.recovery-confirmed": { members: string };
   readonly "cluster.feature-level": { level: number };
   readonly "postgres.initialize": OfMember & OfOperation;
   readonly "postgres.initialized": { systemIdentifier: string; member: string };

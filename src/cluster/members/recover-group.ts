@@ -23,13 +23,14 @@ import { type Member, withoutNote } from "../member.ts";
 import { recoverFollowing } from "../site/apply-following.ts";
 import type { Link } from "../site/link.ts";
 import { type ClusterState, memberById, type Reign } from "../state.ts";
+import { formerClustersAfter } from "./apply-former.ts";
 import { withStandbyName } from "./apply-members.ts";
 import { withoutMembers } from "./apply-removal.ts";
 
 /** More epochs than a lost majority can have used since the survivor last heard of one. */
 const EPOCHS_SKIPPED = 1_000;
-/** From here on members know a recovery that names its epoch. */
-const RECOVERY_LEVEL = 6;
+/** From here on members know a recovery that names its epoch, and remembers the cluster that it leaves. */
+const RECOVERY_LEVEL = 7;
 const RECOVERED = "recovered";
 
 export interface RecoveryRequest {
@@ -40,6 +41,7 @@ export interface RecoveryRequest {
   /** The newest epoch that the survivor's supervisor knows. 0: nobody has looked. */
   readonly promisedEpoch: number;
   readonly newcomer?: NonNullable<ChangeOf<"recover-group">["newcomer"]>;
+  readonly former?: NonNullable<ChangeOf<"recover-group">["former"]>;
 }
 
 /**
@@ -48,12 +50,12 @@ export interface RecoveryRequest {
  */
 export function recoveryChanges(
   state: ClusterState,
-  { wallMs, promisedEpoch, ...request }: RecoveryRequest,
+  { wallMs, promisedEpoch, former = {}, ...request }: RecoveryRequest,
 ): readonly Change[] {
   const known = Math.max(state.epochFloor ?? 0, (state.reign ?? state.following)?.epoch ?? 0, promisedEpoch);
   const nowMs = Math.floor(wallMs);
   const epoch = (nowMs > known ? nowMs : known + EPOCHS_SKIPPED + (nowMs % EPOCHS_SKIPPED)) as Epoch;
-  const recovery: Change = { kind: "recover-group", ...request, epoch };
+  const recovery: Change = { kind: "recover-group", ...request, epoch, former };
   // The survivor is the only member, and runs this release.
   return state.featureLevel < RECOVERY_LEVEL
     ? [{ kind: "raise-feature-level", level: RECOVERY_LEVEL }, recovery]
@@ -94,6 +96,7 @@ export function recoverGroup(
     members: [
       isChosen ? { ...withoutNote(staying), tags: { ...staying.tags, isNoFailover: false } } : staying,
     ],
+    ...formerClustersAfter(state, command, change),
     joinTokens: [],
     switchover: null,
     ...(alone.restart == null ? {} : { restart: null }),

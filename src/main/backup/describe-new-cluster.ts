@@ -49,7 +49,10 @@ export function describeNewCluster(
           "The retention of the spec applies to the old backups and their WAL, too. Until you have checked the data, 'guacamole backup set --keep off --keep-full off' keeps the rest.",
         ]),
     "Subscriptions are paused, and replication slots have lost their positions. 'guacamole status' names them.",
-    "The lost hosts must never start again with their data. When the others have joined, run 'guacamole backup create'.",
+    state.formerClusters?.at(-1)?.claim === "confirmed"
+      ? "Lost hosts that come back are told to stop, if they run 0.5.0 or later."
+      : `Lost hosts that come back would be a second cluster. Unless this is a drill, run 'guacamole recover confirm ${state.name}': then they are told to stop.`,
+    "When the others have joined, run 'guacamole backup create'.",
   ];
   return {
     cluster: state.name,

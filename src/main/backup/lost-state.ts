@@ -39,16 +39,19 @@ export interface LostState {
   readonly history: Lineage;
   /** The newest epoch that this host's supervisor knows. */
   readonly promisedEpoch: number;
+  /** The operator says that it is no drill. */
+  readonly isConfirmed: boolean;
 }
 
 /** Writes nothing. @throws {Error} with the reason. */
 export async function membershipFrom(
   { config, clock, log }: MemberProcessOptions,
-  { snapshot, state: before, history, promisedEpoch }: LostState,
+  { snapshot, state: before, history, promisedEpoch, isConfirmed }: LostState,
 ): Promise<Membership<null>> {
   const [clusterId, memberId, wallMs] = [newId() as ClusterId, newId() as MemberId, clock.wallMs()];
   const newcomer = { member: { ...asMember(config, memberId), data: "ready" as const }, history };
-  const request = { clusterId, memberId, makePrimary: true, wallMs, promisedEpoch, newcomer };
+  const former = isConfirmed ? { isConfirmed } : {};
+  const request = { clusterId, memberId, makePrimary: true, wallMs, promisedEpoch, newcomer, former };
   const commands = [...recoveryChanges(before, request), ...keepingCatalog(before)].map(
     (change): Command => ({ id: newId(), atMs: wallMs, by: "local", change }),
   );

@@ -108,7 +108,11 @@ export async function recoverLost(
       );
       throw error;
     });
-    return await membershipFrom(options, { ...recovered, promisedEpoch: look.promises.newestEpoch });
+    return await membershipFrom(options, {
+      ...recovered,
+      promisedEpoch: look.promises.newestEpoch,
+      isConfirmed: request.body.confirm === true,
+    });
   } finally {
     supervisor.close();
   }

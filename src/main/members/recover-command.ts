@@ -1,8 +1,9 @@
 /** `guacamole recover`: what the offline tools do to a stopped member's data directory. */
+
 import { closeSync, existsSync, mkdtempSync, openSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { ClusterId, MemberId } from "../../base/ids.ts";
+import type { ClusterId, LogIndex, MemberId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type {
   Inspection,
@@ -19,6 +20,7 @@ import { commonNameOf } from "../../cluster/identity/common-name.ts";
 import { recoveryChanges } from "../../cluster/members/recover-group.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { type ClusterState, memberById, memberByName, memberName } from "../../cluster/state.ts";
+import { liftReplacement } from "../../consensus/removal-note.ts";
 import { createKeyAndRequest, signMember } from "../../peer/certificates.ts";
 import { storePaths } from "../../store/marker.ts";
 import { inspectStore, recoverGroup, restoreGroup } from "../../store/recover.ts";
@@ -126,6 +128,7 @@ export async function forceNewGroup(
     onChange?.();
     const databasePath = storePaths(request.dataDir).database;
     recoverGroup({ databasePath, clusterId, followUp: () => entries, rules: RULES, isDryRun: false });
+    liftReplacement(databasePath);
     return ok({ ...planned, newClusterId: clusterId });
   });
 }
@@ -200,7 +203,7 @@ function tryRecovery(request: NewGroupRequest, clusterId: ClusterId): Result<Tri
   const { memberId } = identity;
   const { state: before, lastBefore: last, adoptedCount } = withWholeLog(database, clusterId);
   if (before === null) return err(`${database} has no cluster state to continue with`);
-  const tried = recoveryOf(before, request, memberId, clusterId);
+  const tried = recoveryOf(before, request, memberId, clusterId, { logIndex: last.index });
   if (!tried.ok) return tried;
   const { state: after, data } = tried.value;
   return ok({
@@ -216,12 +219,20 @@ function recoveryOf(
   request: NewGroupRequest,
   memberId: MemberId,
   clusterId: ClusterId,
+  former: { readonly logIndex?: LogIndex } = {},
 ): Result<Recovery, string> {
   const { makePrimary } = request;
   const data = lookAtSurvivor(request, identifierOn(before, memberId));
   const atMs = systemClock.wallMs();
   const promisedEpoch = data?.promises.newestEpoch ?? 0;
-  const changes = recoveryChanges(before, { clusterId, memberId, makePrimary, wallMs: atMs, promisedEpoch });
+  const changes = recoveryChanges(before, {
+    clusterId,
+    memberId,
+    makePrimary,
+    wallMs: atMs,
+    promisedEpoch,
+    former,
+  });
   const commands = changes.map((change): Command => ({ id: newId(), atMs, by: "offline", change }));
   let state = before;
   for (const command of commands) {

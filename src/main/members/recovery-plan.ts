@@ -45,7 +45,7 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
     ],
     dropped: [
       ...lost.map((each) => `${each} is removed, and its id can never be used again`),
-      "the cluster's id: the new cluster has another one, and ignores members of the old cluster",
+      "the cluster's id: the new cluster has another one, and tells members of the old cluster to stop",
       "join tokens, and running operations",
       ...(delay === null
         ? []
@@ -64,7 +64,7 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
     ],
     elsewhere: lost.flatMap((each) => {
       const isPrimary = before.reign !== null && memberName(before, before.reign.primaryId) === each;
-      const stop = `${each}: never start guacamole there with its old data. Move its own data-dir away (not PostgreSQL's), and let it join again`;
+      const stop = `${each}: if it boots with its old data, it stops once it is in reach; a release before 0.5.0 does not. Move its own data-dir away (not PostgreSQL's), and let it join again`;
       return isPrimary
         ? [`${each} was primary: make sure that its PostgreSQL is stopped, and stays stopped`, stop]
         : [stop];

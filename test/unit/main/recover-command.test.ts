@@ -125,7 +125,7 @@ describe("recover force-new-group", () => {
         "entry 5 of term 1, including 1 entry that may not have been committed",
       );
       expect(planned.dropped[0]).toContain("m2 is removed");
-      expect(planned.elsewhere[0]).toContain("m2: never start guacamole there");
+      expect(planned.elsewhere[0]).toContain("m2: if it boots with its old data, it stops");
       expect(loadIdentity(storePaths(directory).database)?.clusterId).toBe(CLUSTER);
       expect(stateIn(directory)?.members).toHaveLength(2);
     }));

@@ -8,7 +8,7 @@ import { EVENT_SENTENCES } from "../../../src/api/history/event-sentences.ts";
 import { LINE_SENTENCES, lineText } from "../../../src/api/http/line-sentences.ts";
 import { REFUSAL_SENTENCES, refusalText } from "../../../src/api/http/refusal-sentences.ts";
 import { defined } from "../../../src/base/assert.ts";
-import type { LogIndex, Term } from "../../../src/base/ids.ts";
+import type { ClusterId, LogIndex, Term } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, ClusterEvent, Command, Outcome } from "../../../src/cluster/command.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
@@ -26,6 +26,21 @@ const RAISE: Change = { kind: "raise-feature-level", level: LEVEL };
 /** What members of a cluster propose that was formed at level 5. */
 function commandsOf(life: Life): readonly Command[] {
   return requestsAt(LEVEL, life).flatMap((request) => (request.kind === "command" ? [request.command] : []));
+}
+
+function confirmedRecovery(): readonly Command[] {
+  const form = formed(7);
+  if (form.kind !== "form") throw new Error("a life begins with forming");
+  const request = {
+    clusterId: crypto.randomUUID() as ClusterId,
+    memberId: form.member.id,
+    makePrimary: false,
+  };
+  return [
+    command("a", form),
+    command("b", { kind: "recover-group", ...request, former: {} }),
+    command("c", { kind: "confirm-recovery" }),
+  ];
 }
 
 const lives = Object.entries(livesOfFirstRelease()).map(([name, life]) => [name, commandsOf(life)] as const);
@@ -138,6 +153,7 @@ describe("from feature level 5 on", () => {
     const all = [
       ...lives.map(([, commands]) => commands),
       [command("a", formed(4)), command("b", RAISE)],
+      confirmedRecovery(),
       ...Object.values({ ...livesOfLevel5(), ...livesOfLevel6() }).map(commandsOf),
     ].map(agreedIn);
     const events = all.flatMap((agreed) => agreed.events).filter(({ audit }) => audit === undefined);

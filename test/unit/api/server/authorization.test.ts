@@ -178,6 +178,7 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "post /v1/switchover": "operator",
   "get /v1/tokens": "admin",
   "post /v1/tokens": "admin",
+  "post /v1/recover/confirm": "admin",
   "post /v1/upgrade/finish": "operator",
   "delete /v1/tokens/{id}": "admin",
   "get /v1/parameters": "viewer",

@@ -62,7 +62,7 @@ function pledged(state: ClusterState, known: Partial<FencingState> = {}): Seen {
 describe("the epoch of a recovery", () => {
   test.each([4, 5, 6])("is the time, from a state of feature level %d", (featureLevel) => {
     const state = recovered({ ...STATE, featureLevel }, { makePrimary: true });
-    expect(state).toMatchObject({ featureLevel: 6, reign: { epoch: NOW_MS - 1 } });
+    expect(state).toMatchObject({ featureLevel: 7, reign: { epoch: NOW_MS - 1 } });
     expect(appointed(state, pledged(state, LATER)).reign).toMatchObject({
       epoch: NOW_MS,
       primaryId: id("m1"),

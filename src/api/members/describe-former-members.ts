@@ -1,0 +1,46 @@
+import type { HeardFormer } from "../../cluster/members/former-clusters.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import type { Warning } from "../status/warning.ts";
+
+const BY_HAND = "stop guacamole and PostgreSQL there, move guacamole's data-dir away, and let the host join";
+const CHOOSE =
+  "If this cluster is the one to keep, 'guacamole recover confirm CLUSTER' stops the other. If it is a drill or a copy, keep applications and the archive away from it.";
+
+const WORDS: Readonly<Record<HeardFormer["why"], readonly [why: string, hint: string]>> = {
+  "not-told": ["It is not told to stop, because a cluster from a backup may be a drill", CHOOSE],
+  "survivor-takes-part": [
+    "It does not stop, because the recovered member has gone on in its cluster",
+    CHOOSE,
+  ],
+  "survivor-is-no-member": ["It does not stop, because the recovered member is not in its cluster", CHOOSE],
+  "lived-on": ["It does not stop, because its cluster has worked after the recovery", CHOOSE],
+  agrees: ["It stops unless another member of its cluster objects", CHOOSE],
+  "no-answer": [
+    "It does not answer when it is told to stop, as no release before 0.5.0 does",
+    `If this cluster is the one to keep, ${BY_HAND}.`,
+  ],
+  "other-recovery": [
+    "It belongs to another recovery of that cluster, and neither stops the other",
+    `Choose one of the two. On each host of the other, ${BY_HAND}.`,
+  ],
+};
+
+/** Members of a cluster that this one was recovered from, whichever member hears them. */
+export function describeFormerMembers(snapshot: ClusterSnapshot): Warning[] {
+  const heard = snapshot.state.members.flatMap(({ id, name: reporter }) =>
+    isUnreachable(snapshot, id)
+      ? []
+      : (statusOf(snapshot, id)?.formerMembers ?? []).map((former) => ({ ...former, reporter })),
+  );
+  return [...Map.groupBy(heard, ({ name }) => name)].map(([name, reports]) => {
+    // A later release may know more reasons.
+    const [why, hint] = WORDS[reports[0]?.why ?? "agrees"] ?? ["It does not stop", CHOOSE];
+    return {
+      code: "former-member-runs",
+      about: name,
+      reporters: reports.map(({ reporter }) => reporter),
+      text: `The former member ${name} runs outside this cluster, so two primaries may accept writes. ${why}.`,
+      hint,
+    };
+  });
+}

@@ -1,0 +1,46 @@
+import { type Static, t } from "elysia";
+import { formerNames } from "../../cluster/members/apply-former.ts";
+import { command } from "../http/endpoint.ts";
+import { ApiProblem } from "../http/problem.ts";
+import { closed } from "../http/schema.ts";
+
+const ConfirmationRequestSchema = t.Object(
+  { cluster: t.String({ maxLength: 200, description: "This cluster's name" }) },
+  { ...closed, title: "ConfirmationRequest", examples: [{ cluster: "orders" }] },
+);
+
+const ConfirmationSchema = t.Object(
+  { formerMembers: t.Array(t.String(), { description: "They stop when they are reached" }) },
+  { title: "Confirmation" },
+);
+export type ConfirmationDocument = Static<typeof ConfirmationSchema>;
+
+/** The clusters that this one was recovered from. */
+export const formerRoutes = [
+  command("POST /v1/recover/confirm", {
+    scope: "admin",
+    group: "members",
+    summary: "Confirm that this cluster replaces the one that it was recovered from",
+    description:
+      "Each member of that cluster stops its PostgreSQL when it is reached, also if that cluster is healthy. Its data is kept. Never send this to a drill.",
+    body: ConfirmationRequestSchema,
+    answers: { 200: ConfirmationSchema },
+    change({ snapshot: { state }, body }) {
+      if (body.cluster !== state.name)
+        throw new ApiProblem({
+          status: 422,
+          code: "invalid-request",
+          detail: `This cluster's name is '${state.name}'. Nothing was changed.`,
+        });
+      if (state.formerClusters === undefined)
+        throw new ApiProblem({
+          status: 409,
+          code: "not-recovered",
+          detail: "This cluster knows of none that it was recovered from. Nothing was changed.",
+          hint: "Send this to the recovered cluster. After a recovery with a release before 0.5.0, stop the former members on their hosts.",
+        });
+      return { kind: "confirm-recovery" };
+    },
+    show: ({ snapshot }) => ({ formerMembers: [...formerNames(snapshot.state)] }),
+  }),
+];
