@@ -21,6 +21,7 @@ export interface ServedMember
     | "startFailure"
     | "founding"
     | "stalledReason"
+    | "isStranded"
     | "form"
     | "join"
     | "fromBackup"

@@ -44,6 +44,7 @@ import { admitMember, formCluster, joinCluster, refusal } from "./members/member
 import { peerPortProblem } from "./members/peer-port.ts";
 import { lockDataDirectory } from "./process/data-lock.ts";
 import { freePorts, HealthRelay, sharedPorts } from "./status/health-relay.ts";
+import { StrandedWatch } from "./status/stranded-watch.ts";
 import { awaitsHealthPort, claimOfPatroni } from "./takeover/patronis-port.ts";
 
 /** A turn of the member's loop that takes longer than this means that the process hangs. */
@@ -58,6 +59,7 @@ export class MemberProcess {
   #planJob: PlanJob | null = null;
   #listener: ApiListener | null = null;
   #connectionLimit: ConnectionLimit | null = null;
+  #stranded: StrandedWatch | null = null;
   #healthRelay: HealthRelay | null = null;
   /** Where client certificates are taken. Null: the host's file says nowhere. */
   #certificateListener: ClientCertificateListener | null = null;
@@ -196,6 +198,7 @@ export class MemberProcess {
       syslogForwarder: this.#syslogForwarder,
       memberId: () => this.#memberId,
       stalledReason: () => this.stalledReason(),
+      isStranded: () => this.#stranded?.isStranded === true,
       form: (request) => this.#form(request),
       join: (request) => this.#join(request),
       founding: () => this.#founder?.waitsFor ?? null,
@@ -297,12 +300,22 @@ export class MemberProcess {
     this.#plane = await this.#planeStart;
     const { supervisor, consensus, memberLoop } = this.#plane;
     if (supervisor === null || this.#startingPlane.signal.aborted) return;
+    const { clock, log } = this.#options;
+    const stranded = new StrandedWatch({
+      consensus,
+      status: () => memberLoop.status,
+      supervisor,
+      clock,
+      log,
+    });
+    this.#stranded = stranded;
+    consensus.onChange(() => stranded.consider());
     this.#healthRelay = new HealthRelay({
       supervisor,
       listener: defined(this.#listener, "the API listens before the control plane starts"),
       health: () => api.health(),
       sources: () => [consensus.state, memberLoop.status],
-      clock: this.#options.clock,
+      clock,
     });
   }
 

@@ -208,7 +208,12 @@ class DiskWork {
     const carryOut = async (): Promise<SupervisorResponse> => {
       if (request.kind === "hand-over")
         return this.#handOver.answer(await supervisor.handle({ kind: "look" }));
-      if (request.kind === "list-shared-ports" || request.kind === "share-health")
+      // The front has done these.
+      if (
+        request.kind === "end-streams" ||
+        request.kind === "list-shared-ports" ||
+        request.kind === "share-health"
+      )
         return supervisor.handle({ kind: "look" });
       return supervisor.handle(request, () => line === null || this.#lines.isCurrentMember(line));
     };

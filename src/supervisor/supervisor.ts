@@ -58,7 +58,7 @@ import { ExistingData } from "./takeover/existing-data.ts";
 /** Requests about PostgreSQL and its data, not about the supervisor's own process. */
 export type SupervisorWork = Exclude<
   SupervisorRequest,
-  { kind: "hand-over" | "list-shared-ports" | "share-health" }
+  { kind: "hand-over" | "end-streams" | "list-shared-ports" | "share-health" }
 >;
 
 const GUARD_TICK_MS = 20;

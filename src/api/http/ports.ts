@@ -40,6 +40,8 @@ export interface ApiPorts {
   localStatus(): MemberStatus | null;
   /** Why this process should be restarted; null while its loops run. For `/liveness`. */
   stalledReason(): string | null;
+  /** This primary's disk is stalled, and holds the Raft log, too: it would not hear of its successor. Absent: never. */
+  isStranded?(): boolean;
   /** Why `form` or `join` stopped halfway. Null: neither did. */
   startFailure(): Refusal | null;
   /** With `init = "auto"`: what this host waits for, as a clause. Null: people form and initialize the cluster. */

@@ -46,7 +46,7 @@ export class HealthObserver {
       primaryLsn: this.#primaryLsn,
       isPrimarySeen: newestLsn !== null,
       ...(state.following?.headId === selfId && state.following.ending === null ? { isHead: true } : {}),
-      ...(selfStatus?.reason === "cut-off" ? { isCutOff: true } : {}),
+      ...(selfStatus?.reason === "cut-off" || this.#ports.isStranded?.() === true ? { isCutOff: true } : {}),
       ...(selfStatus !== null && doubtOf(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),
       ...(keepsAllOut(selfStatus?.checks?.refusal) ? { isRefusing: true } : {}),
       ...(leavesReadersToOthers(snapshot, selfStatus) ? { isUnfit: true } : {}),

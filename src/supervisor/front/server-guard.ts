@@ -8,7 +8,7 @@ import { childrenOf, type StartedProcess, signalProcess } from "../../postgres/o
 import { type Lease, stopsAtMs, stopTimes } from "../failover/lease.ts";
 import type { HostTime } from "../process/host-time.ts";
 import { onProcessEnd } from "../process/process-end.ts";
-import { isSameProcess, killProcess, processState } from "../process/process-table.ts";
+import { isSameProcess, killProcess, processState, processTitle } from "../process/process-table.ts";
 import { IMMEDIATE_DEADLINE_MS, type SupervisorRequest } from "../socket/protocol.ts";
 
 export interface ServerGuardOptions {
@@ -81,6 +81,12 @@ export class ServerGuard {
     if (server === null || isAnswered()) return;
     if (mode === "fast") await this.#end(server, deadlineMs, IMMEDIATE_DEADLINE_MS);
     else await this.#end(server, null, deadlineMs);
+  }
+
+  /** A sender that cannot write its last words to the log falls silent, which standbys notice as well. */
+  endStreams(): void {
+    for (const child of this.#server === null ? [] : childrenOf(this.#server))
+      if (processTitle(child.pid)?.includes(": walsender ")) signalProcess(child, "SIGTERM");
   }
 
   #lookAtLease(): void {

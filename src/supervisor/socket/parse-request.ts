@@ -82,6 +82,7 @@ function parseRequest(fields: Fields): SupervisorRequest {
     case "reload":
     case "discard-aside":
     case "hand-over":
+    case "end-streams":
     case "list-shared-ports":
       return { kind };
     case "take-over":

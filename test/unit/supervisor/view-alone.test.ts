@@ -53,6 +53,10 @@ describe("a primary whose member is silent", () => {
     expect(answered(told(M1, SENDING), { isSending: (pid) => pid === 102 })).toEqual(AS_PRIMARY);
   });
 
+  test("is none once its disk has hung for long", () => {
+    expect(answered(told(M1, SENDING), { isDiskDead: true })).toEqual([]);
+  });
+
   test("is none once its standbys may have pledged: a stream that came later may be anybody's", () => {
     expect(answered(told(M1, SENDING), { isSending: (pid) => pid === 103 })).toEqual(["/health"]);
   });

@@ -1,0 +1,78 @@
+/**
+ * A volume that hangs may hold the Raft log as well as the primary's data. The member cannot tell anybody of the disk then, and the leader
+ * replaces no silent primary from which a standby still streams. So the member has those streams ended. That costs nothing if the disk
+ * comes back first: standbys connect again by themselves.
+ */
+import type { SupervisorPort } from "../../agent/ports.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { failoverOf } from "../../cluster/spec/spec.ts";
+
+export interface StrandedWatchOptions {
+  readonly consensus: Pick<Consensus, "state" | "readEvents">;
+  readonly status: () => MemberStatus | null;
+  readonly supervisor: Pick<SupervisorPort, "request">;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** A standby may connect again. */
+const AGAIN_MS = 1_000;
+const REQUEST_DEADLINE_MS = 2_000;
+
+export class StrandedWatch {
+  readonly #options: StrandedWatchOptions;
+  /** Since when the Raft worker owes an answer. It is asked only while the disk is stalled. */
+  #askedAtMs: number | null = null;
+  #endedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: StrandedWatchOptions) {
+    this.#options = options;
+  }
+
+  /** This primary's disk is stalled, and it would not hear of its successor. */
+  get isStranded(): boolean {
+    const { consensus, clock } = this.#options;
+    if (this.#askedAtMs === null || !this.#isDueForFailover()) return false;
+    return clock.nowMs() - this.#askedAtMs >= consensus.state.spec.timing.suspectMs;
+  }
+
+  /** Call it with each new status. */
+  consider(): void {
+    const { consensus, supervisor, clock, log } = this.#options;
+    if (!this.#isDueForFailover()) return;
+    const failed = (error: unknown) => log.info("member.stranded.not-asked", { why: messageOf(error) });
+    if (this.#askedAtMs === null) {
+      this.#askedAtMs = clock.nowMs();
+      consensus
+        .readEvents(0, 1)
+        .catch(failed)
+        .finally(() => {
+          this.#askedAtMs = null;
+        });
+    }
+    if (!this.isStranded || clock.nowMs() - this.#endedAtMs < AGAIN_MS) return;
+    this.#endedAtMs = clock.nowMs();
+    // Before the log, which may be on that volume, too.
+    supervisor
+      .request({ kind: "end-streams" }, REQUEST_DEADLINE_MS)
+      .then(
+        () => log.warn("member.stranded", { why: "the disk of the data and the Raft log hangs" }),
+        failed,
+      );
+  }
+
+  #isDueForFailover(): boolean {
+    const status = this.#options.status();
+    const { reign, spec, pauses = [], members } = this.#options.consensus.state;
+    if (status === null || reign?.primaryId !== status.memberId || pauses.length > 0) return false;
+    const { diskStallMs } = failoverOf(spec);
+    const isStalled = status.disks?.some(
+      ({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= diskStallMs,
+    );
+    return isStalled === true && members.filter(({ kind }) => kind === "data").length > 1;
+  }
+}
