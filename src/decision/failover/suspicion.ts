@@ -184,14 +184,14 @@ function isMostlySilent(view: ClusterView): boolean {
 /** PostgreSQL runs, but does not answer its own member. */
 function judgeMute(view: ClusterView, reign: Reign, status: MemberStatus): Judgement {
   const name = nameOf(view, reign.primaryId);
-  const trouble =
-    judgeDisks(view, status, name) ??
-    judgeFrozen(status, name) ??
-    judgeChecks(status, name) ??
-    judgeUnseen(view, reign, status, name);
-  if (trouble === null)
-    return judgeRefusal(view, reign, status) ?? suspect("primary-not-answering", detailOf(status));
-  return withSuccessor(view, reign, trouble);
+  const trouble = judgeDisks(view, status, name) ?? judgeFrozen(status, name) ?? judgeChecks(status, name);
+  if (trouble !== null) return withSuccessor(view, reign, trouble);
+  // A restart that cures the refusal needs no successor, and there may be none: the server refuses standbys, too.
+  const refusal = judgeRefusal(view, reign, status);
+  if (refusal?.kind === "lost") return refusal;
+  const unseen = judgeUnseen(view, reign, status, name);
+  if (unseen !== null) return withSuccessor(view, reign, unseen);
+  return refusal ?? suspect("primary-not-answering", detailOf(status));
 }
 
 /** The member cannot tell whether PostgreSQL works, so its standbys decide, after the same time as for a silent member. */
