@@ -1,3 +1,4 @@
+import { isOpen, type PostgresStatus } from "../cluster/observation.ts";
 import { ENDS_AT_START, showsDamage } from "../cluster/status/start-failure.ts";
 import type { MemberView } from "../decision/member-view.ts";
 import type { SupervisorEvent } from "../supervisor/socket/protocol.ts";
@@ -5,7 +6,14 @@ import type { SupervisorEvent } from "../supervisor/socket/protocol.ts";
 /** Fewer may be chance, such as a kill during a recovery. */
 const TOLD_FROM = 3;
 
-/** What is known of the starts of PostgreSQL that have failed since it last accepted connections. */
+/** A standby opens before it has replayed all its WAL, and may still end at a later record. A delayed one never has replayed all. */
+export function hasStarted(postgres: PostgresStatus): boolean {
+  const isReplaying =
+    postgres.kind === "standby" && postgres.isReplayingOwnWal === true && postgres.late === undefined;
+  return isOpen(postgres) && !isReplaying;
+}
+
+/** What is known of the starts of PostgreSQL that have failed since one succeeded. */
 export class FailedStarts {
   #count = 0;
   #fatal: string | null = null;

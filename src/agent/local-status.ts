@@ -83,8 +83,6 @@ export interface ReadOptions {
   readonly witnesses?: Witnesses;
   /** Absent: a standby that gives no session is starting, or unresponsive. */
   readonly unopened?: UnopenedStandby;
-  /** Every member knows `whyShut`. One that does not sends readers to any standby that streams. */
-  readonly isShutKnown?: boolean;
 }
 
 /** What one look does not tell. */
@@ -302,7 +300,7 @@ async function readUnopened(
   local: LocalPostgres,
   supervisor: SupervisorReport,
   watch: WatchPrimary,
-  { unopened, isShutKnown = true }: ReadOptions,
+  { unopened }: ReadOptions,
 ): Promise<Seen> {
   const { detail } = asked;
   const isFrozen = supervisor.postmaster?.state === "stopped";
@@ -316,7 +314,7 @@ async function readUnopened(
   const standby = again === null || isFrozen ? null : ((await unopened?.read(again, ask)) ?? null);
   // Logins that are refused to the member alone say nothing of applications.
   const isShut = asked.kind !== "closed" || asked.outside === null || keepsAllOut(asked.refusal);
-  if (standby !== null && (!isShut || isShutKnown || standby.walReceiver === null)) {
+  if (standby !== null) {
     const look = isShut ? { ...standby, whyShut: detail } : standby;
     return { ...(await complete(look, local, supervisor, watch)), isByFiles: true };
   }
@@ -400,6 +398,12 @@ function withoutPostmaster(directory: DataDirectory): PostgresStatus {
     default:
       return unreachable(directory);
   }
+}
+
+/** Below feature level 7 a member may not know `whyShut`, and would send readers to any standby that streams. */
+export function asAllUnderstand(postgres: PostgresStatus, { featureLevel }: ClusterState): PostgresStatus {
+  if (featureLevel >= 7 || postgres.kind !== "standby" || postgres.walReceiver === null) return postgres;
+  return postgres.whyShut === undefined ? postgres : { kind: "starting", detail: postgres.whyShut };
 }
 
 /** Which rules for connections this member has; null where guacamole's defaults are all that is wanted, and there. */

@@ -11,13 +11,12 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
-import {
-  type FencingState,
-  isOpen,
-  type MemberStatus,
-  type Observation,
-  type PrimaryStatus,
-  type SpecInForce,
+import type {
+  FencingState,
+  MemberStatus,
+  Observation,
+  PrimaryStatus,
+  SpecInForce,
 } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
 import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
@@ -33,7 +32,7 @@ import { REASONS } from "../decision/reasons.ts";
 import { servedRole } from "../decision/served-role.ts";
 import { feederWal } from "../decision/site/follow-source.ts";
 import { perform, performStep, saysOfArchive } from "./execute.ts";
-import { FailedStarts } from "./failed-starts.ts";
+import { FailedStarts, hasStarted } from "./failed-starts.ts";
 import { CutOffWatch } from "./failover/cut-off-watch.ts";
 import { DownWatch } from "./failover/down-watch.ts";
 import type { LeaseGrant } from "./failover/lease-grants.ts";
@@ -41,6 +40,7 @@ import { PrimaryWatch } from "./failover/primary-watch.ts";
 import { SynchronousWatch } from "./failover/synchronous-watch.ts";
 import {
   accessStatus,
+  asAllUnderstand,
   INITIAL_FENCING_STATE,
   type LocalStatus,
   lacksLimits,
@@ -216,8 +216,9 @@ export class MemberLoop {
       this.#unsubscribe.push(
         local.supervisor.onEvent((event) => {
           const postgres = this.#status?.postgres;
-          const isShut = postgres?.kind === "starting" || (postgres?.kind === "standby" && !isOpen(postgres));
-          const wasStarting = isShut || this.#running?.plan.reason === "starting";
+          const isOnItsWay =
+            postgres?.kind === "starting" || (postgres?.kind === "standby" && !hasStarted(postgres));
+          const wasStarting = isOnItsWay || this.#running?.plan.reason === "starting";
           if (event.kind === "postmaster-exited") this.#down.noteStop(this.#options.clock.nowMs());
           this.#lastView = null;
           this.#failedStarts.note(event, wasStarting, this.#isOutOfSpace);
@@ -291,12 +292,11 @@ export class MemberLoop {
       wantsLimits: consensus.state.following != null,
       witnesses: () => witnessesOf(consensus.state, consensus.observations, selfId),
       unopened: this.#unopened,
-      isShutKnown: consensus.state.featureLevel >= 7,
     };
     const seen = local === null ? WITNESS : await readLocalStatus(local, watch, wanted);
     if (seen.postgres.kind !== "unknown") this.#fencingState = seen.promises;
     const postgres = this.streaming.note(seen.postgres, this.#options.clock.nowMs());
-    if (isOpen(postgres)) this.#failedStarts.forget();
+    if (hasStarted(postgres)) this.#failedStarts.forget();
     if (postgres.kind === "stopped") this.#failedStarts.noteEnd(seen.fatal);
     const startProblem = seen.startProblem ?? this.#failedStarts.problem;
     const status: LocalStatus = { ...seen, postgres, promises: this.#fencingState, startProblem };
@@ -477,7 +477,7 @@ export class MemberLoop {
       life,
       sequence: this.#sequence,
       logIndex: consensus.appliedIndex,
-      postgres: status.postgres,
+      postgres: asAllUnderstand(status.postgres, consensus.state),
       promises: status.promises,
       isRebuilt: status.hasAside,
       ...status.data,

@@ -74,7 +74,8 @@ type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
 
 export function decideMember(given: MemberView): Plan {
   const view = asFollower(given);
-  return withUpgradeWork(view, unlessSpent(decideServer(view), view.triedRemedy));
+  const isRequested = memberById(view.state, view.selfId)?.data === "replace";
+  return withUpgradeWork(view, unlessSpent(decideServer(view), isRequested ? null : view.triedRemedy));
 }
 
 function decideServer(view: MemberView): Plan {

@@ -3,7 +3,7 @@ import type { MemberId } from "../base/ids.ts";
 import { accessLinesFor, givenAccess } from "../cluster/hba/hba-own.ts";
 import type { HbaRole } from "../cluster/hba/hba-rule.ts";
 import { type ManagedSettings, SITE_NAME_PREFIX, type Upstream } from "../cluster/managed-settings.ts";
-import { isOpen, type PostgresStatus } from "../cluster/observation.ts";
+import type { PostgresStatus } from "../cluster/observation.ts";
 import { parametersOf, restoreCommandOf } from "../cluster/parameters/parameters.ts";
 import { hasPoolers } from "../cluster/pooler/pooler-access.ts";
 import { delayOf } from "../cluster/replication/delays.ts";
@@ -97,7 +97,7 @@ function maySlot(
 ): boolean {
   const theirs = observations.get(upstreamId)?.status.logical;
   return (
-    isOpen(postgres) &&
+    postgres.kind === "standby" &&
     upstreamId === state.reign?.primaryId &&
     avoidsSlot !== true &&
     theirs?.membersWithSlot.includes(selfId) === true

@@ -83,7 +83,7 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly isDiskFull: boolean;
   /** There is no space for another WAL segment, which a standby may need to receive more. Absent: there is. */
   readonly lacksWalRoom?: boolean;
-  /** How often in a row PostgreSQL ended after it had read its data, before it accepted connections. */
+  /** How often in a row PostgreSQL ended after it had read its data, before it had opened and replayed its WAL. */
   readonly failedStarts: number;
   /** Its last words show that its data is at fault. Absent: they do not. */
   readonly isDamaged?: boolean;

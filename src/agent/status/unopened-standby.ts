@@ -69,7 +69,10 @@ export class UnopenedStandby {
     const { systemIdentifier, consistentAt } = again.dataDirectory;
     const { timeline, lsn } = again.walEnd;
     if (consistentAt == null || lsn < consistentAt.lsn) return null;
-    const replayedLsn = replay.isWaiting ? lsn : (Math.min(knownLsn, lsn) as Lsn);
-    return { kind: "standby", systemIdentifier, timeline, receivedLsn: lsn, replayedLsn, walReceiver };
+    // Replay that has run out of WAL closes its segment. One that sleeps with a segment open waits for a query, or is paused.
+    const isHeldUp = walReceiver === null && replay.isAsleep && replay.segmentLsn !== null;
+    const replayedLsn = replay.isWaiting && !isHeldUp ? lsn : (Math.min(knownLsn, lsn) as Lsn);
+    const position = { timeline, receivedLsn: lsn, replayedLsn };
+    return { kind: "standby", systemIdentifier, ...position, walReceiver, ...(isHeldUp ? { isHeldUp } : {}) };
   }
 }

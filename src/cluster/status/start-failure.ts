@@ -10,9 +10,9 @@ export const ENDS_AT_START = "PostgreSQL ends at each start";
 const OF_HOST =
   /No such file|does not exist|No space|quota|Permission denied|not permitted|Input\/output|Read-only file|Too many open|allocate memory|Stale file/;
 
-/** A recovery panics where WAL and pages contradict each other. The others are errors about the same. */
+/** What a recovery says where WAL, pages and control file contradict each other. A PANIC alone may be a full disk, in any language. */
 const OF_DATA =
-  /^PANIC|invalid page|checkpoint record|redo location|timeline|WAL ends before|incorrect checksum|invalid data|invalid magic|corrupt|read only \d+ of|read too few bytes/;
+  /invalid page|invalid (?:lp|max offset)|failed to add|unknown op code|checkpoint record|redo location|timeline|WAL ends before|incorrect checksum|invalid data|invalid magic|corrupt|read only \d+ of|read too few bytes/;
 
 /** @param fatal the line of PostgreSQL's log that says why it ended. */
 export function showsDamage(fatal: string): boolean {

@@ -29,7 +29,7 @@ export function decideSickStandby(view: MemberView): Plan | null {
 }
 
 /** The primary hears this standby's acknowledgements, whatever else fails there, and would wait without them. */
-export function commitsRestOn({ state, selfId, primary, promises }: MemberView): boolean {
+export function commitsRestOn({ state, selfId, primary, promises, observations }: MemberView): boolean {
   const theirs = primary?.isConnected === true ? primary.status.postgres : undefined;
   if (state.reign?.fence !== null || theirs?.kind !== "primary") return false;
   const { standbyIds, k } = state.reign.pendingCohort ?? state.reign.cohort;
@@ -39,9 +39,11 @@ export function commitsRestOn({ state, selfId, primary, promises }: MemberView):
         each.name === standbyNameOf(state, id) && each.state === "streaming" && each.stuckMs === undefined,
     ),
   );
-  return (
-    promises.walEpoch === state.reign.epoch && acknowledging.includes(selfId) && acknowledging.length <= k
+  // Another one that hangs is about to be restarted, too.
+  const others = acknowledging.filter(
+    (id) => id !== selfId && observations.get(id)?.status.postgres.kind !== "unresponsive",
   );
+  return promises.walEpoch === state.reign.epoch && acknowledging.includes(selfId) && others.length < k;
 }
 
 /** Commits go on without this standby. Of those that have lost their sockets, the first in the list of members goes first. */

@@ -75,9 +75,12 @@ export function decideHeldReplay(view: MemberView, reign: Reign, postgres: Stand
       "its replay is held up; other standbys may do",
       "soon",
     );
-  return Math.min(awaitedMs - Math.max(0, othersMs - OTHERS_MS_MAX), replayStillMs) < FREEING_MS_MAX
+  if (Math.min(awaitedMs - Math.max(0, othersMs - OTHERS_MS_MAX), replayStillMs) >= FREEING_MS_MAX)
+    return act("freeing-replay", { kind: "stop", mode: "immediate", freesReplay: true });
+  // Without a session only the restart can end it.
+  return postgres.whyShut === undefined
     ? act("freeing-replay", { kind: "free-replay", replayedLsn: postgres.replayedLsn })
-    : act("freeing-replay", { kind: "stop", mode: "immediate", freesReplay: true });
+    : wait("freeing-replay", null, "soon");
 }
 
 /** Enough other standbys can connect as they are, or are held up too and come earlier in the list of members. */

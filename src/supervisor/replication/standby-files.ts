@@ -70,7 +70,12 @@ export class StandbyFiles {
     const isAsleep = processStat(startup.pid)?.[0] === "S";
     const isLast = async (lsn: Lsn) =>
       (await this.#withPages(control, (pages) => pages.at(lsn + control.walSegmentBytes))) === null;
-    return { segmentLsn, isLate, isWaiting: isAsleep && (segmentLsn === null || (await isLast(segmentLsn))) };
+    return {
+      segmentLsn,
+      isLate,
+      isAsleep,
+      isWaiting: isAsleep && (segmentLsn === null || (await isLast(segmentLsn))),
+    };
   }
 
   /**

@@ -194,6 +194,7 @@ export interface SupervisorReport {
 export interface Replay {
   /** Where the segment begins that it has open. Null: it has none. */
   readonly segmentLsn: Lsn | null;
+  readonly isAsleep: boolean;
   /** It sleeps, and has no further segment to read. */
   readonly isWaiting: boolean;
   /** It has a delay or a recovery target, so a promotion may leave WAL out. */

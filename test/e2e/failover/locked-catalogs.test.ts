@@ -53,5 +53,27 @@ describeLife(
       await life.expectNothingLost();
       expect(clones()).toEqual(clonesBefore);
     });
+
+    part(
+      "a standby whose replay a report holds up behind the lock is restarted when commits need it",
+      async (life) => {
+        await life.command("config", "set", "max_standby_streaming_delay=-1");
+        const primary = await life.primary();
+        const [held] = (await life.standbys()) as [LocalMember];
+        await life.sql(primary, "CREATE TABLE reported (a int)");
+        await life.until("the table is there", async () => (await life.sql(held, "TABLE reported")) === "");
+        await leaveOpen(life, held, "LOCK TABLE reported IN ACCESS SHARE MODE");
+        await leaveOpen(
+          life,
+          primary,
+          "LOCK TABLE pg_authid, reported; DO $$ BEGIN PERFORM pg_switch_wal(); END $$",
+        );
+        await life.until(`${held.name} has the lock`, () => isLocked(life, held, "pg_authid"));
+        await life.cluster.killEverything(primary);
+        await life.successorOf(primary);
+        await life.untilWritesGoOn();
+        await life.expectNothingLost();
+      },
+    );
   },
 );

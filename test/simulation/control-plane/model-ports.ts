@@ -206,7 +206,8 @@ export class ModelSupervisorPort implements SupervisorPort {
     const { at } = postgres.replay;
     if (endFrom === undefined) {
       const isLate = postgres.effective?.late !== undefined;
-      const replay = { segmentLsn: at as Lsn, isWaiting: at >= postgres.flushed, isLate };
+      const isWaiting = at >= postgres.flushed;
+      const replay = { segmentLsn: isWaiting ? null : (at as Lsn), isAsleep: isWaiting, isWaiting, isLate };
       return isStarting === true ? { replay } : {};
     }
     if (isStarting === true) postgres.flushed = postgres.wal.length;

@@ -1,9 +1,14 @@
 import { expect, test } from "bun:test";
+import { hasStarted } from "../../../../src/agent/failed-starts.ts";
 import { TriedRemedies } from "../../../../src/agent/tried-remedies.ts";
+import { REPLAYING_OWN_WAL } from "../../../../src/cluster/observation.ts";
+import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { showsDamage } from "../../../../src/cluster/status/start-failure.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
+import { followingSettings } from "../../../../src/decision/desired-settings.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
 import {
+  clusterState,
   id,
   lsn,
   memberView,
@@ -39,6 +44,8 @@ test.each([
   ['PANIC: could not fsync file "base/1/1259": Input/output error', false],
   ['FATAL: could not open file "global/1262": Permission denied', false],
   ["FATAL: Verzeichnis »/disk/new« existiert nicht", false],
+  ["PANIC: no se pudo escribir a archivo «pg_wal/xlogtemp.12»: No queda espacio en el dispositivo", false],
+  ['PANIC: could not open file "global/pg_control": Transport endpoint is not connected', false],
   ["PANIC: WAL contains references to invalid pages", true],
   ["PANIC: could not locate a valid checkpoint record", true],
   ["FATAL: invalid page in block 3 of relation base/5/16385", true],
@@ -57,6 +64,8 @@ test("a standby that hangs is not stopped while commits rest on it alone", () =>
   expect(actionsOf(view(["m2"], MUTE))).toEqual([]);
   expect(actionsOf(view(["m2", "m3"], MUTE))).toEqual(["stop"]);
   expect(actionsOf(view([], MUTE))).toEqual(["stop"]);
+  const observations = new Map([[id("m3"), observation("m3", { postgres: MUTE.postgres })]]);
+  expect(actionsOf(view(["m2", "m3"], { ...MUTE, observations }))).toEqual([]);
 });
 
 test("a standby without room for WAL is not cloned for its short streams", () => {
@@ -65,6 +74,31 @@ test("a standby without room for WAL is not cloned for its short streams", () =>
     view(["m3"], { ...starved, settingsHash: "same", hashSettings: () => "same", ...extra });
   expect(decideMember(configured({})).reason).toBe("recloning");
   expect(decideMember(configured({ lacksWalRoom: true })).reason).toBe("disk-full");
+});
+
+test("a standby has not started while it replays the WAL at which it may end", () => {
+  expect([standby(), standby(REPLAYING_OWN_WAL), standby({ whyShut: "a lock" })].map(hasStarted)).toEqual([
+    true,
+    false,
+    false,
+  ]);
+});
+
+test("a lock that keeps sessions out changes nothing about a standby's stream", () => {
+  const m1 = observation("m1", { postgres: primary(1, ["m2", "m3"]) });
+  const logical = { slots: [], membersWithSlot: [id("m2")] };
+  const observations = new Map([[id("m1"), { ...m1, status: { ...m1.status, logical } }]]);
+  const spec = {
+    ...DEFAULT_SPEC,
+    postgres: { ...DEFAULT_SPEC.postgres, parameters: { cluster: { wal_level: "logical" } } },
+  };
+  const settingsOf = (postgres: MemberView["postgres"]) =>
+    followingSettings(
+      memberView({ postgres, observations, canCopySlots: true, state: clusterState({ spec }) }),
+      id("m1"),
+    );
+  expect(settingsOf(standby()).logical?.slotName).toBeString();
+  expect(settingsOf(standby({ whyShut: "no answer" }))).toEqual(settingsOf(standby()));
 });
 
 test("a remedy that has not helped twice waits, longer each time, until the server was healthy", () => {
