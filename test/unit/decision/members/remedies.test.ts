@@ -94,7 +94,12 @@ test("a lock that keeps sessions out changes nothing about a standby's stream", 
   };
   const settingsOf = (postgres: MemberView["postgres"]) =>
     followingSettings(
-      memberView({ postgres, observations, canCopySlots: true, state: clusterState({ spec }) }),
+      memberView({
+        postgres,
+        observations,
+        canCopySlots: true,
+        state: clusterState({ spec, featureLevel: 7 }),
+      }),
       id("m1"),
     );
   expect(settingsOf(standby()).logical?.slotName).toBeString();
