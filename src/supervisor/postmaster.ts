@@ -65,6 +65,8 @@ export interface PostmasterOptions {
   /** Told of a start before any file is touched, and of an end together with `onExited`. */
   readonly onServer?: (server: StartedProcess | null) => void;
   readonly onStarted: (postmaster: RunningPostmaster) => void;
+  /** A server that was started here has its sockets, and has written `postmaster.opts`. */
+  readonly onListening?: () => void;
   readonly onExited: (exit: PostmasterExit) => void;
 }
 
@@ -204,7 +206,10 @@ export class Postmaster {
         this.#isReloadOwed = false;
         this.reload();
       }
-      if (file?.pid === spawned.value && file.hasSockets) return ok(undefined);
+      if (file?.pid === spawned.value && file.hasSockets) {
+        this.#options.onListening?.();
+        return ok(undefined);
+      }
       await clock.sleep(POLL_MS);
     }
     // It removes left-over temporary files before it says that it listens, and after a crash there may be very many.

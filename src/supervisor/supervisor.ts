@@ -150,6 +150,7 @@ export class Supervisor {
       log,
       onServer: options.front.onServer,
       onStarted: ({ pid }) => options.onEvent({ kind: "postmaster-started", pid }),
+      onListening: () => void this.#configuration.guard.dropOptions(),
       onExited: (exit) => this.#postmasterExited(exit),
     });
     this.#starting = new Starting({ configuration: this.#configuration, postmaster: this.#postmaster, log });

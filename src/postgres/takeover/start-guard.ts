@@ -6,7 +6,7 @@
  * any release of guacamole lets the server go.
  */
 import { existsSync, readFileSync } from "node:fs";
-import { readFile, stat } from "node:fs/promises";
+import { open, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { writeDataFile } from "../data-files.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
@@ -89,6 +89,29 @@ export async function guardStampOf(places: GuardPlaces): Promise<string> {
   const base = await unlessMissing(stat(baseFileOf(places)));
   const pointer = await unlessMissing(stat(guardPointerOf(places.dataDirectory)));
   return [base, pointer].map((file) => `${file?.ino} ${file?.ctimeMs} ${file?.size}`).join();
+}
+
+/**
+ * Cuts guacamole's options off `postmaster.opts`: `pg_ctl restart` would start the server with them, and they override the guard.
+ *
+ * The file stays, since it shows how far a start has come. It is cut in place, which needs no space and cannot bring back a file that the
+ * next start has removed. Another starter's options stay, too: a takeover reads them.
+ */
+export async function dropStartOptions({ dataDirectory, stateDirectory }: GuardPlaces): Promise<void> {
+  const path = join(dataDirectory, "postmaster.opts");
+  const ownOption = `"config_file=${stateDirectory}/`;
+  // PostgreSQL ends the line when it has written all of it.
+  const isOwn = (line: Buffer | null) => line?.includes(ownOption) === true && line.includes("\n");
+  // Most looks find nothing to do, and those work on a disk that has become read-only.
+  if (!isOwn(await unlessMissing(readFile(path)))) return;
+  await using file = await unlessMissing(open(path, "r+"));
+  if (file === null) return;
+  const line = await file.readFile();
+  if (!isOwn(line)) return;
+  const programEnd = line.indexOf('"') - 1;
+  await file.write("\n", programEnd);
+  await file.truncate(programEnd + 1);
+  await file.sync();
 }
 
 function unlessMissing<T>(reading: Promise<T>): Promise<T | null> {

@@ -1,6 +1,7 @@
 import type { Log } from "../../base/log.ts";
 import { isToRecover, ownDirectory } from "../../postgres/data-directory.ts";
 import {
+  dropStartOptions,
   type GuardPlaces,
   guardStampOf,
   isDataGuarded,
@@ -16,6 +17,7 @@ export class GuardKeeper {
   #isWatched = false;
   #isTakenOver = false;
   #isLooking = false;
+  #isDropping = false;
   #seen = "";
   #checked = "";
   #told = "";
@@ -46,6 +48,8 @@ export class GuardKeeper {
     if (!this.#isWatched || this.#isLooking || !isIdle()) return;
     this.#isLooking = true;
     try {
+      // For a server that an earlier supervisor has started, or that was slow to listen.
+      await this.dropOptions();
       const { dataDirectory } = this.#places;
       const stamp = await guardStampOf(this.#places);
       // Whoever still writes the file would lose the rest if it were replaced now.
@@ -67,6 +71,19 @@ export class GuardKeeper {
       this.#complain(error);
     } finally {
       this.#isLooking = false;
+    }
+  }
+
+  /** Keeps `pg_ctl restart` from repeating guacamole's start. Nothing waits for it, and it never rejects. */
+  async dropOptions(): Promise<void> {
+    if (this.#isDropping) return;
+    this.#isDropping = true;
+    try {
+      await dropStartOptions(this.#places);
+    } catch (error) {
+      this.#complain(error);
+    } finally {
+      this.#isDropping = false;
     }
   }
 

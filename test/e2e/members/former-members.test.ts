@@ -52,9 +52,12 @@ describeLife(
 
         const [copy, log] = [`${primary.dataDirectory}.copy`, `${primary.dataDirectory}.log`];
         expect(asOwner(["cp", "-a", primary.dataDirectory, copy]).exitCode).toBe(0);
-        const start = [join(life.binDirectory, "pg_ctl"), "start", "-D", primary.dataDirectory, "-l", log];
-        expect(asOwner(start).exitCode).toBe(1);
-        expect(readFileSync(log, "utf8")).toContain("only guacamole starts this server");
+        for (const verb of ["start", "restart"]) {
+          const start = [join(life.binDirectory, "pg_ctl"), verb, "-D", primary.dataDirectory, "-l", log];
+          expect(asOwner(start).exitCode).toBe(1);
+          expect(readFileSync(log, "utf8")).toContain("only guacamole starts this server");
+          rmSync(log);
+        }
         const single = [
           join(life.binDirectory, "postgres"),
           "--single",

@@ -103,3 +103,24 @@ test("a guard that was taken away is a warning, until it is written again into t
   }
   expect(readFileSync(file).subarray(0, template.length)).toEqual(template);
 });
+
+test("only guacamole's own, complete options are cut off postmaster.opts, and the file is neither made nor removed", async () => {
+  const { paths, inside } = takenOver("options", 0o700);
+  const keeper = new GuardKeeper(paths, stderrLog);
+  keeper.keep();
+  const file = inside("postmaster.opts");
+  await keeper.dropOptions();
+  expect(readdirSync(paths.dataDirectory)).not.toContain("postmaster.opts");
+  const program = "/opt/caf\u00e9 15/postgres";
+  const own = `${program} "-c" "config_file=${paths.configFile}" "-c" "port=5432"`;
+  const others = `${program} "-c" "config_file=/etc/postgresql/15/main/postgresql.conf"\n`;
+  for (const [before, after] of [
+    [own, own],
+    [others, others],
+    [`${own}\n`, `${program}\n`],
+  ] as const) {
+    writeFileSync(file, before);
+    await keeper.look(() => true);
+    expect(readFileSync(file, "utf8")).toBe(after);
+  }
+});
