@@ -26,6 +26,7 @@ import { IncomingCalls } from "./incoming-calls.ts";
 import { lastWorkOf } from "./last-work.ts";
 import type { LeaderWatch } from "./leadership/leader-watch.ts";
 import { type StepDownPorts, stepDownThen } from "./leadership/step-down.ts";
+import { LifeEvidence } from "./life-evidence.ts";
 import { loggedRules } from "./logged-rules.ts";
 import { peersOf } from "./peer-list.ts";
 import { PendingConfigChange } from "./pending-config-change.ts";
@@ -423,6 +424,7 @@ export class ConsensusWorker {
       clusterId: this.#identity.clusterId,
       selfId: this.#identity.memberId,
       workedAtMs: lastWorkOf(this.#store),
+      evidence: new LifeEvidence(dirname(this.#start.databasePath), this.#log),
       state: () => this.#store.state,
       credentials: () => this.#transport.credentials(),
       isConnected: (id) => this.#transport.isConnected(id),

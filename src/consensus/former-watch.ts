@@ -8,8 +8,8 @@ import type { Log } from "../base/log.ts";
 import {
   type FormerCluster,
   type HeardFormer,
+  isObjection,
   judgeNotice,
-  OBJECTIONS,
   type OwnKnowledge,
 } from "../cluster/members/former-clusters.ts";
 import type { ClusterState } from "../cluster/state.ts";
@@ -24,6 +24,7 @@ import {
   strangerAt,
   writeLine,
 } from "../peer/stranger.ts";
+import type { LifeEvidence } from "./life-evidence.ts";
 import type { Replacement } from "./removal-note.ts";
 
 const DIAL_DEADLINE_MS = 1000;
@@ -32,16 +33,15 @@ const EAGER_MS = 30 * 24 * 3_600_000;
 const LATE_ROUND_MS = 10_000;
 /** A member that was not heard for so long does not run. */
 const SILENT_MS = 15_000;
-/** An election is no break in a cluster's life. */
-const BREAK_MS = 10_000;
 const MEETINGS_MAX = 64;
 const HEARD_MAX = 64;
 
 export interface FormerWatchOptions {
   readonly clusterId: ClusterId;
   readonly selfId: MemberId;
-  /** As in `OwnKnowledge`. */
+  /** Of the newest command in the log when this process started. */
   readonly workedAtMs: number | null;
+  readonly evidence: LifeEvidence;
   readonly state: () => Pick<ClusterState, "members" | "formerClusters"> | null;
   readonly credentials: () => Credentials;
   readonly isConnected: (id: MemberId) => boolean;
@@ -63,8 +63,6 @@ interface Heard extends HeardFormer {
 export class FormerWatch {
   readonly #options: FormerWatchOptions;
   readonly #heard = new Map<MemberId, Heard>();
-  /** An objection stands while its member is away: a healthy cluster's members reboot, too. */
-  readonly #objectors = new Map<MemberId, ClusterId>();
   /** The clusters of which every member in reach has had the chance to object. */
   readonly #asked = new Set<ClusterId>();
   readonly #sockets = new Set<SecureSocket>();
@@ -81,12 +79,13 @@ export class FormerWatch {
 
   /** Call it about once a second. Resolves when the former members' addresses have been tried. */
   look(): Promise<void> {
-    const { state, hasLeader, nowMs, wallMs } = this.#options;
+    const { state, evidence, hasLeader, nowMs, wallMs } = this.#options;
     const untilMs = wallMs();
     if (hasLeader()) {
-      const unbroken = this.#led !== null && untilMs - this.#led.untilMs < BREAK_MS ? this.#led : null;
-      this.#led = { fromMs: unbroken?.fromMs ?? untilMs, untilMs };
+      this.#led = { fromMs: this.#led?.fromMs ?? untilMs, untilMs };
+      void evidence.noteLed(untilMs);
     }
+    evidence.flush();
     const newest = state()?.formerClusters?.at(-1);
     if (newest === undefined || this.#isClosed) return Promise.resolve();
     this.#forgetSilent();
@@ -169,12 +168,14 @@ export class FormerWatch {
     const { memberId, clusterId } = stranger;
     const name = members.find(({ id }) => id === memberId)?.name;
     if (claim === "none") return this.#hear(stranger, "not-told", name);
-    const isUndisputed = this.#asked.has(clusterId) && ![...this.#objectors.values()].includes(clusterId);
+    const { evidence } = this.#options;
+    const objection = evidence.objectionTo(former);
+    const isUndisputed = this.#asked.has(clusterId) && objection === null;
+    const force = claim === "confirmed" || isUndisputed ? claim : "question";
     const answer = readLine(socket);
-    writeLine(socket, { ...facts, force: claim === "confirmed" || isUndisputed ? claim : "question" });
+    writeLine(socket, { ...facts, force, ...(objection === null ? {} : { objection }) });
     const verdict = parseVerdict(await answer);
-    if (OBJECTIONS.some((each) => each === verdict)) this.#objectors.set(memberId, clusterId);
-    else if (verdict !== null) this.#objectors.delete(memberId);
+    if (isObjection(verdict)) evidence.keep(former, verdict);
     if (verdict !== "stops") return this.#hear(stranger, verdict ?? "no-answer", name);
     this.#options.log.warn("former-member.stops", { member: name ?? memberId });
     this.#heard.delete(memberId);
@@ -182,16 +183,19 @@ export class FormerWatch {
   }
 
   async #answer(socket: SecureSocket, stranger: Stranger): Promise<void> {
-    const { clusterId, selfId, workedAtMs, state, isConnected, onReplaced, nowMs, log } = this.#options;
+    const { clusterId, selfId, workedAtMs, evidence, state, isConnected, onReplaced, nowMs, log } =
+      this.#options;
     const notice = parseNotice(await readLine(socket));
     if (notice?.clusterId !== clusterId || this.#isClosed) return;
     const verdict = judgeNotice(notice, {
       selfId,
       members: state()?.members ?? [],
       isSurvivorConnected: isConnected(notice.survivorId),
-      workedAtMs,
+      workedAtMs: Math.max(workedAtMs ?? 0, evidence.ledBeforeMs ?? 0),
       led: this.#led,
+      objection: evidence.objectionTo(notice),
     });
+    if (isObjection(verdict)) evidence.keep(notice, verdict);
     if (verdict === "stops")
       onReplaced({
         by: stranger.clusterId,

@@ -4,7 +4,7 @@
  */
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
 import { memberIdOf } from "../cluster/identity/common-name.ts";
-import { type Notice, OBJECTIONS, type Verdict } from "../cluster/members/former-clusters.ts";
+import { isObjection, type Notice, OBJECTIONS, type Verdict } from "../cluster/members/former-clusters.ts";
 import { parsePayload } from "./connection.ts";
 import { MalformedError } from "./malformed.ts";
 import type { SecureSocket } from "./secure-socket.ts";
@@ -61,7 +61,7 @@ function parseLine(bytes: Uint8Array): unknown {
 
 export function parseNotice(value: unknown): Notice | null {
   const fields = (value ?? {}) as Record<string, unknown>;
-  const { clusterId, survivorId, recoveredAtMs, logIndex, force } = fields;
+  const { clusterId, survivorId, recoveredAtMs, logIndex, force, objection } = fields;
   if (typeof clusterId !== "string" || typeof survivorId !== "string") return null;
   if (typeof recoveredAtMs !== "number" || Number.isNaN(new Date(recoveredAtMs).getTime())) return null;
   if (force !== "question" && force !== "presumed" && force !== "confirmed") return null;
@@ -71,6 +71,7 @@ export function parseNotice(value: unknown): Notice | null {
     recoveredAtMs,
     force,
     ...(typeof logIndex === "number" ? { logIndex: logIndex as LogIndex } : {}),
+    ...(isObjection(objection) ? { objection } : {}),
   };
 }
 

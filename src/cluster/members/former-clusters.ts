@@ -25,18 +25,28 @@ export interface FormerCluster {
 export interface Notice extends Omit<FormerCluster, "members" | "claim"> {
   /** `question`: it only says whether it would object. */
   readonly force: "question" | "presumed" | "confirmed";
+  /** What a member has objected before. Each member that hears it keeps it, so it does not depend on one disk on either side. */
+  readonly objection?: Objection;
 }
 
 export const OBJECTIONS = ["survivor-takes-part", "survivor-is-no-member", "lived-on"] as const;
 export type Objection = (typeof OBJECTIONS)[number];
 export type Verdict = Objection | "agrees" | "stops";
 
+/** Whether it is a reason for which a member does not stop. */
+export function isObjection(value: unknown): value is Objection {
+  return OBJECTIONS.some((each) => each === value);
+}
+
+/** Members that boot again within reach are told in seconds. A cluster that has had a leader for so long is in use. */
+const IN_USE_MS = 60_000;
+
 /** A member of a former cluster that runs. */
 export interface HeardFormer {
   /** Its name, or its id if it joined after the state that was recovered. */
   readonly name: string;
   /**
-   * Why it still runs. `no-answer`: its release cannot be told. `not-told`: the claim is `none`. `agrees`: another one objects.
+   * Why it still runs. `no-answer`: its release cannot be told. `not-told`: the claim is `none`. `agrees`: others are still asked.
    * `other-recovery`: its cluster is not a former one, but has the same origin.
    */
   readonly why: Objection | "agrees" | "no-answer" | "not-told" | "other-recovery";
@@ -53,16 +63,19 @@ export interface OwnKnowledge {
   readonly selfId: MemberId;
   readonly members: readonly Pick<Member, "id" | "logIndex">[];
   readonly isSurvivorConnected: boolean;
-  /** Of the newest command in its log when this process started. Later ones prove nothing: members that boot again write them too. */
+  /** When it last had a command or a leader before this process started. Members that boot again soon have both, too. */
   readonly workedAtMs: number | null;
-  /** The latest time in which this process had a leader without a long break. */
+  /** When this process first and last had a leader, whatever lay between. */
   readonly led: { readonly fromMs: number; readonly untilMs: number } | null;
+  /** What it has answered to this recovery before. */
+  readonly objection: Objection | null;
 }
 
 /** What a member does with a notice for its cluster. */
 export function judgeNotice(notice: Notice, own: OwnKnowledge): Verdict {
   if (notice.force === "confirmed") return "stops";
-  return objectionTo(notice, own) ?? (notice.force === "question" ? "agrees" : "stops");
+  const objection = own.objection ?? objectionTo(notice, own) ?? notice.objection;
+  return objection ?? (notice.force === "question" ? "agrees" : "stops");
 }
 
 function objectionTo({ survivorId, logIndex, recoveredAtMs }: Notice, own: OwnKnowledge): Objection | null {
@@ -70,6 +83,7 @@ function objectionTo({ survivorId, logIndex, recoveredAtMs }: Notice, own: OwnKn
   if (survivor === undefined) return "survivor-is-no-member";
   const wentOn = logIndex !== undefined && (survivor.logIndex ?? 0) > logIndex;
   if (survivorId === own.selfId || own.isSurvivorConnected || wentOn) return "survivor-takes-part";
-  const wasLed = own.led !== null && own.led.fromMs < recoveredAtMs && recoveredAtMs < own.led.untilMs;
+  const { fromMs, untilMs } = own.led ?? { fromMs: 0, untilMs: 0 };
+  const wasLed = recoveredAtMs < untilMs && (fromMs < recoveredAtMs || untilMs - fromMs > IN_USE_MS);
   return wasLed || (own.workedAtMs ?? 0) > recoveredAtMs ? "lived-on" : null;
 }

@@ -1,8 +1,12 @@
 /** Recovered and former members that meet over TLS. */
-import { afterEach, expect, test } from "bun:test";
+import { afterAll, afterEach, expect, test } from "bun:test";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { ClusterId } from "../../../src/base/ids.ts";
 import type { Claim, FormerCluster, HeardFormer } from "../../../src/cluster/members/former-clusters.ts";
 import { FormerWatch } from "../../../src/consensus/former-watch.ts";
+import { LifeEvidence } from "../../../src/consensus/life-evidence.ts";
 import { createAuthority, createKeyAndRequest, signMember } from "../../../src/peer/certificates.ts";
 import { PeerTransport } from "../../../src/peer/transport.ts";
 import { clusterState, id } from "../../support/situation.ts";
@@ -15,6 +19,10 @@ const nothing = () => undefined;
 const log = { error: nothing, warn: nothing, info: nothing, debug: nothing };
 const closers: (() => void)[] = [];
 
+const ROOT = mkdtempSync(join(tmpdir(), "guacamole-former-watch-"));
+const newDisk = () => mkdtempSync(join(ROOT, "host-"));
+
+afterAll(() => rmSync(ROOT, { recursive: true }));
 afterEach(() => {
   for (const close of closers.splice(0)) close();
 });
@@ -22,7 +30,7 @@ afterEach(() => {
 async function host(
   name: string,
   clusterId: ClusterId,
-  { workedAtMs = 0, isOldRelease = false, authority = AUTHORITY } = {},
+  { workedAtMs = 0, isOldRelease = false, authority = AUTHORITY, disk = newDisk() } = {},
 ) {
   const memberId = id(name);
   const { privateKeyPem, csrPem } = await createKeyAndRequest(name);
@@ -34,17 +42,21 @@ async function host(
     heard: [] as readonly HeardFormer[],
     isStopped: false,
     nowMs: 0,
+    wallMs: 2 * RECOVERED_AT_MS,
+    hasLeader: false,
+    isConnected: false,
   };
   const watch: FormerWatch = new FormerWatch({
     clusterId,
     selfId: memberId,
     workedAtMs,
+    evidence: new LifeEvidence(disk, log),
     state: () => ({ members: clusterState().members, formerClusters: seen.formerClusters }),
     credentials: () => transport.credentials(),
-    isConnected: () => false,
-    hasLeader: () => false,
+    isConnected: () => seen.isConnected,
+    hasLeader: () => seen.hasLeader,
     nowMs: () => seen.nowMs,
-    wallMs: () => 2 * RECOVERED_AT_MS,
+    wallMs: () => seen.wallMs,
     onHeard: (heard) => Object.assign(seen, { heard }),
     onReplaced: () => Object.assign(seen, { isStopped: true }),
     log,
@@ -73,13 +85,13 @@ async function host(
     transport.close();
   };
   closers.push(close);
-  return Object.assign(seen, { id: memberId, name, peerAddress, watch, transport, close });
+  return Object.assign(seen, { id: memberId, name, peerAddress, disk, watch, transport, close });
 }
 
 type Host = Awaited<ReturnType<typeof host>>;
 
-async function survivorOf(formers: readonly Host[], claim: Claim): Promise<Host> {
-  const survivor = await host("m2", NEW);
+async function survivorOf(formers: readonly Host[], claim: Claim, disk = newDisk()): Promise<Host> {
+  const survivor = await host("m2", NEW, { disk });
   const members = formers.map(({ id, name, peerAddress }) => ({ id, name, peerAddress }));
   survivor.formerClusters = [
     { clusterId: OLD, members, claim, recoveredAtMs: RECOVERED_AT_MS, survivorId: survivor.id },
@@ -120,14 +132,94 @@ test("one objection keeps all running, also while that member is away, until an 
     await host("m3", OLD, { workedAtMs: RECOVERED_AT_MS + 1 }),
   ];
   const survivor = await survivorOf([agreeing, objecting], "presumed");
-  await lookUntil(survivor, "both are heard", () => reasons(survivor) === "m1 agrees, m3 lived-on");
+  await lookUntil(survivor, "both are heard", () => reasons(survivor) === "m1 lived-on, m3 lived-on");
   objecting.close();
   survivor.nowMs += 60_000;
-  await lookUntil(survivor, "one is heard", () => reasons(survivor) === "m1 agrees");
+  await lookUntil(survivor, "one is heard", () => reasons(survivor) === "m1 lived-on");
   await survivor.watch.look();
   expect([agreeing.isStopped, objecting.isStopped]).toEqual([false, false]);
   survivor.formerClusters = survivor.formerClusters.map((each) => ({ ...each, claim: "confirmed" }));
   await lookUntil(survivor, "it stops", () => agreeing.isStopped);
+});
+
+/** The verdict on a member, after as many rounds as stop one that agrees. */
+async function fateOf(former: Host, drill: Host): Promise<string> {
+  await lookUntil(drill, "it answers", () => former.isStopped || /lived-on|survivor-/.test(reasons(drill)));
+  await drill.watch.look();
+  return former.isStopped ? "stopped" : reasons(drill);
+}
+
+test.each(["the objector", "the drill", "a member that was told of it"])(
+  "an objection outlives a power cut on the disk of %s alone",
+  async (keeper) => {
+    const [objector, told] = [await host("m1", OLD), await host("m3", OLD)];
+    objector.isConnected = true;
+    const drill = await survivorOf([objector, told], "presumed");
+    const both = "m1 survivor-takes-part, m3 survivor-takes-part";
+    await lookUntil(drill, "both object", () => reasons(drill) === both);
+    for (const each of [objector, told, drill]) each.close();
+
+    const kept = keeper === "the objector" ? objector.disk : told.disk;
+    const disk = keeper === "the drill" ? newDisk() : kept;
+    const booted = await host("m1", OLD, { disk });
+    const again = await survivorOf([booted], "presumed", keeper === "the drill" ? drill.disk : newDisk());
+    expect(await fateOf(booted, again)).toBe("m1 survivor-takes-part");
+  },
+);
+
+test("an objection to a drill does not hold against a later recovery", async () => {
+  const former = await host("m1", OLD);
+  former.isConnected = true;
+  const drill = await survivorOf([former], "presumed");
+  expect(await fateOf(former, drill)).toBe("m1 survivor-takes-part");
+  former.isConnected = false;
+  const real = await survivorOf([former], "presumed");
+  real.formerClusters = real.formerClusters.map((each) => ({ ...each, recoveredAtMs: RECOVERED_AT_MS + 1 }));
+  expect(await fateOf(former, real)).toBe("stopped");
+});
+
+test("a drill that is first heard after a pause stops nobody", async () => {
+  const former = await host("m1", OLD);
+  former.hasLeader = true;
+  for (const sinceMs of [-500, 500, 20_000]) {
+    former.wallMs = RECOVERED_AT_MS + sinceMs;
+    await former.watch.look();
+  }
+  expect(await fateOf(former, await survivorOf([former], "presumed"))).toBe("m1 lived-on");
+});
+
+test.each([
+  [RECOVERED_AT_MS + 500, "m1 lived-on"],
+  [RECOVERED_AT_MS - 500, "stopped"],
+])(
+  "a member that last had a leader at %d ms, and first hears of the recovery after a boot: %s",
+  async (wallMs, fate) => {
+    const before = Object.assign(await host("m1", OLD), { hasLeader: true, wallMs });
+    await before.watch.look();
+    await untilTrue("it is noted", async () => new LifeEvidence(before.disk, log).ledBeforeMs === wallMs);
+    const booted = await host("m1", OLD, { disk: before.disk });
+    expect(await fateOf(booted, await survivorOf([booted], "presumed"))).toBe(fate);
+  },
+);
+
+test("objections that cannot be read are no consent", async () => {
+  const disk = newDisk();
+  writeFileSync(join(disk, "objections.json"), '{"');
+  const former = await host("m1", OLD, { disk });
+  expect(await fateOf(former, await survivorOf([former], "presumed"))).toBe("m1 lived-on");
+});
+
+test("an objection that the disk refuses holds, and is written later", () => {
+  const disk = join(newDisk(), "missing");
+  const warned: string[] = [];
+  const evidence = new LifeEvidence(disk, { ...log, warn: (event) => void warned.push(event) });
+  const recovery = { clusterId: OLD, survivorId: id("m2"), recoveredAtMs: RECOVERED_AT_MS };
+  evidence.keep(recovery, "lived-on");
+  evidence.flush();
+  expect([evidence.objectionTo(recovery), warned]).toEqual(["lived-on", ["member.evidence-not-kept"]]);
+  mkdirSync(disk);
+  evidence.flush();
+  expect(new LifeEvidence(disk, log).objectionTo(recovery)).toBe("lived-on");
 });
 
 test("a drill tells nobody, and reports who runs", async () => {

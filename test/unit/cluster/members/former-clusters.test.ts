@@ -78,6 +78,7 @@ const BOOTED: OwnKnowledge = {
   isSurvivorConnected: false,
   workedAtMs: AT_MS - 1,
   led: null,
+  objection: null,
 };
 
 test.each<[string, Partial<OwnKnowledge>, Verdict]>([
@@ -85,6 +86,8 @@ test.each<[string, Partial<OwnKnowledge>, Verdict]>([
   ["has found a majority since", { led: { fromMs: AT_MS + 1, untilMs: AT_MS + 9 } }, "stops"],
   ["lost its majority before", { led: { fromMs: 0, untilMs: AT_MS - 1 } }, "stops"],
   ["had a leader all the time", { led: { fromMs: 0, untilMs: AT_MS + 1 } }, "lived-on"],
+  ["has been in use since", { led: { fromMs: AT_MS + 1, untilMs: AT_MS + 600_000 } }, "lived-on"],
+  ["has objected before", { objection: "survivor-takes-part" }, "survivor-takes-part"],
   ["worked on, and was restarted", { workedAtMs: AT_MS + 1 }, "lived-on"],
   ["is the original of the survivor", { selfId: id("m2") }, "survivor-takes-part"],
   ["hears that original", { isSurvivorConnected: true }, "survivor-takes-part"],
