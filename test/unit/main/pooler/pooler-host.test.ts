@@ -82,7 +82,10 @@ test("doctor names a missing program, a port that is taken, and too few open fil
 test("a support bundle has PgBouncer's settings and log, and no other file of it", async () => {
   const state = join(directory, "data.guacamole");
   mkdirSync(join(state, "pooler"), { recursive: true });
-  writeFileSync(join(state, "pooler.log"), "LOG process up\n");
+  writeFileSync(
+    join(state, "pooler.log"),
+    "2026-01-01 00:00:00.000 UTC [7] LOG process up: PgBouncer 1.26.1\n",
+  );
   writeFileSync(join(state, "pooler/pgbouncer.ini"), "pool_mode = session\na = password=never-shown\n");
   writeFileSync(join(state, "pooler/users.txt"), '"guacamole_pooler" "never-shown"\n');
   // The tests' host has no address that could be guessed.
