@@ -32,6 +32,7 @@ import type { SupervisorPort } from "../ports.ts";
 import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
 import { ArchiveCheck, type CheckedWalStore } from "./archive-check.ts";
 import { ForeignTimelineWatch } from "./foreign-timeline-watch.ts";
+import { skippedHistories, TimelineGaps } from "./timeline-gaps.ts";
 
 export interface ArchiveLoopOptions {
   readonly consensus: Consensus;
@@ -82,6 +83,7 @@ export class ArchiveLoop {
   #settledTimeline: TimelineId | null = null;
   /** There may be WAL that this member had not archived as a primary. */
   #hasUnarchived = true;
+  #gaps: TimelineGaps;
   #triedAtMs = new Map<string, number>();
   /** The archive has another file under the name of one of these: the gap stays. */
   #hasConflict = false;
@@ -94,6 +96,7 @@ export class ArchiveLoop {
     this.#options = options;
     this.#loop = new WakeableLoop(options.clock, () => this.#turn());
     this.#foreign = this.#watchForeign();
+    this.#gaps = this.#watchGaps();
     this.#check = new ArchiveCheck({
       ...options,
       ask: (request) => this.#ask(request),
@@ -176,10 +179,31 @@ export class ArchiveLoop {
     });
   }
 
+  #watchGaps(): TimelineGaps {
+    return new TimelineGaps({
+      ...this.#options,
+      isInArchive: async (wal, restoreCommand) =>
+        (await this.#ask({ kind: "ask-archive", wal, restoreCommand })).archived !== "absent",
+      mark: (wal, as) => this.#ask({ kind: "mark-wal", wal, as }),
+    });
+  }
+
+  /** @returns the history files of the numbers that this timeline's history has skipped. */
+  async #closeGaps(archiver: ArchiverReport, timeline: TimelineId): Promise<readonly string[]> {
+    const lineage = this.#options.consensus.state.reign?.lineage;
+    const restoreCommand = this.#restoreCommand();
+    if (lineage?.timeline !== timeline || restoreCommand === null) return [];
+    const skipped = skippedHistories(lineage, null);
+    await this.#gaps.withdrawRefused(skipped, archiver);
+    void this.#gaps.close(timeline, skippedHistories(lineage, this.#fromWal), restoreCommand);
+    return skipped;
+  }
+
   /** Another major has its own archive, in which the same names mean other files. */
   #beginAnew(): void {
     this.#forget();
     this.#foreign = this.#watchForeign();
+    this.#gaps = this.#watchGaps();
     this.#told = null;
     this.#settledTimeline = null;
     this.#triedAtMs.clear();
@@ -270,7 +294,9 @@ export class ArchiveLoop {
     await this.#tell({ lastWal: this.#lastWal, fromWal: this.#fromWal });
     const isSettled = this.#settledTimeline === timeline && archiver.failedWal === null;
     const { inheritedWal } = isSettled ? {} : await this.#ask({ kind: "list-inherited-wal" });
-    const { files = [], fromWal = null } = inheritedWal ?? {};
+    const { files: listed = [], fromWal = null } = inheritedWal ?? {};
+    const skipped = await this.#closeGaps(archiver, timeline);
+    const files = listed.filter(({ wal }) => !skipped.includes(wal));
     this.#fromWal = laterWal(this.#fromWal, fromWal);
     this.#settledTimeline = files.length === 0 ? timeline : null;
     // Until it has all of theirs, the archive has a gap before whatever it took last.

@@ -4,6 +4,7 @@
  */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
+import { restoreCommandOf } from "../parameters/parameters.ts";
 import type { ClusterState, Lineage, Reign, ReplacedHistory } from "../state.ts";
 import { timelineOfWal } from "./archive.ts";
 import type { Backup } from "./backup.ts";
@@ -77,8 +78,23 @@ export function highestTimeline({ reign, replacedHistories = [] }: ClusterState)
 
 /** The part of the next reign, whose primary may never have heard of the timelines that others began. */
 export function takenAtAppointment(state: ClusterState, at: Position | null): Pick<Reign, "takenTimeline"> {
-  const takenTimeline = highestTimeline(state);
+  const takenTimeline = mayLeaveGap(state) ? highestSeen(state) : highestTimeline(state);
   return state.featureLevel >= 7 && at !== null && takenTimeline > at.timeline ? { takenTimeline } : {};
+}
+
+/** The archive gets a file for a skipped number only from a primary that archives alone, and can ask it first (`agent/backup/timeline-gaps.ts`). */
+function mayLeaveGap({ spec }: ClusterState): boolean {
+  const mode = spec.postgres?.parameters?.cluster?.["archive_mode"]?.toLowerCase() ?? "off";
+  return mode === "always" || (!/^(off|false|no|0)$/.test(mode) && restoreCommandOf(spec) === "");
+}
+
+/** As `highestTimeline`, without a promotion that nobody has seen. An archive that refuses a number says so, and a gap is silent. */
+function highestSeen(state: ClusterState): TimelineId {
+  const { reign } = state;
+  return highestTimeline({
+    ...state,
+    reign: reign === null ? null : { ...reign, lineage: historyOf(reign) },
+  });
 }
 
 /** Of a promotion: the archive may have files of these numbers, so the new timeline takes none of them. */

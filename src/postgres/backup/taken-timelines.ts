@@ -1,26 +1,60 @@
 /**
- * PostgreSQL numbers a new timeline by the first history file that it does not find. Restored data lacks those of the cluster's later
- * timelines, and the archive may lack them too. An empty file holds such a number. It has no mark, so it is never archived.
+ * PostgreSQL numbers a new timeline by the first history file that it does not find, and looks for the latest one in the same way. A
+ * placeholder, which names no parent, holds a number that another server may have taken, and PostgreSQL counts past it.
  */
-import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
-import { touchDataFile } from "../data-files.ts";
+import { touchDataFile, writeDataFile } from "../data-files.ts";
+import { isPlaceholder, PLACEHOLDER } from "../wal/timeline-history.ts";
 
-/** The next timeline of this data gets a number above `upTo`. */
+/** A restore may leave numbers out, and PostgreSQL's own search ends at the first of them. */
+export const NUMBERS_SKIPPED_MAX = 10;
+
+/** The next timeline of this data gets a number above `upTo`. The files are empty, so a full disk holds up no promotion. */
 export function holdTimelines(dataDirectory: string, after: TimelineId, upTo: TimelineId): void {
   for (let timeline = after + 1; timeline <= upTo; timeline += 1) {
-    const file = join(dataDirectory, "pg_wal", historyFileName(timeline as TimelineId));
+    const file = historyPath(dataDirectory, timeline);
     if (!existsSync(file)) touchDataFile(file);
   }
 }
 
-/** Removes the empty files above a timeline. A server that starts would take the last of them for the timeline to follow. */
+/** Removes the placeholders above a timeline. A server that starts would take the last of them for the timeline to follow. */
 export function releaseTimelines(dataDirectory: string, after: TimelineId): void {
   const walDirectory = join(dataDirectory, "pg_wal");
   for (const name of readdirSync(walDirectory)) {
     const file = join(walDirectory, name);
-    if (name.endsWith(".history") && timelineOfWal(name) > after && statSync(file).size === 0) rmSync(file);
+    if (name.endsWith(".history") && timelineOfWal(name) > after && isPlaceholder(file)) rmSync(file);
   }
+}
+
+/** Before a history file is archived: some commands refuse an empty one. */
+export function fillPlaceholder(file: string): void {
+  if (!existsSync(file) || readFileSync(file).length === 0) writeDataFile(file, PLACEHOLDER);
+}
+
+/**
+ * Lets a recovery count past the numbers that its archive lacks, up to the newest timeline there. Its own gets a number above that.
+ *
+ * @param hasTimeline whether the archive has a history of that number which is no placeholder.
+ */
+export async function bridgeTimelines(
+  dataDirectory: string,
+  from: TimelineId,
+  hasTimeline: (timeline: TimelineId) => Promise<boolean>,
+): Promise<void> {
+  const found = new Set<number>();
+  let newest = from;
+  for (let timeline = from + 1; timeline <= newest + NUMBERS_SKIPPED_MAX; timeline += 1) {
+    if (!(await hasTimeline(timeline as TimelineId))) continue;
+    newest = timeline as TimelineId;
+    found.add(timeline);
+  }
+  for (let timeline = from + 1; timeline < newest; timeline += 1)
+    if (!found.has(timeline)) touchDataFile(historyPath(dataDirectory, timeline));
+}
+
+function historyPath(dataDirectory: string, timeline: number): string {
+  return join(dataDirectory, "pg_wal", historyFileName(timeline as TimelineId));
 }

@@ -53,6 +53,18 @@ export function hasInAutoConf(dataDirectory: string, name: string): boolean {
   return existsSync(file) && ownedSettingsIn(readFileSync(file, "utf8"), new Set([name])).length > 0;
 }
 
+/** The last value that the file gives a parameter. Null: it gives none in quotes. */
+export function valueInAutoConf(dataDirectory: string, name: string): string | null {
+  const file = autoConfOf(dataDirectory);
+  const lines = existsSync(file) ? readFileSync(file, "utf8").split("\n") : [];
+  const line = lines.findLast((each) => settingOf(each) === name) ?? "";
+  const quoted = /^[^'#]*'((?:[^'\\]|\\.|'')*)'/.exec(line)?.[1];
+  return (
+    quoted?.replaceAll(/''|\\(.)/g, (_all, escaped: string = "'") => (escaped === "n" ? "\n" : escaped)) ??
+    null
+  );
+}
+
 /** Finds ALTER SYSTEM's values of some parameters. It reads the file only after a change. */
 export class AutoConfWatch {
   #seen: { readonly key: string; readonly found: readonly string[] } | null = null;

@@ -32,12 +32,21 @@ export function ancestorsIn(walDirectory: string, timeline: TimelineId): readonl
   return existsSync(file) ? parseTimelineHistory(readFileSync(file, "utf8")) : [];
 }
 
-/** The newest timeline with a history here. An empty file only holds a number (`taken-timelines.ts`). Null: the first timeline. */
+/** What an archive gets for a number that was skipped. PostgreSQL reads it as a history without parents. */
+export const PLACEHOLDER = "# This timeline number was skipped.\n";
+
+/** Whether this history file only holds a number (`taken-timelines.ts`). */
+export function isPlaceholder(file: string): boolean {
+  const size = statSync(file, { throwIfNoEntry: false })?.size;
+  return size === 0 || (size === PLACEHOLDER.length && readFileSync(file, "utf8") === PLACEHOLDER);
+}
+
+/** The newest timeline with a history here that is no placeholder. Null: the first timeline. */
 export function newestHistory(dataDirectory: string): TimelineId | null {
   const walDirectory = join(dataDirectory, "pg_wal");
   const newest = readdirSync(walDirectory)
     .filter((name) => /^[0-9A-F]{8}\.history$/.test(name))
     .sort()
-    .findLast((name) => statSync(join(walDirectory, name), { throwIfNoEntry: false })?.size !== 0);
+    .findLast((name) => !isPlaceholder(join(walDirectory, name)));
   return newest === undefined ? null : timelineOfWal(newest);
 }

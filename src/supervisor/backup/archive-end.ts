@@ -6,7 +6,8 @@ import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts"
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import type { Lineage } from "../../cluster/state.ts";
 import type { Miss } from "../../postgres/backup/fetch-from-archive.ts";
-import { parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
+import { NUMBERS_SKIPPED_MAX } from "../../postgres/backup/taken-timelines.ts";
+import { PLACEHOLDER, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
 import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts";
 
 export interface Archive {
@@ -17,8 +18,6 @@ export interface Archive {
   list(): Promise<readonly string[]>;
 }
 
-/** A restore may leave numbers out, and PostgreSQL's own search ends at the first of them. */
-const NUMBERS_SKIPPED_MAX = 10;
 /** After the last file that was replayed: each of the next ones, and then ever fewer. */
 const STEPS_AHEAD = [
   ...Array.from({ length: 32 }, (_, index) => index + 1),
@@ -38,10 +37,13 @@ export async function timelinesIn(
   known: TimelineId,
 ): Promise<readonly Lineage[]> {
   const found: Lineage[] = [];
+  let highest = Math.max(known, first);
   for (let timeline = first; ; timeline = (timeline + 1) as TimelineId) {
-    if (timeline > Math.max(known, found.at(-1)?.timeline ?? 0) + NUMBERS_SKIPPED_MAX) return found;
+    if (timeline > highest + NUMBERS_SKIPPED_MAX) return found;
     const text = timeline === 1 ? null : await archive.fetch(historyFileName(timeline));
-    if (typeof text === "string") found.push({ timeline, ancestors: parseTimelineHistory(text) });
+    if (typeof text === "string") highest = Math.max(highest, timeline);
+    if (typeof text === "string" && text !== PLACEHOLDER && text !== "")
+      found.push({ timeline, ancestors: parseTimelineHistory(text) });
     else if (timeline === first) found.push({ timeline, ancestors: [] });
   }
 }

@@ -25,8 +25,9 @@ import {
 } from "../../postgres/backup/archive-status.ts";
 import { whyNotSegment } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
+import { fillPlaceholder } from "../../postgres/backup/taken-timelines.ts";
 import { compareWalFiles } from "../../postgres/wal/compare-wal.ts";
-import { parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
+import { isPlaceholder, newestHistory, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
 import { parseWalSegment, type WalForm } from "../../postgres/wal/wal-segments.ts";
 import { readJson } from "../json-file.ts";
 import type { LocalData } from "../local-data.ts";
@@ -150,6 +151,7 @@ export class InheritedWal {
   /** `offered`: PostgreSQL archives it. `kept`: it stays, and nobody archives it now. `archived`: it may be removed. */
   mark({ wal, as }: Question<"mark-wal">): void {
     const marks = { offered: "ready", kept: null, archived: "done" } as const;
+    if (as === "offered" && wal.endsWith(".history")) fillPlaceholder(join(this.#walDirectory, wal));
     setArchiveMark(this.#walDirectory, wal, marks[as]);
     syncArchiveMarks(this.#walDirectory);
   }
@@ -162,6 +164,13 @@ export class InheritedWal {
       const own = join(this.#walDirectory, wal);
       // Histories are never removed, so this one is of a timeline that this server was never on.
       if (wal.endsWith(".history") && !existsSync(own)) return "other";
+      // A primary that was passed over has come back. Recoveries read of its timeline in the history of the next one.
+      if (
+        isPlaceholder(fetched) &&
+        wal.endsWith(".history") &&
+        timelineOfWal(wal) < (newestHistory(this.#options.paths.dataDirectory) ?? 0)
+      )
+        return "same";
       return compareWalFiles(own, fetched, wal, form) ? "same" : "other";
     });
   }
@@ -173,6 +182,8 @@ export class InheritedWal {
       if (fetched === null) return "the command fails, or brings no file";
       const segment = parseWalSegment(wal, form.segmentBytes);
       if (segment !== null) return whyNotSegment(fetched, segment, systemIdentifier, null, form);
+      if (isPlaceholder(fetched) && ancestors.some(({ timeline }) => timeline === timelineOfWal(wal)))
+        return null;
       const parents = ancestors.filter(({ timeline }) => timeline < timelineOfWal(wal));
       const isSame = isSameJson(parseTimelineHistory(readFileSync(fetched, "utf8")), parents);
       return isSame ? null : "it is not the history of this cluster's timeline";

@@ -3,12 +3,19 @@
 import { copyFileSync, existsSync, lstatSync, readlinkSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
+import type { TimelineId } from "../../base/ids.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
 import type { RestoreExpectation } from "../../cluster/backup/restore.ts";
 import { whyShort, whyWrong } from "../../cluster/backup/restore-result.ts";
 import { linkMapped } from "../../postgres/backup/backup-tablespaces.ts";
 import { cutLinks } from "../../postgres/backup/cut-links.ts";
-import { type BackupRecovery, recoverBackup, recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
+import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
+import {
+  type BackupRecovery,
+  recoverBackup,
+  recoveryLogOf,
+  withAbsolutePath,
+} from "../../postgres/backup/recover-backup.ts";
 import {
   commandOutputIn,
   failureIn,
@@ -16,9 +23,10 @@ import {
   resultIn,
   wrongSizeIn,
 } from "../../postgres/backup/recovery-log.ts";
-import { holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
+import { bridgeTimelines, holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
 import { type ControlData, readCheckpointTime, readControlData } from "../../postgres/control-data.ts";
-import { newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
+import { valueInAutoConf } from "../../postgres/parameters/auto-conf.ts";
+import { isPlaceholder, newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { segmentName } from "../../postgres/wal/wal-segments.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { CommandFailed, type CopyOptions } from "./restore-copy.ts";
@@ -73,6 +81,10 @@ export async function recoverCopy(
       `it is a backup of timeline ${backup.checkpointTimeline}, and its recovery could replay what this site gave up when it gave way to the other one. Choose a backup of a timeline after ${how.givenUpTimeline}`,
     );
   const backupAtMs = await beganAtMs(binDirectory, restoreDirectory);
+  if (how.target === null && existsSync(wal)) {
+    const command = how.restoreCommand ?? valueInAutoConf(restoreDirectory, "restore_command");
+    if (command) await bridgeGaps(restoreDirectory, backup.timeline, command, signal);
+  }
   const timeline = prepareTimelines(paths, how, backup);
   const { isRecovered, log } = await recoverBackup({
     binDirectory,
@@ -130,6 +142,30 @@ async function beganAtMs(binDirectory: string, backup: string): Promise<number> 
   const checkpointMs = await readCheckpointTime(binDirectory, backup);
   const labelMs = statSync(join(backup, "backup_label"), { throwIfNoEntry: false })?.mtimeMs ?? Infinity;
   return Math.min(checkpointMs + 1_000, Math.max(checkpointMs, Math.floor(labelMs)));
+}
+
+/** A recovery by hand names no history, and its archive may lack a number that was skipped. */
+async function bridgeGaps(
+  dataDirectory: string,
+  from: TimelineId,
+  command: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const restoreCommand = withAbsolutePath(command, dataDirectory);
+  const path = "pg_wal/RECOVERYHISTORY";
+  const file = join(dataDirectory, path);
+  // Those of an attempt that failed may lead to a timeline that this archive lacks.
+  releaseTimelines(dataDirectory, from);
+  await bridgeTimelines(dataDirectory, from, async (timeline) => {
+    const wal = historyFileName(timeline);
+    try {
+      const isFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path, signal });
+      if (signal.aborted) throw new Error("it was cancelled");
+      return isFetched && existsSync(file) && !isPlaceholder(file);
+    } finally {
+      rmSync(file, { force: true });
+    }
+  });
 }
 
 /** @returns `recovery_target_timeline`. */

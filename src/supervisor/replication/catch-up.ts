@@ -24,7 +24,7 @@ import {
   SealedStandby,
   type SealedStandbyOptions,
 } from "../../postgres/replication/sealed-standby.ts";
-import { parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
+import { isPlaceholder, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
 import { readTimelineMark } from "../../postgres/wal/timeline-mark.ts";
 import { backupStart } from "../../postgres/wal/wal-held.ts";
 import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segments.ts";
@@ -101,7 +101,7 @@ async function bringHistories(run: CatchUp): Promise<void> {
     const isExpected = (text: string) =>
       Bun.deepEquals(parseTimelineHistory(text), backup.ancestors.slice(0, index));
     const archived = await fetchFile(run, name);
-    if (archived !== null && !isExpected(readFileSync(archived, "utf8")))
+    if (archived !== null && !isPlaceholder(archived) && !isExpected(readFileSync(archived, "utf8")))
       throw new Error(`the archive has timeline ${timeline} of another server`);
     const asked = await askHistory(binDirectory, primary, timeline, signal);
     if (asked.ok && isExpected(asked.value)) writeDataFile(join(dataDirectory, "pg_wal", name), asked.value);
