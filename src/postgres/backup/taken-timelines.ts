@@ -7,7 +7,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
 import { touchDataFile, writeDataFile } from "../data-files.ts";
-import { isPlaceholder, PLACEHOLDER } from "../wal/timeline-history.ts";
+import { isPlaceholder, newestHistory, PLACEHOLDER, parseTimelineHistory } from "../wal/timeline-history.ts";
 
 /** A restore may leave numbers out, and PostgreSQL's own search ends at the first of them. */
 export const NUMBERS_SKIPPED_MAX = 10;
@@ -53,6 +53,26 @@ export async function bridgeTimelines(
   }
   for (let timeline = from + 1; timeline < newest; timeline += 1)
     if (!found.has(timeline)) touchDataFile(historyPath(dataDirectory, timeline));
+}
+
+/**
+ * A clone gets only the newest history file, but a standby that follows it asks for every number after its own. So the earlier ones are
+ * written: an ancestor's is the beginning of the newest, and the other numbers get placeholders.
+ */
+export function completeHistories(dataDirectory: string): void {
+  const newest = newestHistory(dataDirectory);
+  if (newest === null) return;
+  // The name of a restore point in it may have any encoding.
+  const lines = readFileSync(historyPath(dataDirectory, newest), "latin1").split("\n");
+  const numbers = lines.map((line) => parseTimelineHistory(line)[0]?.timeline);
+  const first = numbers.find((each) => each !== undefined) ?? newest;
+  for (let timeline = first + 1; timeline < newest; timeline += 1) {
+    const [file, at] = [historyPath(dataDirectory, timeline), numbers.indexOf(timeline as TimelineId)];
+    if (existsSync(file) && (at < 0 || !isPlaceholder(file))) continue;
+    if (at < 0) touchDataFile(file);
+    // PostgreSQL puts a line break between its parent's file and its own line, so these are the bytes that the archive has.
+    else writeDataFile(file, (write) => write(Buffer.from(lines.slice(0, at).join("\n"), "latin1")));
+  }
 }
 
 function historyPath(dataDirectory: string, timeline: number): string {

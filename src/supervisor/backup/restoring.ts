@@ -21,7 +21,7 @@ import type {
   RestoreRequest,
 } from "../../cluster/backup/restore.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
-import { holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
+import { completeHistories, holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
 import { readControlData } from "../../postgres/control-data.ts";
 import { ensureStandbySignal, isToRecover, markDataDirectory } from "../../postgres/data-directory.ts";
 import { readDataTrace } from "../../postgres/failover/data-trace.ts";
@@ -133,8 +133,10 @@ export class Restoring {
     const { data } = this.#options;
     const { other } = data;
     const hasWal = existsSync(join(this.#paths.dataDirectory, "pg_wal"));
-    if (!data.isRunning && data.contents().kind === "ours" && hasWal)
+    if (!data.isRunning && data.contents().kind === "ours" && hasWal) {
       releaseTimelines(this.#paths.dataDirectory, this.#newestTimeline());
+      if (other === null) completeHistories(this.#paths.dataDirectory);
+    }
     if (other?.found.isToRecover !== true) return;
     const obstacle = this.#whyNotBeside();
     if (obstacle !== null) throw new RequestRefused("unavailable", obstacle);

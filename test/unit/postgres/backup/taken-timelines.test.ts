@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import {
   bridgeTimelines,
+  completeHistories,
   fillPlaceholder,
   releaseTimelines,
 } from "../../../../src/postgres/backup/taken-timelines.ts";
@@ -41,4 +42,15 @@ test("a placeholder for the archive is not empty, and is no timeline", () => {
   expect(newestHistory(data)).toBe(timeline(2));
   releaseTimelines(data, timeline(1));
   expect(names()).toEqual(["00000002.history"]);
+});
+
+test("a clone gets its ancestors' histories as PostgreSQL wrote them, and placeholders between", () => {
+  const third = "1\t0/100\tbefore 2026-01-01 00:00:00+00\n\n";
+  const fourth = `${third}\n3\t0/200\tno recovery target specified\n`;
+  writeFileSync(fileOf(6), `${fourth}\n4\t0/300\tno recovery target specified\n`);
+  writeFileSync(fileOf(4), "");
+  writeFileSync(fileOf(5), "1\t0/50\tanother server's\n");
+  completeHistories(data);
+  const texts = [2, 3, 4, 5].map((number) => readFileSync(fileOf(number), "utf8"));
+  expect(texts).toEqual(["", third, fourth, "1\t0/50\tanother server's\n"]);
 });
