@@ -126,6 +126,17 @@ describe("timeline numbers (F19)", () => {
     expect(highestTimeline(third)).toBe(timeline(12));
   });
 
+  test.each([
+    [{ archive_mode: "on", restore_command: "fetch" }, 10],
+    [{ archive_mode: "on" }, 9],
+    [{ archive_mode: "always", restore_command: "fetch" }, 9],
+  ])("that nobody saw are skipped only if the archive's gap can be closed: %j", (cluster, taken) => {
+    const state = restored();
+    const spec = { ...state.spec, postgres: { parameters: { cluster } } };
+    const next = changed({ ...state, spec }, fence(2), appoint("m2", 2, 1, 1));
+    expect(reignOf(next).takenTimeline).toBe(timeline(taken));
+  });
+
   test("and the point of a restore are not recorded below level 7", () => {
     const next = reignOf(changed(restored(6), fence(2), appoint("m2", 2, 1, 1)));
     expect([next.takenTimeline, next.tookOverAt]).toEqual([undefined, undefined]);
