@@ -18,7 +18,8 @@ import {
   SwitchoverRequestSchema,
 } from "../status/cluster-documents.ts";
 import { describeScheduled } from "../status/describe-cluster.ts";
-import { awaitTarget, isSpare, neverTarget, unsuitable } from "./switchover-target.ts";
+import { isSpare } from "../../cluster/failover/spare.ts";
+import { awaitTarget, neverTarget, unsuitable } from "./switchover-target.ts";
 
 /** Switchovers, now or scheduled. */
 export const switchoverRoutes = [

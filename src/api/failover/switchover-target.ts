@@ -3,6 +3,7 @@ import { comparePositions } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import { byPreference, preferenceByTags, preferenceOf } from "../../cluster/failover/preference.ts";
+import { isInCohort, isSpare } from "../../cluster/failover/spare.ts";
 import type { Member } from "../../cluster/member.ts";
 import { positionOf, replayObjection } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
@@ -30,23 +31,6 @@ export interface Target {
   readonly snapshot: ClusterSnapshot;
   readonly reign: Reign;
   readonly targetId: MemberId;
-}
-
-/** From this level on the target of a switchover may be outside the cohort. */
-const OUTSIDER_LEVEL = 7;
-
-/** Whether the member acknowledges no commits only because it is unfit. An operator who names it overrides that. */
-export function isSpare(snapshot: ClusterSnapshot, reign: Reign, id: MemberId): boolean {
-  const { state } = snapshot;
-  const member = memberById(state, id);
-  if (member === undefined || state.featureLevel < OUTSIDER_LEVEL || isInCohort(reign, id)) return false;
-  const isUnfit = whyUnfit(snapshot, statusOf(snapshot, id)) !== null;
-  return isUnfit && whyOutside(state, reign.primaryId, member) === null;
-}
-
-function isInCohort({ cohort, pendingCohort }: Reign, id: MemberId): boolean {
-  const rules = [cohort, pendingCohort ?? cohort];
-  return rules.every(({ isLeased, standbyIds }) => isLeased === true || standbyIds.includes(id));
 }
 
 /**

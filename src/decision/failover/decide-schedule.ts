@@ -6,6 +6,8 @@
  * early or late by as much. The command that starts it also removes the schedule, so two leaders cannot start it twice.
  */
 import type { MemberId } from "../../base/ids.ts";
+import { BY_PREFERRED_ZONE } from "../../cluster/failover/placement.ts";
+import { isSpare } from "../../cluster/failover/spare.ts";
 import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
@@ -32,7 +34,8 @@ export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): C
   const notNow = whyNoSwitchover(view, otherwise);
   if (notNow !== null && !isPatient) return giveUp(scheduled, notNow);
   if (notNow !== null) return otherwise.reason === "steady" ? hold("switchover-due", notNow) : null;
-  const chosen = chooseTarget(view, scheduled, true);
+  const isNamed = scheduled.targetId !== null && scheduled.by !== BY_PREFERRED_ZONE;
+  const chosen = chooseTarget(view, scheduled, true, isNamed);
   if ("why" in chosen) return isPatient ? hold("switchover-due", chosen.why) : giveUp(scheduled, chosen.why);
   const asking = askFirst(view, scheduled, chosen.id, (why) => giveUp(scheduled, why));
   return asking ?? begin(view, scheduled, chosen.id);
@@ -41,8 +44,9 @@ export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): C
 function begin(view: ClusterView, { id }: ScheduledSwitchover, targetId: MemberId): ClusterDecision | null {
   const { reign } = view.state;
   if (reign === null) return null;
+  const outside = isSpare(view, reign, targetId) ? ({ isOutside: true } as const) : {};
   return propose(
-    { kind: "begin-switchover", targetId, operationId: id, epoch: reign.epoch, scheduleId: id },
+    { kind: "begin-switchover", targetId, operationId: id, epoch: reign.epoch, scheduleId: id, ...outside },
     "switchover-scheduled",
   );
 }

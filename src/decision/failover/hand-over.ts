@@ -4,6 +4,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { comparePositions } from "../../base/lsn.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
+import { isInCohort, isSpare } from "../../cluster/failover/spare.ts";
 import type { Member } from "../../cluster/member.ts";
 import { positionOf, replayObjection } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
@@ -24,11 +25,13 @@ export interface WantedHandOver {
  * The named member if it can take over now. Otherwise the one that would be chosen, as for an immediate switchover.
  *
  * @param mayStay the primary need not go, so it is not given up for an unfit member that nobody has named.
+ * @param isNamed an operator has named the target, which may then be outside the cohort for being unfit.
  */
 export function chooseTarget(
   view: ClusterView,
   { id, targetId }: Pick<WantedHandOver, "id" | "targetId">,
   mayStay = false,
+  isNamed = false,
 ): { readonly id: MemberId } | { readonly why: string } {
   const { reign } = view.state;
   const others = stayingDataMembers(view.state).filter((member) => member.id !== reign?.primaryId);
@@ -36,7 +39,7 @@ export function chooseTarget(
   const wanted = others.filter((member) => targetId === null || member.id === targetId);
   const whyNot = (member: Member) =>
     (mayStay && targetId === null ? whyUnfit(view, view.observations.get(member.id)?.status) : null) ??
-    objectionTo(view, member);
+    objectionTo(view, member, isNamed);
   const able = wanted.filter((member) => whyNot(member) === null);
   // The member that the hook was asked about stays the target.
   const best = able.find((member) => member.id === asked) ?? bestOf(view, able);
@@ -63,14 +66,12 @@ function compareProgress(view: ClusterView, a: MemberId, b: MemberId): number {
 }
 
 /** Why a standby cannot take over now, as the end of a sentence that begins with its name. Null: it can. */
-export function objectionTo(view: ClusterView, member: Member): string | null {
+export function objectionTo(view: ClusterView, member: Member, isNamed = false): string | null {
   const agreed =
     agreedObjection(view.state, member) ?? whyUseless(view, view.observations.get(member.id)?.status);
   if (agreed !== null) return agreed;
   const { reign } = view.state;
-  const rules = reign === null ? [] : [reign.cohort, ...(reign.pendingCohort ? [reign.pendingCohort] : [])];
-  const isIn = rules.every((rule) => rule.isLeased === true || rule.standbyIds.includes(member.id));
-  if (!isIn && reign !== null)
+  if (reign !== null && !isInCohort(reign, member.id) && !(isNamed && isSpare(view, reign, member.id)))
     return whyOutside(view.state, reign.primaryId, member) ?? "is not a synchronous standby";
   const standby = heardStandby(view, member.id);
   if (standby === null) return "does not answer as a standby";

@@ -1,12 +1,15 @@
 /** Servers that refuse sessions, hosts that lack what a database needs, and a member that is only slow. */
 import { describe, expect, test } from "bun:test";
+import { BY_PREFERRED_ZONE } from "../../../../src/cluster/failover/placement.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { DatabaseTrouble } from "../../../../src/cluster/status/database-troubles.ts";
 import { turnsReadersAway } from "../../../../src/cluster/status/fitness.ts";
 import type { RefusalCause } from "../../../../src/cluster/status/refusal.ts";
+import { hold } from "../../../../src/decision/cluster-decision.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { FIT_MS_MAX, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
+import { decideSchedule } from "../../../../src/decision/failover/decide-schedule.ts";
 import { chooseTarget } from "../../../../src/decision/failover/hand-over.ts";
 import {
   clusterState,
@@ -233,6 +236,23 @@ describe("a standby whose host lacks something", () => {
   test("is only chosen last if it lacks its socket", () => {
     expect(afterLoss(having(), refusing("socket"), having())).toMatchObject(appointed("m3"));
     expect(afterLoss(having(), refusing("socket"), having(), 8)).toMatchObject(appointed("m2"));
+  });
+
+  test.each([
+    ["operator", 7, true],
+    ["operator", 6, false],
+    [BY_PREFERRED_ZONE, 7, false],
+  ])("takes over at a time from outside the cohort only for an operator: %s, level %d", (by, featureLevel, begins) => {
+    const state = clusterState({ featureLevel, reign: reign({ cohort: cohort(1, "m3") }) });
+    const view = clusterView(state, {
+      m1: { postgres: primary(1, ["m3"]), more: having() },
+      m2: { postgres: standby(), more: having("library") },
+      m3: { postgres: standby(), more: having() },
+    });
+    const scheduledSwitchover = { id: "s", primaryId: id("m1"), targetId: id("m2"), dueAtMs: view.nowWallMs, by, atMs: 0 };
+    expect(decideSchedule({ ...view, state: { ...state, scheduledSwitchover } }, hold("steady"))).toMatchObject(
+      begins ? { change: { kind: "begin-switchover", isOutside: true } } : { reason: "switchover-due" },
+    );
   });
 
   test("leaves the synchronous standbys while another one is there", () => {
