@@ -2,7 +2,7 @@
 import type { Member } from "../../cluster/member.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
-import { runningDataMembers } from "../cluster-view.ts";
+import { stayingDataMembers } from "../cluster-view.ts";
 
 /** The phase of an adoption from the promotion to the first clone. */
 export const ONLY_COPY = "cloning";
@@ -23,7 +23,8 @@ export function endAdoption(
     propose({ kind: "finish-operation", operationId, status, message }, "operation-done");
   if (reign.tookOverAt?.isRestored !== true)
     return end("failed", "an operator has given up the restored data");
-  const others = runningDataMembers(state).filter(({ id }) => id !== reign.primaryId);
+  // A member that an operator has stopped is still to have a copy.
+  const others = stayingDataMembers(state).filter(({ id }) => id !== reign.primaryId);
   if (others.length === 0)
     return end("succeeded", "it is primary with the restored data, and no other member is to have a copy");
   const second = others.find(streams);

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { highestTimeline, timelinesToSkip } from "../../../../src/cluster/backup/histories.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
+import type { Member } from "../../../../src/cluster/member.ts";
 import type { ClusterState, Operation, Reign } from "../../../../src/cluster/state.ts";
 import { endAdoption, ONLY_COPY } from "../../../../src/decision/backup/end-adoption.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
@@ -109,6 +110,13 @@ describe("an adoption", () => {
     expect(endAdoption({ ...restored(), members: [member("m3")] }, operation, () => false)).toMatchObject({
       change: { status: "succeeded" },
     });
+  });
+
+  test("waits for members that an operator has stopped", () => {
+    const state = restored();
+    const stopped = { by: "operator", atMs: 0 } as NonNullable<Member["stopped"]>;
+    const members = state.members.map((each) => (each.name === "m3" ? each : { ...each, stopped }));
+    expect(endAdoption({ ...state, members }, operation, () => false)).toBeNull();
   });
 
   test("fails if its data is given up", () => {
