@@ -82,6 +82,12 @@ export function takenAtAppointment(state: ClusterState, at: Position | null): Pi
   return state.featureLevel >= 7 && at !== null && takenTimeline > at.timeline ? { takenTimeline } : {};
 }
 
+/** For a reign that loses `appointedAt`: `highestTimeline` still counts its promotion, which nobody has recorded. */
+export function takenWithoutPosition({ featureLevel }: ClusterState, { lineage, appointedAt, takenTimeline }: Reign): Pick<Reign, "takenTimeline"> {
+  if (featureLevel < 7 || lineage !== null || appointedAt === null) return {};
+  return { takenTimeline: Math.max(appointedAt.timeline, takenTimeline ?? 0) as TimelineId };
+}
+
 /** The archive gets a file for a skipped number only from a primary that archives alone, and can ask it first (`agent/backup/timeline-gaps.ts`). */
 function mayLeaveGap({ spec }: ClusterState): boolean {
   const mode = spec.postgres?.parameters?.cluster?.["archive_mode"]?.toLowerCase() ?? "off";

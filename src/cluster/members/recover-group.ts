@@ -15,6 +15,7 @@
 
 import type { ClusterId, Epoch, MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { takenWithoutPosition } from "../backup/histories.ts";
 import type { Change, Command } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, logOperation } from "../history/operations.ts";
@@ -102,7 +103,7 @@ export function recoverGroup(
     ...(alone.restart == null ? {} : { restart: null }),
     ...(alone.upgrade == null && alone.wayBack == null ? {} : { upgrade: null, wayBack: null }),
     initialization: keepInitialization(state, survivor.id),
-    reign: state.reign === null ? null : recoverReign(endangered(state, state.reign), command, change),
+    reign: state.reign === null ? null : recoverReign(state, endangered(state, state.reign), command, change),
     epochFloor,
     ...(state.link == null ? {} : { link: recoverLink(state, state.link, change) }),
   };
@@ -134,7 +135,7 @@ function endangered({ switchover, link }: ClusterState, reign: Reign): Reign {
     : { ...reign, isAbandoned: true };
 }
 
-function recoverReign(reign: Reign, command: Command, change: ChangeOf<"recover-group">): Reign {
+function recoverReign(state: ClusterState, reign: Reign, command: Command, change: ChangeOf<"recover-group">): Reign {
   const { memberId: survivorId, makePrimary, epoch } = change;
   const { isAbandoned, knownEpoch: _knownEpoch, ...known } = reign;
   const isPrimary = reign.primaryId === survivorId && reign.fence === null && isAbandoned !== true;
@@ -152,7 +153,7 @@ function recoverReign(reign: Reign, command: Command, change: ChangeOf<"recover-
   }
   const below = { epoch: (epoch - 1) as Epoch };
   // Its data may be of any time, so where the state saw an epoch begin says nothing about it.
-  if (makePrimary) return { ...ending, ...below, appointedAt: null };
+  if (makePrimary) return { ...ending, ...below, ...takenWithoutPosition(state, ending), appointedAt: null };
   if (isPrimary) return { ...ending, ...below, knownEpoch: reign.epoch };
   // A recovery that is repeated takes nothing back.
   return endsFor(reign, survivorId) ? { ...reign, ...below } : { ...known, ...below, isAbandoned: true };

@@ -145,6 +145,16 @@ describe("timeline numbers (F19)", () => {
     expect(reignOf(next).takenTimeline).toBe(timeline(taken));
   });
 
+  test.each([
+    [7, 10],
+    [6, 1],
+  ])("outlast a recovery of the group, at level %d", (featureLevel, highest) => {
+    const state = restored(featureLevel);
+    const { clusterId } = state;
+    const recovery: Change = { kind: "recover-group", clusterId, memberId: id("m2"), makePrimary: true, epoch: epoch(5_000) };
+    expect(highestTimeline(changed(state, recovery))).toBe(timeline(highest));
+  });
+
   test("and the point of a restore are not recorded below level 7", () => {
     const next = reignOf(changed(restored(6), fence(2), appoint("m2", 2, 1, 1)));
     expect([next.takenTimeline, next.tookOverAt]).toEqual([undefined, undefined]);
