@@ -1,6 +1,7 @@
 import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
 import { BEFORE_SWITCHOVER } from "../../cluster/failover/calls.ts";
+import { isSpare } from "../../cluster/failover/spare.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { memberName, type Reign } from "../../cluster/state.ts";
 import { type ClusterSnapshot, namedMember, requireReign, statusOf } from "../http/cluster-snapshot.ts";
@@ -18,7 +19,6 @@ import {
   SwitchoverRequestSchema,
 } from "../status/cluster-documents.ts";
 import { describeScheduled } from "../status/describe-cluster.ts";
-import { isSpare } from "../../cluster/failover/spare.ts";
 import { awaitTarget, neverTarget, unsuitable } from "./switchover-target.ts";
 
 /** Switchovers, now or scheduled. */

@@ -83,7 +83,10 @@ export function takenAtAppointment(state: ClusterState, at: Position | null): Pi
 }
 
 /** For a reign that loses `appointedAt`: `highestTimeline` still counts its promotion, which nobody has recorded. */
-export function takenWithoutPosition({ featureLevel }: ClusterState, { lineage, appointedAt, takenTimeline }: Reign): Pick<Reign, "takenTimeline"> {
+export function takenWithoutPosition(
+  { featureLevel }: ClusterState,
+  { lineage, appointedAt, takenTimeline }: Reign,
+): Pick<Reign, "takenTimeline"> {
   if (featureLevel < 7 || lineage !== null || appointedAt === null) return {};
   return { takenTimeline: Math.max(appointedAt.timeline, takenTimeline ?? 0) as TimelineId };
 }

@@ -8,7 +8,11 @@ import { whyOutside } from "./outside-cohort.ts";
 const OUTSIDER_LEVEL = 7;
 
 /** Whether the member acknowledges no commits only because it is unfit. An operator who names it overrides that. */
-export function isSpare(hosts: Hosts & { readonly state: ClusterState }, reign: Reign, id: MemberId): boolean {
+export function isSpare(
+  hosts: Hosts & { readonly state: ClusterState },
+  reign: Reign,
+  id: MemberId,
+): boolean {
   const { state } = hosts;
   const member = memberById(state, id);
   if (member === undefined || state.featureLevel < OUTSIDER_LEVEL || isInCohort(reign, id)) return false;

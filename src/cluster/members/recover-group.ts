@@ -135,7 +135,12 @@ function endangered({ switchover, link }: ClusterState, reign: Reign): Reign {
     : { ...reign, isAbandoned: true };
 }
 
-function recoverReign(state: ClusterState, reign: Reign, command: Command, change: ChangeOf<"recover-group">): Reign {
+function recoverReign(
+  state: ClusterState,
+  reign: Reign,
+  command: Command,
+  change: ChangeOf<"recover-group">,
+): Reign {
   const { memberId: survivorId, makePrimary, epoch } = change;
   const { isAbandoned, knownEpoch: _knownEpoch, ...known } = reign;
   const isPrimary = reign.primaryId === survivorId && reign.fence === null && isAbandoned !== true;

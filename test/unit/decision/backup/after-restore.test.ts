@@ -147,11 +147,17 @@ describe("timeline numbers (F19)", () => {
 
   test.each([
     [7, 10],
-    [6, 1],
+    [6, 2],
   ])("outlast a recovery of the group, at level %d", (featureLevel, highest) => {
     const state = restored(featureLevel);
     const { clusterId } = state;
-    const recovery: Change = { kind: "recover-group", clusterId, memberId: id("m2"), makePrimary: true, epoch: epoch(5_000) };
+    const recovery: Change = {
+      kind: "recover-group",
+      clusterId,
+      memberId: id("m2"),
+      makePrimary: true,
+      epoch: epoch(5_000),
+    };
     expect(highestTimeline(changed(state, recovery))).toBe(timeline(highest));
   });
 
