@@ -336,6 +336,7 @@ export class MemberLoop {
       lease: status.lease ?? null,
       ...this.#silence.note(status, beganAtMs, nowMs),
       isBeingStarted: this.#running?.plan.actions.some(({ kind }) => kind === "start") === true,
+      waitsForDisk: status.postgres.kind === "unknown" && status.disks.length > 0,
       isDiskFull: status.disks.some(({ isFull }) => isFull),
       lacksWalRoom: status.lacksWalRoom === true,
       lacksLimits: lacksLimits(status, this.#checks?.told.limits),

@@ -71,6 +71,7 @@ import { decideOldSlots } from "./site/left-by-reign.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./takeover/decide-existing.ts";
 
 type StartingStatus = Extract<PostgresStatus, { kind: "starting" }>;
+type UnknownStatus = Extract<PostgresStatus, { kind: "unknown" }>;
 
 export function decideMember(given: MemberView): Plan {
   const view = asFollower(given);
@@ -81,7 +82,8 @@ export function decideMember(given: MemberView): Plan {
 function decideServer(view: MemberView): Plan {
   const { state, postgres } = view;
   if (postgres.kind === "witness") return wait("witness");
-  if (postgres.kind === "unknown") return wait("supervisor-unreachable", postgres.detail);
+  if (postgres.kind === "unknown")
+    return decideStalled(view, postgres) ?? wait("supervisor-unreachable", postgres.detail);
   if (state.initialization === null) return wait("not-initialized");
   // A host that has just joined reads the log from its beginning. Until its own entry it does not know its settings, such as a delay.
   if (![...state.members, ...(state.removed ?? [])].some(({ id }) => id === view.selfId))
@@ -123,6 +125,17 @@ function decideServer(view: MemberView): Plan {
     default:
       return unreachable(postgres);
   }
+}
+
+/**
+ * A supervisor that waits for a disk can still stop PostgreSQL. With its WAL on another disk, a primary whose reign is over would go on
+ * acknowledging commits until its lease ends. The stop is immediate, since a checkpoint needs that disk.
+ */
+function decideStalled(view: MemberView, postgres: UnknownStatus): Plan | null {
+  const { reign } = view.state;
+  if (view.waitsForDisk !== true || reign === null || reign.epoch < view.promises.walEpoch) return null;
+  const isOver = reign.primaryId === view.selfId ? reign.fence !== null : postgres.bySql?.kind === "primary";
+  return isOver ? { ...act("superseded", { kind: "stop", mode: "immediate" }), detail: postgres.detail } : null;
 }
 
 const PROMISES_LEFT_BEHIND =
@@ -175,9 +188,12 @@ function endOfReign(reign: Reign): Action {
  * receive, so that less is lost.
  */
 function mayStillReceive({ primary, fenceKnownMs, postgres }: MemberView, reign: Reign): boolean {
-  if (!isLeasedReign(reign) || primary === null || !primary.isConnected) return false;
-  const { promises, postgres: theirs } = primary.status;
-  const isEnding = promises.pledgedEpoch < reign.epoch && theirs.kind === "primary";
+  if (!isLeasedReign(reign) || primary === null) return false;
+  const { promises, postgres: theirs, disks = [] } = primary.status;
+  // Its member stops it also if the disk has silenced Raft there.
+  const waitsForDisk = theirs.kind === "unknown" && disks.length > 0;
+  const mayWrite = waitsForDisk || (primary.isConnected && theirs.kind === "primary");
+  const isEnding = promises.pledgedEpoch < reign.epoch && mayWrite;
   const isReceiving = postgres.kind === "standby" && postgres.walReceiver !== null;
   return isEnding && isReceiving && (fenceKnownMs ?? 0) < 2 * DRAIN_MS_MAX;
 }

@@ -79,6 +79,8 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly unwitnessedMs?: number | null;
   /** The sessions that began before the present settings were ended. Absent: not that it is known. */
   readonly hasLetGo?: boolean;
+  /** The supervisor refuses looks, because a disk is stalled. Absent: it does not. */
+  readonly waitsForDisk?: boolean;
   /** The disk of PostgreSQL's data is full. */
   readonly isDiskFull: boolean;
   /** There is no space for another WAL segment, which a standby may need to receive more. Absent: there is. */

@@ -1,7 +1,8 @@
 /**
  * A volume that hangs may hold the Raft log as well as the primary's data. The member cannot tell anybody of the disk then, and the leader
  * replaces no silent primary from which a standby still streams. So the member has those streams ended. That costs nothing if the disk
- * comes back first: standbys connect again by themselves.
+ * comes back first: standbys connect again by themselves. A primary that acknowledges commits alone is stopped instead, since all that it
+ * acknowledged without its standbys would be lost.
  */
 import type { SupervisorPort } from "../../agent/ports.ts";
 import type { Clock } from "../../base/clock.ts";
@@ -10,6 +11,8 @@ import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
+import { isLeasedReign } from "../../decision/failover/quorum.ts";
+import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 
 export interface StrandedWatchOptions {
   readonly consensus: Pick<Consensus, "state" | "readEvents">;
@@ -22,12 +25,16 @@ export interface StrandedWatchOptions {
 /** A standby may connect again. */
 const AGAIN_MS = 1_000;
 const REQUEST_DEADLINE_MS = 2_000;
+const STOP: SupervisorRequest = { kind: "stop", mode: "immediate", deadlineMs: 2_000 };
+/** A stop is answered only when the disk is back. */
+const STOP_DEADLINE_MS = 60_000;
 
 export class StrandedWatch {
   readonly #options: StrandedWatchOptions;
   /** Since when the Raft worker owes an answer. It is asked only while the disk is stalled. */
   #askedAtMs: number | null = null;
   #endedAtMs = Number.NEGATIVE_INFINITY;
+  #isAsking = false;
 
   constructor(options: StrandedWatchOptions) {
     this.#options = options;
@@ -54,15 +61,25 @@ export class StrandedWatch {
           this.#askedAtMs = null;
         });
     }
-    if (!this.isStranded || clock.nowMs() - this.#endedAtMs < AGAIN_MS) return;
+    if (!this.isStranded || this.#isAsking || clock.nowMs() - this.#endedAtMs < AGAIN_MS) return;
     this.#endedAtMs = clock.nowMs();
+    this.#isAsking = true;
+    const { reign } = consensus.state;
     // Before the log, which may be on that volume, too.
-    supervisor
-      .request({ kind: "end-streams" }, REQUEST_DEADLINE_MS)
-      .then(
-        () => log.warn("member.stranded", { why: "the disk of the data and the Raft log hangs" }),
-        failed,
-      );
+    const asked =
+      reign !== null && isLeasedReign(reign)
+        ? supervisor.request(STOP, STOP_DEADLINE_MS)
+        : supervisor.request({ kind: "end-streams" }, REQUEST_DEADLINE_MS);
+    asked
+      .then((response) => {
+        // The front has done it, and answers with the disks as it does a look.
+        if (response.ok || response.disks !== undefined)
+          log.warn("member.stranded", { why: "the disk of the data and the Raft log hangs" });
+        else failed(response.message);
+      }, failed)
+      .finally(() => {
+        this.#isAsking = false;
+      });
   }
 
   #isDueForFailover(): boolean {

@@ -111,6 +111,13 @@ export class ServerGuard {
       await clock.sleep(fastMs);
     }
     signalProcess(server, "SIGQUIT");
+    // The postmaster writes to its log before it passes the signal on. The senders are last, so that no commit is acknowledged after them.
+    const senders: StartedProcess[] = [];
+    for (const child of childrenOf(server)) {
+      if (processTitle(child.pid)?.includes(": walsender ")) senders.push(child);
+      else signalProcess(child, "SIGQUIT");
+    }
+    for (const sender of senders) signalProcess(sender, "SIGQUIT");
     await clock.sleep(immediateMs);
     if (!isSameProcess(server.pid, server.startTicks)) return;
     // A postmaster that waits for its disk passes no signal on, and does not die, so its children go on serving. It may fork until it is hit.

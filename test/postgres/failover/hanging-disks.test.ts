@@ -89,6 +89,23 @@ describe.skipIf(refusal !== null)(`a disk that hangs${refusal === null ? "" : ` 
     expect(await stopped).toMatchObject({ postmaster: null });
   });
 
+  test("frozen: a stop reaches the sessions of a postmaster that passes no signal on", async () => {
+    await running();
+    const [pid, postmaster] = [await session(), await m1.postmasterPid()];
+    let stopped: Promise<unknown> = Promise.resolve();
+    await frozen(async () => {
+      process.kill(postmaster, "SIGSTOP");
+      try {
+        stopped = m1.ask({ kind: "stop", mode: "immediate", deadlineMs: 600_000 });
+        // Its last words may wait for the disk.
+        await until("the session is over", async () => (processState(pid) === "running" ? null : true));
+      } finally {
+        process.kill(postmaster, "SIGCONT");
+      }
+    });
+    await stopped;
+  });
+
   test("frozen: the end of PostgreSQL is told, once", async () => {
     await running();
     const pid = await m1.postmasterPid();

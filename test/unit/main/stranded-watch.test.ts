@@ -38,6 +38,12 @@ test("a primary whose disk also stops its Raft worker has its streams ended, unt
   expect(await played({})).toEqual({ asked: ["end-streams"], during: true, after: false });
 });
 
+test("one that acknowledges commits alone is stopped, and keeps its streams until then", async () => {
+  const state = stateOf() as ClusterState;
+  const reign = state.reign && { ...state.reign, cohort: { ...state.reign.cohort, isLeased: true } };
+  expect((await played({ state: { ...state, reign } as ClusterState })).asked).toEqual(["stop"]);
+});
+
 test.each([
   ["the others hear of the disk", { isStuck: false }],
   ["the disk is only slow", { pendingMs: 500 }],
