@@ -94,6 +94,11 @@ export async function runProgram(run: ProgramRun): Promise<Result<ProgramOutput,
     const said = (stderr.trim() || stdout.trim()).slice(-TOLD_CHARACTERS);
     const code = child.signalCode === null ? { exitCode } : {};
     return err({ message: `${file} ended with ${ended}: ${said}`, stderr, wasCancelled: false, ...code });
+  } catch (error) {
+    // Nobody reads its output any more.
+    cancel();
+    const message = `${file} could not be followed to its end: ${describe(error)}`;
+    return err({ message, stderr: "", wasCancelled: run.signal?.aborted === true });
   } finally {
     run.signal?.removeEventListener("abort", cancel);
   }

@@ -349,7 +349,10 @@ export class LocalData {
       ? kept
       : { key, read: readControlData(installation.binDirectory, this.#paths.dataDirectory) };
     this.#control = control;
-    const read = await control.read;
+    const read = await control.read.catch((error: unknown) => {
+      if (this.#control === control) this.#control = null;
+      throw error;
+    });
     // If the file has changed meanwhile, it is read again next time.
     const isOutdated = !read.ok || (!isCurrent && this.#controlKey() !== key);
     if (isOutdated && this.#control === control) this.#control = null;

@@ -35,6 +35,8 @@ const LOCK_NB = 4;
 const SYS_PIDFD_OPEN = 434;
 const POLLIN = 1;
 const WNOHANG = 1;
+/** `__WNOTHREAD` of waitpid(2): not the children of other threads. */
+const WNOTHREAD = 0x2000_0000;
 const CLOCK_BOOTTIME = 7;
 
 const libc = load();
@@ -113,9 +115,9 @@ export function ioctlInteger(fileDescriptor: number, request: number, value: num
   return isDone ? (ioctlValue[0] ?? null) : null;
 }
 
-/** Takes note of the end of a child, so that its entry in the process table goes. False: it still runs, or is no child. */
+/** Takes note of the end of a child, so that its entry in the process table goes. False: it still runs, or is no child of this thread. */
 export function buryChild(pid: number): boolean {
-  return libc.symbols.waitpid(pid, null, WNOHANG) === pid;
+  return libc.symbols.waitpid(pid, null, WNOHANG | WNOTHREAD) === pid;
 }
 
 const AF_UNIX = 1;

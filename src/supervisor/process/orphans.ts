@@ -2,7 +2,9 @@
  * The first process of a container inherits all its orphans, for example the children of a killed postmaster. No other process reaps
  * them, and each keeps its place in the process table until then.
  *
- * Bun notices the end of its own children within milliseconds. So a process that is dead at two looks in a row is an orphan.
+ * The kernel gives orphans to the main thread, where this must run, and only that thread's children are reaped: another thread may wait for
+ * a disk, and still needs the exit codes of its own. Bun notices the end of the main thread's children within milliseconds. So one that is dead
+ * at two looks in a row is an orphan.
  */
 import type { Log } from "../../base/log.ts";
 import { buryChild } from "./libc.ts";

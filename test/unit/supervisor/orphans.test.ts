@@ -38,3 +38,29 @@ test("children of Bun are left to Bun, so that their exit codes are not lost", a
   expect(await child.exited).toBe(7);
   expect(undertaker.look()).not.toContain(child.pid);
 });
+
+test("so are those of a thread that stands still", async () => {
+  const source = `self.onmessage = async ({ data }) => {
+    const child = Bun.spawn(["sh", "-c", "sleep 0.1; exit 7"]);
+    postMessage(child.pid);
+    Atomics.wait(data, 0, 0);
+    postMessage(await child.exited.catch(String));
+  };`;
+  const worker = new Worker(URL.createObjectURL(new Blob([source])));
+  const told: number[] = [];
+  worker.onmessage = ({ data }: MessageEvent<number>) => void told.push(data);
+  const gate = new Int32Array(new SharedArrayBuffer(4));
+  worker.postMessage(gate);
+  try {
+    await untilTrue("its child is dead", () => zombiesOf(process.pid).includes(told[0] ?? 0));
+    const undertaker = new OrphanUndertaker(process.pid, silent);
+    undertaker.look();
+    undertaker.look();
+  } finally {
+    Atomics.store(gate, 0, 1);
+    Atomics.notify(gate, 0);
+  }
+  await untilTrue("the thread has gone on", () => told.length === 2);
+  worker.terminate();
+  expect(told[1]).toBe(7);
+});
