@@ -60,6 +60,8 @@ export class SupervisorLink implements SupervisorPort {
   readonly #options: SupervisorLinkOptions;
   readonly #listeners = new Set<(event: SupervisorEvent) => void>();
   #client: SupervisorClient | null = null;
+  /** A connection on which the supervisor has not taken the certificates yet. That needs its disk. */
+  #unready: SupervisorClient | null = null;
   #installed: MemberTls | null = null;
   #own: OwnTls = {};
   #takenOwn = "{}";
@@ -81,7 +83,8 @@ export class SupervisorLink implements SupervisorPort {
 
   async request(request: SupervisorRequest, deadlineMs: number): Promise<SupervisorResponse> {
     if (request.kind === "look") this.#stalledDisks = [];
-    const client = this.#client ?? (await this.#connected());
+    const needsNoDisk = request.kind === "stop" || request.kind === "end-streams";
+    const client = this.#client ?? (needsNoDisk ? this.#unready : null) ?? (await this.#connected());
     // It would take the server for a member.
     if (!this.#knowsSites && isAboutOutside(request))
       return { ok: false, code: "unavailable", message: KNOWS_NO_SITES };
@@ -172,6 +175,8 @@ export class SupervisorLink implements SupervisorPort {
   close(): void {
     this.#client?.close();
     this.#client = null;
+    this.#unready?.close();
+    this.#unready = null;
   }
 
   #connected(): Promise<SupervisorClient> {
@@ -181,7 +186,7 @@ export class SupervisorLink implements SupervisorPort {
     return this.#connecting;
   }
 
-  async #connect(): Promise<SupervisorClient> {
+  async #open(): Promise<SupervisorClient> {
     const { log, socketPath } = this.#options;
     const client = await this.#findOrStart();
     client.onEvent((event) => {
@@ -190,7 +195,21 @@ export class SupervisorLink implements SupervisorPort {
     client.onDisconnect(() => {
       log.warn("supervisor.lost", { socketPath });
       this.#client = null;
+      this.#unready = null;
     });
+    return client;
+  }
+
+  async #connect(): Promise<SupervisorClient> {
+    const { log, socketPath } = this.#options;
+    const client = this.#unready ?? (await this.#open());
+    this.#unready = client;
+    // Only a look is answered while a disk hangs, and the failover depends on what it says.
+    const seen = await client.request({ kind: "look" }, CERTIFICATES_DEADLINE_MS);
+    if (!seen.ok && seen.disks !== undefined) {
+      this.#stalledDisks = seen.disks;
+      throw new Error(seen.message);
+    }
     const installed = await this.#install(client);
     this.#knowsSites = installed.look.knowsSites === true;
     await this.#sayHello(client);
@@ -198,7 +217,9 @@ export class SupervisorLink implements SupervisorPort {
     this.#takenOwn = "{}";
     const own = await this.#installOwn(client);
     if (!own.ok) log.warn("certificate.not-taken", { by: "PostgreSQL", why: own.error });
+    if (!client.isConnected) throw new Error("the connection to the supervisor ended");
     this.#client = client;
+    this.#unready = null;
     log.info("supervisor.connected", { socketPath, postgresVersion: installed.look.postgresVersion });
     return client;
   }
