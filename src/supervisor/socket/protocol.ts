@@ -77,7 +77,7 @@ export type SupervisorRequest =
    * their rules.
    */
   | { readonly kind: "guard-break-glass"; readonly grants: readonly GuardedGrant[] }
-  /** Ends the WAL senders, also while a disk hangs. It is answered like a look. Releases before 0.5.0 refuse it. */
+  /** Ends the streams to members, also while a disk hangs. It is answered like a look. Releases before 0.5.0 refuse it. */
   | { readonly kind: "end-streams" }
   /** Where this supervisor answers load balancers, for a member that is about to listen there: the answer has `sharedPorts`. */
   | { readonly kind: "list-shared-ports" }
