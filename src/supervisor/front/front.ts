@@ -64,6 +64,7 @@ export class Front {
       clock,
       hostTime: hostTime(),
       log,
+      isDiskStalled: () => this.#stalledDisk !== undefined,
       onUntoldEnd: () => this.#tellOfEnd(),
     });
     this.health = new HealthResponder({

@@ -16,6 +16,7 @@ export interface ServerGuardOptions {
   readonly clock: Clock;
   readonly hostTime: HostTime;
   readonly log: Log;
+  readonly isDiskStalled: () => boolean;
   /** PostgreSQL has ended, and the disk thread has not said so. Called again and again, until it has or this returns true. */
   readonly onUntoldEnd: () => boolean;
 }
@@ -117,13 +118,7 @@ export class ServerGuard {
       await clock.sleep(fastMs);
     }
     signalProcess(server, "SIGQUIT");
-    // The postmaster writes to its log before it passes the signal on. The senders are last, so that no commit is acknowledged after them.
-    const senders: StartedProcess[] = [];
-    for (const child of childrenOf(server)) {
-      if (processTitle(child.pid)?.includes(": walsender ")) senders.push(child);
-      else signalProcess(child, "SIGQUIT");
-    }
-    for (const sender of senders) signalProcess(sender, "SIGQUIT");
+    if (this.#options.isDiskStalled()) killChildren(server);
     await clock.sleep(immediateMs);
     if (!isSameProcess(server.pid, server.startTicks)) return;
     // A postmaster that waits for its disk passes no signal on, and does not die, so its children go on serving. It may fork until it is hit.
@@ -132,4 +127,17 @@ export class ServerGuard {
     for (const each of childrenOf(server)) killProcess(each);
     log.warn("supervisor.stop.killed-all", { pid: server.pid, children: children.length });
   }
+}
+
+/**
+ * The postmaster writes to its log before it passes a signal on. So does a child that gets SIGQUIT from anybody else, and nothing ends one
+ * that waits there. The senders are last, so that no commit is acknowledged after them.
+ */
+function killChildren(server: StartedProcess): void {
+  const senders: StartedProcess[] = [];
+  for (const child of childrenOf(server)) {
+    if (processTitle(child.pid)?.includes(": walsender ")) senders.push(child);
+    else killProcess(child);
+  }
+  for (const sender of senders) killProcess(sender);
 }

@@ -97,8 +97,7 @@ describe.skipIf(refusal !== null)(`a disk that hangs${refusal === null ? "" : ` 
       process.kill(postmaster, "SIGSTOP");
       try {
         stopped = m1.ask({ kind: "stop", mode: "immediate", deadlineMs: 600_000 });
-        // Its last words may wait for the disk.
-        await until("the session is over", async () => (processState(pid) === "running" ? null : true));
+        await hasEnded(pid);
       } finally {
         process.kill(postmaster, "SIGCONT");
       }
