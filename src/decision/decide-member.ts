@@ -135,7 +135,9 @@ function decideStalled(view: MemberView, postgres: UnknownStatus): Plan | null {
   const { reign } = view.state;
   if (view.waitsForDisk !== true || reign === null || reign.epoch < view.promises.walEpoch) return null;
   const isOver = reign.primaryId === view.selfId ? reign.fence !== null : postgres.bySql?.kind === "primary";
-  return isOver ? { ...act("superseded", { kind: "stop", mode: "immediate" }), detail: postgres.detail } : null;
+  return isOver
+    ? { ...act("superseded", { kind: "stop", mode: "immediate" }), detail: postgres.detail }
+    : null;
 }
 
 const PROMISES_LEFT_BEHIND =
