@@ -1,7 +1,7 @@
 /**
  * A volume that hangs may hold the Raft log as well as the primary's data. The member cannot tell anybody of the disk then, and the leader
- * replaces no silent primary from which a standby still streams. So the member has those streams ended. That costs nothing if the disk
- * comes back first: standbys connect again by themselves. A primary that acknowledges commits alone is stopped instead, since all that it
+ * replaces no silent primary from which a standby still streams. So after a while the member has those streams ended, which
+ * leads to a failover. A primary that acknowledges commits alone is stopped instead, since all that it
  * acknowledged without its standbys would be lost.
  */
 import type { SupervisorPort } from "../../agent/ports.ts";
@@ -22,6 +22,8 @@ export interface StrandedWatchOptions {
   readonly log: Log;
 }
 
+/** Nothing is heard of the others meanwhile. Their storage may be stalled as well, and a failover would then only end sessions. */
+const SHARED_STALL_MS_MAX = 15_000;
 /** A standby may connect again. */
 const AGAIN_MS = 1_000;
 const REQUEST_DEADLINE_MS = 2_000;
@@ -44,7 +46,11 @@ export class StrandedWatch {
   get isStranded(): boolean {
     const { consensus, clock } = this.#options;
     if (this.#askedAtMs === null || !this.#isDueForFailover()) return false;
-    return clock.nowMs() - this.#askedAtMs >= consensus.state.spec.timing.suspectMs;
+    const { reign, spec } = consensus.state;
+    // No lease is renewed meanwhile, so waiting would not keep that primary.
+    const isLeased = reign !== null && isLeasedReign(reign);
+    const patienceMs = Math.max(spec.timing.suspectMs, isLeased ? 0 : SHARED_STALL_MS_MAX);
+    return clock.nowMs() - this.#askedAtMs >= patienceMs;
   }
 
   /** Call it with each new status. */

@@ -7,7 +7,13 @@ const DISK = { place: "data", lastSyncMs: 1, freeBytes: 1, totalBytes: 2, isFull
 const ignore = () => undefined;
 
 /** What a member does in a minute of a stalled disk, and after the Raft worker has answered. */
-async function played({ id = M1, pendingMs = 600_000, isStuck = true, state = stateOf() as ClusterState }) {
+async function played({
+  forMs = 60_000,
+  id = M1,
+  pendingMs = 600_000,
+  isStuck = true,
+  state = stateOf() as ClusterState,
+}) {
   let nowMs = 0;
   const asked: string[] = [];
   const thawed = Promise.withResolvers<[]>();
@@ -24,7 +30,7 @@ async function played({ id = M1, pendingMs = 600_000, isStuck = true, state = st
     clock: { nowMs: () => nowMs, wallMs: () => 0, sleep: () => Promise.resolve() },
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
   });
-  for (; nowMs < 60_000; nowMs += 10_000) {
+  for (; nowMs < forMs; nowMs += 10_000) {
     watch.consider();
     await Bun.sleep(0);
   }
@@ -47,6 +53,7 @@ test("one that acknowledges commits alone is stopped, and keeps its streams unti
 test.each([
   ["the others hear of the disk", { isStuck: false }],
   ["the disk is only slow", { pendingMs: 500 }],
+  ["the storage of all may be stalled, for ten seconds", { forMs: 10_000 }],
   ["it is a standby", { id: M2 }],
   ["failovers are paused", { state: { ...stateOf(), pauses: [{}] } as unknown as ClusterState }],
 ])("no stream is ended if %s", async (_why, change) => {
