@@ -58,6 +58,8 @@ export interface InheritedFile {
   readonly wal: string;
   /** PostgreSQL's archiver is to take it. */
   readonly isOffered: boolean;
+  /** `lastWal` is of a timeline that was given up, and says nothing of this file. Absent: the order of their names decides. */
+  readonly isDoubted?: true;
 }
 
 /** What a supervisor knows of the archive. */

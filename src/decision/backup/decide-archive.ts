@@ -50,10 +50,10 @@ export function decideArchive(view: ArchiveView): readonly ArchiveStep[] {
   return view.files.flatMap((file) => stepFor(file, view) ?? []);
 }
 
-function stepFor({ wal, isOffered }: InheritedFile, view: ArchiveView): ArchiveStep | null {
+function stepFor({ wal, isOffered, isDoubted }: InheritedFile, view: ArchiveView): ArchiveStep | null {
   const { archiver, canAsk, nowMs, lastWal } = view;
   // A member that was primary before still has marks of files that its successor archived.
-  if (isUpTo(wal, lastWal))
+  if (isDoubted !== true && isUpTo(wal, lastWal))
     return { wal, what: "count-as-archived", why: "the archive has all WAL up to it" };
   const trial = view.trials.get(wal) ?? { refusals: 0 };
   const isRefused =

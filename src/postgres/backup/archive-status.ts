@@ -9,6 +9,7 @@
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
+import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import { touchDataFile } from "../data-files.ts";
@@ -47,6 +48,18 @@ export function unarchivedAmong(names: readonly string[], history: ArchivedHisto
       return !isLeftBefore && (lastWal === null || name > lastWal);
     })
     .sort();
+}
+
+/**
+ * The files in `names` of which `lastWal` says nothing, whatever their names, because its timeline is not of this history. It vouches only for
+ * WAL before the two histories part, and nothing here says where that is. So these are all files of this history.
+ */
+export function doubtedAmong(names: readonly string[], history: ArchivedHistory): readonly string[] {
+  const { lastWal, timeline, ancestors } = history;
+  if (lastWal === null) return [];
+  const last = timelineOfWal(lastWal);
+  const isOfHistory = last === timeline || ancestors.some((ancestor) => ancestor.timeline === last);
+  return isOfHistory ? [] : unarchivedAmong(names, { ...history, lastWal: null });
 }
 
 /**

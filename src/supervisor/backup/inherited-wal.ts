@@ -17,6 +17,7 @@ import {
 import { writeDurably, writeWhole } from "../../disk/durable-file.ts";
 import {
   type ArchivedHistory,
+  doubtedAmong,
   firstAfterGap,
   readArchiveMarks,
   setArchiveMark,
@@ -141,11 +142,22 @@ export class InheritedWal {
     const waiting = [...marks].flatMap(([name, mark]) =>
       mark === "ready" && WAL_FILE.test(name) ? name : [],
     );
-    const lacking = unarchivedAmong(readdirSync(this.#walDirectory), history);
-    return [...new Set([...waiting, ...lacking])]
+    const names = readdirSync(this.#walDirectory);
+    const lacking = unarchivedAmong(names, history);
+    // A copy has its history files without marks, so only one that waits is a sign that the archive lacks it.
+    const doubted = new Set(
+      doubtedAmong(names, history).filter(
+        (name) => !name.endsWith(".history") || marks.get(name) === "ready",
+      ),
+    );
+    return [...new Set([...waiting, ...lacking, ...doubted])]
       .filter((name) => !name.startsWith(own) && marks.get(name) !== "done")
       .sort()
-      .map((wal) => ({ wal, isOffered: marks.get(wal) === "ready" }));
+      .map((wal) => ({
+        wal,
+        isOffered: marks.get(wal) === "ready",
+        ...(doubted.has(wal) ? { isDoubted: true } : {}),
+      }));
   }
 
   /** `offered`: PostgreSQL archives it. `kept`: it stays, and nobody archives it now. `archived`: it may be removed. */
