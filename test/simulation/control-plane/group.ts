@@ -126,8 +126,8 @@ export class Group {
       this.agree({ kind: "resume", reason: null }, ASKED);
     if (isHealed && latest.restart?.isPaused === true)
       this.agree({ kind: "steer-restart", operationId: latest.restart.operationId, wish: "resume" }, ASKED);
-    const stopped = isHealed ? latest.members.find((member) => member.stopped !== undefined) : undefined;
-    if (stopped !== undefined) {
+    const stopped = latest.members.find((member) => member.stopped !== undefined);
+    if (isHealed && this.#world.startsStoppedMembers && stopped !== undefined) {
       const operationId = this.#world.newOperationId();
       this.agree({ kind: "start-member", memberId: stopped.id, operationId }, ASKED);
     }

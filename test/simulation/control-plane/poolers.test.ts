@@ -121,8 +121,7 @@ function makePlannedChanges(seed: number, sabotage?: PoolerSabotage): void {
     history.untilPooled();
   }
   const memberId = history.standby.id;
-  // In a healed world somebody starts a stopped member at once.
-  history.world.isHealed = false;
+  history.world.startsStoppedMembers = false;
   succeed((operationId) => ({ kind: "stop-member", memberId, operationId }));
   succeed((operationId) => ({ kind: "start-member", memberId, operationId }));
   history.untilPooled();

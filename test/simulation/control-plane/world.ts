@@ -192,6 +192,8 @@ export class World {
   config: ConfigTarget;
   observer: Observer | null = null;
   isHealed = false;
+  /** In a healed world somebody starts a stopped member at once, unless a test does that itself. */
+  startsStoppedMembers = true;
   /** Hosts that will never come back. */
   readonly lost = new Set<Host>();
   /** Every host with data is lost. */
