@@ -62,6 +62,8 @@ export type SupervisorWork = Exclude<
 >;
 
 const GUARD_TICK_MS = 20;
+/** In a failover a member looks every few milliseconds, and the guard against `pg_ctl` takes several calls to the disk each time. */
+const GUARD_LOOK_MS = 250;
 const LOG_BYTES_MAX = 16 * 1024 * 1024;
 /** How long an immediate stop may take before it becomes a kill, where a pledge waits for it. */
 const PLEDGE_STOP_MS = 2_000;
@@ -100,6 +102,7 @@ export class Supervisor {
   readonly #upgrading: Upgrading;
   readonly #walReach: WalReach;
   readonly #standby: StandbyFiles;
+  #guardLookedAtMs = Number.NEGATIVE_INFINITY;
   readonly #logs: LogRotation;
   readonly #leases: LeaseKeeper;
   readonly #breakGlass: BreakGlassAccess;
@@ -600,7 +603,10 @@ export class Supervisor {
     const isRecovering = lent === null && isStandby(this.#paths.dataDirectory);
     const standby = isRecovering ? await this.#standby.look(asked) : {};
     this.#configuration.tellTolerated();
-    void this.#configuration.guard.look(() => this.#task.work === null);
+    if (stampMs - this.#guardLookedAtMs >= GUARD_LOOK_MS) {
+      this.#guardLookedAtMs = stampMs;
+      void this.#configuration.guard.look(() => this.#task.work === null);
+    }
     const { problem } = this.#starting;
     const { found } = this.#restoring;
     const presence = this.#watch.presence.current;
