@@ -95,6 +95,8 @@ export class ObservationBoard {
       const row = this.#row(status.memberId);
       this.takeStatus(status.memberId, { status, ageMs: statusAgeMs }, nowMs);
       row.heardAtMs = Math.max(row.heardAtMs, nowMs - heardAgeMs);
+      // The leader goes on repeating this status when the member's next process connects.
+      if (!isConnected) row.isPast = true;
       if (row.isConnectedThere !== isConnected) {
         row.isConnectedThere = isConnected;
         this.#version += 1;

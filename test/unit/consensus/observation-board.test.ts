@@ -87,6 +87,18 @@ test("a status from before a broken connection does not count until the member i
   expect(board.version).toBeGreaterThan(version);
 });
 
+test("a status that the leader told of as unreachable does not count when the member connects again", () => {
+  const board = new ObservationBoard(M1);
+  const told = (sequence, isConnected) => [
+    { status: aged(sequence).status, statusAgeMs: 0, heardAgeMs: 0, isConnected },
+  ];
+  board.takeDigest(told(2, false), 100);
+  board.takeDigest(told(2, true), 200);
+  expect(seen(board)).toMatchObject({ isConnected: true, isPast: true });
+  board.takeDigest(told(3, true), 300);
+  expect(seen(board)?.isPast).toBeUndefined();
+});
+
 test("hearing a member again is not a change, and a removed member is forgotten", () => {
   const board = new ObservationBoard(M1);
   board.takeStatus(M2, aged(1), 100);
