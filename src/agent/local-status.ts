@@ -166,8 +166,8 @@ export async function readLocalStatus(
 }
 
 /**
- * A pledged standby's position is read from its WAL files, whether it admits sessions or not: SQL only says where to begin. A supervisor before
- * 0.5.0 reads only what SQL cannot tell, the last whole record of a stream that ended with a page.
+ * A pledged standby's position is read from its WAL files, whether it admits sessions or not: SQL only says where to begin, and leaves nothing
+ * to read if all that was flushed is replayed. A supervisor before 0.5.0 reads only the last whole record of a stream that ended with a page.
  *
  * @returns why not, if the supervisor does not answer and the position is in doubt.
  */
@@ -184,8 +184,8 @@ async function readEnd(
   const { timeline, receivedLsn: lsn, replayedLsn } = postgres;
   const { pledgedEpoch, walEpoch } = supervisor.promises;
   const isPledged = pledgedEpoch >= walEpoch && postgres.late === undefined;
-  const isInDoubt = lsn !== replayedLsn && mayBeInsideRecord(lsn);
-  if (!isPledged && !isInDoubt) return { postgres };
+  const isInDoubt = mayBeInsideRecord(lsn);
+  if (lsn === replayedLsn || (!isPledged && !isInDoubt)) return { postgres };
   const page = isInDoubt ? { wholeUpTo: { timeline, lsn } } : {};
   const again = await askSupervisor(local, { kind: "look", endFrom: lsn, ...page });
   if (typeof again === "string") return isInDoubt ? again : { postgres };

@@ -84,7 +84,9 @@ export class BreakGlassLoop {
       // A grant's time begins when it becomes known, also during a long turn.
       this.#noteOpen();
       const { breakGlass, reign } = consensus.state;
-      return JSON.stringify([breakGlass, reign?.epoch, reign?.lineage]);
+      // Only a promoted member has roles to look at. The others leave their supervisors to the failover.
+      const isPromoted = reign?.primaryId === this.#options.selfId && reign.lineage !== null;
+      return JSON.stringify([breakGlass, isPromoted && reign.epoch]);
     });
   }
 
