@@ -500,7 +500,7 @@ export class Supervisor {
       refuseIf(refusePledged(this.#fencing.current, epoch));
     }
     await this.#data.completeWal();
-    if (isStandby(this.#paths.dataDirectory)) await this.#inherited.unmark();
+    if (isStandby(this.#paths.dataDirectory)) await this.#inherited.unmark(this.#restoring.isRecovered);
     // As above: what follows is one step.
     refuseIf(refusePledged(this.#fencing.current, epoch));
     this.#postmaster.adopt();

@@ -16,6 +16,7 @@ import {
   timelineOfWal,
 } from "../../cluster/backup/archive.ts";
 import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
+import { recordedAncestors } from "../../cluster/backup/histories.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
@@ -362,7 +363,11 @@ export class ArchiveLoop {
     return restoreCommandOf(this.#options.consensus.state.spec) || null;
   }
 
-  async #tell(archive: NotedArchive | null): Promise<void> {
+  async #tell(noted: NotedArchive | null): Promise<void> {
+    const { state } = this.#options.consensus;
+    const lastAncestors =
+      noted?.lastWal == null ? null : recordedAncestors(state, timelineOfWal(noted.lastWal));
+    const archive = noted === null || lastAncestors === null ? noted : { ...noted, lastAncestors };
     const told = JSON.stringify(archive);
     if (told === this.#told) return;
     await this.#ask({ kind: "note-archive", archive });

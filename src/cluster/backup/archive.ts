@@ -1,6 +1,7 @@
 /** What is known of the archive for WAL. */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
+import type { Ancestor } from "../failover/timelines.ts";
 import type { CheckStatus } from "./checked-wal.ts";
 
 /** What PostgreSQL's archiver says of itself. */
@@ -66,6 +67,8 @@ export interface InheritedFile {
 export interface NotedArchive {
   readonly lastWal: string | null;
   readonly fromWal: string | null;
+  /** The parents of the timeline of `lastWal`, which say how far it vouches for another history. Absent: not known, or an older release. */
+  readonly lastAncestors?: readonly Ancestor[];
   /** As in `ArchiveStatus`. */
   readonly filledBefore?: string;
 }

@@ -4,6 +4,7 @@
  */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
+import type { Ancestor } from "../failover/timelines.ts";
 import { restoreCommandOf } from "../parameters/parameters.ts";
 import type { ClusterState, Lineage, Reign, ReplacedHistory } from "../state.ts";
 import { timelineOfWal } from "./archive.ts";
@@ -63,6 +64,19 @@ export function replacedHistoryAt(
   atMs: number,
 ): ReplacedHistory | null {
   return replacedHistories.find(({ untilMs }) => atMs < untilMs) ?? null;
+}
+
+/** The parents of a timeline of the present history, or of a replaced one. Null: none are recorded. */
+export function recordedAncestors(
+  { reign, replacedHistories = [] }: Pick<ClusterState, "reign" | "replacedHistories">,
+  timeline: TimelineId,
+): readonly Ancestor[] | null {
+  for (const history of [reign?.lineage, ...replacedHistories.toReversed()]) {
+    if (history == null) continue;
+    const at = [...history.ancestors, history].findIndex((each) => each.timeline === timeline);
+    if (at > 0) return history.ancestors.slice(0, at);
+  }
+  return null;
 }
 
 /** The highest number that a primary of this cluster has taken for its timeline, or is about to take. */

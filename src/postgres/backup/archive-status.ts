@@ -9,11 +9,12 @@
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import { touchDataFile } from "../data-files.ts";
-import { parseWalSegment } from "../wal/wal-segments.ts";
+import { parseWalSegment, segmentName } from "../wal/wal-segments.ts";
 
 export type ArchiveMark = "done" | "ready" | null;
 
@@ -24,6 +25,8 @@ export interface ArchivedHistory {
   readonly segmentBytes: number;
   /** The archive has this WAL file and all before it. Null: none is known to be there. */
   readonly lastWal: string | null;
+  /** As in `NotedArchive`. */
+  readonly lastAncestors?: readonly Ancestor[];
 }
 
 /**
@@ -51,15 +54,29 @@ export function unarchivedAmong(names: readonly string[], history: ArchivedHisto
 }
 
 /**
- * The files in `names` of which `lastWal` says nothing, whatever their names, because its timeline is not of this history. It vouches only for
- * WAL before the two histories part, and nothing here says where that is. So these are all files of this history.
+ * The name up to which the archive has the files of this history. That is `lastWal`, unless its timeline was given up: then it vouches only for
+ * the whole segments before the two histories part. Null: for nothing, as far as is known.
  */
+export function vouchedWal(history: ArchivedHistory): string | null {
+  const { lastWal, lastAncestors = [], timeline, ancestors, segmentBytes } = history;
+  const own = [...ancestors, { timeline, endLsn: Infinity }];
+  if (lastWal === null || own.some((each) => each.timeline === timelineOfWal(lastWal))) return lastWal;
+  let vouched: string | null = null;
+  for (const [at, theirs] of lastAncestors.entries()) {
+    const ours = own[at];
+    if (ours?.timeline !== theirs.timeline) break;
+    const lsn = Math.max(0, Math.min(ours.endLsn, theirs.endLsn) - segmentBytes) as Lsn;
+    vouched = segmentName(ours.timeline, lsn, segmentBytes);
+    // From here on the same number may mean another timeline.
+    if (ours.endLsn !== theirs.endLsn) break;
+  }
+  return vouched;
+}
+
+/** The files in `names` that belong to this history, and that `lastWal` does not vouch for because its timeline was given up. */
 export function doubtedAmong(names: readonly string[], history: ArchivedHistory): readonly string[] {
-  const { lastWal, timeline, ancestors } = history;
-  if (lastWal === null) return [];
-  const last = timelineOfWal(lastWal);
-  const isOfHistory = last === timeline || ancestors.some((ancestor) => ancestor.timeline === last);
-  return isOfHistory ? [] : unarchivedAmong(names, { ...history, lastWal: null });
+  const lastWal = vouchedWal(history);
+  return lastWal === history.lastWal ? [] : unarchivedAmong(names, { ...history, lastWal });
 }
 
 /**

@@ -23,6 +23,7 @@ import {
   setArchiveMark,
   syncArchiveMarks,
   unarchivedAmong,
+  vouchedWal,
 } from "../../postgres/backup/archive-status.ts";
 import { whyNotSegment } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
@@ -78,10 +79,18 @@ export class InheritedWal {
     // A gap that was seen here stays one, whatever a member knew before, until it is filled.
     const isFilled = archive?.filledBefore !== undefined && archive.filledBefore === known;
     const fromWal = isFilled ? archive.fromWal : laterWal(archive?.fromWal ?? null, known);
-    const noted = archive === null ? null : { lastWal: archive.lastWal, fromWal };
+    const noted = archive === null ? null : { lastWal: archive.lastWal, fromWal, ...this.#parents(archive) };
     if (JSON.stringify(noted) === JSON.stringify(this.#noted)) return;
     writeWhole(this.#options.paths.archiveFile, `${JSON.stringify(noted)}\n`, 0o600);
     this.#noted = noted;
+  }
+
+  /** The cluster state forgets a primary's history when it appoints the next, which is just when it is needed here. */
+  #parents({ lastWal, lastAncestors }: NotedArchive): Pick<NotedArchive, "lastAncestors"> {
+    if (lastAncestors !== undefined) return { lastAncestors };
+    const { lastWal: before = null, lastAncestors: kept } = this.#noted ?? {};
+    if (kept === undefined || lastWal === null || before === null) return {};
+    return timelineOfWal(lastWal) === timelineOfWal(before) ? { lastAncestors: kept } : {};
   }
 
   /** Call it before the data of another major takes the place of the present one. */
@@ -114,20 +123,27 @@ export class InheritedWal {
     }
   }
 
-  /** Call it before a promotion, after the WAL receiver has ended. No archive holds up a promotion. */
-  async unmark(): Promise<void> {
+  /**
+   * Call it before a promotion, after the WAL receiver has ended. No archive holds up a promotion.
+   *
+   * @param isRecovered the data is a recovered backup. Its WAL came from the archive, which may refuse each file that is offered again.
+   */
+  async unmark(isRecovered: boolean): Promise<void> {
     const { log } = this.#options;
     try {
       const history = await this.#history();
       if (history === null) return;
       const marks = readArchiveMarks(this.#walDirectory);
-      const files = unarchivedAmong([...marks.keys()], history).filter((name) => marks.get(name) === "done");
+      const lastWal = isRecovered ? history.lastWal : vouchedWal(history);
+      const marked = [...marks.keys()].filter((name) => marks.get(name) === "done");
+      const files = unarchivedAmong(marked, { ...history, lastWal });
       for (const name of files) setArchiveMark(this.#walDirectory, name, null);
       if (files.length > 0) log.info("supervisor.wal.inherited", { files: files.length, first: files[0] });
-      const fromWal = firstAfterGap(readdirSync(this.#walDirectory), history);
+      const after = lastWal ?? history.lastWal;
+      const fromWal = firstAfterGap(readdirSync(this.#walDirectory), { ...history, lastWal: after });
       if (fromWal === null) return;
       this.note({ lastWal: history.lastWal, fromWal });
-      log.error("supervisor.wal.lost-to-archive", { after: history.lastWal, before: fromWal });
+      log.error("supervisor.wal.lost-to-archive", { after, before: fromWal });
     } catch (error) {
       log.error("supervisor.wal.inherited-unseen", { message: String(error) });
     }
@@ -144,10 +160,11 @@ export class InheritedWal {
     );
     const names = readdirSync(this.#walDirectory);
     const lacking = unarchivedAmong(names, history);
-    // A copy has its history files without marks, so only one that waits is a sign that the archive lacks it.
+    // A copy has its history files without marks. So where nothing is vouched for, only one that waits is a sign that the archive lacks it.
+    const isVouched = vouchedWal(history) !== null;
     const doubted = new Set(
       doubtedAmong(names, history).filter(
-        (name) => !name.endsWith(".history") || marks.get(name) === "ready",
+        (name) => isVouched || !name.endsWith(".history") || marks.get(name) === "ready",
       ),
     );
     return [...new Set([...waiting, ...lacking, ...doubted])]
@@ -230,6 +247,6 @@ export class InheritedWal {
     if (this.#noted === null || control === null) return null;
     const { ancestors, ancestorsOf } = data.history(control.timeline);
     const timeline = ancestorsOf ?? control.timeline;
-    return { timeline, ancestors, segmentBytes: control.walSegmentBytes, lastWal: this.#noted.lastWal };
+    return { ...this.#noted, timeline, ancestors, segmentBytes: control.walSegmentBytes };
   }
 }

@@ -182,6 +182,14 @@ export class Restoring {
     return timelines.some(({ timeline, epoch }) => timeline === position.timeline && epoch === EPOCH_ZERO);
   }
 
+  /** The data here is a backup as its recovery left it: it has received no WAL since, and begun no timeline. */
+  get isRecovered(): boolean {
+    const { phase, reached, position } = this.#kept ?? {};
+    // A request for a promotion may come twice, and the first one ends the phase `in-place`.
+    const isInPlace = phase === "adopted" || (phase === "in-place" && this.isUnadopted);
+    return isInPlace && reached != null && position?.timeline === this.#newestTimeline();
+  }
+
   /** A copy is being made or recovered. */
   get isAtWork(): boolean {
     return this.#kept?.phase === "copying" || this.#kept?.phase === "recovering";

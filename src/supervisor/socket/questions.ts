@@ -282,10 +282,12 @@ export function parseQuestion<Kind extends QuestionKind>(kind: Kind, fields: Fie
 
 function notedArchive(value: unknown, name: string): NotedArchive {
   const file = orNull(walFile);
-  const { filledBefore, ...noted } = object({ filledBefore: file, lastWal: file, fromWal: file })(
-    value,
-    name,
-  );
+  const { filledBefore, ...noted } = object({
+    filledBefore: file,
+    lastWal: file,
+    fromWal: file,
+    lastAncestors: optional(ancestors),
+  })(value, name);
   return filledBefore === null ? noted : { ...noted, filledBefore };
 }
 

@@ -8,6 +8,7 @@ import {
   readArchiveMarks,
   setArchiveMark,
   unarchivedAmong,
+  vouchedWal,
 } from "../../../src/postgres/backup/archive-status.ts";
 import { fetchFromArchive } from "../../../src/postgres/backup/fetch-from-archive.ts";
 import { compareWalFiles } from "../../../src/postgres/wal/compare-wal.ts";
@@ -50,6 +51,23 @@ test("what the archive may lack: of this history only, and in the order of Postg
   expect(lacking(null)).not.toContain(name(1, 3));
   // A lost primary may have archived more of its timeline than its successor ever had.
   expect(lacking(name(2, 9))).toEqual(["00000004.history", name(4, 5)]);
+});
+
+test("a file of a timeline that was given up vouches for the whole segments before the histories part", () => {
+  const parents = (...ends: readonly (readonly [number, number])[]) =>
+    ends.map(([timeline, end]) => ({ timeline: timeline as TimelineId, endLsn: (end * SEGMENT) as Lsn }));
+  const own = { timeline: 4 as TimelineId, ancestors: parents([1, 3], [2, 5.5]), segmentBytes: SEGMENT };
+  const vouched = (...ends: readonly (readonly [number, number])[]) =>
+    vouchedWal({ ...own, lastWal: name(5, 20), lastAncestors: parents(...ends) });
+  // It left the common timeline first, or this server did, or this server is still on it.
+  expect(vouched([1, 3], [2, 4.5])).toBe(name(2, 3));
+  expect(vouched([1, 3], [2, 9])).toBe(name(2, 4));
+  expect(vouched([1, 3], [2, 5.5], [4, 8])).toBe(name(4, 7));
+  expect(vouched([1, 3], [3, 9])).toBe(name(1, 2));
+  // Two sites may each have a timeline 2.
+  expect(vouched([1, 2.5], [2, 5.5])).toBe(name(1, 1));
+  expect(vouchedWal({ ...own, lastWal: name(5, 20) })).toBeNull();
+  expect(vouchedWal({ ...own, lastWal: name(2, 9), lastAncestors: parents([1, 3]) })).toBe(name(2, 9));
 });
 
 test("a file has one mark at a time", () => {

@@ -3,7 +3,11 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { TimelineId } from "../../../src/base/ids.ts";
 import type { ArchiverReport } from "../../../src/cluster/backup/archive.ts";
+import { recordedAncestors } from "../../../src/cluster/backup/histories.ts";
+import type { Ancestor } from "../../../src/cluster/failover/timelines.ts";
+import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideArchive } from "../../../src/decision/backup/decide-archive.ts";
 import { type ArchiveMark, setArchiveMark } from "../../../src/postgres/backup/archive-status.ts";
 import { InheritedWal } from "../../../src/supervisor/backup/inherited-wal.ts";
@@ -30,20 +34,24 @@ const data = {
   }),
 } as unknown as LocalData;
 
+function serverWith(marks: Record<string, ArchiveMark>) {
+  const paths = statePaths(join(mkdtempSync(join(root, "member-")), "data"));
+  const walDirectory = join(paths.dataDirectory, "pg_wal");
+  mkdirSync(join(walDirectory, "archive_status"), { recursive: true });
+  mkdirSync(`${paths.dataDirectory}.guacamole`);
+  for (const [wal, mark] of Object.entries(marks)) {
+    writeFileSync(join(walDirectory, wal), "");
+    setArchiveMark(walDirectory, wal, mark);
+  }
+  return { paths, data, log: stderrLog };
+}
+
 describe.each([
   ["with a restore_command", true, "ask"],
   ["without one", false, "offer"],
 ])("%s", (_what, canAsk, tried) => {
   async function steps(lastWal: string, marks: Record<string, ArchiveMark>, failedWal: string | null = null) {
-    const paths = statePaths(join(mkdtempSync(join(root, "member-")), "data"));
-    const walDirectory = join(paths.dataDirectory, "pg_wal");
-    mkdirSync(join(walDirectory, "archive_status"), { recursive: true });
-    mkdirSync(`${paths.dataDirectory}.guacamole`);
-    for (const [wal, mark] of Object.entries(marks)) {
-      writeFileSync(join(walDirectory, wal), "");
-      setArchiveMark(walDirectory, wal, mark);
-    }
-    const inherited = new InheritedWal({ paths, data, log: stderrLog });
+    const inherited = new InheritedWal(serverWith(marks));
     inherited.note({ lastWal, fromWal: null });
     const archiver = { failedWal, failedCount: 1, takenCount: 0 } as ArchiverReport;
     const view = { files: await inherited.list(), archiver, trials: new Map(), lastWal, canAsk, nowMs: 0 };
@@ -75,5 +83,80 @@ describe.each([
       [name(4, 7)]: "ready",
     } as const;
     expect(await steps(name(5, 9), restored)).toEqual([`count-as-archived ${name(4, 7)}`]);
+  });
+});
+
+describe("a standby that knows only a file of a timeline that was given up", () => {
+  const parents = (end: number) =>
+    [
+      { timeline: 3, endLsn: 2.5 * SEGMENT },
+      { timeline: 4, endLsn: end * SEGMENT },
+    ] as Ancestor[];
+  const noted = { lastWal: name(5, 9), fromWal: null };
+  const received = (...files: readonly string[]) =>
+    serverWith(Object.fromEntries(files.map((wal) => [wal, "done"])));
+  const ALL = ["00000004.history", name(4, 2), name(4, 3), name(4, 4), name(4, 5)];
+
+  async function tried(inherited: InheritedWal, isRecovered = false) {
+    await inherited.unmark(isRecovered);
+    return (await inherited.list()).map(({ wal, isDoubted }) => (isDoubted ? wal : `${wal} by its name`));
+  }
+
+  test("tries what it received since the histories parted, and no more", async () => {
+    const inherited = new InheritedWal(received(...ALL));
+    inherited.note({ ...noted, lastAncestors: parents(4.5) });
+    expect(await tried(inherited)).toEqual([name(4, 4), name(4, 5)]);
+    expect(inherited.fromWal).toBeNull();
+  });
+
+  test("tries the history of a timeline that began since", async () => {
+    const inherited = new InheritedWal(received(...ALL));
+    inherited.note({ ...noted, lastAncestors: parents(4.5).slice(0, 1) });
+    expect(await tried(inherited)).toEqual(ALL);
+  });
+
+  test("sees a gap if it has removed some of that", async () => {
+    const inherited = new InheritedWal(received(name(4, 5)));
+    inherited.note({ ...noted, lastAncestors: parents(4.5) });
+    await inherited.unmark(false);
+    expect(inherited.fromWal).toBe(name(4, 5));
+  });
+
+  test("tries all segments if nobody says where they parted", async () => {
+    const inherited = new InheritedWal(received(...ALL));
+    inherited.note(noted);
+    expect(await tried(inherited)).toEqual(ALL.slice(1));
+  });
+
+  test("remembers where they parted, through a restart, and for that timeline only", async () => {
+    const server = received(...ALL);
+    new InheritedWal(server).note({ ...noted, lastAncestors: parents(4.5) });
+    const inherited = new InheritedWal(server);
+    inherited.note({ ...noted, lastWal: name(5, 10) });
+    expect(await tried(inherited)).toEqual([name(4, 4), name(4, 5)]);
+    inherited.note({ ...noted, lastWal: name(7, 10) });
+    expect(await tried(inherited)).toEqual(ALL.slice(1));
+  });
+
+  test.each([{}, { lastAncestors: parents(3) }])(
+    "tries nothing, and sees no gap, as a recovered backup: %j",
+    async (told) => {
+      const inherited = new InheritedWal(received(name(4, 4), name(4, 5)));
+      inherited.note({ ...noted, ...told });
+      expect(await tried(inherited, true)).toEqual([]);
+      expect(inherited.fromWal).toBeNull();
+    },
+  );
+
+  test("is told that timeline's parents from the cluster state", () => {
+    const state = {
+      reign: { lineage: { timeline: 6, ancestors: parents(6.5) } },
+      replacedHistories: [
+        { timeline: 5, ancestors: parents(4.5) },
+        { timeline: 7, ancestors: [] },
+      ],
+    } as unknown as ClusterState;
+    const found = [4, 5, 6, 7, 8].map((timeline) => recordedAncestors(state, timeline as TimelineId));
+    expect(found).toEqual([parents(6.5).slice(0, 1), parents(4.5), parents(6.5), null, null]);
   });
 });

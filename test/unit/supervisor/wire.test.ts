@@ -43,6 +43,11 @@ describe("requests to the supervisor", () => {
     { kind: "discard-aside" },
     { kind: "try-parameters", parameters: { work_mem: "64MB" } },
     { kind: "note-archive", archive: null },
+    { kind: "note-archive", archive: { lastWal: null, fromWal: null } },
+    {
+      kind: "note-archive",
+      archive: { lastWal: "000000020000000000000003", lastAncestors: [{ timeline: 1, endLsn: 7 }] },
+    },
     { kind: "adopt-restored", epoch: 3, isGivenUp: true },
     { kind: "pledge", epoch: 3 },
     { kind: "start", epoch: 3 },
