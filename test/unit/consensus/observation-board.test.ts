@@ -89,7 +89,7 @@ test("a status from before a broken connection does not count until the member i
 
 test("a status that the leader told of as unreachable does not count when the member connects again", () => {
   const board = new ObservationBoard(M1);
-  const told = (sequence, isConnected) => [
+  const told = (sequence: number, isConnected: boolean) => [
     { status: aged(sequence).status, statusAgeMs: 0, heardAgeMs: 0, isConnected },
   ];
   board.takeDigest(told(2, false), 100);
