@@ -99,6 +99,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "begin-switchover", field: ["isOutside"], level: 7 },
   { kind: "recover-group", field: ["former"], level: 7 },
   { kind: "confirm-recovery", level: 7 },
+  { kind: "change-spec", field: ["spec", "timing", "isPatient"], level: 7 },
 ];
 
 /** Whether every member can apply this change. Raising the level itself is for the leader, who has asked them all. */

@@ -2,6 +2,7 @@ import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../base
 import type { Position } from "../base/lsn.ts";
 import type { JobRecords } from "./backup/job-records.ts";
 import type { SignedOut } from "./console/signed-out.ts";
+import { patienceOf } from "./failover/patience.ts";
 import type { ZoneReturn } from "./failover/placement.ts";
 import type { Ancestor, EpochPosition, TimelineEpoch } from "./failover/timelines.ts";
 import type { OperationKind } from "./history/operation-kind.ts";
@@ -418,12 +419,9 @@ export interface Operation {
   readonly log: readonly OperationLine[];
 }
 
-const LOOKS_MISSED = 4;
-
 /** How long a primary may run after its last proof of contact with the leader. */
 export function leaseMsOf(state: Pick<ClusterState, "spec">): number {
-  const { leaseMs, suspectMs } = state.spec.timing;
-  return leaseMs ?? LOOKS_MISSED * suspectMs;
+  return patienceOf(state.spec).leaseMs;
 }
 
 /** The longest possible lease of the present epoch. Shorter settings do not shorten a lease that was given before. */

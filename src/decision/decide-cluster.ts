@@ -42,16 +42,11 @@ import { crashLoop } from "./failover/crash-loop.ts";
 import { decideCohort } from "./failover/decide-cohort.ts";
 import { decideReturn } from "./failover/decide-return.ts";
 import { decideSchedule } from "./failover/decide-schedule.ts";
+import type { Lost, Suspect } from "./failover/judgement.ts";
 import { pausedBeforeMs } from "./failover/paused-before.ts";
 import { isLeasedReign } from "./failover/quorum.ts";
 import { prefersReturn } from "./failover/restart-first.ts";
-import {
-  isShuttingDown,
-  judgePrimary,
-  type Lost,
-  PROMOTION_MS_MAX,
-  type Suspect,
-} from "./failover/suspicion.ts";
+import { isShuttingDown, judgePrimary, PROMOTION_MS_MAX } from "./failover/suspicion.ts";
 import { decideAuthority } from "./identity/decide-authority.ts";
 import { decidePausedUpgrade, decideUpgrade } from "./major/decide-upgrade.ts";
 import { decideWayBack } from "./major/decide-way-back.ts";

@@ -157,13 +157,19 @@ export const TimingSchema = t.Object(
     suspectMs: t.Integer({
       minimum: 100,
       maximum: 600_000,
-      description: "How long a member must be silent to be suspected",
+      description: "How long a member must be silent to be suspected. With `isPatient` this is the patience",
     }),
+    isPatient: t.Optional(
+      t.Boolean({
+        description:
+          "Every silence is borne for `suspectMs`: also a frozen postmaster, stalled writes, and a stalled disk unless `diskStallMs` was set. The lease outlasts it. Absent: these have short times of their own",
+      }),
+    ),
     leaseMs: t.Integer({
       minimum: 500,
       maximum: 3_600_000,
       description:
-        "How long a primary continues without contact to the leader, in async mode or with `staleReads: refuse`. At least twice `suspectMs`; if it is left out, four times",
+        "How long a primary continues without contact to the leader, in async mode or with `staleReads: refuse`. At least twice `suspectMs`; if it is left out, four times. With `isPatient` at least 2 s; if it is left out, 3 s more than `suspectMs` and `diskStallMs`",
     }),
   } satisfies Record<keyof Timing, TSchema>,
   { ...closed, title: "Timing" },

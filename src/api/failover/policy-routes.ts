@@ -1,5 +1,6 @@
 import { t } from "elysia";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { patienceOf } from "../../cluster/failover/patience.ts";
 import type { Member } from "../../cluster/member.ts";
 import { upstreamChoice } from "../../cluster/replication/upstreams.ts";
 import {
@@ -7,10 +8,12 @@ import {
   DEFAULT_ASYNC,
   DEFAULT_QUORUM,
   type Durability,
+  defaultFailover,
   failoverOf,
   quorumWithoutDefaults,
   replicationWithoutDefaults,
   TIMING_PROFILES,
+  type Timing,
 } from "../../cluster/spec/spec.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
@@ -30,7 +33,7 @@ import {
   type TopologyDocument,
   TopologySchema,
 } from "./policy-documents.ts";
-import { effectiveTiming } from "./policy-sections.ts";
+import { effectiveTiming, storedTiming } from "./policy-sections.ts";
 
 /** Durability, failover settings, and pauses of automatic failover. */
 export const policyRoutes = [
@@ -85,14 +88,29 @@ export const policyRoutes = [
 
 function changedTopology(state: ClusterState, change: TopologyChange): SectionValues {
   const { spec } = state;
-  const { timing = {}, failover } = change;
+  const { timing: sent = {} } = change;
+  const timing =
+    "profile" in sent ? TIMING_PROFILES[sent.profile] : storedTiming({ ...spec.timing, ...sent });
   return {
     durability: changedDurability(spec.durability, change.durability),
-    failover: failover === undefined ? spec.failover : { ...failoverOf(spec), ...failover },
+    failover: changedFailover(spec, timing, change.failover),
     placement: changedPlacement(spec, change),
-    timing: "profile" in timing ? TIMING_PROFILES[timing.profile] : { ...spec.timing, ...timing },
+    timing,
     replication: replicationWithoutDefaults(changedReplication(state, change)),
   };
+}
+
+/** The limit for disks goes with the patience, unless somebody has set another. */
+function changedFailover(
+  spec: ClusterSpec,
+  timing: Timing,
+  change: TopologyChange["failover"],
+): ClusterSpec["failover"] {
+  if (spec.failover === undefined && change === undefined) return undefined;
+  const present = failoverOf(spec);
+  const isFollowing = present.diskStallMs === defaultFailover(spec.timing).diskStallMs;
+  const { diskStallMs } = isFollowing ? defaultFailover(timing) : present;
+  return { ...present, diskStallMs, ...change };
 }
 
 /** Without a zone there is no return either. @throws {ApiProblem} 422 */
@@ -150,7 +168,7 @@ function describeTopology(snapshot: ClusterSnapshot): TopologyDocument {
 function noticeOf(spec: ClusterSpec, members: readonly Member[]): string | null {
   const { durability } = spec;
   if (durability.mode === "async") {
-    return `A failover may lose acknowledged commits that the new primary has not received. A standby that is known to lack more than ${durability.maxLagBytes} bytes of WAL is not promoted automatically.`;
+    return `A failover may lose acknowledged commits that the new primary has not received. A standby that is known to lack more than ${durability.maxLagBytes} bytes of WAL is not promoted automatically.${shortLease(spec)}`;
   }
   // Minus one, the primary.
   const standbys =
@@ -164,10 +182,22 @@ function noticeOf(spec: ClusterSpec, members: readonly Member[]): string | null 
       ? "With too few standbys left, commits are acknowledged with fewer copies, and only a member that has such a copy can take over."
       : "",
     durability.staleReads === "refuse"
-      ? "A primary that is cut off from the majority stops, so it does not answer reads either."
+      ? `A primary that is cut off from the majority stops, so it does not answer reads either.${shortLease(spec)}`
       : "",
   ].filter((notice) => notice !== "");
   return notices.length === 0 ? null : notices.join(" ");
+}
+
+/** A sentence to append, or none. */
+function shortLease(spec: ClusterSpec): string {
+  const { leaseMs, hostMs, diskMs } = patienceOf(spec);
+  const borneMs = Math.max(
+    hostMs,
+    spec.failover === undefined && spec.timing.isPatient !== true ? 0 : diskMs,
+  );
+  return leaseMs > borneMs
+    ? ""
+    : ` The lease (${leaseMs} ms) stops the primary sooner than a silent host or disk (${borneMs} ms) would replace it: 'guacamole topology set --lease' makes it longer.`;
 }
 
 function describePauses({ pauses = [] }: ClusterState): PausesDocument {

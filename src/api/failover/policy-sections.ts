@@ -3,9 +3,10 @@
 import { t } from "elysia";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import {
-  DEFAULT_FAILOVER,
   type Durability,
+  defaultFailover,
   quorumWithoutDefaults,
+  type Timing,
   validateTiming,
 } from "../../cluster/spec/spec.ts";
 import { type ClusterState, leaseMsOf } from "../../cluster/state.ts";
@@ -28,7 +29,7 @@ export const durability = section("durability", {
 export const failover = section("failover", {
   scope: "operator",
   schema: orNull(FailoverPolicySchema),
-  whileUnset: DEFAULT_FAILOVER,
+  whileUnset: (spec) => defaultFailover(spec.timing),
   show: (stored) => stored,
   read: (sent) => sent,
 });
@@ -67,11 +68,12 @@ export const timing = section("timing", {
     {
       ...closed,
       description:
-        "How fast a failure is noticed. If `leaseMs` is absent, the lease is four times `suspectMs`",
+        "How fast a failure is noticed. If `leaseMs` is absent, the lease follows from the other times",
     },
   ),
   show: (_stored, state) => effectiveTiming(state),
-  read({ leaseMs, ...rest }, { state }) {
+  read({ leaseMs, ...sent }, { state }) {
+    const rest = storedTiming(sent);
     const follows = leaseMsOf({ ...state, spec: { ...state.spec, timing: rest } });
     const isShownOnly = state.spec.timing.leaseMs === undefined && leaseMs === follows;
     return leaseMs === undefined || isShownOnly ? rest : { ...rest, leaseMs };
@@ -102,6 +104,15 @@ function requireEnoughStandbys({ members }: ClusterState, durability: Durability
 
 /** With the lease in effect, even if none is configured. */
 export function effectiveTiming(state: Pick<ClusterState, "spec" | "featureLevel">) {
-  const { heartbeatMs, electionMsMin, electionMsMax, suspectMs } = state.spec.timing;
-  return { heartbeatMs, electionMsMin, electionMsMax, suspectMs, leaseMs: leaseMsOf(state) };
+  const { heartbeatMs, electionMsMin, electionMsMax, suspectMs, isPatient } = state.spec.timing;
+  const patient = isPatient === true ? { isPatient } : {};
+  return { heartbeatMs, electionMsMin, electionMsMax, suspectMs, ...patient, leaseMs: leaseMsOf(state) };
+}
+
+/** The stored form, without defaults. */
+export function storedTiming({
+  isPatient,
+  ...rest
+}: Omit<Timing, "isPatient"> & { isPatient?: boolean }): Timing {
+  return isPatient === true ? { ...rest, isPatient } : rest;
 }

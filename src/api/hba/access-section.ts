@@ -27,7 +27,7 @@ export const access = section("access", {
       { ...closed, description: "Who can connect; null: the default rules" },
     ),
   ),
-  whileUnset: null,
+  whileUnset: () => null,
   show: ({ hba, identMaps = [] }) => ({
     rules: hba.map((rule) => masked(rule, RULE_PLACE) as typeof HbaRuleSchema.static),
     identMaps: [...identMaps],

@@ -33,7 +33,7 @@ export const identity = section("identity", {
       },
     ),
   ),
-  whileUnset: { providers: [] },
+  whileUnset: () => ({ providers: [] }),
   show: ({ providers, clientCertificates }) => ({
     providers: providers.map(describeProvider),
     ...(clientCertificates && { clientCertificates: describeClientCertificates(clientCertificates) }),

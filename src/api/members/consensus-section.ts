@@ -10,7 +10,7 @@ const votersMax = t.Union([t.Literal(1), t.Literal(3), t.Literal(5), t.Literal(7
 export const consensus = section("consensus", {
   scope: "admin",
   schema: orNull(t.Object({ votersMax }, { ...closed, description: "The Raft group" })),
-  whileUnset: { votersMax: votersMaxOf(DEFAULT_SPEC) },
+  whileUnset: () => ({ votersMax: votersMaxOf(DEFAULT_SPEC) }),
   show: (stored) => ({ votersMax: stored.votersMax as typeof votersMax.static }),
   read: (sent) => sent,
 });

@@ -44,7 +44,7 @@ export const postgres = section("postgres", {
       { ...closed, description: "PostgreSQL's parameters" },
     ),
   ),
-  whileUnset: {},
+  whileUnset: () => ({}),
   show({ parameters = {}, drift }, state, hides) {
     const { cluster, primary, standby, members } = describeLayers(state, parameters);
     const byName = Object.entries(members).map(

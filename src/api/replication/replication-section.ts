@@ -43,7 +43,7 @@ export const replication = section("replication", {
       { ...closed, description: "Who receives WAL from whom" },
     ),
   ),
-  whileUnset: {},
+  whileUnset: () => ({}),
   show: ({ slots = [], memberSlots, upstreams, cloneRateMax, delays }) => ({
     slots: [...slots],
     ...(memberSlots === true ? { memberSlots } : {}),

@@ -12,7 +12,7 @@ type PolicyFields = Required<BreakGlassPolicyChange>;
 export const breakGlass = section("breakGlass", {
   scope: "admin",
   schema: orNull(t.Object(policyFields, { ...closed, description: "The policy for temporary superusers" })),
-  whileUnset: DEFAULT_BREAK_GLASS,
+  whileUnset: () => DEFAULT_BREAK_GLASS,
   show: describePolicy,
   read: policyFrom,
 });

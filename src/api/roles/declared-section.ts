@@ -49,7 +49,7 @@ export const declared = section("declared", {
       },
     ),
   ),
-  whileUnset: null,
+  whileUnset: () => null,
   show: ({ drift, roles = {}, databases = {} }, _state, hides) => ({
     drift: drift ?? ("correct" as const),
     roles: mapValues(roles, (role) => describeRoleSpec(role, hides)),

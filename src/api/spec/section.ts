@@ -28,7 +28,7 @@ export interface Section<Key extends SectionKey = SectionKey, Schema extends TSc
   /** As it is shown and sent. Null, where it is allowed, removes the section. */
   readonly schema: Schema;
   /** Shown while the section is not set. A new section has none, so that an upgrade does not change the export. */
-  readonly whileUnset?: Stored<Key> | null;
+  readonly whileUnset?: (spec: ClusterSpec) => Stored<Key> | null;
   /** In the form of a request, with masked secrets. `state` has the spec that is shown, which may be an earlier one. */
   show(stored: Stored<Key>, state: ClusterState, hides: Hides): NoInfer<Static<Schema>>;
   /** The stored form; null if it has only defaults. A rollback skips this. @throws {ApiProblem} 422 */

@@ -75,7 +75,7 @@ export type SpecBody = Static<typeof SpecBodySchema>;
 /** A present or earlier spec, with masked secrets and parameters. */
 export function describeSpec(state: ClusterState, spec: ClusterSpec, hides: Hides): SpecBody {
   const shown = SECTIONS.flatMap(({ key, whileUnset, show }) => {
-    const stored = spec[key] ?? whileUnset;
+    const stored = spec[key] ?? whileUnset?.(spec);
     return stored === undefined ? [] : [[key, stored && show(stored, { ...state, spec }, hides)]];
   });
   return Object.fromEntries(shown);

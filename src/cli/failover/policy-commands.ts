@@ -98,16 +98,20 @@ function setOptions() {
       milliseconds,
     )
     .option(
+      "--patience <duration>",
+      "how long a silent host, disk or network is waited for, from 1s to 1m; a crash is acted on at once",
+      patience,
+    )
+    .option(
       "--disk-stall <duration>",
-      "a disk that needs longer for a small sync is considered stalled",
+      "a disk that needs longer for a small sync is considered stalled; by default the patience",
       milliseconds,
     )
     .addOption(
-      new Option("--timing <profile>", "timeouts for this kind of network").choices([
-        "lan-fast",
-        "lan",
-        "wan",
-      ] as const),
+      new Option(
+        "--timing <profile>",
+        "fixed times instead of the patience: with lan a pause of 1 s causes a failover",
+      ).choices(["lan-fast", "lan", "wan"] as const),
     )
     .option(
       "--lease <duration>",
@@ -138,7 +142,7 @@ function setOptions() {
     .option("--yes", "do not ask for confirmation")
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole topology set --synchronous-standbys 2\n  guacamole topology set --on-quorum-loss degrade\n  guacamole topology set --durability async --max-lag 16MB\n  guacamole topology set --on-crash restart --restart-max 20s\n  guacamole topology set --crash-loop-count 3 --crash-loop 10s\n  guacamole topology set --preferred-zone a --return-after 5m\n  guacamole topology set --upstream m4=m3 --upstream m5=nearest\n  guacamole topology set --apply-delay m4=4h\n\nDurations: 500ms, 10s, 2m; a number without a unit is in milliseconds. 'guacamole topology show' shows the current settings.",
+      "\nExamples:\n  guacamole topology set --synchronous-standbys 2\n  guacamole topology set --on-quorum-loss degrade\n  guacamole topology set --durability async --max-lag 16MB\n  guacamole topology set --patience 15s\n  guacamole topology set --on-crash restart --restart-max 20s\n  guacamole topology set --crash-loop-count 3 --crash-loop 10s\n  guacamole topology set --preferred-zone a --return-after 5m\n  guacamole topology set --upstream m4=m3 --upstream m5=nearest\n  guacamole topology set --apply-delay m4=4h\n\nDurations: 500ms, 10s, 2m; a number without a unit is in milliseconds. 'guacamole topology show' shows the current settings.",
     );
 }
 
@@ -204,6 +208,13 @@ function applyDelay(text: string, before: Delays = {}): Delays {
   return { ...before, [standby]: { ms: ms.value } };
 }
 
+/** Streams end after two minutes of silence, whatever is set here. */
+function patience(text: string): number {
+  const ms = milliseconds(text);
+  if (ms < 1_000 || ms > 60_000) throw new InvalidArgumentError("Must be from 1s to 1m, such as 10s.");
+  return ms;
+}
+
 /** Commander takes no null from a parser. */
 function returnAfter(text: string): number | "never" {
   if (text === "never") return text;
@@ -237,12 +248,19 @@ function changeOf(wanted: SetOptions, { durability }: TopologyDocument): Sent<To
     );
   if (mode === "quorum" && maxLag !== undefined)
     throw new CliError(EXIT.usage, "--max-lag belongs to --durability async");
-  if (wanted.timing !== undefined && wanted.lease !== undefined)
+  const times = {
+    suspectMs: wanted.patience,
+    isPatient: wanted.patience === undefined ? undefined : true,
+    leaseMs: wanted.lease,
+  };
+  if (wanted.timing !== undefined && !isEmpty(times)) {
+    const [flag, what] = wanted.lease === undefined ? ["--patience", "all times"] : ["--lease", "a lease"];
     throw new CliError(
       EXIT.usage,
-      "--timing and --lease cannot be combined, because --timing sets a lease",
-      "Set --timing first, then --lease with a second command.",
+      `--timing and ${flag} cannot be combined, because --timing sets ${what}`,
+      `Set --timing first, then ${flag} with a second command.`,
     );
+  }
   const isNamed = wanted.durability !== undefined || isOfQuorum || maxLag !== undefined;
   const failover: Sent<NonNullable<TopologyChange["failover"]>> = {
     onCrash: wanted.onCrash,
@@ -257,8 +275,7 @@ function changeOf(wanted: SetOptions, { durability }: TopologyDocument): Sent<To
       ? { durability: mode === "async" ? { mode, maxLagBytes: maxLag } : { mode, ...ofQuorum } }
       : {}),
     failover: isEmpty(failover) ? undefined : failover,
-    timing:
-      wanted.lease === undefined ? wanted.timing && { profile: wanted.timing } : { leaseMs: wanted.lease },
+    timing: isEmpty(times) ? wanted.timing && { profile: wanted.timing } : times,
     preferredZone: emptyAsNull(wanted.preferredZone),
     returnAfterMs: wanted.returnAfter === "never" ? null : wanted.returnAfter,
     upstreams: wanted.upstream,
@@ -302,6 +319,9 @@ function renderTopology(topology: TopologyDocument): string {
     `on crash   ${onCrash} (${failover.onCrash})`,
     `failovers  for ${renderDuration(failover.calmMs)} after one, the next waits twice as long; none if ${failover.crashLoopCount} primaries in a row crash within ${renderDuration(failover.crashLoopMs)}`,
     ...(placement === undefined ? [] : [`zone       ${renderPlacement(placement)}`]),
+    ...(timing.isPatient === true
+      ? [`patience   a silent host, disk or network is waited for ${renderDuration(timing.suspectMs)}`]
+      : []),
     `disks      stalled if a small sync takes ${renderDuration(failover.diskStallMs)}`,
     `timing     heartbeat ${timing.heartbeatMs} ms, suspicion ${timing.suspectMs} ms, election ${timing.electionMsMin} to ${timing.electionMsMax} ms, lease ${timing.leaseMs} ms`,
     // Absent in the answer of an older release.

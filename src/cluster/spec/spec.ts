@@ -18,7 +18,7 @@ export interface ClusterSpec {
   readonly timing: Timing;
   /** Absent: at most five voters. */
   readonly consensus?: ConsensusSpec;
-  /** Absent: `DEFAULT_FAILOVER`. */
+  /** Absent: `defaultFailover`. */
   readonly failover?: FailoverSpec;
   /** Absent: the primary may be in any zone. */
   readonly placement?: PlacementSpec;
@@ -196,7 +196,13 @@ export const DEFAULT_FAILOVER: FailoverSpec = {
 
 /** The configured failover settings, or the defaults. */
 export function failoverOf(spec: ClusterSpec): FailoverSpec {
-  return spec.failover ?? DEFAULT_FAILOVER;
+  return spec.failover ?? defaultFailover(spec.timing);
+}
+
+/** A disk gets as much patience as its host. */
+export function defaultFailover({ suspectMs, isPatient }: Timing): FailoverSpec {
+  const isLonger = isPatient === true && suspectMs > DEFAULT_FAILOVER.diskStallMs;
+  return isLonger ? { ...DEFAULT_FAILOVER, diskStallMs: suspectMs } : DEFAULT_FAILOVER;
 }
 
 /** The configured k. 0: asynchronous. */
@@ -248,7 +254,9 @@ export interface Timing {
   readonly electionMsMax: number;
   /** A member that is silent for this long is suspected. */
   readonly suspectMs: number;
-  /** How long a lease lasts (`async` durability). Absent: four times `suspectMs`. */
+  /** `suspectMs` is the patience with every sort of silence (`failover/patience.ts`). Absent: only with that of a host. Level 7. */
+  readonly isPatient?: true;
+  /** How long a lease lasts (`async` durability). Absent: it follows from the other times. */
   readonly leaseMs?: number;
 }
 
@@ -275,9 +283,13 @@ export const DEFAULT_QUORUM: QuorumDurability = {
 /** `maxLagBytes` is one WAL segment, which a streaming standby may lack for a moment. */
 export const DEFAULT_ASYNC: AsyncDurability = { mode: "async", maxLagBytes: 16 * 1024 * 1024 };
 
+/** Live migrations at the large clouds pause a host for up to 5 s, and its connections need a moment after that. */
+const DEFAULT_PATIENCE_MS = 6_500;
+
+/** Elections stay quick: they harm no client. */
 export const DEFAULT_SPEC: ClusterSpec = {
   durability: DEFAULT_QUORUM,
-  timing: TIMING_PROFILES.lan,
+  timing: { ...TIMING_PROFILES.lan, suspectMs: DEFAULT_PATIENCE_MS, isPatient: true },
 };
 
 /** An election must outlast five heartbeats, or a single lost packet would replace the leader. */
@@ -297,8 +309,12 @@ export function validateTiming(timing: Timing): Result<Timing, string> {
       `suspectMs (${timing.suspectMs}) must be at least four times heartbeatMs (${timing.heartbeatMs})`,
     );
   }
-  if (timing.leaseMs !== undefined && timing.leaseMs < 2 * timing.suspectMs) {
-    return err(`leaseMs (${timing.leaseMs}) must be at least twice suspectMs (${timing.suspectMs})`);
+  // Programs that are older than the patience set any lease that fits `lan`.
+  const leaseMsMin =
+    2 * Math.min(timing.suspectMs, timing.isPatient === true ? TIMING_PROFILES.lan.suspectMs : Infinity);
+  if (timing.leaseMs !== undefined && timing.leaseMs < leaseMsMin) {
+    const least = timing.isPatient === true ? leaseMsMin : `twice suspectMs (${timing.suspectMs})`;
+    return err(`leaseMs (${timing.leaseMs}) must be at least ${least}`);
   }
   return ok(timing);
 }

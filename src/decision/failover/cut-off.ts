@@ -6,6 +6,7 @@
  * New sessions are read-only instead of being refused: libpq tries its next host for `target_session_attrs=read-write` then, and does not
  * after a refusal by pg_hba.conf.
  */
+import { patienceOf } from "../../cluster/failover/patience.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -13,9 +14,7 @@ import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 import { needsLease } from "./quorum.ts";
 
-/** No standby has confirmed anything for so long. One that connects anew takes less. */
-const UNWITNESSED_MS = 2_000;
-/** And no leader was known for two elections, but at most for so long. */
+/** However little the patience, two elections are waited for, but at most for so long. */
 const LEADERLESS_MS_MAX = 4_000;
 /**
  * A commit that waits for standbys becomes visible when its session ends, and its successor may not have it. So load balancers first hear
@@ -43,7 +42,11 @@ export function settingsIfCutOff(view: MemberView, settings: ManagedSettings): M
 /** For how long the primary counts as cut off. Negative: not yet. */
 function cutOffMs({ state, leaderlessMs, unwitnessedMs }: MemberView): number {
   const electionsMs = Math.min(2 * state.spec.timing.electionMsMax, LEADERLESS_MS_MAX);
-  return Math.min((leaderlessMs ?? 0) - electionsMs, (unwitnessedMs ?? 0) - UNWITNESSED_MS);
+  const patience = patienceOf(state.spec);
+  return Math.min(
+    (leaderlessMs ?? 0) - Math.max(electionsMs, patience.hostMs),
+    (unwitnessedMs ?? 0) - patience.cutOffMs,
+  );
 }
 
 /**

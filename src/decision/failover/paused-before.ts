@@ -5,7 +5,7 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import type { Reign } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import type { ClusterView, WritableSeen } from "../cluster-view.ts";
-import type { Lost } from "./suspicion.ts";
+import type { Lost } from "./judgement.ts";
 
 /** Members of this feature level report `downMs`. */
 const TELLS_DOWN_LEVEL = 6;

@@ -2,7 +2,7 @@
 import { type ClusterSpec, failoverOf, isLeased } from "../../cluster/spec/spec.ts";
 import type { Fence } from "../../cluster/state.ts";
 import type { Reason } from "../reasons.ts";
-import type { Lost } from "./suspicion.ts";
+import type { Lost } from "./judgement.ts";
 
 /** What says only that the primary was gone, and not that something is wrong with its host. */
 const ABSENCES: ReadonlySet<string> = new Set<Reason>(["postmaster-died", "member-gone", "member-lost"]);

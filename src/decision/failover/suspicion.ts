@@ -9,61 +9,31 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { patienceOf } from "../../cluster/failover/patience.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import {
   type DiskStatus,
   isReceivingFrom,
   type MemberStatus,
   type PrimaryStatus,
-  type StandbyStatus,
   servedAs,
 } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
-import { memberName, type Reign, standbyNameOf } from "../../cluster/state.ts";
+import { memberName, type Reign } from "../../cluster/state.ts";
 import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
-import { isCuredByRestart, REFUSAL_MS_MAX } from "../../cluster/status/refusal.ts";
+import { isCuredByRestart } from "../../cluster/status/refusal.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { dataMembers, heardStandby, isHeard, postgresAddress, silentMs } from "../cluster-view.ts";
-import type { Reason } from "../reasons.ts";
 import { isSpared } from "./decide-sick.ts";
+import { judgeChecks } from "./failed-checks.ts";
+import { HEALTHY, type Judgement, type Lost, lost, suspect } from "./judgement.ts";
 import { hasReignedBefore } from "./lineage.ts";
 import { areEnoughPledged, isLeasedReign } from "./quorum.ts";
-
-export type Judgement = { readonly kind: "healthy" } | Suspect | Lost;
-
-/** Not yet. Look again at `atMs`, or after a change. */
-export interface Suspect {
-  readonly kind: "suspect";
-  readonly reason: Reason;
-  readonly detail: string | null;
-  readonly atMs: number | null;
-}
-
-/** The epoch must end. */
-export interface Lost {
-  readonly kind: "lost";
-  readonly reason: Reason;
-  /** The observations, one sentence each. */
-  readonly evidence: readonly string[];
-  /** How long the problem had lasted. */
-  readonly detectionMs: number;
-  /** Its host is known to run, and a new PostgreSQL there would work. Absent: not known. */
-  readonly mayComeBack?: true;
-}
+import { judgeCommits } from "./stalled-commits.ts";
 
 /** How long a promotion may take before another member is tried. Crash recovery is not included. */
 export const PROMOTION_MS_MAX = 30_000;
-
-/** If the kernel shows the postmaster as stopped for this long, it was not just a debugger. */
-const STOPPED_MS_MAX = 700;
-/**
- * If a running server accepts no new connection or writes nothing for this long, it is replaced. A shorter limit would replace busy
- * servers.
- */
-const UNANSWERED_MS_MAX = 4_000;
-/** If commits wait for this long although the standbys run and could follow another member, the network between them is interrupted. */
-const STALLED_MS_MAX = 3_000;
 
 /** Judges the present primary by all observations. */
 export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
@@ -143,14 +113,9 @@ function everyStandbyLostIt(view: ClusterView, reign: Reign): boolean {
     standbyIds.length > 0 &&
     standbyIds.every((id) => {
       const standby = heardStandby(view, id);
-      return standby !== null && !isReceiving(standby);
+      return standby !== null && standby.walReceiver?.status !== "streaming";
     })
   );
-}
-
-/** Data arrives. A connection to a dead host can stay open for long. */
-function isReceiving({ walReceiver, isReplayingOwnWal }: StandbyStatus): boolean {
-  return walReceiver !== null && walReceiver.silentMs === undefined && isReplayingOwnWal !== true;
 }
 
 /** The standbys that are heard and report that they stream from the primary. */
@@ -184,7 +149,8 @@ function isMostlySilent(view: ClusterView): boolean {
 /** PostgreSQL runs, but does not answer its own member. */
 function judgeMute(view: ClusterView, reign: Reign, status: MemberStatus): Judgement {
   const name = nameOf(view, reign.primaryId);
-  const trouble = judgeDisks(view, status, name) ?? judgeFrozen(status, name) ?? judgeChecks(status, name);
+  const trouble =
+    judgeDisks(view, status, name) ?? judgeFrozen(view, status, name) ?? judgeChecks(view, status, name);
   if (trouble !== null) return withSuccessor(view, reign, trouble);
   // A restart that cures the refusal needs no successor, and there may be none: the server refuses standbys, too.
   const refusal = judgeRefusal(view, reign, status);
@@ -218,7 +184,8 @@ function judgeServing(
 ): Judgement {
   const name = nameOf(view, reign.primaryId);
   // With one of these a new server might not start there, so the primary is not restarted for a refusal.
-  const trouble = judgeFrozen(status, name) ?? judgeDisks(view, status, name) ?? judgeChecks(status, name);
+  const trouble =
+    judgeFrozen(view, status, name) ?? judgeDisks(view, status, name) ?? judgeChecks(view, status, name);
   if (trouble !== null) return withSuccessor(view, reign, trouble);
   const refusal = judgeRefusal(view, reign, status);
   // A server that refuses sessions refuses standbys, too. Commits wait because of that, and must not hold up what cures it.
@@ -233,7 +200,7 @@ const STANDBYS_CURED_MS = 15_000;
 /** A primary that is full or stops is only a warning: its load would follow, and whoever stops it wants that. */
 function judgeRefusal(view: ClusterView, reign: Reign, { checks, postgres }: MemberStatus): Judgement | null {
   const refusal = checks?.refusal;
-  if (refusal === undefined || refusal.forMs < REFUSAL_MS_MAX) return null;
+  if (refusal === undefined || refusal.forMs < patienceOf(view.state.spec).refusalMs) return null;
   const { cause, why, forMs } = refusal;
   const trouble = lost("not-taking-connections", forMs, [
     `${nameOf(view, reign.primaryId)} has refused new sessions for ${forMs} ms: ${why}`,
@@ -259,18 +226,23 @@ function judgeRefusal(view: ClusterView, reign: Reign, { checks, postgres }: Mem
   return mayRestart && isDue ? curable : withSuccessor(view, reign, curable);
 }
 
-function judgeFrozen({ checks, postmasterState }: MemberStatus, name: string): Lost | null {
+function judgeFrozen(
+  view: ClusterView,
+  { checks, postmasterState }: MemberStatus,
+  name: string,
+): Lost | null {
   const stoppedMs = checks?.postmasterStoppedMs ?? null;
-  if (postmasterState !== "stopped" || stoppedMs === null || stoppedMs < STOPPED_MS_MAX) return null;
+  if (postmasterState !== "stopped" || stoppedMs === null || stoppedMs < patienceOf(view.state.spec).frozenMs)
+    return null;
   return lost("postmaster-frozen", stoppedMs, [
     `the postmaster of ${name} has been stopped (by a signal or a debugger) for ${Math.round(stoppedMs)} ms`,
   ]);
 }
 
 function judgeDisks(view: ClusterView, { disks = [] }: MemberStatus, name: string): Lost | null {
-  const { diskStallMs } = failoverOf(view.state.spec);
+  const { diskMs } = patienceOf(view.state.spec);
   const ofServer = disks.filter(({ place }) => place !== "state");
-  const stalled = ofServer.find(({ pendingMs }) => pendingMs !== null && pendingMs >= diskStallMs);
+  const stalled = ofServer.find(({ pendingMs }) => pendingMs !== null && pendingMs >= diskMs);
   if (stalled !== undefined) {
     return lost("disk-stalled", stalled.pendingMs ?? 0, [
       `a small file in the ${stalled.place} directory of ${name} has not been synced for ${Math.round(stalled.pendingMs ?? 0)} ms`,
@@ -280,46 +252,6 @@ function judgeDisks(view: ClusterView, { disks = [] }: MemberStatus, name: strin
   return full === undefined
     ? null
     : lost("disk-full", 0, [`there is no space left in the ${full.place} directory of ${name}`]);
-}
-
-function judgeChecks({ checks }: MemberStatus, name: string): Lost | null {
-  if (checks === undefined) return null;
-  const { connectionFailingMs, writeFailingMs, detail } = checks;
-  const told = detail === null ? [] : [detail];
-  if (connectionFailingMs !== null && connectionFailingMs >= UNANSWERED_MS_MAX) {
-    return lost("not-taking-connections", connectionFailingMs, [
-      `${name} has taken no new connection for ${Math.round(connectionFailingMs)} ms`,
-      ...told,
-    ]);
-  }
-  if (writeFailingMs === null || writeFailingMs < UNANSWERED_MS_MAX) return null;
-  return lost("writes-stalled", writeFailingMs, [
-    `${name} has written nothing to WAL for ${Math.round(writeFailingMs)} ms`,
-    ...told,
-  ]);
-}
-
-/** Commits wait although enough standbys run: they do not reach this primary, and would reach another member. */
-function judgeCommits(
-  view: ClusterView,
-  reign: Reign,
-  { commitWaitMs = null, standbys }: PrimaryStatus,
-  name: string,
-): Lost | null {
-  if (commitWaitMs === null || commitWaitMs < STALLED_MS_MAX) return null;
-  const apart = reign.cohort.standbyIds.filter((id) => {
-    const standby = heardStandby(view, id);
-    return standby !== null && !isReceiving(standby);
-  });
-  const areLeft = standbys.filter(({ name, state }) => {
-    const isApart = apart.some((id) => standbyNameOf(view.state, id) === name);
-    return state === "streaming" && !isApart;
-  });
-  if (apart.length === 0 || areLeft.length > 0) return null;
-  return lost("commits-stalled", commitWaitMs, [
-    `commits on ${name} have been waiting for standbys for ${Math.round(commitWaitMs)} ms`,
-    `${apart.map((id) => nameOf(view, id)).join(", ")} run, and receive nothing from it`,
-  ]);
 }
 
 /** A primary that still answers is replaced only if another member can take over. Otherwise it stays and can be repaired. */
@@ -350,23 +282,13 @@ function mayBePrimary(view: ClusterView, member: Member): boolean {
 /** This member has the same problem. */
 function hasTrouble(view: ClusterView, id: MemberId): boolean {
   const disks: readonly DiskStatus[] = view.observations.get(id)?.status.disks ?? [];
-  const { diskStallMs } = failoverOf(view.state.spec);
+  const { diskMs } = patienceOf(view.state.spec);
   return disks.some(
-    ({ place, isFull, pendingMs }) => place !== "state" && (isFull || (pendingMs ?? 0) >= diskStallMs),
+    ({ place, isFull, pendingMs }) => place !== "state" && (isFull || (pendingMs ?? 0) >= diskMs),
   );
 }
 
 // ---- small words ------------------------------------------------------------------------------------------------------
-
-const HEALTHY: Judgement = { kind: "healthy" };
-
-function suspect(reason: Reason, detail: string | null = null, atMs: number | null = null): Judgement {
-  return { kind: "suspect", reason, detail, atMs };
-}
-
-function lost(reason: Reason, detectionMs: number, evidence: readonly string[]): Lost {
-  return { kind: "lost", reason, evidence, detectionMs: Math.max(0, detectionMs) };
-}
 
 function nameOf(view: ClusterView, id: MemberId): string {
   return memberName(view.state, id);

@@ -1,0 +1,59 @@
+/**
+ * How long each sort of silence is borne (`roadmap/0002-failover.md`, *Proof and silence*). Several detectors watch one event, and the
+ * quickest decides. So whatever ends an epoch, a session, a stream or a health check because something is silent takes its limit from here.
+ */
+import { type ClusterSpec, failoverOf } from "../spec/spec.ts";
+import { REFUSAL_MS_MAX } from "../status/refusal.ts";
+
+export interface Patience {
+  /** A host, or the network to it. */
+  readonly hostMs: number;
+  /** A sync of a small file. */
+  readonly diskMs: number;
+  /** A postmaster that the kernel shows as stopped. */
+  readonly frozenMs: number;
+  /** A server that takes no new connection, or writes nothing. It may be waiting for its disk. */
+  readonly serverMs: number;
+  /** A server that refuses every new session with an error. */
+  readonly refusalMs: number;
+  /** A stream that brings none of the WAL that its upstream has. After that a new connection is quicker than TCP's next try. */
+  readonly streamMs: number;
+  /** Commits that wait for standbys which run. These have dialled again by then. */
+  readonly commitsMs: number;
+  /** A primary that hears neither a leader nor a standby, until it takes no more writes. */
+  readonly cutOffMs: number;
+  /** A primary's lease. */
+  readonly leaseMs: number;
+}
+
+/** A debugger stops a postmaster for less. */
+const FROZEN_MS_MIN = 700;
+/** A shorter limit would replace busy servers. */
+const SERVER_MS_MIN = 4_000;
+/** A standby that connects anew takes less. */
+const CUT_OFF_MS_MIN = 2_000;
+const COMMITS_MS_MIN = 3_000;
+/** From the end of an outage until a new connection carries data. */
+const DIAL_MS = 1_000;
+/** The age of the last stamp, an election after the pause, and the shutdown that begins before a lease ends. */
+const RENEWAL_MS = 3_000;
+const LOOKS_MISSED = 4;
+
+export function patienceOf(spec: ClusterSpec): Patience {
+  const { suspectMs, isPatient, leaseMs } = spec.timing;
+  const { diskStallMs } = failoverOf(spec);
+  const pauseMs = isPatient === true ? suspectMs : 0;
+  // A stamp for a lease comes from the supervisor's disk thread, so a disk that stalls renews none.
+  const renewedMs = isPatient === true ? Math.max(suspectMs, diskStallMs) + RENEWAL_MS : null;
+  return {
+    hostMs: suspectMs,
+    diskMs: diskStallMs,
+    frozenMs: Math.max(FROZEN_MS_MIN, pauseMs),
+    serverMs: Math.max(SERVER_MS_MIN, pauseMs, diskStallMs),
+    refusalMs: Math.max(REFUSAL_MS_MAX, pauseMs),
+    streamMs: suspectMs + DIAL_MS,
+    commitsMs: Math.max(COMMITS_MS_MIN, suspectMs + 2 * DIAL_MS),
+    cutOffMs: Math.max(CUT_OFF_MS_MIN, suspectMs),
+    leaseMs: leaseMs ?? renewedMs ?? LOOKS_MISSED * suspectMs,
+  };
+}

@@ -1,0 +1,23 @@
+/** What the test connections and test writes of the primary's member say. */
+import { patienceOf } from "../../cluster/failover/patience.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import type { ClusterView } from "../cluster-view.ts";
+import { type Lost, lost } from "./judgement.ts";
+
+export function judgeChecks(view: ClusterView, { checks }: MemberStatus, name: string): Lost | null {
+  if (checks === undefined) return null;
+  const { connectionFailingMs, writeFailingMs, detail } = checks;
+  const { serverMs } = patienceOf(view.state.spec);
+  const told = detail === null ? [] : [detail];
+  if (connectionFailingMs !== null && connectionFailingMs >= serverMs) {
+    return lost("not-taking-connections", connectionFailingMs, [
+      `${name} has taken no new connection for ${Math.round(connectionFailingMs)} ms`,
+      ...told,
+    ]);
+  }
+  if (writeFailingMs === null || writeFailingMs < serverMs) return null;
+  return lost("writes-stalled", writeFailingMs, [
+    `${name} has written nothing to WAL for ${Math.round(writeFailingMs)} ms`,
+    ...told,
+  ]);
+}

@@ -1,0 +1,34 @@
+/** Whether the network between the primary and its standbys is interrupted. */
+import { patienceOf } from "../../cluster/failover/patience.ts";
+import type { PrimaryStatus, StandbyStatus } from "../../cluster/observation.ts";
+import { memberName, type Reign, standbyNameOf } from "../../cluster/state.ts";
+import { type ClusterView, heardStandby } from "../cluster-view.ts";
+import { type Lost, lost } from "./judgement.ts";
+
+/** Commits wait although enough standbys run: they do not reach this primary, and would reach another member. */
+export function judgeCommits(
+  view: ClusterView,
+  reign: Reign,
+  { commitWaitMs = null, standbys }: PrimaryStatus,
+  name: string,
+): Lost | null {
+  if (commitWaitMs === null || commitWaitMs < patienceOf(view.state.spec).commitsMs) return null;
+  const apart = reign.cohort.standbyIds.filter((id) => {
+    const standby = heardStandby(view, id);
+    return standby !== null && !isReceiving(standby);
+  });
+  const areLeft = standbys.filter(({ name, state }) => {
+    const isApart = apart.some((id) => standbyNameOf(view.state, id) === name);
+    return state === "streaming" && !isApart;
+  });
+  if (apart.length === 0 || areLeft.length > 0) return null;
+  return lost("commits-stalled", commitWaitMs, [
+    `commits on ${name} have been waiting for standbys for ${Math.round(commitWaitMs)} ms`,
+    `${apart.map((id) => memberName(view.state, id)).join(", ")} run, and receive nothing from it`,
+  ]);
+}
+
+/** Data arrives. A connection to a dead host can stay open for long. */
+function isReceiving({ walReceiver, isReplayingOwnWal }: StandbyStatus): boolean {
+  return walReceiver !== null && walReceiver.silentMs === undefined && isReplayingOwnWal !== true;
+}
