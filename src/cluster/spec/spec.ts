@@ -283,12 +283,18 @@ export const DEFAULT_QUORUM: QuorumDurability = {
 /** `maxLagBytes` is one WAL segment, which a streaming standby may lack for a moment. */
 export const DEFAULT_ASYNC: AsyncDurability = { mode: "async", maxLagBytes: 16 * 1024 * 1024 };
 
+/** What releases before 0.5.0 began with. Every member understands it. */
+export const DEFAULT_SPEC: ClusterSpec = {
+  durability: DEFAULT_QUORUM,
+  timing: TIMING_PROFILES.lan,
+};
+
 /** Live migrations at the large clouds pause a host for up to 5 s, and its connections need a moment after that. */
 const DEFAULT_PATIENCE_MS = 6_500;
 
 /** Elections stay quick: they harm no client. */
-export const DEFAULT_SPEC: ClusterSpec = {
-  durability: DEFAULT_QUORUM,
+export const NEW_CLUSTER_SPEC: ClusterSpec = {
+  ...DEFAULT_SPEC,
   timing: { ...TIMING_PROFILES.lan, suspectMs: DEFAULT_PATIENCE_MS, isPatient: true },
 };
 

@@ -22,7 +22,7 @@ import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
 import { commonNameOf } from "../../cluster/identity/common-name.ts";
 import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
 import type { Member, MemberAddresses } from "../../cluster/member.ts";
-import { DEFAULT_SPEC } from "../../cluster/spec/spec.ts";
+import { NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
 import { createAuthority, createKeyAndRequest, signMember } from "../../peer/certificates.ts";
 import { bootstrapEntries } from "../../raft/node.ts";
 import { formStore, joinStore, loadIdentity } from "../../store/identity.ts";
@@ -69,7 +69,7 @@ export async function formCluster(
       kind: "form",
       clusterId,
       name: clusterName,
-      spec: DEFAULT_SPEC,
+      spec: NEW_CLUSTER_SPEC,
       authority,
       member: asMember(config, memberId),
       token: {
