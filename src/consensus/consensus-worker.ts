@@ -10,6 +10,7 @@ import { dirname } from "node:path";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
+import { patienceOf } from "../cluster/failover/patience.ts";
 import { DEFAULT_SPEC, type Timing } from "../cluster/spec/spec.ts";
 import { PeerTransport } from "../peer/transport.ts";
 import type { Message } from "../raft/engine/message.ts";
@@ -388,6 +389,7 @@ export class ConsensusWorker {
       listen: this.#start.listen,
       log: this.#log,
       onStranger: (socket, stranger) => void this.#formers.meet(socket, stranger),
+      patienceMs: () => (this.#store.state === null ? 0 : patienceOf(this.#store.state.spec).hostMs),
       onLook: () => void this.#formers.look(),
       disk: {
         life: crypto.randomUUID(),

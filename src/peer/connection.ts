@@ -32,9 +32,15 @@ export const DEFAULT_CONNECTION_LIMITS: ConnectionLimits = {
   incomingCallsMax: 256,
 };
 
-/** A ping is sent after this many looks without any data, and after as many more the connection is closed. */
+export const LOOK_EVERY_MS = 1000;
+/** A ping is sent after this many looks without any data. */
 const LOOKS_BEFORE_PING = 2;
-const LOOKS_BEFORE_CLOSE = 5;
+const LOOKS_BEFORE_CLOSE_MIN = 5;
+
+/** After how many looks without any data a connection is closed. An idle one has been quiet for some when an outage begins. */
+export function looksBeforeClose(patienceMs: number): number {
+  return Math.max(LOOKS_BEFORE_CLOSE_MIN, LOOKS_BEFORE_PING + Math.ceil(patienceMs / LOOK_EVERY_MS) + 1);
+}
 
 const ID_BYTES = 8;
 
@@ -66,6 +72,7 @@ export class Connection {
   #isClosed = false;
   #isBlocked = false;
   #looksInSilence = 0;
+  #isAwaited = false;
 
   /** Takes over the socket and sends a hello. */
   constructor(
@@ -99,6 +106,11 @@ export class Connection {
     return this.#isOpen && !this.#isClosed;
   }
 
+  /** Nothing has arrived since the last ping. */
+  get isAwaited(): boolean {
+    return this.#isAwaited;
+  }
+
   /** Best effort: the message is dropped if the connection is gone, or if it is too slow and the message will be repeated. */
   sendRaft(payload: Uint8Array, isUrgent: boolean): void {
     this.#send("raft", payload, { kind: isUrgent ? "urgent" : "repeated" });
@@ -124,14 +136,15 @@ export class Connection {
   }
 
   /** Call it about once a second. It sends a ping to a silent peer, and closes the connection if there is no answer. */
-  look(): void {
+  look(patienceMs: number): void {
     this.#looksInSilence += 1;
-    if (this.#looksInSilence >= LOOKS_BEFORE_CLOSE) this.close("nothing was heard for seconds");
+    if (this.#looksInSilence >= looksBeforeClose(patienceMs)) this.close("nothing was heard for seconds");
     else if (this.#looksInSilence >= LOOKS_BEFORE_PING) this.ping();
   }
 
   /** Sends a ping now. */
   ping(): void {
+    this.#isAwaited = true;
     this.#send("ping", new Uint8Array(), { kind: "urgent" });
   }
 
@@ -148,6 +161,7 @@ export class Connection {
       for (const frame of this.#reader.push(chunk)) {
         if (this.#isClosed) return;
         this.#looksInSilence = 0;
+        this.#isAwaited = false;
         this.#onFrame(frame);
       }
     } catch (error) {

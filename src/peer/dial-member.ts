@@ -14,7 +14,9 @@ export interface DialOptions {
   /** host:port. */
   readonly address: string;
   readonly credentials: Credentials;
-  readonly hello: Hello;
+  readonly clusterId: ClusterId;
+  /** Asked when the connection is secure, so that it tells of the present log. Null: the connection is not needed any more, and fails. */
+  readonly hello: () => Hello | null;
   readonly deadlineMs: number;
   readonly limits: ConnectionLimits;
   /** Takes over the socket if a member of another cluster answers. The attempt fails all the same. */
@@ -42,7 +44,7 @@ export function whoIs(socket: SecureSocket, clusterId: ClusterId): Result<Member
  *   failed.
  */
 export function dialMember(options: DialOptions): () => void {
-  const { id, address: text, credentials, hello, deadlineMs, limits, events } = options;
+  const { id, address: text, credentials, clusterId, deadlineMs, limits, events } = options;
   let connection: Connection | null = null;
   let isOver = false;
   let abandon = (): void => undefined;
@@ -58,13 +60,19 @@ export function dialMember(options: DialOptions): () => void {
     end(`no ${connection === null ? "connection" : "hello"} within ${deadlineMs} ms`);
   }, deadlineMs);
   const onSecure = (socket: SecureSocket): void => {
-    const who = whoIs(socket, hello.clusterId);
+    const who = whoIs(socket, clusterId);
     if (!who.ok || who.value !== id || isOver) {
-      const stranger = isOver ? null : strangerAt(socket, hello.clusterId);
+      const stranger = isOver ? null : strangerAt(socket, clusterId);
       if (stranger === null) socket.destroy();
       else options.onStranger(socket, stranger);
       if (!who.ok) end(who.error);
       else if (who.value !== id) end(`member ${who.value} answers at ${text}`, who.value);
+      return;
+    }
+    const hello = options.hello();
+    if (hello === null) {
+      socket.destroy();
+      end("it is not needed any more");
       return;
     }
     let isOpen = false;

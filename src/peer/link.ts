@@ -24,6 +24,10 @@ export interface Link {
   outgoing: Connection | null;
   /** Gives up the present attempt. */
   dialing: (() => void) | null;
+  /** The present attempt has sent its hello, at which the other side closes the connection before it. */
+  isGreeting: boolean;
+  /** When the first of Raft's messages was sent since the member was last heard. Null: none was. */
+  unansweredSinceMs: number | null;
   redialTimer: ReturnType<typeof setTimeout> | null;
   redialMs: number;
   /** As last reported to `onConnected`. */
@@ -32,6 +36,11 @@ export interface Link {
   isDoubtful: boolean;
   /** What was logged since it was connected last, so that a dead member does not fill the log. */
   readonly complaints: Set<string>;
+}
+
+/** A connection that is silent may wait for TCP's next try, which comes up to twice as late as an outage ends. A new one does not. */
+export function needsDial({ outgoing }: Link): boolean {
+  return outgoing === null || outgoing.isAwaited;
 }
 
 /** Whether one of these members is looked for at that address. */
@@ -48,6 +57,8 @@ export function newLink(peer: PeerAddress, isMet: boolean): Link {
     address: peer.address,
     outgoing: null,
     dialing: null,
+    isGreeting: false,
+    unansweredSinceMs: null,
     redialTimer: null,
     redialMs: REDIAL_MS_MIN,
     isConnected: false,

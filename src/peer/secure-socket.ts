@@ -234,7 +234,15 @@ function explainUnverified(error: Error | null): string {
     : said;
 }
 
-/** @returns a function that gives up the attempt. After it no callback is called. It has no effect once the connection is secure. */
+/** The kernel repeats an unanswered SYN only after a second or more. */
+const KNOCK_EVERY_MS = 400;
+
+/**
+ * While the host does not answer, further connections are begun, and the first that stands is used. A frozen process gets only one: its
+ * kernel answers.
+ *
+ * @returns a function that gives up the attempt. After it no callback is called. It has no effect once the connection is secure.
+ */
 export function dialSecurely(
   { host, port }: Address,
   credentials: Credentials,
@@ -244,9 +252,17 @@ export function dialSecurely(
   let isOver = false;
   const fail = (reason: string): void => {
     if (isOver) return;
-    isOver = true;
-    raw?.data.destroy();
+    giveUp();
     loudly(() => events.onFailed(reason));
+  };
+  const giveUp = (): void => {
+    if (isOver) return;
+    isOver = true;
+    clearInterval(knocking);
+    raw?.data.destroy();
+  };
+  const failToConnect = (error: unknown): void => {
+    if (raw === null) fail(messageOf(error));
   };
   const options: Bun.TCPSocketConnectOptions<SecureSocket> = {
     hostname: host,
@@ -258,11 +274,12 @@ export function dialSecurely(
         const socket = new SecureSocket(opened);
         opened.data = socket;
         opened.setNoDelay(true);
-        raw = opened;
-        if (isOver) socket.destroy();
+        clearInterval(knocking);
+        if (isOver || raw !== null) socket.destroy();
+        else raw = opened;
       },
       handshake(opened, _, error) {
-        if (isOver) return;
+        if (isOver || opened !== raw) return;
         if (error !== null || !opened.authorized) {
           fail(explainUnverified(error));
           return;
@@ -271,23 +288,20 @@ export function dialSecurely(
         loudly(() => events.onSecure(opened.data));
       },
       error(opened, error) {
-        fail(error.message);
+        if (opened === raw) fail(error.message);
         LIVE.error(opened, error);
       },
       close(opened, error) {
-        fail(error?.message ?? "closed before it was secure");
+        if (opened === raw) fail(error?.message ?? "closed before it was secure");
         LIVE.close(opened, error);
       },
       // Without a route to the host Bun calls this before `connect` returns.
-      connectError: (_, error) => void setImmediate(() => fail(error.message)),
+      connectError: (_, error) => void setImmediate(() => failToConnect(error)),
     },
   };
   // No callback is called before this function returns, whatever is wrong.
-  const connecting = (async () => Bun.connect<SecureSocket>(options))();
-  connecting.catch((error: unknown) => fail(messageOf(error)));
-  return () => {
-    if (isOver) return;
-    isOver = true;
-    raw?.data.destroy();
-  };
+  const knock = (): void => void (async () => Bun.connect<SecureSocket>(options))().catch(failToConnect);
+  const knocking = setInterval(knock, KNOCK_EVERY_MS);
+  knock();
+  return giveUp;
 }

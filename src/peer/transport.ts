@@ -1,6 +1,8 @@
 /**
  * Connections between members: one outgoing connection to each other member, with TLS in both directions. The certificate identifies
  * the sender. Raft's messages are best effort. Invalid data closes its connection and nothing else.
+ *
+ * A silent member is dialed again beside its connection. Whichever answers first is used, and the member counts as connected throughout.
  */
 
 import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
@@ -14,12 +16,13 @@ import {
   type ConnectionEvents,
   type ConnectionLimits,
   DEFAULT_CONNECTION_LIMITS,
+  LOOK_EVERY_MS,
   parsePayload,
 } from "./connection.ts";
 import { dialMember, whoIs } from "./dial-member.ts";
 import type { Frame } from "./frame.ts";
 import { type Hello, PROTOCOL_VERSION, type Purpose } from "./hello.ts";
-import { isExpectedAt, type Link, newLink, type PeerAddress, REDIAL_MS_MIN } from "./link.ts";
+import { isExpectedAt, type Link, needsDial, newLink, type PeerAddress, REDIAL_MS_MIN } from "./link.ts";
 import { LogLimiter } from "./log-limiter.ts";
 import { MalformedError } from "./malformed.ts";
 import { decodeMessage, encodeMessage } from "./message-codec.ts";
@@ -83,6 +86,8 @@ export interface TransportOptions {
   readonly disk?: DiskFacts;
   /** Takes over each socket with a member of another cluster. Absent: it is closed. */
   readonly onStranger?: (socket: SecureSocket, stranger: Stranger) => void;
+  /** A silent connection stays open for at least so long. Absent: for some seconds. */
+  readonly patienceMs?: () => number;
   /** Called about once a second. */
   readonly onLook?: () => void;
 }
@@ -97,7 +102,10 @@ export interface BulkConnection {
 const REDIAL_MS_MAX = 500;
 const DIAL_DEADLINE_MS = 2000;
 const HANDSHAKES = { deadlineMs: DIAL_DEADLINE_MS, countMax: 128 };
-const LOOK_EVERY_MS = 1000;
+/** A member that has said nothing for so long after a message of Raft is pinged. */
+const UNANSWERED_MS = 400;
+/** Then it is dialed after this time. */
+const PONG_MS = 200;
 /** How long a removed member has to read the message. */
 const REMOVED_DEADLINE_MS = 1000;
 /** The call that tells a member that it was removed. */
@@ -127,8 +135,8 @@ export class PeerTransport implements Transport {
   readonly #incomingBulk = new Map<MemberId, Connection>();
   /** Incoming connections whose sender may not be the member that it claims to be. Their frames are dropped. */
   readonly #doubted = new Set<Connection>();
-  /** All incoming connections that are open. */
-  readonly #accepted = new Set<Connection>();
+  /** All incoming connections that are open, and outgoing ones that were replaced. */
+  readonly #unlinked = new Set<Connection>();
   readonly #openBulk = new Set<() => void>();
   readonly #complaints = new LogLimiter();
   #removed: ReadonlyMap<MemberId, LogIndex> = new Map();
@@ -234,6 +242,11 @@ export class PeerTransport implements Transport {
 
   send(message: Message): void {
     this.#route(message.to)?.sendRaft(encodeMessage(message), !ORDINARY.has(message.type));
+    const link = this.#links.get(message.to);
+    if (link === undefined) return;
+    const nowMs = performance.now();
+    link.unansweredSinceMs ??= nowMs;
+    if (nowMs - link.unansweredSinceMs >= UNANSWERED_MS) this.#probe(link);
   }
 
   sendStatus(to: MemberId, status: AgedStatus): void {
@@ -313,7 +326,7 @@ export class PeerTransport implements Transport {
     this.#isClosed = true;
     if (this.#lookTimer !== null) clearInterval(this.#lookTimer);
     for (const link of this.#links.values()) this.#forget(link);
-    for (const connection of [...this.#accepted]) connection.close(null);
+    for (const connection of [...this.#unlinked]) connection.close(null);
     for (const close of [...this.#openBulk]) close();
     this.#server?.stop();
   }
@@ -358,7 +371,7 @@ export class PeerTransport implements Transport {
       },
     };
     const connection = new Connection(socket, who.value, this.#greeting("raft"), events, this.#limits);
-    this.#accepted.add(connection);
+    this.#unlinked.add(connection);
     // Neither a member that hangs nor somebody with a stolen certificate may collect silent connections.
     const timer = setTimeout(() => connection.close("no hello in time"), DIAL_DEADLINE_MS);
   }
@@ -379,7 +392,9 @@ export class PeerTransport implements Transport {
     if (purpose === "bulk") return;
     const link = this.#links.get(peerId);
     // The member is alive, so the next attempt need not wait.
-    if (link !== undefined && link.outgoing === null) this.#dialNow(link);
+    if (link !== undefined && needsDial(link)) this.#dialNow(link);
+    // What has held up its connection may hold up this member's, too.
+    else if (link !== undefined && older !== undefined) this.#probe(link);
   }
 
   /** @returns true where the one that opened a connection must not be let in, or not yet. */
@@ -411,7 +426,7 @@ export class PeerTransport implements Transport {
   #parted(connection: Connection, reason: string | null): void {
     const { peerId } = connection;
     this.#doubted.delete(connection);
-    this.#accepted.delete(connection);
+    this.#unlinked.delete(connection);
     if (reason?.startsWith("refused: ") === true) this.#refused(reason.slice("refused: ".length), { peerId });
     if (reason?.startsWith("malformed") === true && this.#isNew(peerId, reason)) {
       this.#options.log.warn("peer.malformed", { peerId, reason });
@@ -444,28 +459,55 @@ export class PeerTransport implements Transport {
     this.#dial(link);
   }
 
+  /** Dials beside the outgoing connection, unless that answers a ping. */
+  #probe(link: Link): void {
+    if (link.outgoing === null || link.dialing !== null || link.redialTimer !== null) return;
+    link.outgoing.ping();
+    this.#dialIn(link, PONG_MS);
+  }
+
+  #dialIn(link: Link, delayMs: number): void {
+    link.redialTimer = setTimeout(() => {
+      link.redialTimer = null;
+      if (needsDial(link) && link.dialing === null && this.#isCurrent(link)) this.#dial(link);
+    }, delayMs);
+  }
+
   #dial(link: Link): void {
-    const failed = (reason: string): void => {
+    const [{ address }, beganAtMs] = [link, performance.now()];
+    const failed = (reason: string, spentMs = 0): void => {
+      if (!needsDial(link)) return;
       this.#complain(link, reason);
-      this.#lost(link);
+      this.#lost(link, spentMs);
     };
     const giveUp = dialMember({
       ...this.#dialOptions(link, "raft"),
+      hello: () => {
+        link.isGreeting = needsDial(link);
+        return link.isGreeting ? this.#greeting("raft") : null;
+      },
       events: {
         ...this.#commonEvents(),
         onOpen: (opened) => {
           link.dialing = null;
+          link.isGreeting = false;
           if (!this.#isCurrent(link)) {
             opened.close(null);
             return;
           }
           const less = setBack(opened, this.#options.disk);
+          if (less !== null || link.outgoing?.hello?.life !== opened.hello?.life)
+            link.outgoing?.close("another process of this member has taken its place");
           if (less !== null) {
+            this.#tell(link);
             this.#doubted.add(opened);
             tellOtherDisk(opened, less);
             return;
           }
+          // The other side closes it. If this side did, the other could take that for the end of this member.
+          if (link.outgoing !== null) this.#unlinked.add(link.outgoing);
           link.outgoing = opened;
+          link.address = address;
           link.isDoubtful = false;
           link.redialMs = REDIAL_MS_MIN;
           link.complaints.clear();
@@ -474,13 +516,15 @@ export class PeerTransport implements Transport {
         },
         onFailed: (reason, other) => {
           link.dialing = null;
-          if (other !== null) this.#meet(other, link.address);
-          failed(reason);
+          link.isGreeting = false;
+          if (other !== null) this.#meet(other, address);
+          failed(reason, performance.now() - beganAtMs);
         },
         onClosed: (closed, reason) => {
           this.#doubted.delete(closed);
+          if (this.#unlinked.delete(closed)) return;
           if (link.outgoing === closed) link.outgoing = null;
-          if (reason !== null) failed(reason);
+          if (reason !== null && !link.isGreeting) failed(reason);
         },
       },
     });
@@ -503,7 +547,8 @@ export class PeerTransport implements Transport {
       id: link.id,
       address: link.address,
       credentials: this.credentials(),
-      hello: this.#greeting(purpose),
+      clusterId: this.#hello.clusterId,
+      hello: () => this.#greeting(purpose),
       deadlineMs: DIAL_DEADLINE_MS,
       limits: this.#limits,
       onStranger: this.#onStranger,
@@ -516,17 +561,14 @@ export class PeerTransport implements Transport {
     return { ...this.#hello, purpose, ...facts };
   }
 
-  /** The member cannot be reached: report that at once, and try again, soon at first. */
-  #lost(link: Link): void {
+  /** The member cannot be reached: report that at once, and try again, soon at first. The time that an attempt took counts as pause. */
+  #lost(link: Link, spentMs: number): void {
     if (!this.#isCurrent(link)) return;
     this.#tell(link);
     if (link.redialTimer !== null) return;
     const { address, formerAddress = address } = link.peer;
-    link.address = link.address === address ? formerAddress : address;
-    link.redialTimer = setTimeout(() => {
-      link.redialTimer = null;
-      if (link.outgoing === null && link.dialing === null && this.#isCurrent(link)) this.#dial(link);
-    }, link.redialMs);
+    if (link.outgoing === null) link.address = link.address === address ? formerAddress : address;
+    this.#dialIn(link, Math.max(0, link.redialMs - spentMs));
     link.redialMs = Math.min(link.redialMs * 2, REDIAL_MS_MAX);
   }
 
@@ -558,6 +600,7 @@ export class PeerTransport implements Transport {
         // Data of a snapshot says nothing about the member's Raft engine.
         if (this.#incomingBulk.get(peerId) === connection) return;
         const link = this.#links.get(peerId);
+        if (link !== undefined) link.unansweredSinceMs = null;
         if (link?.isDoubtful === true) {
           link.isDoubtful = false;
           this.#tell(link);
@@ -622,8 +665,12 @@ export class PeerTransport implements Transport {
     this.#looks += 1;
     this.#options.onLook?.();
     if (this.#server === null) this.#reopen();
-    for (const { outgoing } of this.#links.values()) outgoing?.look();
-    for (const connection of this.#accepted) connection.look();
+    const patienceMs = this.#options.patienceMs?.() ?? 0;
+    for (const link of this.#links.values()) {
+      if (link.outgoing?.isAwaited === true) this.#probe(link);
+      link.outgoing?.look(patienceMs);
+    }
+    for (const connection of this.#unlinked) connection.look(patienceMs);
   }
 }
 

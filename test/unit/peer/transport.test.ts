@@ -1,11 +1,12 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
+import { connect as connectPlainly, createServer, type Socket } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
 import type { ClusterId, LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
 import type { Log } from "../../../src/base/log.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import { createAuthority } from "../../../src/peer/certificates.ts";
-import type { ConnectionLimits } from "../../../src/peer/connection.ts";
+import { type ConnectionLimits, looksBeforeClose } from "../../../src/peer/connection.ts";
 import { encodeFrame, FRAME_BYTES_MAX, FrameReader } from "../../../src/peer/frame.ts";
 import { decodeMessage } from "../../../src/peer/message-codec.ts";
 import type { DiskFacts } from "../../../src/peer/other-disk.ts";
@@ -233,6 +234,54 @@ describe("connections between members", () => {
       Array.from({ length: 100 }, (_, at) => one.transport.call(M2, "echo", { at, payload }, 30_000)),
     );
     expect(answers).toEqual(Array.from({ length: 100 }, (_, at) => ({ at, payload })));
+  });
+});
+
+/** A way to a member. After `stall` its connections carry nothing, as while TCP waits for its next try; new ones work. */
+async function wayTo({ address }: Peer): Promise<{ address: string; stall(): void }> {
+  const sockets: Socket[] = [];
+  const server = createServer((near) => {
+    const far = connectPlainly(Number(address.split(":")[1]), "127.0.0.1");
+    for (const socket of [near, far]) sockets.push(socket.on("error", () => undefined));
+    near.pipe(far).pipe(near);
+  });
+  const port = freePort();
+  await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
+  open.push(server, { close: () => sockets.map((socket) => socket.destroy()) });
+  return {
+    address: `127.0.0.1:${port}`,
+    stall: () => void sockets.map((socket) => socket.unpipe()),
+  };
+}
+
+describe("a silent member", () => {
+  test("is dialed again in both directions, stays connected, and is not taken for a copy", async () => {
+    const diskOf = (life: string): DiskFacts => ({
+      life,
+      logIndex: () => 9 as LogIndex,
+      knownOf: () => 9 as LogIndex,
+    });
+    const one = await start(await identityFor(authority, CLUSTER, M1), freePort(), {}, diskOf("a"));
+    const two = await start(await identityFor(authority, CLUSTER, M2), freePort(), {}, diskOf("b"));
+    const [toOne, toTwo] = [await wayTo(one), await wayTo(two)];
+    one.transport.setPeers([{ id: M2, address: toTwo.address }]);
+    two.transport.setPeers([{ id: M1, address: toOne.address }]);
+    await Promise.all([one.journal.saw(/^connected/), two.journal.saw(/^connected/)]);
+    await Promise.all([one.transport.call(M2, "echo", 1, 30_000), two.transport.call(M1, "echo", 1, 30_000)]);
+    const seen = two.journal.lines.length;
+    toOne.stall();
+    toTwo.stall();
+    const beating = setInterval(() => one.transport.send(heartbeat), 50);
+    open.push({ close: () => clearInterval(beating) });
+    await two.journal.saw(/^message heartbeat/);
+    await two.journal.saw(/^peer.connected/, seen);
+    expect(await two.transport.call(M1, "echo", "back", 30_000)).toBe("back");
+    for (const { journal } of [one, two])
+      expect(journal.lines.join("\n")).not.toMatch(/^(disconnected|other disk)/m);
+  });
+
+  test("keeps its connection beyond the patience, also if that was idle before", () => {
+    expect([0, 1_000, 6_500, 30_000].map(looksBeforeClose)).toEqual([5, 5, 10, 33]);
   });
 });
 
