@@ -31,13 +31,14 @@ import { seeAble, whyNoReturn } from "../decision/failover/decide-return.ts";
 import { seeWritable } from "../decision/failover/paused-before.ts";
 import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/failover/reign-seen.ts";
 import { type ReplaySeen, seeReplay } from "../decision/failover/replay-seen.ts";
-import { outlivesMember } from "../decision/failover/suspicion.ts";
+import { mayBeGone, outlivesMember } from "../decision/failover/suspicion.ts";
 import { type ConfigDecision, decideConfig, type GroupView } from "../decision/members/decide-config.ts";
 import { decideMembership, isStopping } from "../decision/members/decide-membership.ts";
 import { NO_RESTART_SEEN, type RestartSeen, seeRestart } from "../decision/members/restart-seen.ts";
 import { NO_WAITS_SEEN, seeWaits, type WaitsSeen } from "../decision/members/waits-seen.ts";
 import { REASONS, type Reason } from "../decision/reasons.ts";
 import { type LeaseGrant, LeaseGrants } from "./failover/lease-grants.ts";
+import { PortWatch, type PortWatchOptions } from "./failover/port-watch.ts";
 import { LeaderRest } from "./leader-rest.ts";
 import { type Pause, WakeableLoop } from "./wakeable-loop.ts";
 
@@ -51,6 +52,7 @@ export interface LeaderLoopOptions {
   readonly grantHere: (grant: LeaseGrant) => void;
   /** Runs the hook before-switchover on the primary's host. The error is its reason for a refusal. Never rejects. */
   readonly mayHandOver: (primaryId: MemberId, targetId: MemberId) => Promise<Result<null, string>>;
+  readonly isRefusing: PortWatchOptions["isRefusing"];
 }
 
 /** Silence causes no event, so the loop looks this often, unless the cluster is at rest. */
@@ -88,12 +90,14 @@ export class LeaderLoop {
   #returnWaits: ReturnWait | null = null;
   readonly #rest = new LeaderRest();
   readonly #grants: LeaseGrants;
+  readonly #ports: PortWatch;
   #decision: { readonly reason: Reason; readonly detail: string | null; readonly sinceMs: number } | null =
     null;
 
   constructor(options: LeaderLoopOptions) {
     this.#options = options;
     this.#grants = new LeaseGrants(options);
+    this.#ports = new PortWatch(options);
     this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
@@ -185,6 +189,7 @@ export class LeaderLoop {
       formerLeaderId: this.#formerLeaderId,
       writableSeen: this.#writable,
       streamedAtMs: this.#streamedAtMs,
+      refusedAtMs: this.#ports.refusedAtMs(state.reign?.primaryId),
       handOver: this.#handOver,
       offerSinceMs: this.#offer === null ? null : Math.max(this.#offer.sinceMs, raft.leadingSinceMs),
       restartSeen: this.#restart,
@@ -194,6 +199,8 @@ export class LeaderLoop {
     };
     this.#able = seeAble(view);
     if (outlivesMember(view)) this.#streamedAtMs = nowMs;
+    const missed = mayBeGone(view);
+    if (missed !== null) this.#ports.ask(missed, () => this.#loop.wake());
     const group: GroupView = {
       state,
       selfId,

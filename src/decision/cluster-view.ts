@@ -36,6 +36,8 @@ export interface ClusterView extends Pick<Hosts, "lastReports"> {
   readonly formerLeaderId: MemberId | null;
   /** When standbys were last seen to stream from a primary whose member was silent. Absent or null: never. */
   readonly streamedAtMs?: number | null;
+  /** When the ports of the primary's member and of its PostgreSQL both refused this member. Absent or null: they did not. */
+  readonly refusedAtMs?: number | null;
   /** When this leader first saw the present epoch accept writes. Absent or null: it has not yet. */
   readonly writableSeen?: WritableSeen | null;
   /** When this leader first saw the other site's offer. Absent or null: there is none to decide. */

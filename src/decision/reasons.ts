@@ -46,7 +46,8 @@ export const REASONS = {
   "departure-noted": "A member is away; it is noted how far its log and its WAL reached.",
   "log-noted": "It is noted how far a member's log and its WAL reach.",
   "member-lost": "Nothing is heard from the primary's host, and no standby streams from it.",
-  "member-gone": "The connections to the primary's host broke, and no standby streams from it.",
+  "member-gone":
+    "The primary's host has refused or closed the connections to it, and no standby streams from it.",
   "primary-silent": "Nothing is heard from the primary's host, but not for long enough to act.",
   "primary-silent-but-streaming":
     "guacamole does not answer on the primary's host, but PostgreSQL works there: a standby still streams from it.",

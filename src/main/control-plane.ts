@@ -23,6 +23,7 @@ import { LEAVE_MS_MIN } from "../cluster/pooler/pooler.ts";
 import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import { memberById, memberName } from "../cluster/state.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
+import { isPortRefusing } from "../peer/port-refusal.ts";
 import { readUnloggedTables } from "../postgres/failover/unlogged-tables.ts";
 import { readCodeAuthors } from "../postgres/major/code-authors.ts";
 import { storePaths } from "../store/marker.ts";
@@ -171,6 +172,7 @@ async function startLoops(
     log,
     newId,
     grantHere: (grant) => takeLease(memberLoop, grant, log),
+    isRefusing: isPortRefusing,
     mayHandOver: async (primaryId, targetId) => {
       const refusal = await ask(primaryId, BEFORE_SWITCHOVER, { to: memberName(consensus.state, targetId) });
       if (!refusal.ok) return refusal;

@@ -97,7 +97,10 @@ function moveWal({ dataDirectory }: LocalMember, wal: string): void {
   symlinkSync(target, inside);
 }
 
-function stall(who: (scene: Scene) => LocalMember, where: (member: LocalMember) => string): Fault["inject"] {
+export function stall(
+  who: (scene: Scene) => LocalMember,
+  where: (member: LocalMember) => string,
+): Fault["inject"] {
   return async (scene): Promise<Injected> => {
     const victim = who(scene);
     const place = where(victim);

@@ -33,6 +33,8 @@ export interface FaultClusterOptions {
   readonly enter?: (name: string) => readonly string[];
   /** Instead of PostgreSQL's own directory of programs. */
   readonly binDirectory?: string;
+  /** It keeps the patience of a new cluster. Absent: it has the times of `lan`, with which a short fault causes a failover. */
+  readonly isPatient?: true;
   /** Asked for once it is whole. */
   readonly topology?: TopologyChange;
   /** Directories that go with it. */
@@ -43,7 +45,7 @@ export interface FaultClusterOptions {
 
 export const DIRECTORY_BEGIN = "guacamole-faults-";
 const DIRECTORY_OWNER = /^guacamole-faults-(\d+)-/;
-const LOGIN: Login = { username: "ledger", password: "kept-nowhere-but-here", database: "ledger" };
+export const LOGIN: Login = { username: "ledger", password: "kept-nowhere-but-here", database: "ledger" };
 const STAYS_WHOLE_MS = 500;
 const HEALTH_MS_MAX = 1_000;
 const EVENTS_SHOWN = 50;
@@ -98,6 +100,7 @@ export class FaultCluster {
       await recorder.prepare(primary.name);
       recorder.start();
       made.setReaders.start();
+      if (options.isPatient !== true) await primary.api.patch("/v1/topology", { timing: { profile: "lan" } });
       if (options.topology !== undefined) await primary.api.patch("/v1/topology", options.topology);
       await made.untilWhole();
       return made;

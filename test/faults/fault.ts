@@ -9,6 +9,8 @@ export type Setup =
   | "three"
   | "five"
   | "three, async"
+  | "three, patient"
+  | "three, patient, async"
   | "three, small disks"
   | "three, disks that stall"
   | "three, clocks of their own";

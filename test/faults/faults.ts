@@ -9,6 +9,7 @@ import { NETWORK_FAULTS } from "./network-faults.ts";
 import { PHASE_FAULTS } from "./phase-faults.ts";
 import { POWER_FAULTS } from "./power-faults.ts";
 import { PROCESS_FAULTS } from "./process-faults.ts";
+import { SILENCE_FAULTS } from "./silence-faults.ts";
 
 export const FAULTS: readonly Fault[] = [
   ...PROCESS_FAULTS,
@@ -19,4 +20,5 @@ export const FAULTS: readonly Fault[] = [
   ...DISK_FAULTS,
   ...CLOCK_FAULTS,
   ...ASYNC_FAULTS,
+  ...SILENCE_FAULTS,
 ];

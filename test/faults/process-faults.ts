@@ -25,7 +25,7 @@ function kill(who: (scene: Scene) => LocalMember, ...parts: readonly Part[]): Fa
   };
 }
 
-function freeze(who: (scene: Scene) => LocalMember, part: Part): Fault["inject"] {
+export function freeze(who: (scene: Scene) => LocalMember, part: Part): Fault["inject"] {
   return (scene): Injected => {
     const victim = who(scene);
     const count = scene.cluster.signal(victim, part, "SIGSTOP");

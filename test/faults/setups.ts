@@ -59,16 +59,24 @@ export function bringUp(setup: Setup): Promise<FaultCluster> {
         },
       });
     case "three, disks that stall":
+      return FaultCluster.bringUp({ size: 3, prepare: mountFreezable });
+    case "three, patient":
+      return FaultCluster.bringUp({ size: 3, isPatient: true, prepare: mountFreezable });
+    case "three, patient, async":
       return FaultCluster.bringUp({
         size: 3,
-        prepare: (member) => {
-          mountInstead(placeOf(member), (place) => FreezableDisk.mount(place, DATA_MEGABYTES));
-          FreezableDisk.mount(ownDirectoryOf(member), OWN_MEGABYTES);
-        },
+        isPatient: true,
+        topology: { durability: { mode: "async", maxLagBytes: 64 * 1024 * 1024 } },
+        prepare: mountFreezable,
       });
     case "three, clocks of their own":
       return withClocks();
   }
+}
+
+function mountFreezable(member: LocalMember): void {
+  mountInstead(placeOf(member), (place) => FreezableDisk.mount(place, DATA_MEGABYTES));
+  FreezableDisk.mount(ownDirectoryOf(member), OWN_MEGABYTES);
 }
 
 /** Where PostgreSQL's data and the supervisor's files lie. */

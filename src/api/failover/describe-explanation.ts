@@ -101,7 +101,7 @@ function withUnguarded(snapshot: ClusterSnapshot, explained: ExplainedLoss): Exp
 const LASTING_HOLDS: ReadonlySet<string | null> = new Set(["paused", "crash-loop", "majority-lost"]);
 
 function sentenceOf(ports: ApiPorts, snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
-  const { outcome, reason, detail, successorId, writableAfterMs, loss } = explained;
+  const { outcome, reason, detail, successorId, detectionMs, writableAfterMs, loss } = explained;
   const because = detail === null ? "" : ` (${detail})`;
   const why = reason === null ? "" : `${ports.reasonOf(reason)?.text ?? reason}${because}`;
   switch (outcome) {
@@ -120,7 +120,11 @@ function sentenceOf(ports: ApiPorts, snapshot: ClusterSnapshot, explained: Expla
     case "failover": {
       const name = successorId === null ? "nobody" : memberName(snapshot.state, successorId);
       const lost = loss === null ? "no acknowledged commit is lost" : loss;
-      return `${name} takes over; writes stop for about ${writableAfterMs} ms; ${lost}.`;
+      const isDecided = snapshot.state.reign?.fence != null;
+      const waited = isDecided
+        ? ""
+        : ` That includes ${detectionMs} ms of silence; a crash is proof, and is not waited for.`;
+      return `${name} takes over; writes stop for about ${writableAfterMs} ms; ${lost}.${waited}`;
     }
   }
 }

@@ -18,6 +18,14 @@ export const FailoverSchema = t.Object(
     byName: t.Optional(t.String({ description: "The name of that token, while it exists" })),
     reason: t.String(),
     reasonText: t.String(),
+    basis: t.Optional(
+      orNull(
+        t.Union([t.Literal("proof"), t.Literal("silence")], {
+          description:
+            "`proof`: the primary's host told of the failure, and nothing was waited for. `silence`: it lasted too long; `detectionMs` says how long. Null: the change was asked for",
+        }),
+      ),
+    ),
     evidence: t.Array(t.String(), { description: "What the leader observed, one sentence each" }),
     detectionMs: orNull(
       t.Number({
@@ -89,7 +97,12 @@ export const ExplanationSchema = t.Object(
     successor: orNull(t.String()),
     cohort: orNull(CohortSchema),
     passedOver: t.Array(t.Object({ member: t.String(), reason: t.String() })),
-    detectionMs: orNull(t.Number()),
+    detectionMs: orNull(
+      t.Number({
+        description:
+          "For how long a lost host is silent before the decision. A crash is proof, and is not waited for",
+      }),
+    ),
     writableAfterMs: orNull(t.Number({ description: "From the loss to the first acknowledged commit" })),
     loss: orNull(t.String({ description: "Which acknowledged commits may be lost. Null: none" })),
     lossOffer: orNull(LossOfferSchema),

@@ -2,6 +2,7 @@ import { type Static, t } from "elysia";
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import type { Change } from "../../cluster/command.ts";
+import { basisOf } from "../../cluster/failover/patience.ts";
 import { downForMs, pauseOf } from "../../cluster/failover/write-pause.ts";
 import type { Member } from "../../cluster/member.ts";
 import { isReceivingFrom } from "../../cluster/observation.ts";
@@ -143,6 +144,7 @@ function describeFailover(ports: ApiPorts, state: ClusterState, record: Failover
     at: toInstant(atMs),
     pauseMs: pauseOf(state.failovers ?? [], record),
     reasonText: ports.reasonOf(record.reason)?.text ?? record.reason,
+    basis: basisOf(record),
     evidence: [...evidence],
     phases: phases.map((each) => ({ ...each })),
     passedOver: passedOver.map((each) => ({ ...each })),

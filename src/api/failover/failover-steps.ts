@@ -54,3 +54,10 @@ export function renderMs(durationMs: number | null): string {
   if (durationMs === null) return "-";
   return durationMs < 10_000 ? `${Math.round(durationMs)} ms` : `${(durationMs / 1_000).toFixed(1)} s`;
 }
+
+/** What an automatic failover was decided on, as a sentence. Null: it was asked for, or an older release does not say. */
+export function renderBasis({ basis, detectionMs }: FailoverDocument): string | null {
+  if (basis == null) return null;
+  const after = detectionMs === null ? "" : `, ${renderMs(detectionMs)} after the first sign`;
+  return basis === "proof" ? `Decided on proof from the host${after}.` : `Decided on silence${after}.`;
+}

@@ -1,5 +1,6 @@
 import type { FailoverDocument } from "../../api/failover/failover-documents.ts";
 import {
+  renderBasis,
   renderMs,
   renderPause,
   type Step,
@@ -53,9 +54,11 @@ export function renderFailover(failover: FailoverDocument): string {
     `${at}${asked}`,
     `${reason}: ${reasonText}`,
   ];
+  const basis = renderBasis(failover);
   const evidence = failover.evidence.map((each) => `  ${each}`);
   const parts = [
     ...head,
+    ...(basis === null ? [] : [basis]),
     ...(evidence.length === 0 ? [] : ["", "Evidence:", ...evidence]),
     "",
     ...timeline(failover),

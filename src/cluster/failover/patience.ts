@@ -2,7 +2,9 @@
  * How long each sort of silence is borne (`roadmap/0002-failover.md`, *Proof and silence*). Several detectors watch one event, and the
  * quickest decides. So whatever ends an epoch, a session, a stream or a health check because something is silent takes its limit from here.
  */
+
 import { type ClusterSpec, failoverOf } from "../spec/spec.ts";
+import type { FailoverRecord } from "../state.ts";
 import { REFUSAL_MS_MAX } from "../status/refusal.ts";
 
 export interface Patience {
@@ -38,6 +40,18 @@ const DIAL_MS = 1_000;
 /** The age of the last stamp, an election after the pause, and the shutdown that begins before a lease ends. */
 const RENEWAL_MS = 3_000;
 const LOOKS_MISSED = 4;
+
+/** The reasons for a failover that rest on an answer from the primary's host. */
+const PROVEN: ReadonlySet<string> = new Set(["postmaster-died", "member-gone", "disk-full"]);
+
+/** What the decision to end an epoch rested on. Null: a person or a plan asked for it. */
+export function basisOf({
+  kind,
+  reason,
+}: Pick<FailoverRecord, "kind" | "reason">): "proof" | "silence" | null {
+  if (kind !== "automatic") return null;
+  return PROVEN.has(reason) ? "proof" : "silence";
+}
 
 export function patienceOf(spec: ClusterSpec): Patience {
   const { suspectMs, isPatient, leaseMs } = spec.timing;

@@ -1,5 +1,5 @@
 import type { FailoverDocument } from "../../api/failover/failover-documents.ts";
-import { renderMs, stepsOf } from "../../api/failover/failover-steps.ts";
+import { renderBasis, renderMs, stepsOf } from "../../api/failover/failover-steps.ts";
 import { Bar } from "../parts/blocks.tsx";
 import { Table } from "../parts/table.tsx";
 import { whyPassedOver } from "../what-if/outcomes.ts";
@@ -12,7 +12,9 @@ export function FailoverView({ failover }: { readonly failover: FailoverDocument
   const scaleMs = Math.max(1, ...steps.filter(({ isLate }) => !isLate).map(({ toMs }) => toMs));
   return (
     <>
-      <p>{reasonText}</p>
+      <p>
+        {reasonText} {renderBasis(failover)}
+      </p>
       {kind !== "switchover" && (
         <p class="quiet">
           Commits with synchronous_commit off or local wait for no standby, and can be lost in any failover.

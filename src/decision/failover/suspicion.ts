@@ -20,7 +20,7 @@ import {
 } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
-import { memberName, type Reign } from "../../cluster/state.ts";
+import { memberById, memberName, type Reign } from "../../cluster/state.ts";
 import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
 import { isCuredByRestart } from "../../cluster/status/refusal.ts";
 import type { ClusterView } from "../cluster-view.ts";
@@ -71,24 +71,43 @@ const OUTLIVED_MS = 1_800;
 function judgeSilence(view: ClusterView, reign: Reign): Judgement {
   const { timing } = view.state.spec;
   const silence = silentMs(view, reign.primaryId);
-  const isGone =
-    view.observations.get(reign.primaryId)?.isConnected === false && everyStandbyLostIt(view, reign);
+  const proof = whyGone(view, reign);
+  const isGone = proof !== null;
   const patienceMs = isGone ? 2 * timing.heartbeatMs : silenceMsMax(view);
   if (silence < patienceMs) {
     const isQuiet = silence > timing.suspectMs / 2;
     return isQuiet ? suspect("primary-silent", null, view.nowMs - silence + patienceMs) : HEALTHY;
   }
   if (isMostlySilent(view)) return suspect("most-members-silent");
-  const streaming = streamingFrom(view, reign);
+  const streaming = streamingFrom(view, reign, isGone ? 0 : timing.suspectMs);
   if (streaming.length > 0) return suspect("primary-silent-but-streaming", streaming.join(", "));
   const name = nameOf(view, reign.primaryId);
   const verdict = lost(isGone ? "member-gone" : "member-lost", silence, [
-    `${name} has been silent for ${Math.round(silence)} ms${isGone ? ", and its connections broke" : ""}`,
+    `${name} has been silent for ${Math.round(silence)} ms${isGone ? `, and ${proof}` : ""}`,
     `no reachable standby streams from ${name}`,
   ]);
   // PostgreSQL outlived its member, so the host did. The supervisor ended it with the lease, and starts the next member.
   const hasOutlived = (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) >= view.nowMs - silence + OUTLIVED_MS;
   return hasOutlived && isLeasedReign(reign) ? { ...verdict, mayComeBack: true } : verdict;
+}
+
+/** The answer from the primary's host which proves that neither its member nor its PostgreSQL runs. Null: there is only silence. */
+function whyGone(view: ClusterView, reign: Reign): string | null {
+  const observation = view.observations.get(reign.primaryId);
+  if (observation?.isConnected === true) return null;
+  if ((view.refusedAtMs ?? Number.NEGATIVE_INFINITY) > (observation?.heardAtMs ?? Number.NEGATIVE_INFINITY))
+    return "the ports of its member and of its PostgreSQL refuse connections";
+  // A firewall that restarts breaks all connections, too. The profiles have always taken that for proof.
+  const isEnough = view.state.spec.timing.isPatient !== true && observation !== undefined;
+  return isEnough && everyStandbyLostIt(view, reign) ? "its connections broke" : null;
+}
+
+/** The primary, if its ports should be asked: its member is not connected, and no standby hears from its PostgreSQL. */
+export function mayBeGone(view: ClusterView): Member | null {
+  const { reign } = view.state;
+  if (reign === null || reign.fence !== null || reign.primaryId === view.selfId) return null;
+  if (view.observations.get(reign.primaryId)?.isConnected === true) return null;
+  return streamingFrom(view, reign).length > 0 ? null : (memberById(view.state, reign.primaryId) ?? null);
 }
 
 /** The primary's member is silent, and its PostgreSQL still sends WAL. */
@@ -118,13 +137,24 @@ function everyStandbyLostIt(view: ClusterView, reign: Reign): boolean {
   );
 }
 
-/** The standbys that are heard and report that they stream from the primary. */
-function streamingFrom(view: ClusterView, reign: Reign): readonly string[] {
+/** A stream's last sign of life is about this much older than the last word of its host's member. */
+const SIGNS_APART_MS = 100;
+
+/**
+ * The standbys that are heard and report that they stream from the primary.
+ *
+ * @param patienceMs a stream that is silent counts for so long.
+ */
+function streamingFrom(view: ClusterView, reign: Reign, patienceMs = 0): readonly string[] {
   const upstream = postgresAddress(view.state, reign.primaryId);
   return dataMembers(view.state)
     .filter(({ id }) => {
       const standby = heardStandby(view, id);
-      return standby !== null && upstream !== null && isReceivingFrom(standby, upstream);
+      if (standby?.walReceiver == null || upstream === null) return false;
+      const { silentMs: toldMs, ...receiver } = standby.walReceiver;
+      const ageMs = view.nowMs - (view.observations.get(id)?.statusAtMs ?? view.nowMs);
+      const isAwaited = toldMs === undefined || toldMs + ageMs + SIGNS_APART_MS < patienceMs;
+      return isAwaited && isReceivingFrom({ ...standby, walReceiver: receiver }, upstream);
     })
     .map(({ name }) => name);
 }
@@ -164,11 +194,14 @@ function judgeMute(view: ClusterView, reign: Reign, status: MemberStatus): Judge
 function judgeUnseen(
   view: ClusterView,
   reign: Reign,
-  { unansweredMs = 0, postgres }: MemberStatus,
+  { unansweredMs = 0, postgres, disks = [] }: MemberStatus,
   name: string,
 ): Lost | null {
   if (servedAs(postgres).kind === "primary" || unansweredMs < silenceMsMax(view)) return null;
-  if (streamingFrom(view, reign).length > 0) return null;
+  if (streamingFrom(view, reign, view.state.spec.timing.suspectMs).length > 0) return null;
+  // A disk has a limit of its own.
+  if (disks.some(({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= unansweredMs / 2))
+    return null;
   return lost("primary-not-answering", unansweredMs, [
     `${name} cannot say whether its PostgreSQL serves, and has had no answer for ${Math.round(unansweredMs)} ms${"detail" in postgres ? `: ${postgres.detail}` : ""}`,
     `no reachable standby streams from ${name}`,

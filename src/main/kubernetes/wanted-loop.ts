@@ -5,7 +5,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { CliError } from "../../cli/client/exit-code.ts";
 import { parseSpecFile } from "../../cli/spec/read-spec.ts";
 import { type KubernetesTrouble, namesOf, type WantedPods } from "../../cluster/kubernetes/pod.ts";
-import { type ClusterSpec, DEFAULT_SPEC } from "../../cluster/spec/spec.ts";
+import { type ClusterSpec, DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { decideShrink } from "../../decision/kubernetes/decide-shrink.ts";
 import type { FounderOptions } from "../../founding/founder.ts";
@@ -179,7 +179,8 @@ export class WantedLoop {
   ): Promise<Result<readonly string[], { readonly status: number; readonly why: string }>> {
     try {
       const sections = text === null ? {} : parseSpecFile(text, "spec.yaml");
-      const defaults = former.map((key) => [key, DEFAULT_SPEC[key as keyof ClusterSpec] ?? null]);
+      const plain = this.#watcher.consensus.state.featureLevel >= 7 ? NEW_CLUSTER_SPEC : DEFAULT_SPEC;
+      const defaults = former.map((key) => [key, plain[key as keyof ClusterSpec] ?? null]);
       const body = { ...Object.fromEntries(defaults), ...sections };
       const applied = await this.#asOwner("PUT", "/v1/spec?declare=true&keepArchive=true", body);
       return applied.ok ? ok(Object.keys(sections)) : applied;

@@ -41,14 +41,21 @@ test(`F1 to F10: ${seeds.length} histories lose no acknowledged commit, have one
 /** Histories about something are an eighth as many, of each. */
 const someSeeds = seeds.filter((seed) => ONE_SEED !== undefined || seed % 8 === 1);
 
-test.each<Theme>(["leased", "promotions", "looks", "cohorts", "lock-outs", "sickness", "shut", "losses"])(
-  "F1 to F10 in histories with a theme: %s",
-  (theme) => {
-    let failovers = 0;
-    for (const seed of someSeeds) failovers += liveWhole(seed, theme).failovers;
-    if (ONE_SEED === undefined) expect(failovers).toBeGreaterThan(someSeeds.length / 2);
-  },
-);
+test.each<Theme>([
+  "leased",
+  "promotions",
+  "looks",
+  "cohorts",
+  "lock-outs",
+  "sickness",
+  "shut",
+  "losses",
+  "patient",
+])("F1 to F10 in histories with a theme: %s", (theme) => {
+  let failovers = 0;
+  for (const seed of someSeeds) failovers += liveWhole(seed, theme).failovers;
+  if (ONE_SEED === undefined) expect(failovers).toBeGreaterThan(someSeeds.length / 2);
+});
 
 test(`F7 and F8 with little WAL kept: ${someSeeds.length} histories`, () => {
   let rebuilt = 0;

@@ -71,6 +71,7 @@ export class MemberProcess {
       newId: () => world.newCommandId(),
       grantHere: (grant) => void this.takeLease(honestGrant(world, grant)),
       mayHandOver: () => this.#askOwner(),
+      isRefusing: (address) => this.#isRefusing(address),
     });
     const certificates = new ModelCertificateKeeper(world, host, this.consensus, clock);
     const parts = { selfId: host.id, consensus: this.consensus, supervisor: this.#supervisor, clock, log };
@@ -266,6 +267,18 @@ export class MemberProcess {
       this.#world.note(`${this.#host.name} ${event} ${[reason ?? "", ...rest].join(" ")}`);
     };
     return { error: tell, warn: tell, info: tell, debug: () => {} };
+  }
+
+  #isRefusing(address: string): Promise<boolean> {
+    const world = this.#world;
+    const asked = world.hosts.find((each) => address.startsWith(`${each.address}:`));
+    const isReached = asked?.isUp === true && world.network.connects(this.#host.name, asked.name);
+    const isRefused =
+      isReached &&
+      (address === addressesOf(asked).peerAddress ? asked.process === null : !asked.postgres.isRunning);
+    return new Promise((resolve) => {
+      world.later(this.#host, isReached ? 1 : 500, () => this.enter(() => resolve(isRefused)));
+    });
   }
 
   #askOwner(): Promise<Result<null, string>> {

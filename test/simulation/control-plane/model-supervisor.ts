@@ -102,6 +102,7 @@ export type Performed = "done" | "refused" | "ended-while-starting" | "ended-wit
 type LongWork = Extract<MachineRequest, { kind: "clone" | "rewind" | "fetch-wal" }>;
 
 export class ModelSupervisor {
+  #stalledSinceMs: number | null = null;
   readonly #postgres: ModelPostgres;
   readonly #world: SupervisorWorld;
   /** Its process is there. */
@@ -370,10 +371,12 @@ export class ModelSupervisor {
 
   #lookAtDisk(): DiskStatus {
     const isStalled = this.#postgres.isDiskStuck && !this.isDiskFull;
+    const nowMs = this.#world.hostMs();
+    this.#stalledSinceMs = isStalled ? (this.#stalledSinceMs ?? nowMs) : null;
     return {
       place: "data",
       lastSyncMs: 1,
-      pendingMs: isStalled ? 60_000 : null,
+      pendingMs: this.#stalledSinceMs === null ? null : nowMs - this.#stalledSinceMs,
       freeBytes: this.isDiskFull ? 0 : GIGABYTE,
       totalBytes: GIGABYTE,
       isFull: this.isDiskFull,

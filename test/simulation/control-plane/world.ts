@@ -3,6 +3,7 @@
  *
  * Raft is taken for granted here (it has its own simulation): there is one log, and every member knows a beginning of it.
  */
+
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import type { LogFields } from "../../../src/base/log.ts";
 import type { Applied } from "../../../src/cluster/apply.ts";
@@ -12,6 +13,7 @@ import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import { DEFAULT_TAGS } from "../../../src/cluster/member.ts";
 import type { SourceLook } from "../../../src/cluster/site/source-facts.ts";
 import type { Upstreams } from "../../../src/cluster/spec/spec.ts";
+import { NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberById } from "../../../src/cluster/state.ts";
 import { peersOf } from "../../../src/consensus/peer-list.ts";
 import { clusterState, id, member } from "../../support/situation.ts";
@@ -81,6 +83,7 @@ export type Theme =
   | "poolers"
   | "sites"
   | "major"
+  | "patient"
   | "losses";
 
 /** Whom members follow instead of the primary. */
@@ -108,7 +111,8 @@ const LEASE_MS = 3_000;
 export function firstState(seed: number, size: number, theme: Theme): ClusterState {
   const plain = clusterState().spec;
   // Shorter than usual, so that more of what befalls a host outlasts it.
-  const spec = { ...plain, timing: { ...plain.timing, leaseMs: LEASE_MS } };
+  const spec =
+    theme === "patient" ? NEW_CLUSTER_SPEC : { ...plain, timing: { ...plain.timing, leaseMs: LEASE_MS } };
   const isLeased = theme === "leased" || seed % 3 === 1;
   const hasArchive = theme === "cascades" || theme === "backups" || (theme === "short-wal" && seed % 2 === 1);
   const postgres = { postgres: { parameters: { cluster: { restore_command: "archive" } } } };
@@ -124,7 +128,7 @@ export function firstState(seed: number, size: number, theme: Theme): ClusterSta
       ...(theme === "cascades" ? { replication: { upstreams: CASCADES[size === 3 ? 0 : 1] ?? {} } } : {}),
     },
     // Some clusters come from an older release, and rise as soon as their members are heard.
-    featureLevel: theme === "backups" || theme === "poolers" ? FEATURE_LEVEL : firstLevel(seed, theme),
+    featureLevel: ["backups", "poolers", "patient"].includes(theme) ? FEATURE_LEVEL : firstLevel(seed, theme),
     members: Array.from({ length: size }, (_, index) => {
       const name = `m${index + 1}`;
       const isNoFailover = theme === "losses" && index === seed % (size + 2);

@@ -125,6 +125,7 @@ export const TEST: Lanes = [
     ...paths("test/simulation/founding", "test/simulation/backup", "test/simulation/kubernetes"),
     ...paths(
       "test/simulation/control-plane/windows.test.ts",
+      "test/simulation/control-plane/patience.test.ts",
       "test/simulation/control-plane/preferred-zone.test.ts",
       "test/simulation/control-plane/poolers.test.ts",
     ),
@@ -223,7 +224,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ],
   ],
   faults: [
-    [{ path: FAULTS, only: allBut(ONE_OF_EACH_KIND) }, ...paths("test/faults/break-glass.test.ts")],
+    [
+      { path: FAULTS, only: allBut(`${ONE_OF_EACH_KIND}|silences`) },
+      ...paths("test/faults/break-glass.test.ts"),
+    ],
     e2e(
       "locked-catalogs",
       "remedies",
@@ -235,6 +239,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "hosts",
     ),
   ],
+  silences: ["quorum", "async"].map((mode) => [{ path: FAULTS, only: `silences, ${mode}` }]),
   packages: [
     [...onHosts(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"), ...onHosts(MANUAL, "install")].flat(),
   ],

@@ -222,6 +222,7 @@ test.each([
     ...common,
     newId: () => "id",
     grantHere: () => {},
+    isRefusing: () => Promise.reject(new Error("no port is asked at rest")),
     mayHandOver: () => new Promise(() => {}),
   });
   const memberLoop = new MemberLoop({

@@ -408,7 +408,9 @@ export class Faults {
 
   /** What befell a host is over after a while. */
   #later(host: Host, happen: () => void): void {
-    const longestMs = this.#world.theme === "leased" ? LEASED_FAULT_MS_MAX : FAULT_MS_MAX;
+    const { theme, latest } = this.#world;
+    const usualMs = theme === "leased" ? LEASED_FAULT_MS_MAX : FAULT_MS_MAX;
+    const longestMs = theme === "patient" ? 2 * latest.spec.timing.suspectMs : usualMs;
     this.#world.later(host, this.#world.chance.share() * longestMs, happen);
   }
 
