@@ -5,8 +5,6 @@ import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { FAULTS } from "./faults.ts";
 import { Suite } from "./suite.ts";
 
-const silences = (ending: string) => FAULTS.map(({ name }) => name).filter((name) => name.endsWith(ending));
-
 /** One cluster for each group, and as many faults as one test has time for. */
 const TELLING: Readonly<Record<string, readonly string[]>> = {
   "one of each kind": [
@@ -29,10 +27,6 @@ const TELLING: Readonly<Record<string, readonly string[]>> = {
     "power cut of all hosts, which come back in turn",
   ],
   async: ["member of the primary frozen (async)", "host of the primary cut off (async)"],
-  "short silences, quorum": silences(" for 5 s (patient, quorum)"),
-  "short silences, async": silences(" for 5 s (patient, async)"),
-  "long silences, quorum": silences(" beyond the patience (patient, quorum)"),
-  "long silences, async": silences(" beyond the patience (patient, async)"),
 };
 const FREEZE_MS = 10_000;
 

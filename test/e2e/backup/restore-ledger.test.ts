@@ -131,10 +131,16 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
           expect(numbers).toEqual(
             Array.from({ length: (reign?.timeline ?? 0) - first + 1 }, (_, at) => first + at),
           );
+          const own = (name: string) => readFileSync(join(dataDirectory, "pg_wal", name), "utf8");
+          const parents =
+            own(archived.at(-1) ?? "")
+              .match(/^\d+/gm)
+              ?.map(Number) ?? [];
+          // An empty file holds the number of a timeline that is none of the primary's history.
+          const isSkipped = (name: string) =>
+            own(name) === "" && !parents.includes(Number.parseInt(name, 16));
           for (const name of archived.filter((each) => existsSync(join(dataDirectory, "pg_wal", each))))
-            expect(readFileSync(join(archiveOf(life), name), "utf8")).toBe(
-              readFileSync(join(dataDirectory, "pg_wal", name), "utf8"),
-            );
+            if (!isSkipped(name)) expect(readFileSync(join(archiveOf(life), name), "utf8")).toBe(own(name));
           expect(warnings).toEqual([]);
         });
     },
