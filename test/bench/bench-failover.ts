@@ -176,7 +176,7 @@ function ourOptions(tuning: Tuning, options: RivalOptions): GuacamoleOptions {
 }
 
 function newRival({ system, tuning }: Entrant, options: RivalOptions): Rival | null {
-  const peerTuning = tuning === "beside" || tuning === "replicating" ? "default" : tuning;
+  const peerTuning = tuning === "tight" ? tuning : "default";
   switch (system) {
     case "bare":
       return new BareServers(options);

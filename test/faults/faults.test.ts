@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
+import { expectToBear } from "./expect-to-bear.ts";
 import { FAULTS } from "./faults.ts";
-import { Suite } from "./suite.ts";
 
 /** One cluster for each group, and as many faults as one test has time for. */
 const TELLING: Readonly<Record<string, readonly string[]>> = {
@@ -28,9 +28,7 @@ const TELLING: Readonly<Record<string, readonly string[]>> = {
   ],
   async: ["member of the primary frozen (async)", "host of the primary cut off (async)"],
 };
-const FREEZE_MS = 10_000;
 
-const seed = Number(process.env["SEED"] ?? Math.floor(Math.random() * 0xffff_ffff));
 const refusal = NamespaceNetwork.refusal();
 
 test("the faults that are named here exist", () => {
@@ -49,13 +47,6 @@ test("no two faults have the same name", () => {
 test.skipIf(refusal !== null).each(Object.entries(TELLING))(
   `through every fault no promise is broken, one primary at a time acknowledges, and the cluster recovers by itself: %s${refusal === null ? "" : ` (${refusal})`}`,
   async (_group, names) => {
-    const say = (line: string) => process.stdout.write(`${line}\n`);
-    say(`SEED=${seed}`);
-    const suite = new Suite({ seed, freezeMs: FREEZE_MS, rollingMs: 0, reportFile: null, say });
-    await suite.run(FAULTS.filter(({ name }) => names.includes(name)));
-    expect(suite.outcomes.length).toBe(names.length);
-    expect(suite.outcomes.flatMap(({ fault, broken }) => broken.map((each) => `${fault}: ${each}`))).toEqual(
-      [],
-    );
+    await expectToBear(FAULTS.filter(({ name }) => names.includes(name)));
   },
 );

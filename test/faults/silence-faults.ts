@@ -1,6 +1,6 @@
 /** Each sort of silence, under the patience of a new cluster: 5 s of it do no harm, and more than the patience causes a failover. */
 
-import { realClock } from "../../src/main/real-clock.ts";
+import { realClock } from "../support/postgres/postgres-clock.ts";
 import { stall } from "./disk-faults.ts";
 import type { Fault, Injected, Scene, Setup } from "./fault.ts";
 import { LOGIN } from "./fault-cluster.ts";

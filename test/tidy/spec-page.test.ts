@@ -3,16 +3,16 @@ import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import type { Schema } from "../../src/api/server/openapi-schema.ts";
 import { describeSpec, SECTIONS } from "../../src/api/spec/spec-body.ts";
-import { DEFAULT_SPEC } from "../../src/cluster/spec/spec.ts";
+import { NEW_CLUSTER_SPEC } from "../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../src/cluster/state.ts";
 import { blocksIn, documentAt } from "../support/documents.ts";
 import { expectGenerated, markdownTable } from "../support/generated.ts";
 
 const PAGE = "docs/spec.md";
 
-const NEW_CLUSTER = { spec: DEFAULT_SPEC, members: [] } as unknown as ClusterState;
+const NEW_CLUSTER = { spec: NEW_CLUSTER_SPEC, members: [] } as unknown as ClusterState;
 /** What a new cluster exports. */
-const EXPORTED = describeSpec(NEW_CLUSTER, DEFAULT_SPEC, () => false);
+const EXPORTED = describeSpec(NEW_CLUSTER, NEW_CLUSTER_SPEC, () => false);
 /** Defaults that an export leaves out. */
 const UNWRITTEN: Readonly<Record<string, unknown>> = {
   "durability.staleReads": "allow",

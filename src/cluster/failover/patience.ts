@@ -4,7 +4,6 @@
  */
 
 import { type ClusterSpec, failoverOf } from "../spec/spec.ts";
-import type { FailoverRecord } from "../state.ts";
 import { REFUSAL_MS_MAX } from "../status/refusal.ts";
 
 export interface Patience {
@@ -48,11 +47,12 @@ const PROVEN: ReadonlySet<string> = new Set(["postmaster-died", "member-gone", "
 export function basisOf({
   kind,
   reason,
-}: Pick<FailoverRecord, "kind" | "reason">): "proof" | "silence" | null {
+}: Readonly<Record<"kind" | "reason", string>>): "proof" | "silence" | null {
   if (kind !== "automatic") return null;
   return PROVEN.has(reason) ? "proof" : "silence";
 }
 
+/** The limits that follow from these settings. */
 export function patienceOf(spec: ClusterSpec): Patience {
   const { suspectMs, isPatient, leaseMs } = spec.timing;
   const { diskStallMs } = failoverOf(spec);

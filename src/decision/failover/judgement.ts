@@ -25,10 +25,12 @@ export interface Lost {
 
 export const HEALTHY: Judgement = { kind: "healthy" };
 
+/** The judgement of a problem that is not acted on yet. */
 export function suspect(reason: Reason, detail: string | null = null, atMs: number | null = null): Judgement {
   return { kind: "suspect", reason, detail, atMs };
 }
 
+/** The judgement of a problem that ends the epoch. */
 export function lost(reason: Reason, detectionMs: number, evidence: readonly string[]): Lost {
   return { kind: "lost", reason, evidence, detectionMs: Math.max(0, detectionMs) };
 }

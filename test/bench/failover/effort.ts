@@ -9,10 +9,7 @@ export interface Entrant {
 
 /** The name by which one is chosen on the command line. */
 export function nameOf({ system, tuning }: Entrant): string {
-  return tuning === "beside" ||
-    tuning === "replicating" ||
-    system === "patroni" ||
-    system === "pg_auto_failover"
+  return tuning !== "default" || system === "patroni" || system === "pg_auto_failover"
     ? `${system}-${tuning}`
     : system;
 }
@@ -23,9 +20,13 @@ export const BESIDE: Entrant = { system: "guacamole", tuning: "beside" };
 /** Ours, where one standby follows another, and members, a backup tool and a consumer of logical replication have slots. */
 export const REPLICATING: Entrant = { system: "guacamole", tuning: "replicating" };
 
+/** Ours, with the short times of `--timing lan` instead of the patience. */
+export const LAN: Entrant = { system: "guacamole", tuning: "lan" };
+
 export const ENTRANTS: readonly Entrant[] = [
   { system: "bare", tuning: "default" },
   { system: "guacamole", tuning: "default" },
+  LAN,
   { system: "patroni", tuning: "tight" },
   { system: "patroni", tuning: "default" },
   { system: "pg_auto_failover", tuning: "tight" },
@@ -104,7 +105,7 @@ export function chosenEffort(
 ): Effort {
   // Its system alone stands for ours as it comes.
   const namesOf = (entrant: Entrant) =>
-    entrant === REPLICATING ? [nameOf(entrant)] : [nameOf(entrant), entrant.system];
+    entrant === REPLICATING || entrant === LAN ? [nameOf(entrant)] : [nameOf(entrant), entrant.system];
   const entrants = pick([...ENTRANTS, REPLICATING], chosen.names, namesOf, "rival");
   const named = new Map(chosen.scenarios.flatMap(namedScenario));
   const areNamed = named.size > 0;

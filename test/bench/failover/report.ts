@@ -1,7 +1,7 @@
 /** What was found, and how people read it. */
 import { median } from "../measured.ts";
 import { minuteOf, table } from "../publish.ts";
-import { BESIDE, type Entrant, nameOf, REPLICATING } from "./effort.ts";
+import { BESIDE, type Entrant, LAN, nameOf, REPLICATING } from "./effort.ts";
 import { MODES, type Mode, type System, type Tuning } from "./rival.ts";
 import { SCENARIO_TEXTS, SCENARIOS, type Scenario } from "./scenario.ts";
 import type { Trial } from "./trial.ts";
@@ -47,6 +47,7 @@ export interface FailoverReport {
 export const COLUMNS: readonly (Entrant & { readonly title: string })[] = [
   { system: "bare", tuning: "default", title: "bare PostgreSQL" },
   { system: "guacamole", tuning: "default", title: "guacamole" },
+  { ...LAN, title: "guacamole, lan" },
   { ...BESIDE, title: "guacamole, another build" },
   { ...REPLICATING, title: "guacamole, with a cascade and slots" },
   { system: "patroni", tuning: "tight", title: "Patroni, tight" },
@@ -100,25 +101,29 @@ const SUMMARY_ROWS: readonly (readonly [Scenario, title: string])[] = [
 
 const SUMMARY_COLUMNS: Columns = [
   { system: "guacamole", tuning: "default", title: "guacamole" },
+  { ...LAN, title: "guacamole, `--timing lan`" },
   { system: "patroni", tuning: "tight", title: "Patroni, shortest timeouts" },
   { system: "patroni", tuning: "default", title: "Patroni, defaults" },
 ];
 
 /** For the README: a few of the same medians. */
 export function summary(report: FailoverReport): string {
+  const columns = SUMMARY_COLUMNS.filter((column) =>
+    report.samples.some((each) => nameOf(each) === nameOf(column)),
+  );
   const rows = SUMMARY_ROWS.map(([scenario, title]) => [
     title,
-    ...SUMMARY_COLUMNS.map((column) =>
+    ...columns.map((column) =>
       short(median(samplesOf(report, column, "sync", scenario).map(({ gapMs }) => gapMs))),
     ),
   ]);
   const versions = new Set(
-    SUMMARY_COLUMNS.flatMap(
+    columns.flatMap(
       (column) => report.described.find((each) => nameOf(each) === nameOf(column))?.version ?? [],
     ),
   );
   const day = minuteOf(Math.max(...report.samples.map(({ atWallMs }) => atWallMs))).slice(0, 10);
-  const header = ["no writes for, median", ...SUMMARY_COLUMNS.map(({ title }) => title)];
+  const header = ["no writes for, median", ...columns.map(({ title }) => title)];
   return `${table(header, rows)}\n\n${[...versions, report.place, day].join("; ")}.`;
 }
 

@@ -224,10 +224,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ],
   ],
   faults: [
-    [
-      { path: FAULTS, only: allBut(`${ONE_OF_EACH_KIND}|silences`) },
-      ...paths("test/faults/break-glass.test.ts"),
-    ],
+    [{ path: FAULTS, only: allBut(ONE_OF_EACH_KIND) }, ...paths("test/faults/break-glass.test.ts")],
     e2e(
       "locked-catalogs",
       "remedies",
@@ -239,7 +236,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "hosts",
     ),
   ],
-  silences: ["quorum", "async"].map((mode) => [{ path: FAULTS, only: `silences, ${mode}` }]),
+  silences: ["quorum", allBut("quorum")].map((only) => [{ path: "test/faults/silences.test.ts", only }]),
   packages: [
     [...onHosts(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"), ...onHosts(MANUAL, "install")].flat(),
   ],

@@ -65,7 +65,7 @@ export class GuacamoleServers implements Rival {
     this.version = versionOf(binary);
     const durability = mode === "sync" ? "as it comes (quorum, ANY 1)" : "as it comes, durability async";
     const more = tuning === "replicating" ? ", m3 follows m2, physical and logical slots" : "";
-    this.settings = `${durability}${more}`;
+    this.settings = `${durability}${tuning === "lan" ? ", timing lan" : more}`;
     this.#logsDirectory = logsDirectory;
     this.hosts = new BenchHosts(3, clock);
     this.#cluster = new LocalCluster({
@@ -98,6 +98,7 @@ export class GuacamoleServers implements Rival {
     await Promise.all(members.map((member) => this.#cluster.start(member)));
     this.#token = await this.#cluster.form("bench");
     await this.#cluster.initialize();
+    if (this.tuning === "lan") await members[0]?.api.patch("/v1/topology", { timing: { profile: "lan" } });
     if (this.mode === "async") {
       await members[0]?.api.patch<ClusterDocument>("/v1/topology", { durability: { mode: "async" } });
     }

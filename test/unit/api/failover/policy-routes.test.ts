@@ -24,6 +24,33 @@ describe("PATCH /v1/topology", () => {
     expect(changed.headers.get("etag")).toBe(`"${after.generation}"`);
   });
 
+  test("the patience takes the limit for disks and the lease along, unless they were set", async () => {
+    const fake = living({ featureLevel: 7 });
+    const times = async (change: object) => {
+      const { failover, timing } = await read<TopologyDocument>(
+        await ask(fake, "PATCH", "/v1/topology", change),
+      );
+      return [failover.diskStallMs, timing.leaseMs, timing.isPatient];
+    };
+    expect(await times({ timing: { suspectMs: 10_000, isPatient: true } })).toEqual([10_000, 13_000, true]);
+    expect(await times({ failover: { onCrash: "restart" } })).toEqual([10_000, 13_000, true]);
+    expect(await times({ timing: { suspectMs: 20_000 } })).toEqual([20_000, 23_000, true]);
+    expect(await times({ timing: { profile: "lan" } })).toEqual([3_000, 4_000, undefined]);
+    expect(await times({ failover: { diskStallMs: 60_000 } })).toEqual([60_000, 4_000, undefined]);
+    expect(await times({ timing: { suspectMs: 10_000, isPatient: true } })).toEqual([60_000, 63_000, true]);
+    expect(await times({ timing: { leaseMs: 2_000 } })).toEqual([60_000, 2_000, true]);
+  });
+
+  test("says when the lease ends before the patience, and refuses the patience during an upgrade", async () => {
+    const timing = { suspectMs: 10_000, isPatient: true, leaseMs: 4_000 };
+    const change = { durability: { mode: "async" }, timing };
+    const changed = await ask(living({ featureLevel: 7 }), "PATCH", "/v1/topology", change);
+    expect((await read<TopologyDocument>(changed)).notice).toContain(
+      "The lease (4000 ms) stops the primary sooner",
+    );
+    expect((await ask(living({ featureLevel: 6 }), "PATCH", "/v1/topology", change)).status).toBe(409);
+  });
+
   test("says when one lost standby stops all writes", async () => {
     const fake = living({ featureLevel: 4 });
     const notice = async (durability: object) =>
