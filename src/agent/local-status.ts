@@ -315,7 +315,8 @@ async function readUnopened(
   // Logins that are refused to the member alone say nothing of applications.
   const isShut = asked.kind !== "closed" || asked.outside === null || keepsAllOut(asked.refusal);
   if (standby !== null) {
-    const look = isShut ? { ...standby, whyShut: detail } : standby;
+    const mute = asked.kind === "unresponsive" ? ({ isMute: true } as const) : {};
+    const look = isShut ? { ...standby, whyShut: detail, ...mute } : standby;
     return { ...(await complete(look, local, supervisor, watch)), isByFiles: true };
   }
   if (asked.kind === "unresponsive")

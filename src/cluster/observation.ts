@@ -458,6 +458,8 @@ export interface StandbyStatus {
    * sessions.
    */
   readonly whyShut?: string;
+  /** With `whyShut`: it has refused nothing, and has only not answered. */
+  readonly isMute?: true;
 }
 
 export interface LateStatus {

@@ -6,6 +6,7 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Result } from "../../base/result.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
+import { patienceOf } from "../../cluster/failover/patience.ts";
 import { accessInForce, givenAccess } from "../../cluster/hba/hba-own.ts";
 import type { DrainRequest, PauseRequest } from "../../cluster/pooler/calls.ts";
 import {
@@ -45,8 +46,8 @@ const TELL_MS = 1_000;
 const DEADLINE_MS = 1_000;
 /** A load balancer waits for the end of a start, and a command for its new settings. */
 const STARTING_MS = 100;
-/** A report counts for so long. A supervisor is replaced in less, and PgBouncer serves meanwhile. */
-const REPORT_MS_MAX = 5_000;
+/** A report counts for at least so long. A supervisor is replaced in less, and PgBouncer serves meanwhile. */
+const REPORT_MS_MIN = 5_000;
 
 export class PoolerLoop {
   readonly #options: PoolerLoopOptions;
@@ -73,7 +74,11 @@ export class PoolerLoop {
   /** Null: the supervisor has not answered lately. */
   get report(): PoolerReport | null {
     const { clock, consensus } = this.#options;
-    if (this.#report === null || clock.nowMs() - this.#reportedAtMs >= REPORT_MS_MAX) return null;
+    if (this.#report === null) return null;
+    // The supervisor's thread for the pooler stands still with its host, and with its disk.
+    const { hostMs, diskMs } = patienceOf(consensus.state.spec);
+    const limitMs = Math.max(REPORT_MS_MIN, Math.max(hostMs, diskMs) + TELL_MS + DEADLINE_MS);
+    if (clock.nowMs() - this.#reportedAtMs >= limitMs) return null;
     // Every pooler fails then, and a load balancer must keep the readers and the writers that wait. Without a leader this host may be the one that is cut off.
     const isWaiting = this.#decided?.isPrimaryAway === true && consensus.raft.leaderId !== null;
     if (this.#report.state !== "failing" || !isWaiting) return this.#report;
@@ -167,6 +172,7 @@ export class PoolerLoop {
       primary: this.#serverOf(primaryId),
       standby: this.#serverOf(standbyId),
       ...(state.following == null ? {} : { isReadOnly: true }),
+      patienceMs: patienceOf(state.spec).hostMs,
       servers: isAlike ? dataMembers(state).map(({ id }) => this.#serverOf(id)) : [],
       access,
       rulesRevision: givenAccess(state)?.revision ?? null,

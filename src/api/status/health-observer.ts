@@ -1,10 +1,12 @@
 import type { Lsn } from "../../base/lsn.ts";
 import { doubtOf } from "../../cluster/failover/known-data.ts";
+import { patienceOf } from "../../cluster/failover/patience.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberById } from "../../cluster/state.ts";
 import { balancingOf } from "../../cluster/status/balancing.ts";
 import { turnsReadersAway } from "../../cluster/status/fitness.ts";
 import { type HealthView, healthStateOf } from "../../cluster/status/health.ts";
+import { asLastAnswered, type LastAnswer, lastAnswerAfter } from "../../cluster/status/last-answer.ts";
 import { keepsAllOut } from "../../cluster/status/refusal.ts";
 import {
   type ClusterSnapshot,
@@ -22,6 +24,7 @@ import type { ApiPorts } from "../http/ports.ts";
 export class HealthObserver {
   readonly #ports: ApiPorts;
   #primaryLsn: Lsn | null = null;
+  #lastAnswer: LastAnswer | null = null;
 
   constructor(ports: ApiPorts) {
     this.#ports = ports;
@@ -33,11 +36,9 @@ export class HealthObserver {
     if (snapshot === null) return null;
     const newestLsn = newestLsnOf(snapshot);
     this.#primaryLsn = newestLsn ?? this.#primaryLsn;
-    const { selfId, selfStatus, state } = snapshot;
-    const self =
-      selfStatus === null
-        ? null
-        : { memberId: selfId, postgres: selfStatus.postgres, promises: selfStatus.promises };
+    const { selfId, selfStatus, state, nowMs } = snapshot;
+    this.#lastAnswer = selfStatus && lastAnswerAfter(this.#lastAnswer, selfStatus, state, nowMs);
+    const self = selfStatus && { memberId: selfId, ...asLastAnswered(selfStatus, this.#lastAnswer) };
     const existing = self?.postgres.kind === "foreign" ? self.postgres.existing : undefined;
     return {
       selfId,
@@ -45,6 +46,7 @@ export class HealthObserver {
       state: healthStateOf(state),
       primaryLsn: this.#primaryLsn,
       isPrimarySeen: newestLsn !== null,
+      diskMs: patienceOf(state.spec).diskMs,
       ...(state.following?.headId === selfId && state.following.ending === null ? { isHead: true } : {}),
       ...(selfStatus?.reason === "cut-off" || this.#ports.isStranded?.() === true ? { isCutOff: true } : {}),
       ...(selfStatus !== null && doubtOf(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),

@@ -46,8 +46,11 @@ const POOLED_CONNECT_SECONDS = 60;
 function connectSeconds({ poolers }: Connecting): number {
   return poolers?.length === 1 ? POOLED_CONNECT_SECONDS : CONNECT_SECONDS;
 }
-/** A host answers probes however long its query takes, so they end only a connection to one that is dead. */
-const KEEPALIVE = { idleSeconds: 5, intervalSeconds: 2, count: 3 } as const;
+/**
+ * A host answers probes however long its query takes, so they end only a connection to one that is dead. An outage may begin just before
+ * the first, so only the time from that to the last is borne: 7 s.
+ */
+const KEEPALIVE = { idleSeconds: 2, intervalSeconds: 1, count: 8 } as const;
 /** No probe is sent while data waits for its acknowledgement: that has this limit. */
 const UNACKNOWLEDGED_MS = 10_000;
 /** pgJDBC and Npgsql remember each host's role, by default for 10 s: longer than a failover takes. */

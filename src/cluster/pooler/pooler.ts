@@ -39,6 +39,8 @@ export interface PoolerSettings {
   readonly standby: PooledServer;
   /** The cluster follows a primary elsewhere, so `primary` is a standby too. Absent: it does not. */
   readonly isReadOnly?: true;
+  /** A silence of a server for so long ends no client. Absent: an older release. */
+  readonly patienceMs?: number;
   /** Where a supervisor without its member looks for the primary. */
   readonly servers: readonly PooledServer[];
   readonly access: PoolerAccess;

@@ -36,6 +36,8 @@ export interface HealthView {
   readonly primaryLsn: Lsn | null;
   /** The primary answers now. */
   readonly isPrimarySeen: boolean;
+  /** As in `Patience`. Absent: an older release. */
+  readonly diskMs?: number;
   /** There may be a new primary that is unknown here. Absent: the member would know of it. */
   readonly mayBeOver?: boolean;
   /** The sessions of this primary end, because it reaches nobody. So it may show commits that its successor does not have. Absent: not so. */

@@ -1,5 +1,6 @@
 /** Which standbys readers are sent to, by a pooler or by a Service in Kubernetes. */
 import type { MemberId } from "../../base/ids.ts";
+import { patienceOf } from "../../cluster/failover/patience.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { isOpen, type Observation } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
@@ -13,8 +14,9 @@ export interface ReaderView {
   readonly nowMs: number;
 }
 
+const SILENT_MS_MIN = 3_000;
 /** A follower hears of the others twice a second. */
-const SILENT_MS_MAX = 3_000;
+const HEARSAY_MS = 1_000;
 
 /** @param isPaused the primary is away, so no standby streams. */
 export function servesReaders(view: ReaderView, member: Member, isPaused: boolean): boolean {
@@ -41,6 +43,7 @@ function isLeftOut({ state, observations }: ReaderView, { id }: Member): boolean
 }
 
 /** A member that was never heard is not silent. */
-export function isSilent({ selfId, observations, nowMs }: ReaderView, id: MemberId): boolean {
-  return id !== selfId && nowMs - (observations.get(id)?.heardAtMs ?? nowMs) > SILENT_MS_MAX;
+export function isSilent({ state, selfId, observations, nowMs }: ReaderView, id: MemberId): boolean {
+  const limitMs = Math.max(SILENT_MS_MIN, patienceOf(state.spec).hostMs + HEARSAY_MS);
+  return id !== selfId && nowMs - (observations.get(id)?.heardAtMs ?? nowMs) > limitMs;
 }

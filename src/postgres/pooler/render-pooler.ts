@@ -170,7 +170,8 @@ function target({ host, port }: PooledServer, options: Readonly<Record<string, s
     .join(" ");
 }
 
-function settingsOf({ host, spec }: PoolerSettings) {
+function settingsOf({ host, spec, patienceMs = 0 }: PoolerSettings) {
+  const patienceSeconds = Math.ceil(patienceMs / 1000);
   return {
     listen_addr: host.listen.host,
     listen_port: host.listen.port,
@@ -187,11 +188,12 @@ function settingsOf({ host, spec }: PoolerSettings) {
     // After a failed login a pool refuses queries until another has worked. This has it try without a client's query, and soon.
     min_pool_size: 1,
     server_login_retry: 0.05,
-    server_connect_timeout: 5,
-    // A host without power refuses nothing.
+    // A login that fails ends the clients that wait for it, and TCP tries at doubling intervals. A new primary ends the attempt at once.
+    server_connect_timeout: Math.max(5, 2 * patienceSeconds + 2),
+    // A host without power refuses nothing. An outage may begin just before the first probe, so the last one comes after the patience.
     tcp_keepidle: 5,
     tcp_keepintvl: 2,
-    tcp_keepcnt: 3,
+    tcp_keepcnt: Math.max(3, Math.floor(patienceSeconds / 2) + 2),
     // pgJDBC sends it. Any other parameter that PgBouncer cannot keep for each client is refused, not dropped.
     ignore_startup_parameters: "extra_float_digits",
     log_stats: 0,

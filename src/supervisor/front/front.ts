@@ -31,8 +31,6 @@ const LOOK_AGAIN_MS = 100;
 const STALLED_MS = 1_000;
 /** A load balancer gives a check half a second. */
 const FACTS_PATIENCE_MS = 200;
-/** While the member is silent, no failover takes a primary out of the load balancers whose disk has hung for so long. */
-const DEAD_DISK_MS = 10_000;
 /** More requests than this are not kept for a thread that waits for a disk. */
 const WAITING_MAX = 1_000;
 /** A disk that hangs does not hold up the end of the tests for longer. */
@@ -197,8 +195,9 @@ export class Front {
       ...facts,
       ...(existingServes === undefined ? {} : { existingServes: () => existingServes }),
       isSameServer: server !== null && server === this.#guard.awakeName,
-      isDiskDead: this.#diskStatus.some(
-        ({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= DEAD_DISK_MS,
+      diskWaitMs: Math.max(
+        0,
+        ...this.#diskStatus.map(({ place, pendingMs }) => (place === "state" ? 0 : (pendingMs ?? 0))),
       ),
       leasedEpoch: epoch !== undefined && epoch > facts.promises.pledgedEpoch ? epoch : null,
       isSending: (pid) => postmaster !== undefined && parentOf(pid) === postmaster,

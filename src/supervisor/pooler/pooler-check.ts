@@ -13,6 +13,8 @@ import type { Logins } from "./login-watch.ts";
 const ANSWER_MS = 3_000;
 /** A load balancer that takes the pooler out ends its clients' connections, so a failover has time to be noticed first. */
 const FAILING_MS = 5_000;
+/** After a silence, the check that was under way has to end and the next to begin. */
+const NEXT_CHECK_MS = ANSWER_MS + 1_000;
 
 const IS_WRITABLE = "pg_catalog.current_setting('transaction_read_only') OPERATOR(pg_catalog.=) 'off'";
 /** It fails if clients' logins would. */
@@ -23,7 +25,7 @@ export class PoolerCheck {
   readonly #session: PoolerSession;
   readonly #clock: Clock;
   #found: "starting" | "serving" | "read-only" = "starting";
-  #failure: { readonly why: string; readonly sinceMs: number } | null = null;
+  #failure: { readonly why: string; readonly sinceMs: number; readonly borneMs: number } | null = null;
   /** Changes when the result of a check that is under way says nothing any more. */
   #round = 0;
   #isUnderWay = false;
@@ -43,7 +45,7 @@ export class PoolerCheck {
     readonly problem?: string;
   } {
     const failure = this.#failure;
-    if (failure !== null && this.#clock.nowMs() - failure.sinceMs >= FAILING_MS)
+    if (failure !== null && this.#clock.nowMs() - failure.sinceMs >= failure.borneMs)
       return { state: "failing", problem: failure.why };
     return { state: this.#found };
   }
@@ -62,10 +64,12 @@ export class PoolerCheck {
   /**
    * Never rejects.
    *
-   * @param isReadOnly as in `PoolerSettings`.
    * @returns the primary's databases. Null: there is no answer now.
    */
-  async run(isReadOnly = false): Promise<readonly PooledDatabase[] | null> {
+  async run({
+    isReadOnly,
+    patienceMs = 0,
+  }: Pick<PoolerSettings, "isReadOnly" | "patienceMs">): Promise<readonly PooledDatabase[] | null> {
     if (this.#isUnderWay) return null;
     const [round, beganAtMs] = [this.#round, this.#clock.nowMs()];
     this.#isUnderWay = true;
@@ -84,7 +88,11 @@ export class PoolerCheck {
       const why = `a query through it fails: ${messageOf(error)}`;
       // It is busy, not broken, and a load balancer must not end all those clients.
       if (why.includes("max_client_conn")) return null;
-      if (round === this.#round) this.#failure = { why, sinceMs: this.#failure?.sinceMs ?? beganAtMs };
+      // A timer may end a little early.
+      const isSilent = this.#clock.nowMs() - beganAtMs >= 0.9 * ANSWER_MS;
+      const borneMs = Math.max(FAILING_MS, isSilent ? patienceMs + NEXT_CHECK_MS : 0);
+      if (round === this.#round)
+        this.#failure = { why, sinceMs: this.#failure?.sinceMs ?? beganAtMs, borneMs };
       return null;
     } finally {
       this.#isUnderWay = false;

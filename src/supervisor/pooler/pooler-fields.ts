@@ -2,7 +2,7 @@
 import type { PooledServer, PoolerPause, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLED_METHODS, POOLED_TYPES } from "../../cluster/pooler/pooler-access.ts";
 import { POOL_MODES } from "../../cluster/pooler/pooler-spec.ts";
-import { flag, nullable, object, text, texts, upstream, whole } from "../socket/fields.ts";
+import { flag, nullable, object, optional, text, texts, upstream, whole } from "../socket/fields.ts";
 
 /** A member's PostgreSQL. */
 export function pooledServer(value: unknown, name: string): PooledServer {
@@ -32,6 +32,7 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
   primary: pooledServer,
   standby: pooledServer,
   isReadOnly: flag,
+  patienceMs: optional(whole),
   servers: listOf(pooledServer),
   rulesRevision: nullable(whole),
   access: object({

@@ -258,7 +258,7 @@ export class PoolerSteering {
   async #runCheck(): Promise<void> {
     const { files, wake } = this.#options;
     const { names } = files;
-    const databases = await this.check.run(this.leads?.isReadOnly);
+    const databases = await this.check.run(this.leads ?? {});
     if (databases === null) return;
     if (names === this.#names && names === files.names && files.noteDatabases(databases)) wake();
     const outdated = this.#logins.note(await this.check.logins(this.#logins.rolesOf(this.pools)));

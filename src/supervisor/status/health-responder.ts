@@ -30,7 +30,7 @@ export interface HealthResponderOptions {
 const TICK_MS = 100;
 /** A member that speaks is heard again before this time, so nothing wakes this process in between. */
 const FIRST_TICK_MS = 300;
-/** A load balancer gives a server up that does not answer three times, half a second each: it is to be answered the third time. */
+/** The most impatient load balancers give a server up after three checks of half a second: the third is to be answered. */
 const SILENCE_MS = 700;
 /** This process stood still for so long itself: what the member said meanwhile has not been read yet. */
 const OWN_PAUSE_MS = 400;

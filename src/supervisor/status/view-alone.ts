@@ -9,8 +9,8 @@ import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
 export interface KnownAlone {
   /** The PostgreSQL runs that the member told of. */
   readonly isSameServer: boolean;
-  /** The disk of its data or WAL has not answered for long. Absent: it has. */
-  readonly isDiskDead?: boolean;
+  /** For how long the disk of its data or WAL has not answered. Absent: it has. */
+  readonly diskWaitMs?: number;
   readonly hasStandbySignal: boolean;
   readonly promises: FencingState;
   /** PostgreSQL may reign under a lease of this epoch. Null: it has none. */
@@ -30,6 +30,8 @@ export interface KnownAlone {
  * would show that.
  */
 const UNWITNESSED_MS_MAX = 60_000;
+/** While the member is silent, no failover takes a primary out of the load balancers whose disk has hung for so long. */
+const DEAD_DISK_MS_MIN = 10_000;
 
 /**
  * What the member told last, as far as it still is so: what load balancers are answered while the member is silent.
@@ -50,7 +52,11 @@ export function viewAlone(told: HealthView, known: KnownAlone): HealthView {
   };
 }
 
-function postgresAlone({ state }: HealthView, told: PostgresStatus, known: KnownAlone): PostgresStatus {
+function postgresAlone(
+  { state, diskMs = 0 }: HealthView,
+  told: PostgresStatus,
+  known: KnownAlone,
+): PostgresStatus {
   if (told.kind === "foreign") {
     const { existing, detail } = told;
     if (existing === undefined || known.existingServes === undefined) return { kind: "foreign", detail };
@@ -61,7 +67,7 @@ function postgresAlone({ state }: HealthView, told: PostgresStatus, known: Known
   if (told.kind === "standby")
     return known.hasStandbySignal ? told : { kind: "starting", detail: "it is being promoted" };
   const unknown = (detail: string): PostgresStatus => ({ kind: "unresponsive", detail });
-  if (known.isDiskDead === true) return unknown("its disk hangs");
+  if ((known.diskWaitMs ?? 0) >= Math.max(DEAD_DISK_MS_MIN, diskMs)) return unknown("its disk hangs");
   const { reign } = state;
   if (reignsUnderLease(state) && known.leasedEpoch !== reign?.epoch) return unknown("its lease is over");
   const hasOthers = state.members.filter(({ kind }) => kind === "data").length > 1;

@@ -197,6 +197,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],
     "random-rules",
     "changed-names",
+    "borne-pauses",
   ),
   replication: [
     [

@@ -27,7 +27,17 @@ export interface HaproxyOptions {
   readonly authority: string;
   /** Sections that follow the manual's. */
   readonly more?: string;
+  /** Absent: checks are slower and wait longer. */
+  readonly hasManualsTimes?: true;
 }
+
+type Change = readonly [string | RegExp, string];
+
+/** A busy machine answers late: what is tried with these is who is taken out, and not how fast. */
+const SLOWER: readonly Change[] = [
+  ["timeout check 1s", "timeout check 10s"],
+  ["inter 500ms fastinter 10ms", "inter 5s fastinter 300ms"],
+];
 
 export class Haproxy {
   readonly writePort = nextPort();
@@ -35,10 +45,10 @@ export class Haproxy {
   readonly #log: string;
   readonly #process: Bun.Subprocess;
 
-  constructor({ directory, servers, authority, more = "" }: HaproxyOptions) {
+  constructor({ directory, servers, authority, more = "", hasManualsTimes }: HaproxyOptions) {
     const [authorityFile, file] = [join(directory, "ca.crt"), join(directory, "haproxy.cfg")];
     writeFileSync(authorityFile, authority);
-    writeFileSync(file, this.#configuration(servers, authorityFile) + more);
+    writeFileSync(file, this.#configuration(servers, authorityFile, hasManualsTimes ? [] : SLOWER) + more);
     this.#log = join(directory, "haproxy.log");
     this.#process = Bun.spawn([PROGRAM ?? "haproxy", "-db", "-f", file], {
       env: bareEnvironment(),
@@ -64,7 +74,11 @@ export class Haproxy {
     removed(this);
   }
 
-  #configuration(servers: readonly BalancedServer[], authorityFile: string): string {
+  #configuration(
+    servers: readonly BalancedServer[],
+    authorityFile: string,
+    times: readonly Change[],
+  ): string {
     const [text = ""] = blocksIn(documentAt("docs/connect.md"), "haproxy");
     const placed = servers.reduce(
       (before, { name, address, postgresPort, apiPort }) =>
@@ -75,12 +89,10 @@ export class Haproxy {
         ),
       text,
     );
-    const changes: readonly [string | RegExp, string][] = [
+    const changes: readonly Change[] = [
       [" port 8008 ", " "],
       [/ca-file \S+/, `ca-file ${authorityFile}`],
-      // A busy machine answers late: what is tried here is who is taken out, and not how fast.
-      ["timeout check 1s", "timeout check 10s"],
-      ["inter 500ms fastinter 100ms", "inter 5s fastinter 2s"],
+      ...times,
       [":5000", `127.0.0.1:${this.writePort}`],
       [":5001", `127.0.0.1:${this.readPort}`],
     ];

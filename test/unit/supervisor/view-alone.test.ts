@@ -54,7 +54,8 @@ describe("a primary whose member is silent", () => {
   });
 
   test("is none once its disk has hung for long", () => {
-    expect(answered(told(M1, SENDING), { isDiskDead: true })).toEqual([]);
+    expect(answered(told(M1, SENDING), { diskWaitMs: 10_000 })).toEqual([]);
+    expect(answered({ ...told(M1, SENDING), diskMs: 60_000 }, { diskWaitMs: 59_000 })).toContain("/primary");
   });
 
   test("is none once its standbys may have pledged: a stream that came later may be anybody's", () => {

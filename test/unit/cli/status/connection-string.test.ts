@@ -48,7 +48,7 @@ const cases: readonly [Connecting, string][] = [
   ],
   [
     { role: "primary", format: "libpq" },
-    "postgresql://10.0.0.1:5432,[fd00::2]:5433/?target_session_attrs=read-write&connect_timeout=5&keepalives_idle=5&keepalives_interval=2&keepalives_count=3&tcp_user_timeout=10000",
+    "postgresql://10.0.0.1:5432,[fd00::2]:5433/?target_session_attrs=read-write&connect_timeout=5&keepalives_idle=2&keepalives_interval=1&keepalives_count=8&tcp_user_timeout=10000",
   ],
   [
     { role: "primary", format: "pgx" },
@@ -56,7 +56,7 @@ const cases: readonly [Connecting, string][] = [
   ],
   [
     { user: "app", database: 'a;b="c"', role: "primary", format: "npgsql" },
-    'Host=10.0.0.1:5432,[fd00::2]:5433;Username=app;Database="a;b=""c""";Target Session Attributes=read-write;Timeout=5;Host Recheck Seconds=1;TCP Keepalive Time=5;TCP Keepalive Interval=2',
+    'Host=10.0.0.1:5432,[fd00::2]:5433;Username=app;Database="a;b=""c""";Target Session Attributes=read-write;Timeout=5;Host Recheck Seconds=1;TCP Keepalive Time=2;TCP Keepalive Interval=1',
   ],
 ];
 test.each(cases)("%p", (asked, expected) => {

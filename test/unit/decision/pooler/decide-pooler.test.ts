@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { defined } from "../../../../src/base/assert.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
+import { NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decidePooler, type PoolerView } from "../../../../src/decision/pooler/decide-pooler.ts";
 import { linkedStates } from "../../../support/site/linked-states.ts";
@@ -85,6 +86,16 @@ describe("a pooler's readers", () => {
     expect(decide({ members }, { m3: { postgres: standby(), silentMs: 5_000 } })?.standbyId).toBe(id("m1"));
     const without = { m1: { postgres: primary(1, ["m3"]) }, m2: NOT_STREAMING };
     expect(decide({}, without)?.standbyId).toBe(id("m3"));
+  });
+
+  test("stay on a silent standby until the patience ends", () => {
+    const after = (silentMs: number) =>
+      decide(
+        { spec: NEW_CLUSTER_SPEC },
+        { m3: { postgres: standby(), silentMs } },
+        { selfId: id("m1"), standbyId: id("m3") },
+      )?.standbyId;
+    expect([after(7_000), after(8_000)]).toEqual([id("m3"), id("m2")]);
   });
 
   test("Q5: stay on standbys that have lost their primary, whether or not it has said so", () => {
