@@ -123,10 +123,7 @@ export interface MemberStatus extends FormersReport {
   readonly instance?: string;
   /** Limits that standbys share with their primary: the present values, and those after a restart. */
   readonly limits?: ServerLimits;
-  /**
-   * The host's own clock at the time of this status. The leader returns it in a lease. Only from a primary with a
-   * lease.
-   */
+  /** The host's own clock at the time of this status. The leader returns it in a lease. Only from a primary with a lease. */
   readonly leaseStampMs?: number;
   /** The hook programs of this host. Absent: there are none. */
   readonly hooks?: HooksStatus;

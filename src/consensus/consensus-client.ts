@@ -17,7 +17,7 @@ import type {
 import type { HeardFormer } from "../cluster/members/former-clusters.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import type { PeerProof } from "../peer/transport.ts";
+import type { PeerProof } from "../peer/transport-options.ts";
 import { withParts } from "./state-parts.ts";
 import { withTimes } from "./status/observation-times.ts";
 import {

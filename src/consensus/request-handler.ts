@@ -5,7 +5,7 @@ import { messageOf } from "../base/message-of.ts";
 import type { Outcome } from "../cluster/command.ts";
 import type { ConfigTarget, StoredEvent } from "../cluster/consensus.ts";
 import type { MemberStatus } from "../cluster/observation.ts";
-import type { PeerProof } from "../peer/transport.ts";
+import type { PeerProof } from "../peer/transport-options.ts";
 import type { IncomingCalls } from "./incoming-calls.ts";
 import type { ProposalQueue } from "./proposals/proposal-queue.ts";
 import type { Proposals } from "./proposals/proposals.ts";

@@ -16,7 +16,7 @@ import type {
 } from "../cluster/consensus.ts";
 import type { HeardFormer } from "../cluster/members/former-clusters.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
-import type { PeerProof } from "../peer/transport.ts";
+import type { PeerProof } from "../peer/transport-options.ts";
 import type { EngineLimits } from "../raft/engine/limits.ts";
 import type { StateParts } from "./state-parts.ts";
 import type { ObservationTimes } from "./status/observation-times.ts";

@@ -5,8 +5,7 @@
  * A silent member is dialed again beside its connection. Whichever answers first is used, and the member counts as connected throughout.
  */
 
-import type { ClusterId, LogIndex, MemberId } from "../base/ids.ts";
-import type { Log } from "../base/log.ts";
+import type { LogIndex, MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Message } from "../raft/engine/message.ts";
 import type { Transport } from "../raft/ports.ts";
@@ -28,10 +27,8 @@ import { MalformedError } from "./malformed.ts";
 import { decodeMessage, encodeMessage } from "./message-codec.ts";
 import {
   ALIVE_METHOD,
-  type DiskFacts,
   isAlive,
   OTHER_DISK_METHOD,
-  type OtherDisk,
   parseOtherDisk,
   setBack,
   tellOtherDisk,
@@ -39,58 +36,8 @@ import {
 import { PeerError } from "./peer-error.ts";
 import { type Credentials, listenSecurely, type SecureListener, type SecureSocket } from "./secure-socket.ts";
 import { type AgedStatus, type DigestEntry, parseAgedStatus, parseDigest } from "./status-codec.ts";
-import { type Stranger, strangerAt } from "./stranger.ts";
-
-/** The identity of this member, and its proof. */
-export interface PeerIdentity extends PeerProof {
-  readonly clusterId: ClusterId;
-  readonly memberId: MemberId;
-  /** 0 unless the group was recovered from one survivor. */
-  readonly recoveryEpoch: number;
-}
-
-/** The proof of a member's identity. */
-export interface PeerProof {
-  readonly certificatePem: string;
-  readonly privateKeyPem: string;
-  /** The cluster's CA. Members with a certificate of it may connect. */
-  readonly authorityPem: string;
-}
-
-export interface TransportEvents {
-  onMessage(message: Message): void;
-  onStatus(from: MemberId, status: AgedStatus): void;
-  onDigest(from: MemberId, digest: readonly DigestEntry[]): void;
-  /** Returns the answer. If it rejects, the caller gets the message. */
-  onCall(from: MemberId, method: string, payload: unknown): Promise<unknown>;
-  /** The same on a bulk connection. Bytes are sent unchanged. */
-  onBulkCall(from: MemberId, method: string, payload: unknown): Promise<unknown>;
-  /** Another member reports that this one was removed by the entry `index`. */
-  onRemoved(from: MemberId, index: LogIndex): void;
-  /** Another member reports that this host is a copy, or has an old state of its disk. */
-  onOtherDisk(told: OtherDisk): void;
-  /** Any data has arrived from this member. */
-  onHeard(from: MemberId): void;
-  /** The member can be reached, or not any more. Called at once after a reset or a refused connection. */
-  onConnected(id: MemberId, isConnected: boolean): void;
-}
-
-export interface TransportOptions {
-  readonly identity: PeerIdentity;
-  /** host:port. */
-  readonly listen: string;
-  readonly log: Log;
-  readonly events: TransportEvents;
-  readonly limits?: Partial<ConnectionLimits>;
-  /** Absent: nobody is held to the disk that he had. */
-  readonly disk?: DiskFacts;
-  /** Takes over each socket with a member of another cluster. Absent: it is closed. */
-  readonly onStranger?: (socket: SecureSocket, stranger: Stranger) => void;
-  /** A silent connection stays open for at least so long. Absent: for some seconds. */
-  readonly patienceMs?: () => number;
-  /** Called about once a second. */
-  readonly onLook?: () => void;
-}
+import { strangerAt } from "./stranger.ts";
+import type { PeerProof, TransportOptions } from "./transport-options.ts";
 
 /** A connection for the bytes of a snapshot, so that nothing else waits behind them. */
 export interface BulkConnection {

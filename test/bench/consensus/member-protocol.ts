@@ -4,7 +4,7 @@ import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import type { ConfigTarget, RaftStatus } from "../../../src/cluster/consensus.ts";
 import type { CertificateAuthority } from "../../../src/cluster/identity/authority-change.ts";
 import type { WorkerStart } from "../../../src/consensus/worker-protocol.ts";
-import type { PeerProof } from "../../../src/peer/transport.ts";
+import type { PeerProof } from "../../../src/peer/transport-options.ts";
 import type { KnownPeer } from "../../../src/store/identity.ts";
 import type { Load } from "./closed-loop.ts";
 

@@ -1,7 +1,7 @@
 import type { ClusterId, MemberId } from "../../../src/base/ids.ts";
 import type { CertificateAuthority } from "../../../src/cluster/identity/authority-change.ts";
 import { createKeyAndRequest, signMember } from "../../../src/peer/certificates.ts";
-import type { PeerIdentity } from "../../../src/peer/transport.ts";
+import type { PeerIdentity } from "../../../src/peer/transport-options.ts";
 
 /** What a member has after it formed or joined. */
 export async function identityFor(

@@ -11,7 +11,8 @@ import { encodeFrame, FRAME_BYTES_MAX, FrameReader } from "../../../src/peer/fra
 import { decodeMessage } from "../../../src/peer/message-codec.ts";
 import type { DiskFacts } from "../../../src/peer/other-disk.ts";
 import { PeerError } from "../../../src/peer/peer-error.ts";
-import { type PeerIdentity, PeerTransport, type TransportEvents } from "../../../src/peer/transport.ts";
+import { PeerTransport } from "../../../src/peer/transport.ts";
+import type { PeerIdentity, TransportEvents } from "../../../src/peer/transport-options.ts";
 import type { Message } from "../../../src/raft/engine/message.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
 import { CLUSTER, M1, M2 } from "../store/sample.ts";

@@ -3,7 +3,7 @@ import type { Epoch } from "../../../../src/base/ids.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import {
   type ClusterSpec,
-  DEFAULT_ASYNC,
+  DEFAULT_QUORUM,
   DEFAULT_SPEC,
   NEW_CLUSTER_SPEC,
 } from "../../../../src/cluster/spec/spec.ts";
@@ -59,7 +59,10 @@ describe("for health checks a silent PostgreSQL", () => {
 
   test("fails at once with released times, unless it waits for a disk", () => {
     expect(counted(DEFAULT_SPEC, { 0: SERVING, 1: MUTE })).toEqual(["primary", "unresponsive"]);
-    const waiting = { ...MUTE, disks: [{ place: "wal", lastSyncMs: 1, pendingMs: 1_000 }] } as const;
+    const waiting = {
+      ...MUTE,
+      disks: [{ place: "wal", lastSyncMs: 1, pendingMs: 1_000, freeBytes: 1, totalBytes: 2, isFull: false }],
+    } as const;
     expect(counted(DEFAULT_SPEC, { 0: SERVING, 1: waiting, 3001: waiting })).toEqual([
       "primary",
       "primary",
@@ -70,7 +73,7 @@ describe("for health checks a silent PostgreSQL", () => {
   test("is no primary beyond its lease while the supervisor is silent", () => {
     const leased = { ...SERVING, lease: { epoch: 1 as Epoch, remainingMs: 4_000 } };
     const alone = statusOf(M1, { kind: "unknown", detail: "", bySql: PRIMARY });
-    const spec = { ...NEW_CLUSTER_SPEC, durability: DEFAULT_ASYNC };
+    const spec = { ...NEW_CLUSTER_SPEC, durability: { ...DEFAULT_QUORUM, staleReads: "refuse" } as const };
     expect(counted(spec, { 0: leased, 2000: alone, 3000: alone })).toEqual(["primary", "primary", "unknown"]);
   });
 

@@ -89,13 +89,13 @@ describe("a pooler's readers", () => {
   });
 
   test("stay on a silent standby until the patience ends", () => {
-    const after = (silentMs: number) =>
+    const chosen = (silentMs: number) =>
       decide(
         { spec: NEW_CLUSTER_SPEC },
         { m3: { postgres: standby(), silentMs } },
         { selfId: id("m1"), standbyId: id("m3") },
       )?.standbyId;
-    expect([after(7_000), after(8_000)]).toEqual([id("m3"), id("m2")]);
+    expect([chosen(7_000), chosen(8_000)]).toEqual([id("m3"), id("m2")]);
   });
 
   test("Q5: stay on standbys that have lost their primary, whether or not it has said so", () => {
