@@ -36,7 +36,7 @@ import { FailedStarts, hasStarted } from "./failed-starts.ts";
 import { CutOffWatch } from "./failover/cut-off-watch.ts";
 import { DownWatch } from "./failover/down-watch.ts";
 import type { LeaseGrant } from "./failover/lease-grants.ts";
-import { PrimaryWatch } from "./failover/primary-watch.ts";
+import { goneMsOf, PrimaryWatch } from "./failover/primary-watch.ts";
 import { SynchronousWatch } from "./failover/synchronous-watch.ts";
 import {
   accessStatus,
@@ -53,6 +53,7 @@ import type { HooksPort, LocalPostgres } from "./ports.ts";
 import { BackupCloneWatch } from "./replication/backup-clone-watch.ts";
 import { ReplayWatch } from "./replication/replay-watch.ts";
 import { SlotWatch } from "./replication/slot-watch.ts";
+import { StreamKeeper } from "./replication/stream-keeper.ts";
 import { StreamingMonitor } from "./replication/streaming-monitor.ts";
 import { UpstreamWatch } from "./replication/upstream-watch.ts";
 import { RetryLater } from "./retry-later.ts";
@@ -135,6 +136,7 @@ export class MemberLoop {
   readonly #cutOff = new CutOffWatch();
   readonly #down = new DownWatch();
   readonly #upstream = new UpstreamWatch();
+  readonly #streams: StreamKeeper | null;
   readonly #slot = new SlotWatch();
   readonly #replay = new ReplayWatch();
   readonly #failedStarts = new FailedStarts();
@@ -176,6 +178,7 @@ export class MemberLoop {
     this.#options = options;
     const { local, clock } = options;
     this.#checks = local === null ? null : new HealthChecks(local.probe, clock, () => this.#loop.wake());
+    this.#streams = local === null ? null : new StreamKeeper(local, clock, options.log);
     this.#loop = new WakeableLoop(options.clock, async () => {
       const delayMs = await this.#turn();
       this.#turnedAtMs = options.clock.nowMs();
@@ -357,14 +360,17 @@ export class MemberLoop {
       canCopySlots: status.canCopySlots === true,
       avoidsSlot: this.#slot.isAvoided(nowMs),
     };
-    this.#lastView = this.#replay.note(view, nowMs);
+    const work = { progress: status.work, plan: this.#running?.plan ?? null, gone: this.#watch.gone };
+    const judged = this.#streams?.note(view, { ...work, disks: status.disks }, nowMs) ?? view.postgres;
+    this.#lastView = this.#replay.note({ ...view, postgres: judged }, nowMs);
     const plan = decideMember(this.#lastView);
     this.#remedies.noteLook(postgres, status.refusal !== undefined || view.refusal !== null);
-    this.#upstream.note(view, consensus.state.reign, nowMs);
+    this.#upstream.note(this.#lastView, consensus.state.reign, nowMs);
     this.#slot.note(view, nowMs);
     this.#backupClone.notePlan(plan);
-    this.#publish(status, plan, cohortKnown);
-    const delayMs = Math.min(this.#carryOut(plan, local), this.#attentionMs(status));
+    this.#publish({ ...status, postgres: judged }, plan, cohortKnown);
+    const streamMs = this.#streams?.isInDoubt === true ? ATTENTION_MS_MIN : CALM_MS;
+    const delayMs = Math.min(this.#carryOut(plan, local), this.#attentionMs(status), streamMs);
     this.#deciding?.resolve(plan);
     this.#deciding = null;
     return delayMs;
@@ -423,7 +429,7 @@ export class MemberLoop {
   ): Pick<PrimaryStatus, "synchronous" | "standbys" | "commitWaitMs"> {
     return {
       synchronous: this.#synchronous.note(seen, this.#running?.plan.reason === "configuring"),
-      ...this.#watch.observe(seen, this.#options.clock.nowMs()),
+      ...this.#watch.observe(seen, this.#options.clock.nowMs(), goneMsOf(this.#options.consensus.state.spec)),
     };
   }
 

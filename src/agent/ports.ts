@@ -46,6 +46,8 @@ export interface ProbePort {
   freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void>;
   /** Ends the sessions of clients, as `Action` says it. */
   endClients(whose: "clients" | "waiting-clients", deadlineMs: number): Promise<void>;
+  /** Ends these WAL senders. Absent: they end by themselves. */
+  endSenders?(pids: readonly number[], deadlineMs: number): Promise<void>;
   /** Opens a new connection and, on a primary that writes nothing else, writes a little WAL. Never rejects. */
   check(question: CheckQuestion, deadlineMs: number): Promise<CheckResult>;
 }
@@ -92,6 +94,8 @@ export interface HooksPort {
 export interface LocalPostgres {
   readonly supervisor: SupervisorPort;
   readonly probe: ProbePort;
+  /** Whether the PostgreSQL at host:port gives a sign of life in time. Never rejects. Absent: nobody can be asked. */
+  readonly askForSign?: (address: string, deadlineMs: number) => Promise<boolean>;
   /** For the cluster's events. Never waits, never throws. Absent: nobody listens. */
   readonly tellReplayFreed?: (freed: FreedReplay) => void;
   /** The same for the log and the member's operation: the rest of a sentence that begins with its name. */

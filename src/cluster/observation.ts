@@ -434,6 +434,11 @@ export interface StandbyStatus {
   readonly replayedLsn: Lsn;
   readonly walReceiver: WalReceiver | null;
   /**
+   * For how long it could have taken WAL and got none. It is 0 while it waits for its own replay or disk, and for a moment after its
+   * upstream is heard again. Absent: it is fed, or of a release before 0.5.0.
+   */
+  readonly unfedMs?: number;
+  /**
    * The server has not yet replayed all the WAL that it had at its start. Until then it receives nothing, and
    * `receivedLsn` is the progress of the replay, not the end of its WAL. Absent: it has.
    */
@@ -482,10 +487,12 @@ export interface WalReceiver {
   /** `streaming` when it receives WAL; before that `starting`, `waiting`, … */
   readonly status: string;
   /**
-   * For how long nothing has arrived on the open connection, although the standby asked for a reply. A dead host does
-   * not close its connections. Absent: something arrived lately.
+   * For how long the upstream has given no sign of life, or has kept back WAL that it has. A dead host does not close its connections.
+   * Absent: there was a sign lately. A stream that is merely quiet is not silent.
    */
   readonly silentMs?: number;
+  /** What a look shows of a stream that brings nothing, and whether replay waits for more. `StreamWatch` judges it, and removes it. */
+  readonly quiet?: { readonly forMs: number; readonly isReplayed: boolean };
 }
 
 export interface PrimaryStatus {

@@ -9,6 +9,7 @@
 import { unreachable } from "../base/assert.ts";
 import { formatLsn } from "../base/lsn.ts";
 import { timelinesToSkip } from "../cluster/backup/histories.ts";
+import { patienceOf } from "../cluster/failover/patience.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
@@ -224,13 +225,14 @@ function decideRemedy(view: MemberView): Plan | null {
   return clone.actions.length === 0 && clone.reason !== "leaving-cohort" ? null : clone;
 }
 
-/** After this time a standby that hangs is restarted. */
-const MUTE_MS_MAX = 10_000;
+/** After this time a standby that hangs is restarted, unless the cluster is more patient. */
+const MUTE_MS_MIN = 10_000;
 
 /** Stops a standby that hangs. A primary that hangs is the leader's decision. */
 function decideMute(view: MemberView, detail: string): Plan {
   const isOther = view.state.reign !== null && view.state.reign.primaryId !== view.selfId;
-  const hangs = view.unansweredMs !== null && view.unansweredMs >= MUTE_MS_MAX;
+  const { hostMs, serverMs } = patienceOf(view.state.spec);
+  const hangs = (view.unansweredMs ?? 0) >= Math.max(MUTE_MS_MIN, hostMs, serverMs);
   // A delayed standby may wait at a commit whose lock keeps sessions out, and would after a restart, too.
   if (!isOther || !hangs || delayInForce(view) !== null || commitsRestOn(view))
     return wait("not-answering", detail);

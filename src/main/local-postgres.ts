@@ -10,6 +10,7 @@ import { majorOfData } from "../postgres/data-directory.ts";
 import { hashSettings } from "../postgres/parameters/render-config.ts";
 import { PoolerRole } from "../postgres/pooler/pooler-role.ts";
 import { Probe, type ProbeOptions } from "../postgres/probe.ts";
+import { askForSign } from "../postgres/replication/sign-of-life.ts";
 import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
 import { Catalog } from "../postgres/roles/catalog.ts";
 import { LinkRole } from "../postgres/site/link-role.ts";
@@ -108,6 +109,7 @@ export function ownPostgres(
     idAges: () => readIdAges(place, probe.home),
     settings,
     hashSettings,
+    askForSign,
     backupTool: postgres.backupTool,
   };
 }

@@ -83,7 +83,7 @@ export class SupervisorLink implements SupervisorPort {
 
   async request(request: SupervisorRequest, deadlineMs: number): Promise<SupervisorResponse> {
     if (request.kind === "look") this.#stalledDisks = [];
-    const needsNoDisk = request.kind === "stop" || request.kind === "end-streams";
+    const needsNoDisk = request.kind === "stop";
     const client = this.#client ?? (needsNoDisk ? this.#unready : null) ?? (await this.#connected());
     // It would take the server for a member.
     if (!this.#knowsSites && isAboutOutside(request))

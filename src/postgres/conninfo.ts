@@ -24,8 +24,17 @@ export interface ReplicationConnection extends Upstream, MemberFiles {
   readonly database: string | null;
 }
 
-/** libpq's `key='value' …`. */
+/** libpq's `key='value' …`, for a question. */
 export function renderConninfo(connection: ReplicationConnection): string {
+  return render(connection, connection.outside === undefined ? NEAR_LIMITS : FAR_LIMITS);
+}
+
+/** The same for a stream, a clone or a rewind. */
+export function renderStreamConninfo(connection: ReplicationConnection): string {
+  return render(connection, STREAM_LIMITS);
+}
+
+function render(connection: ReplicationConnection, limits: readonly (readonly [string, string])[]): string {
   const { outside } = connection;
   const fields: readonly (readonly [string, string])[] = [
     ["host", connection.host],
@@ -37,10 +46,25 @@ export function renderConninfo(connection: ReplicationConnection): string {
     ["sslcert", connection.certificateFile],
     ["sslkey", connection.keyFile],
     ["gssencmode", "disable"],
-    ...(outside === undefined ? NEAR_LIMITS : FAR_LIMITS),
+    ...limits,
   ];
   return fields.map(([key, value]) => `${key}=${quoteConninfoValue(value)}`).join(" ");
 }
+
+/**
+ * After this time PostgreSQL and TCP give up a stream that is silent. It only clears away what nobody wants: members notice silence by
+ * themselves (`agent/replication/stream-watch.ts`). It is a constant because another `primary_conninfo` restarts the WAL receiver.
+ */
+export const STREAM_TIMEOUT_S = 120;
+
+const STREAM_LIMITS = [
+  ["connect_timeout", "10"],
+  ["keepalives_idle", "10"],
+  ["keepalives_interval", "5"],
+  ["keepalives_count", String(STREAM_TIMEOUT_S / 5)],
+  ["tcp_user_timeout", String(STREAM_TIMEOUT_S * 1_000)],
+  ["options", `-c wal_sender_timeout=${STREAM_TIMEOUT_S}s`],
+] as const;
 
 /** A peer that has disappeared is noticed within seconds, not after hours as by the kernel's default. */
 const NEAR_LIMITS = [
@@ -51,7 +75,7 @@ const NEAR_LIMITS = [
   ["tcp_user_timeout", "5000"],
 ] as const;
 
-/** The way to another site loses packets for seconds, and a clone that breaks begins again. */
+/** The way to another site loses packets for seconds. */
 const FAR_LIMITS = [
   ["connect_timeout", "5"],
   ["keepalives_idle", "10"],

@@ -24,14 +24,11 @@ const IS_HELD_UP = `backend_type = 'startup'
  * A standby takes connections as soon as its data files are consistent, which may be long before it has replayed the WAL that it has;
  * until then no function tells where that ends. It has once it has asked for more: from an upstream (a received position is there), or in
  * vain (it waits to try again). That is asked before the positions are read, so that they are no older than the answer.
- *
- * Since PostgreSQL 16 a reload begins the WAL receiver's wait anew, after which it asks a quiet primary for a sign of life. So silence
- * counts from the reload.
  */
 export const LOOK_QUERY = `
   WITH receiver AS MATERIALIZED (
     SELECT status, sender_host, sender_port, received_tli,
-      extract(epoch FROM clock_timestamp() - greatest(last_msg_receipt_time, pg_conf_load_time()))::float8 * 1000 AS silent_ms
+      extract(epoch FROM clock_timestamp() - last_msg_receipt_time)::float8 * 1000 AS quiet_ms
     FROM pg_stat_wal_receiver
   ), control AS MATERIALIZED (
     SELECT timeline_id FROM pg_control_checkpoint()
@@ -63,8 +60,10 @@ export const LOOK_QUERY = `
     CASE WHEN is_standby THEN pg_last_wal_replay_lsn()::text END AS replayed_lsn,
     CASE WHEN NOT is_standby THEN pg_current_wal_flush_lsn()::text END AS written_lsn,
     (SELECT status FROM receiver) AS receiver_status,
-    (SELECT silent_ms FROM receiver) AS receiver_silent_ms,
-    (SELECT current_setting('wal_receiver_timeout') FROM receiver) AS receiver_timeout,
+    (SELECT quiet_ms FROM receiver) AS receiver_quiet_ms,
+    is_standby AND EXISTS (
+      SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'RecoveryWalStream'
+    ) AS is_replay_waiting,
     (SELECT CASE WHEN sender_host LIKE '%:%' THEN '[' || sender_host || ']' ELSE sender_host END || ':' || sender_port
       FROM receiver) AS receiver_upstream,
     is_standby AND EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walreceiver') AS has_receiver,
@@ -184,6 +183,11 @@ export const END_CLIENTS_QUERY = `
 /** Of those only whose commit waits for standbys. */
 export const END_WAITING_CLIENTS_QUERY = `${END_CLIENTS_QUERY} AND wait_event = 'SyncRep'`;
 
+/** Ends WAL senders. An id of a process that is none any more ends nothing. */
+export function endSendersQuery(pids: readonly number[]): string {
+  return `SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE pid IN (${pids.join(", ")})`;
+}
+
 /**
  * Ends the sessions that began with these certificates of members. The common name is first in `client_dn`, of which PostgreSQL keeps 63
  * characters: more than it has. Without parameters, so that a replication connection takes it, too.
@@ -253,8 +257,8 @@ export interface ProbeRow {
   readonly written_lsn: string | null;
   readonly receiver_status: string | null;
   readonly receiver_upstream: string | null;
-  readonly receiver_silent_ms: number | null;
-  readonly receiver_timeout?: string | null;
+  readonly receiver_quiet_ms: number | null;
+  readonly is_replay_waiting: boolean;
   readonly has_receiver: boolean;
   readonly is_held_up: boolean;
   readonly is_paused: boolean;

@@ -7,7 +7,6 @@ import {
   type WalSender,
 } from "../cluster/observation.ts";
 import type { OutsideLook, ProbedServer } from "../cluster/probed-server.ts";
-import { FAR_RECEIVER_TIMEOUT } from "./parameters/render-config.ts";
 import type { LateRow, ProbeRow, StandbyRow } from "./probe-query.ts";
 
 /** Reads a row of the status query. @throws {Error} for an invalid LSN. */
@@ -67,17 +66,15 @@ export function parseOutside(
   };
 }
 
-/** A live primary is asked for a sign of life earlier than this (`wal_receiver_timeout`), and answers at once. */
-const SILENT_MS = 900;
-/** The same for a server outside the cluster, which is asked after five seconds. */
-const FAR_SILENT_MS = 6_000;
+/** A stream that has brought something within this time is busy. */
+const QUIET_MS = 300;
 
 function walReceiver(row: ProbeRow): WalReceiver | null {
   if (row.receiver_status !== null) {
     const receiver = { upstream: row.receiver_upstream ?? "", status: row.receiver_status };
-    const silentMs = Math.round(row.receiver_silent_ms ?? 0);
-    const limitMs = row.receiver_timeout === FAR_RECEIVER_TIMEOUT ? FAR_SILENT_MS : SILENT_MS;
-    return silentMs >= limitMs ? { ...receiver, silentMs } : receiver;
+    const forMs = Math.round(row.receiver_quiet_ms ?? 0);
+    if (forMs < QUIET_MS) return receiver;
+    return { ...receiver, quiet: { forMs, isReplayed: row.is_replay_waiting } };
   }
   return row.has_receiver ? { upstream: "", status: "starting" } : null;
 }

@@ -43,6 +43,7 @@ import {
   type CheckRow,
   END_CLIENTS_QUERY,
   END_WAITING_CLIENTS_QUERY,
+  endSendersQuery,
   endSessionsQuery,
   FREE_REPLAY_QUERY,
   LOOK_QUERY,
@@ -196,6 +197,11 @@ export class Probe {
     await this.#work(deadlineMs, true, async (sql) => {
       await sql.unsafe(query);
     });
+  }
+
+  /** Rejects if it took too long. */
+  async endSenders(pids: readonly number[], deadlineMs: number): Promise<void> {
+    await this.#alone(deadlineMs, (sql) => sql.unsafe(endSendersQuery(pids)));
   }
 
   /** Ends the sessions that began with these certificates of members. Rejects if it took too long. @returns how many there were. */

@@ -30,6 +30,7 @@ export class CurrentTask {
   #queue: Promise<void> = Promise.resolve();
   /** The present clone or initdb, which a stop or a pledge ends. */
   #cancellable: { readonly controller: AbortController; readonly epoch: Epoch | null } | null = null;
+  #rewind: AbortController | null = null;
   #stopCount = 0;
 
   constructor(options: CurrentTaskOptions) {
@@ -77,7 +78,19 @@ export class CurrentTask {
     return controller;
   }
 
+  /** Starts a task that only `endCopy` ends, because half a rewind leaves data that must be cloned. */
+  beginRewind(): AbortSignal {
+    this.#rewind = new AbortController();
+    return this.#rewind.signal;
+  }
+
+  /** Ends the present clone or rewind. */
+  endCopy(): void {
+    if (this.isReplacingData) (this.#rewind ?? this.#cancellable?.controller)?.abort();
+  }
+
   finish(): void {
+    this.#rewind = null;
     this.#work = null;
     this.#cancellable = null;
     rmSync(this.#options.programFile, { force: true });

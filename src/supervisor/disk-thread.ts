@@ -209,11 +209,7 @@ class DiskWork {
       if (request.kind === "hand-over")
         return this.#handOver.answer(await supervisor.handle({ kind: "look" }));
       // The front has done these.
-      if (
-        request.kind === "end-streams" ||
-        request.kind === "list-shared-ports" ||
-        request.kind === "share-health"
-      )
+      if (request.kind === "list-shared-ports" || request.kind === "share-health")
         return supervisor.handle({ kind: "look" });
       return supervisor.handle(request, () => line === null || this.#lines.isCurrentMember(line));
     };

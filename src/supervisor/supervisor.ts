@@ -58,7 +58,7 @@ import { ExistingData } from "./takeover/existing-data.ts";
 /** Requests about PostgreSQL and its data, not about the supervisor's own process. */
 export type SupervisorWork = Exclude<
   SupervisorRequest,
-  { kind: "hand-over" | "end-streams" | "list-shared-ports" | "share-health" }
+  { kind: "hand-over" | "list-shared-ports" | "share-health" }
 >;
 
 const GUARD_TICK_MS = 20;
@@ -360,6 +360,8 @@ export class Supervisor {
         return this.#configureInTurn(request, isCurrentMember);
       case "reload":
         return this.#reload();
+      case "hang-up":
+        return request.what === "copy" ? this.#task.endCopy() : this.#endReceiver();
       case "promote":
         return this.#promote(request);
       case "pledge":
@@ -415,6 +417,11 @@ export class Supervisor {
     // While it waits at a commit, PostgreSQL does not end a WAL receiver that is no longer configured.
     if (settings?.late !== undefined && settings.upstream === null)
       this.#postmaster.endWalReceiver(settings.memberName);
+  }
+
+  #endReceiver(): void {
+    const settings = this.#configuration.effective;
+    if (settings !== null) this.#postmaster.endWalReceiver(settings.memberName);
   }
 
   async #pledge(epoch: Epoch): Promise<void> {

@@ -1,6 +1,10 @@
 /** Measures how long conditions of a primary have lasted, which a single look does not show. */
 import type { Lsn } from "../../base/lsn.ts";
+import { patienceOf } from "../../cluster/failover/patience.ts";
+import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
+import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
 import type { StandbyConnection, WalSender } from "../../cluster/observation.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { STALL_MS } from "../../decision/failover/decide-cohort.ts";
 import { NameRivals } from "./name-rivals.ts";
 
@@ -21,7 +25,24 @@ export interface WatchedPrimary {
 /** For so long a standby that was slow must keep up before it is slow no more. */
 const KEPT_UP_MS = 10_000;
 
+const GONE_MS_MIN = 10_000;
+
+/** A standby replies every second. After this time without a reply it counts as gone, although its WAL sender stays for minutes. */
+export function goneMsOf(spec: ClusterSpec): number {
+  const { commitsMs, diskMs } = patienceOf(spec);
+  return Math.max(GONE_MS_MIN, Math.max(commitsMs, diskMs) + 1_000);
+}
+
+/** Other consumers, and clones, reply rarely. */
+function repliesOften({ role, name, replied }: WalSender): boolean {
+  const isOurs = role === REPLICATION_ROLE || name.startsWith(SITE_NAME_PREFIX);
+  return isOurs && name !== "guacamole_clone" && replied !== null;
+}
+
 export class PrimaryWatch {
+  /** By the process id of the WAL sender. */
+  #replies: ReadonlyMap<number, { readonly replied: string | null; readonly sinceMs: number }> = new Map();
+  #gone: readonly WalSender[] = [];
   #waitingSinceMs: ReadonlyMap<string, number> = new Map();
   /** By the process id of the WAL sender. */
   #flushes: ReadonlyMap<number, { readonly lsn: Lsn | null; readonly sinceMs: number }> = new Map();
@@ -31,8 +52,15 @@ export class PrimaryWatch {
   readonly #slowAtMs = new Map<string, number>();
   readonly #rivals = new NameRivals();
 
+  /** The WAL senders that the last look left out. */
+  get gone(): readonly WalSender[] {
+    return this.#gone;
+  }
+
   /** Adds a look. Durations count from the first look with the condition. */
-  observe({ writtenLsn, standbys, waitingCommits }: ObservedPrimary, nowMs: number): WatchedPrimary {
+  observe(seen: ObservedPrimary, nowMs: number, goneMs = GONE_MS_MIN): WatchedPrimary {
+    const { writtenLsn, waitingCommits } = seen;
+    const standbys = this.#withoutGone(seen.standbys, nowMs, goneMs);
     const before = this.#waitingSinceMs;
     this.#waitingSinceMs = new Map(waitingCommits.map((name) => [name, before.get(name) ?? nowMs]));
     const flushes = this.#flushes;
@@ -64,6 +92,18 @@ export class PrimaryWatch {
     };
   }
 
+  #withoutGone(senders: readonly WalSender[], nowMs: number, goneMs: number): readonly WalSender[] {
+    const before = this.#replies;
+    this.#replies = new Map(
+      senders.filter(repliesOften).map(({ pid, replied }) => {
+        const last = before.get(pid);
+        return [pid, last?.replied === replied ? last : { replied, sinceMs: nowMs }];
+      }),
+    );
+    this.#gone = senders.filter(({ pid }) => nowMs - (this.#replies.get(pid)?.sinceMs ?? nowMs) >= goneMs);
+    return senders.filter((sender) => !this.#gone.includes(sender));
+  }
+
   /** A standby is slow if it stands still, and also if it moves, but stays behind. */
   #observePace(writtenLsn: Lsn, standbys: readonly WalSender[], nowMs: number): void {
     const streaming = standbys.filter(({ state }) => state === "streaming");
@@ -87,6 +127,8 @@ export class PrimaryWatch {
     this.#waitingSinceMs = new Map();
     this.#flushes = new Map();
     this.#owed = new Map();
+    this.#replies = new Map();
+    this.#gone = [];
     this.#slowAtMs.clear();
     this.#rivals.forget();
   }

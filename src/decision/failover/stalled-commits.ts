@@ -12,10 +12,15 @@ export function judgeCommits(
   { commitWaitMs = null, standbys }: PrimaryStatus,
   name: string,
 ): Lost | null {
-  if (commitWaitMs === null || commitWaitMs < patienceOf(view.state.spec).commitsMs) return null;
+  const { commitsMs, streamMs } = patienceOf(view.state.spec);
+  if (commitWaitMs === null || commitWaitMs < commitsMs) return null;
+  // After an outage of the whole network there is a new leader, and the standbys are about to dial again.
+  if (view.nowMs - view.leadingSinceMs < commitsMs - streamMs) return null;
   const apart = reign.cohort.standbyIds.filter((id) => {
     const standby = heardStandby(view, id);
-    return standby !== null && !isReceiving(standby);
+    if (standby === null || isReceiving(standby)) return false;
+    // Commits may have waited for something else until a moment ago, such as this standby's replay.
+    return (standby.unfedMs ?? streamMs) >= streamMs;
   });
   const areLeft = standbys.filter(({ name, state }) => {
     const isApart = apart.some((id) => standbyNameOf(view.state, id) === name);

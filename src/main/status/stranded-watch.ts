@@ -1,8 +1,7 @@
 /**
  * A volume that hangs may hold the Raft log as well as the primary's data. The member cannot tell anybody of the disk then, and the leader
- * replaces no silent primary from which a standby still streams. So after a while the member has those streams ended, which
- * leads to a failover. A primary that acknowledges commits alone is stopped instead, since all that it
- * acknowledged without its standbys would be lost.
+ * replaces no silent primary from which a standby still streams. So after a while the member has PostgreSQL stopped, which
+ * leads to a failover. Ending only its streams would not do: a sender that hangs on that volume does not close its connection.
  */
 import type { SupervisorPort } from "../../agent/ports.ts";
 import type { Clock } from "../../base/clock.ts";
@@ -24,9 +23,8 @@ export interface StrandedWatchOptions {
 
 /** Nothing is heard of the others meanwhile. Their storage may be stalled as well, and a failover would then only end sessions. */
 const SHARED_STALL_MS_MAX = 15_000;
-/** A standby may connect again. */
+/** The request may have failed. */
 const AGAIN_MS = 1_000;
-const REQUEST_DEADLINE_MS = 2_000;
 const STOP: SupervisorRequest = { kind: "stop", mode: "immediate", deadlineMs: 2_000 };
 /** A stop is answered only when the disk is back. */
 const STOP_DEADLINE_MS = 60_000;
@@ -70,17 +68,11 @@ export class StrandedWatch {
     if (!this.isStranded || this.#isAsking || clock.nowMs() - this.#endedAtMs < AGAIN_MS) return;
     this.#endedAtMs = clock.nowMs();
     this.#isAsking = true;
-    const { reign } = consensus.state;
     // Before the log, which may be on that volume, too.
-    const asked =
-      reign !== null && isLeasedReign(reign)
-        ? supervisor.request(STOP, STOP_DEADLINE_MS)
-        : supervisor.request({ kind: "end-streams" }, REQUEST_DEADLINE_MS);
-    asked
+    supervisor
+      .request(STOP, STOP_DEADLINE_MS)
       .then((response) => {
-        // The front has done it, and answers with the disks as it does a look.
-        if (response.ok || response.disks !== undefined)
-          log.warn("member.stranded", { why: "the disk of the data and the Raft log hangs" });
+        if (response.ok) log.warn("member.stranded", { why: "the disk of the data and the Raft log hangs" });
         else failed(response.message);
       }, failed)
       .finally(() => {

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { renderSynchronousStandbyNames } from "../../cluster/failover/synchronous-standby-names.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import type { AccessLines, LateReplay, ManagedSettings, Upstream } from "../../cluster/managed-settings.ts";
-import { type MemberFiles, renderConninfo } from "../conninfo.ts";
+import { type MemberFiles, renderStreamConninfo, STREAM_TIMEOUT_S } from "../conninfo.ts";
 
 /**
  * PostgreSQL's configuration, as far as guacamole owns it, from what was agreed: pure text from values.
@@ -11,9 +11,6 @@ import { type MemberFiles, renderConninfo } from "../conninfo.ts";
  * own `postgresql.conf`, with the guard) and then sets what is ours. What must not be overridden by ALTER SYSTEM and needs a
  * restart anyway goes on the command line; what must be changeable by a reload is taken out of `postgresql.auto.conf`.
  */
-
-/** `wal_receiver_timeout` of a standby that streams from outside the cluster, as PostgreSQL shows it. */
-export const FAR_RECEIVER_TIMEOUT = "10s";
 
 /** Where the files are that the configuration names. */
 export interface ConfigPlaces {
@@ -108,13 +105,13 @@ function reloadableSettings(
   const conninfo =
     settings.upstream === null
       ? ""
-      : `${renderConninfo({
+      : renderStreamConninfo({
           ...settings.upstream,
           applicationName: settings.memberName,
           ...places.upstreamFiles,
           // There PostgreSQL reads which logical slots the upstream has.
           database: slotName === "" ? null : MEMBER_DATABASES[0],
-        })} options='-c wal_sender_timeout=10s'`;
+        });
   return [
     ["primary_conninfo", conninfo],
     ["primary_slot_name", outside?.slot ?? slotName],
@@ -131,11 +128,11 @@ function reloadableSettings(
     // A crashed primary must not open itself again: commits that nobody acknowledged would become visible.
     ["restart_after_crash", "off"],
     ["wal_receiver_status_interval", "1s"],
-    // After half of it the receiver asks for a sign of life: a stream that is silent for longer has no living upstream.
-    // It also ends the workers of subscriptions, whose publisher is silent while it passes over a large transaction.
-    ["wal_receiver_timeout", { alone: "60s", near: "1500ms", far: FAR_RECEIVER_TIMEOUT }[pace]],
+    // PostgreSQL starts a new receiver only when replay has reached the end, so a stream outlasts every short outage.
+    // On a primary it ends the workers of subscriptions, whose publisher is silent while it passes over a large transaction.
+    ["wal_receiver_timeout", pace === "alone" ? "60s" : `${STREAM_TIMEOUT_S}s`],
     ["wal_receiver_create_temp_slot", "off"],
-    // For other consumers, which may be slow. A standby asks for a shorter one when it connects.
+    // For other consumers. A member asks for its own when it connects.
     ["wal_sender_timeout", "60s"],
     // Each try is a line in the log. With nobody to ask there is no hurry; a reload wakes it at once.
     ["wal_retrieve_retry_interval", { alone: "5s", near: "100ms", far: "500ms" }[pace]],

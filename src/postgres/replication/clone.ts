@@ -2,7 +2,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { type ReplicationConnection, renderConninfo } from "../conninfo.ts";
+import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
 import { ensureStandbySignal, markDataDirectory } from "../data-directory.ts";
 import { type ProgramFailure, runProgram } from "../program.ts";
 import { mappingOption } from "../tablespaces.ts";
@@ -72,7 +72,7 @@ async function copyOnce(run: CloneRun, options: readonly string[]): Promise<Resu
   const copied = await runProgram({
     command: [
       join(run.binDirectory, "pg_basebackup"),
-      `--dbname=${renderConninfo(run.source)}`,
+      `--dbname=${renderStreamConninfo(run.source)}`,
       `--pgdata=${run.workDirectory}`,
       ...(run.walDirectory === null ? [] : [`--waldir=${run.walDirectory}`]),
       ...run.tablespaces.map(([location, place]) => mappingOption(location, place)),

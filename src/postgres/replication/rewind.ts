@@ -5,7 +5,7 @@ import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
-import { type ReplicationConnection, renderConninfo } from "../conninfo.ts";
+import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
 import { type ProgramFailure, type ProgramOutput, runProgram } from "../program.ts";
 import { segmentsFrom } from "../wal/wal-segments.ts";
 import { type CopyProgress, parseCopyProgress } from "./clone.ts";
@@ -17,6 +17,7 @@ export interface RewindRun {
   readonly source: ReplicationConnection;
   /** Where the program works: nobody else does there. */
   readonly stateDirectory: string;
+  readonly signal?: AbortSignal;
   readonly onStarted: (pid: number) => void;
   readonly onProgress: (progress: CopyProgress) => void;
 }
@@ -33,10 +34,11 @@ export async function runRewind(run: RewindRun): Promise<Result<ProgramOutput, P
     command: [
       join(run.binDirectory, "pg_rewind"),
       `--target-pgdata=${run.dataDirectory}`,
-      `--source-server=${renderConninfo(run.source)}`,
+      `--source-server=${renderStreamConninfo(run.source)}`,
       `--config-file=${run.configFile}`,
       "--progress",
     ],
+    ...(run.signal === undefined ? {} : { signal: run.signal }),
     directory: run.stateDirectory,
     onStarted: run.onStarted,
     onErrorLine: (line) => {

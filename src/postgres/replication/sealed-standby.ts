@@ -8,7 +8,7 @@ import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import { sealedSettings } from "../backup/recover-backup.ts";
-import { type ReplicationConnection, renderConninfo } from "../conninfo.ts";
+import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
 import { ensureStandbySignal } from "../data-directory.ts";
 import { childOf, type StartedProcess, signalProcess } from "../own-processes.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
@@ -137,7 +137,7 @@ function configure(options: SealedStandbyOptions): readonly string[] {
       : ({ kind: "lsn", value: formatLsn(goal.lsn) } as const);
   const settings = {
     restore_command: `mv ${INBOX}/%f %p 2>/dev/null || { echo '${MISSED} %f' >&2; false; }`,
-    primary_conninfo: goal === null ? "" : renderConninfo(goal.primary),
+    primary_conninfo: goal === null ? "" : renderStreamConninfo(goal.primary),
     primary_slot_name: "",
     recovery_target_action: "shutdown",
     recovery_target_inclusive: "off",

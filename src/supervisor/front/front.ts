@@ -100,9 +100,7 @@ export class Front {
    * @returns null if this supervisor ends instead.
    */
   async handle(request: SupervisorRequest, line: number | null): Promise<SupervisorResponse | null> {
-    if (request.kind === "end-streams" && line !== null && this.lines.isCurrentMember(line))
-      this.#guard.endStreams();
-    if (request.kind === "look" || request.kind === "end-streams") return this.#look(request, line);
+    if (request.kind === "look") return this.#look(request, line);
     if (this.#isEnding && request.kind !== "stop")
       return { ok: false, code: "unavailable", message: "the supervisor ends" };
     // The first request of a member on each connection.

@@ -4,7 +4,6 @@
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
-import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { childrenOf, type StartedProcess, signalProcess } from "../../postgres/own-processes.ts";
 import { type Lease, stopsAtMs, stopTimes } from "../failover/lease.ts";
 import type { HostTime } from "../process/host-time.ts";
@@ -25,11 +24,6 @@ export interface ServerGuardOptions {
 const GRACE_MS = 250;
 /** A timer does not count the time of a suspended host, so the host's own time is read this often. */
 const LEASE_LOOK_MS = 100;
-
-/** By the title of a process. It names the role, and the activity unless `update_process_title` is off. */
-export function streamsToMember(title: string): boolean {
-  return title.includes(`: walsender ${REPLICATION_ROLE} `) && !title.includes(" sending backup");
-}
 
 export class ServerGuard {
   readonly #options: ServerGuardOptions;
@@ -88,12 +82,6 @@ export class ServerGuard {
     if (server === null || isAnswered()) return;
     if (mode === "fast") await this.#end(server, deadlineMs, IMMEDIATE_DEADLINE_MS);
     else await this.#end(server, null, deadlineMs);
-  }
-
-  /** A sender that cannot write its last words to the log falls silent, which standbys notice as well. */
-  endStreams(): void {
-    for (const child of this.#server === null ? [] : childrenOf(this.#server))
-      if (streamsToMember(processTitle(child.pid) ?? "")) signalProcess(child, "SIGTERM");
   }
 
   #lookAtLease(): void {

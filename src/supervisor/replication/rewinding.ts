@@ -56,6 +56,7 @@ export class Rewinding {
     data.refuseOther("not rewound");
     fencing.keep(withNewest(fencing.current, request.epoch));
     configuration.apply();
+    const signal = task.beginRewind();
     task.begin("rewind", "keeping the WAL after the fork");
     try {
       const control = await data.readControl();
@@ -82,6 +83,7 @@ export class Rewinding {
           configFile: this.#paths.configFile,
           source: configuration.connection(request.source, "guacamole_rewind", database),
           stateDirectory: this.#paths.stateDirectory,
+          signal,
           onStarted: (pid) => task.noteProgram(pid),
           onProgress: (progress) => task.progressed("rewind", "copying", progress),
         });

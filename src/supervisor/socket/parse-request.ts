@@ -82,9 +82,10 @@ function parseRequest(fields: Fields): SupervisorRequest {
     case "reload":
     case "discard-aside":
     case "hand-over":
-    case "end-streams":
     case "list-shared-ports":
       return { kind };
+    case "hang-up":
+      return { kind, what: text(fields["what"], "what") === "copy" ? "copy" : "receiver" };
     case "take-over":
       return {
         kind,

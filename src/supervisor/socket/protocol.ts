@@ -77,8 +77,8 @@ export type SupervisorRequest =
    * their rules.
    */
   | { readonly kind: "guard-break-glass"; readonly grants: readonly GuardedGrant[] }
-  /** Ends the streams to members, also while a disk hangs. It is answered like a look. Releases before 0.5.0 refuse it. */
-  | { readonly kind: "end-streams" }
+  /** Ends the WAL receiver, so that PostgreSQL connects anew, or the clone or rewind that runs. Releases before 0.5.0 refuse it. */
+  | { readonly kind: "hang-up"; readonly what: "receiver" | "copy" }
   /** Where this supervisor answers load balancers, for a member that is about to listen there: the answer has `sharedPorts`. */
   | { readonly kind: "list-shared-ports" }
   /** The member answers load balancers there; the supervisor does when the member does not. Null: it lets go of the ports. */

@@ -77,6 +77,7 @@ export class MemberProcess {
     const parts = { selfId: host.id, consensus: this.consensus, supervisor: this.#supervisor, clock, log };
     const pooling = host.pooler === undefined ? null : new MemberPooling(world, host, this, parts);
     this.pooling = pooling;
+    const probe = new ModelProbePort(world, invariants, host, this);
     this.#member = new MemberLoop({
       selfId: host.id,
       bootId: this.bootId,
@@ -89,7 +90,8 @@ export class MemberProcess {
           ? null
           : {
               supervisor: this.#supervisor,
-              probe: new ModelProbePort(world, invariants, host, this),
+              probe,
+              askForSign: (address, deadlineMs) => probe.askForSign(address, deadlineMs),
               settings: { listenAddresses: "*", port: 5432, socketDirectory: "/tmp" },
               backupTool: { kind: "pg_basebackup", directory: "/backups", walDirectory: null },
               hashSettings: (settings) => JSON.stringify(settings),

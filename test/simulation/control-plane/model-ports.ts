@@ -124,6 +124,12 @@ export class ModelSupervisorPort implements SupervisorPort {
   #answer(asked: SupervisorRequest, respond: (response: SupervisorResponse | null) => void): void {
     const { supervisor, pooler, upgrading } = this.#host;
     if (pooler?.answer(asked, respond) === true || upgrading?.answer(asked, respond) === true) return;
+    if (asked.kind === "hang-up") {
+      // A copy of the model does not hang.
+      if (asked.what === "receiver") this.#host.postgres.endReceiver();
+      respond({ ok: true, look: this.#look() });
+      return;
+    }
     if (asked.kind === "look") {
       respond({
         ok: true,
@@ -288,6 +294,18 @@ export class ModelProbePort implements ProbePort {
   /** Nobody reads from a model. */
   async freeReplay(deadlineMs: number): Promise<void> {
     await this.#work(deadlineMs, () => {});
+  }
+
+  async endSenders(pids: readonly number[], deadlineMs: number): Promise<void> {
+    await this.#work(deadlineMs, () => this.#host.postgres.endSenders(pids));
+  }
+
+  /** As `LocalPostgres.askForSign`. */
+  askForSign(address: string, deadlineMs: number): Promise<boolean> {
+    return this.#ask(deadlineMs, false, () => {
+      const upstream = this.#host.postgres.reach(address.slice(0, address.lastIndexOf(":")));
+      return upstream === null || upstream.isFrozen ? null : upstream.isRunning;
+    });
   }
 
   async endClients(_whose: string, deadlineMs: number): Promise<void> {

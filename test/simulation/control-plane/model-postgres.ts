@@ -93,10 +93,10 @@ const CHECKPOINT_RECORDS = 90;
 /** So much WAL a server writes while another one is rewound to it. */
 const WRITTEN_MEANWHILE = 3;
 /** `wal_receiver_timeout` and `wal_sender_timeout`, as guacamole sets them. */
-const RECEIVER_TIMEOUT_MS = 1_500;
-const SENDER_TIMEOUT_MS = 10_000;
+const RECEIVER_TIMEOUT_MS = 120_000;
+const SENDER_TIMEOUT_MS = 120_000;
 /** From then on a look at a standby says that nothing comes. */
-const SILENT_MS = 750;
+const QUIET_MS = 300;
 
 export class ModelPostgres {
   readonly name: string;
@@ -163,6 +163,8 @@ export class ModelPostgres {
     readonly host: string;
     readonly connection: number;
     heardAtMs: number;
+    /** When WAL came last: an idle upstream sends nothing. */
+    broughtAtMs: number;
   } | null = null;
   /** The walreceiver was told to end, and hangs in the sync that it ends with. */
   #isReceiverEnding = false;
@@ -507,9 +509,29 @@ export class ModelPostgres {
   /** The walreceiver, as `pg_stat_wal_receiver` shows it. */
   lookAtReceiver(): WalReceiver | null {
     if (this.#receiver === null) return null;
-    const silentMs = Math.round(this.#world.nowMs() - this.#receiver.heardAtMs);
+    const forMs = Math.round(this.#world.nowMs() - this.#receiver.broughtAtMs);
     const receiver = { upstream: `${this.#receiver.host}:5432`, status: "streaming" };
-    return silentMs >= SILENT_MS ? { ...receiver, silentMs } : receiver;
+    const isReplayed = this.replay.at >= this.flushed;
+    return forMs >= QUIET_MS ? { ...receiver, quiet: { forMs, isReplayed } } : receiver;
+  }
+
+  /** The server at an address, if a connection to it comes about. */
+  reach(host: string): ModelPostgres | null {
+    const other = this.#world.at(host);
+    if (other === null) return null;
+    return this.#world.carries(this.name, other.name) && this.#world.carries(other.name, this.name)
+      ? other
+      : null;
+  }
+
+  /** Its supervisor ends the walreceiver. */
+  endReceiver(): void {
+    if (!this.isFrozen) this.#disconnect();
+  }
+
+  endSenders(pids: readonly number[]): void {
+    for (const [standby, { connection }] of this.#senders)
+      if (pids.includes(connection)) this.#senders.delete(standby);
   }
 
   /** What it has received is synced. */
@@ -557,9 +579,12 @@ export class ModelPostgres {
       // "replication slot … does not exist", or "… is active for PID …".
       const { slotName } = this;
       if (slotName !== null && (!upstream.slots.has(slotName) || upstream.isOccupied(slotName))) return;
-      this.#receiver = { from: upstream, host, connection: upstream.accept(this), heardAtMs: 0 };
+      const broughtAtMs = this.#world.nowMs();
+      this.#receiver = { from: upstream, host, connection: upstream.accept(this), heardAtMs: 0, broughtAtMs };
     }
     this.#receiver.heardAtMs = this.#world.nowMs();
+    if (upstream.#sendable > this.wal.length && !this.isDiskStuck)
+      this.#receiver.broughtAtMs = this.#world.nowMs();
     const { connection } = this.#receiver;
     // What came last time is synced by now, and what comes now is not yet.
     this.#flush();

@@ -40,14 +40,8 @@ async function played({
   return { asked: [...new Set(asked)], during, after: watch.isStranded };
 }
 
-test("a primary whose disk also stops its Raft worker has its streams ended, until the disk is back", async () => {
-  expect(await played({})).toEqual({ asked: ["end-streams"], during: true, after: false });
-});
-
-test("one that acknowledges commits alone is stopped, and keeps its streams until then", async () => {
-  const state = stateOf() as ClusterState;
-  const reign = state.reign && { ...state.reign, cohort: { ...state.reign.cohort, isLeased: true } };
-  expect((await played({ state: { ...state, reign } as ClusterState })).asked).toEqual(["stop"]);
+test("a primary whose disk also stops its Raft worker is stopped", async () => {
+  expect(await played({})).toEqual({ asked: ["stop"], during: true, after: false });
 });
 
 test.each([
@@ -56,6 +50,6 @@ test.each([
   ["the storage of all may be stalled, for ten seconds", { forMs: 10_000 }],
   ["it is a standby", { id: M2 }],
   ["failovers are paused", { state: { ...stateOf(), pauses: [{}] } as unknown as ClusterState }],
-])("no stream is ended if %s", async (_why, change) => {
+])("it is not stopped if %s", async (_why, change) => {
   expect(await played(change)).toEqual({ asked: [], during: false, after: false });
 });

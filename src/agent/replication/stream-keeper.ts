@@ -1,0 +1,111 @@
+/** Beside the member's plans: asks a quiet upstream for a sign of life, and ends a receiver, a sender or a copy that leads nowhere. */
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { patienceOf } from "../../cluster/failover/patience.ts";
+import type { DiskStatus, PostgresStatus, WalSender, WorkProgress } from "../../cluster/observation.ts";
+import type { MemberView } from "../../decision/member-view.ts";
+import type { Plan } from "../../decision/plan.ts";
+import { seeUpstream, sendersInTheWay, whyEndCopy } from "../../decision/replication/stream-ends.ts";
+import type { LocalPostgres } from "../ports.ts";
+import { StreamWatch } from "./stream-watch.ts";
+
+const DEADLINE_MS = 2_000;
+/** What could not be ended is tried again after this time. */
+const AGAIN_MS = 5_000;
+/** A sync that takes so long holds up the WAL receiver, too. */
+const SLOW_DISK_MS = 500;
+
+/** What a view does not have. */
+export interface StreamFacts {
+  readonly progress: WorkProgress | null;
+  /** The plan that is being carried out. */
+  readonly plan: Plan | null;
+  /** As in `PrimaryWatch`. */
+  readonly gone: readonly WalSender[];
+  readonly disks: readonly DiskStatus[];
+}
+
+export class StreamKeeper {
+  readonly #local: LocalPostgres;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #watch = new StreamWatch();
+  #isInDoubt = false;
+  #copy: { readonly at: string; readonly sinceMs: number } | null = null;
+  #endedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(local: LocalPostgres, clock: Clock, log: Log) {
+    this.#local = local;
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  /** As in `StreamVerdict`. */
+  get isInDoubt(): boolean {
+    return this.#isInDoubt;
+  }
+
+  /** Adds a look. Never waits. @returns what it shows, with the silence of the stream. */
+  note(view: MemberView, facts: StreamFacts, nowMs: number): PostgresStatus {
+    const isFollower = view.postgres.kind === "standby" || view.postgres.kind === "starting";
+    const upstream = isFollower ? seeUpstream(view, nowMs) : null;
+    const waitsForDisk = facts.disks.some(
+      ({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= SLOW_DISK_MS,
+    );
+    const look = { postgres: view.postgres, upstream, waitsForDisk, patience: patienceOf(view.state.spec) };
+    const { postgres, asks, whyRedial, isInDoubt } = this.#watch.note(look, nowMs);
+    this.#isInDoubt = isInDoubt;
+    if (asks && upstream !== null) void this.#ask(upstream.address);
+    if (whyRedial !== null) void this.#hangUp("receiver", whyRedial);
+    this.#considerCopy(view, facts, nowMs);
+    this.#considerSenders(view, facts, nowMs);
+    return postgres;
+  }
+
+  async #ask(address: string): Promise<void> {
+    if ((await this.#local.askForSign?.(address, DEADLINE_MS)) === true)
+      this.#watch.noteAnswer(address, this.#clock.nowMs());
+  }
+
+  #considerCopy(view: MemberView, { progress, plan }: StreamFacts, nowMs: number): void {
+    const action = plan?.actions.find((each) => each.kind === "clone" || each.kind === "rewind");
+    // A clone from a backup has its own watch, and a complete copy needs no source while it is synced.
+    const isComplete = progress?.doneBytes != null && progress.doneBytes === progress.totalBytes;
+    if (action === undefined || "backup" in action || progress?.kind !== action.kind || isComplete) {
+      this.#copy = null;
+      return;
+    }
+    const at = `${progress.phase} ${progress.doneBytes}`;
+    if (this.#copy?.at !== at) this.#copy = { at, sinceMs: nowMs };
+    const why = whyEndCopy(view, action.source, nowMs - this.#copy.sinceMs, nowMs);
+    if (why !== null && this.#isDue(nowMs)) void this.#hangUp("copy", why);
+  }
+
+  #considerSenders(view: MemberView, { gone }: StreamFacts, nowMs: number): void {
+    const pids = sendersInTheWay(view, gone, nowMs);
+    if (pids.length === 0 || !this.#isDue(nowMs)) return;
+    const fields = { what: "sender", why: "its standby has left it", pids: pids.join(",") };
+    this.#local.probe.endSenders?.(pids, DEADLINE_MS).then(
+      () => this.#log.info("member.hung-up", fields),
+      (error) => this.#log.warn("member.hang-up-failed", { ...fields, error: messageOf(error) }),
+    );
+  }
+
+  #isDue(nowMs: number): boolean {
+    if (nowMs - this.#endedAtMs < AGAIN_MS) return false;
+    this.#endedAtMs = nowMs;
+    return true;
+  }
+
+  async #hangUp(what: "receiver" | "copy", why: string): Promise<void> {
+    try {
+      const response = await this.#local.supervisor.request({ kind: "hang-up", what }, DEADLINE_MS);
+      if (!response.ok) throw new Error(response.message);
+      this.#log.info("member.hung-up", { what, why });
+    } catch (error) {
+      // A supervisor of an older release has short limits of its own.
+      this.#log.info("member.hang-up-failed", { what, why, error: messageOf(error) });
+    }
+  }
+}

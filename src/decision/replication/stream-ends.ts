@@ -1,0 +1,142 @@
+/** What a member knows of the other end of its streams and copies, and which of them are in the way. */
+
+import type { MemberId } from "../../base/ids.ts";
+import type { Lsn } from "../../base/lsn.ts";
+import { isSameAddress } from "../../base/same-address.ts";
+import { patienceOf } from "../../cluster/failover/patience.ts";
+import type { Upstream } from "../../cluster/managed-settings.ts";
+import { type Observation, servedAs, type WalSender } from "../../cluster/observation.ts";
+import { memberById, standbyNameOf } from "../../cluster/state.ts";
+import type { MemberView } from "../member-view.ts";
+import { feederId, seenSource } from "../site/follow-source.ts";
+import { chooseUpstream } from "./choose-upstream.ts";
+
+/** A member's status comes in twice a second. */
+export const UNHEARD_MS = 650;
+
+/** The server that a standby streams from, or connects to. */
+export interface SeenUpstream {
+  /** host:port. */
+  readonly address: string;
+  /** It is no member. */
+  readonly isFar: boolean;
+  /** When its member was heard last. Null: never. */
+  readonly heardAtMs: number | null;
+  /** How much WAL it had, and when. Null: nobody who is heard says that it serves. */
+  readonly wal: { readonly lsn: Lsn; readonly atMs: number } | null;
+  /** For how long the primary has missed acknowledgements that this standby has sent. */
+  readonly unacknowledgedMs: number;
+}
+
+/** Null: there is none. */
+export function seeUpstream(view: MemberView, nowMs: number): SeenUpstream | null {
+  const address = addressOf(view);
+  if (address === null) return null;
+  const seen = memberAt(view, address);
+  if (seen === null) {
+    const source = seenSource(view);
+    const wal = source === null ? null : { lsn: source.lsn, atMs: nowMs };
+    return { address, isFar: view.state.following != null, heardAtMs: null, wal, unacknowledgedMs: 0 };
+  }
+  const theirs = seen.observation && servedAs(seen.observation.status.postgres);
+  const lsn =
+    theirs?.kind === "primary" ? theirs.writtenLsn : theirs?.kind === "standby" ? theirs.receivedLsn : null;
+  const isTold = lsn !== null && isHeard(seen.observation, nowMs);
+  return {
+    address,
+    isFar: false,
+    heardAtMs: seen.observation?.heardAtMs ?? null,
+    wal: isTold ? { lsn, atMs: seen.observation.statusAtMs } : null,
+    unacknowledgedMs: isTold ? unacknowledgedMs(view, seen.observation) : 0,
+  };
+}
+
+function addressOf(view: MemberView): string | null {
+  const { state, selfId, postgres } = view;
+  const connected = postgres.kind === "standby" ? postgres.walReceiver?.upstream : undefined;
+  if (connected !== undefined && connected !== "") return connected;
+  const { following, reign } = state;
+  if (following != null) {
+    if (following.headId === selfId) return following.address;
+    return memberById(state, feederId(following, selfId))?.postgresAddress ?? null;
+  }
+  if (reign === null || reign.fence !== null || reign.primaryId === selfId) return null;
+  return memberById(state, chooseUpstream(view, reign))?.postgresAddress ?? null;
+}
+
+function memberAt(
+  { state, observations }: MemberView,
+  address: string,
+): { readonly id: MemberId; readonly observation: Observation | undefined } | null {
+  const member = state.members.find(
+    ({ kind, postgresAddress }) => kind === "data" && isSameAddress(postgresAddress, address),
+  );
+  return member === undefined ? null : { id: member.id, observation: observations.get(member.id) };
+}
+
+function isHeard(observation: Observation | undefined, nowMs: number): observation is Observation {
+  return observation?.isConnected === true && nowMs - observation.heardAtMs < UNHEARD_MS;
+}
+
+/** TCP backs off in each direction by itself, so WAL may arrive again long before the replies do. */
+function unacknowledgedMs({ state, selfId, postgres }: MemberView, { status }: Observation): number {
+  if (postgres.kind !== "standby" || status.postgres.kind !== "primary") return 0;
+  const ownName = standbyNameOf(state, selfId);
+  const waits = status.postgres.standbys
+    .filter(({ name }) => name === ownName)
+    .map(({ flushedLsn, stuckMs = 0 }) => ((flushedLsn ?? 0) < postgres.receivedLsn ? stuckMs : 0));
+  return waits.length === 0 ? 0 : Math.min(...waits);
+}
+
+/**
+ * Which of a primary's WAL senders that count as gone only occupy a place or a slot: their standby is heard, and has another stream or
+ * none. Any other may still come back to life.
+ */
+export function sendersInTheWay(
+  view: MemberView,
+  gone: readonly WalSender[],
+  nowMs: number,
+): readonly number[] {
+  const { state, selfId, postgres, observations } = view;
+  if (postgres.kind !== "primary") return [];
+  const ownAddress = memberById(state, selfId)?.postgresAddress ?? "";
+  const isLeft = (name: string): boolean => {
+    if (postgres.standbys.some((each) => each.name === name)) return true;
+    const member = state.members.find(({ id }) => standbyNameOf(state, id) === name);
+    const seen = member === undefined ? undefined : observations.get(member.id);
+    if (!isHeard(seen, nowMs)) return false;
+    const theirs = seen.status.postgres;
+    if (theirs.kind !== "standby") return theirs.kind === "stopped" || theirs.kind === "absent";
+    return (
+      theirs.walReceiver?.status !== "streaming" || !isSameAddress(theirs.walReceiver.upstream, ownAddress)
+    );
+  };
+  return gone.filter(({ name }) => isLeft(name)).map(({ pid }) => pid);
+}
+
+/** A copy begins again from nothing, so it gets at least this long. */
+const COPY_STILL_MS_MIN = 10_000;
+
+/** Why a clone or a rewind is given up that has not moved for `stillMs`. Null: its source may come back, or there is no other. */
+export function whyEndCopy(
+  view: MemberView,
+  source: Upstream,
+  stillMs: number,
+  nowMs: number,
+): string | null {
+  const limitMs = Math.max(COPY_STILL_MS_MIN, patienceOf(view.state.spec).streamMs);
+  if (stillMs < limitMs) return null;
+  const { following, reign } = view.state;
+  const address = `${source.host}:${source.port}`;
+  const still = `nothing has come from ${address} for ${Math.round(stillMs / 1_000)} s`;
+  if (source.outside !== undefined) {
+    const isReplaced = following?.address != null && !isSameAddress(following.address, address);
+    return isReplaced ? `${still}, and the source has another primary` : null;
+  }
+  const seen = memberAt(view, address);
+  const nextId = following?.headId ?? reign?.primaryId;
+  if (nextId === undefined || nextId === seen?.id) return null;
+  const hasOther = nextId === view.selfId || isHeard(view.observations.get(nextId), nowMs);
+  const isSilent = nowMs - (seen?.observation?.heardAtMs ?? Number.NEGATIVE_INFINITY) >= limitMs;
+  return hasOther && isSilent ? `${still}, its member is silent, and another server can be copied` : null;
+}
