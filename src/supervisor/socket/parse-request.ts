@@ -84,8 +84,11 @@ function parseRequest(fields: Fields): SupervisorRequest {
     case "hand-over":
     case "list-shared-ports":
       return { kind };
-    case "hang-up":
-      return { kind, what: text(fields["what"], "what") === "copy" ? "copy" : "receiver" };
+    case "hang-up": {
+      const what = fields["what"];
+      if (what !== "receiver" && what !== "copy") throw new Error("what must be 'receiver' or 'copy'");
+      return { kind, what };
+    }
     case "take-over":
       return {
         kind,

@@ -109,3 +109,19 @@ describe("PrimaryWatch finds other servers with a standby's name", () => {
     expect(rivalsAfter([[said("1"), stranger]])).toEqual([["10.0.0.7 as app"], ["10.0.0.7 as app"]]);
   });
 });
+
+test("PrimaryWatch leaves out a standby that does not reply, until it does, and no other consumer", () => {
+  const watch = new PrimaryWatch();
+  const others = [
+    connection("cdc", 100, { pid: 2, role: "app" }),
+    connection("guacamole_clone", 100, { pid: 3 }),
+  ];
+  const look = (replied: string, nowMs: number) => {
+    const standbys = [connection("m2", 100, { replied }), ...others];
+    return watch.observe({ writtenLsn: lsn(100), standbys, waitingCommits: [] }, nowMs, 20_000).standbys
+      .length;
+  };
+  expect([look("1", 0), look("1", 19_000), look("1", 20_000)]).toEqual([3, 3, 2]);
+  expect(watch.gone.map(({ name }) => name)).toEqual(["m2"]);
+  expect(look("2", 21_000)).toBe(3);
+});

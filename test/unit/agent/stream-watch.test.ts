@@ -1,0 +1,91 @@
+import { expect, test } from "bun:test";
+import { StreamWatch } from "../../../src/agent/replication/stream-watch.ts";
+import { patienceOf } from "../../../src/cluster/failover/patience.ts";
+import type { StandbyStatus } from "../../../src/cluster/observation.ts";
+import { clusterState, lsn, standby } from "../../support/situation.ts";
+
+const ADDRESS = "m1.test:5432";
+const PATIENCE = { ...patienceOf(clusterState().spec), hostMs: 1_000, streamMs: 2_000 };
+
+interface Moment {
+  readonly isHeard?: boolean;
+  readonly answers?: boolean;
+  readonly hasMore?: boolean;
+  readonly isBehind?: boolean;
+  readonly isConnecting?: boolean;
+  readonly isShut?: boolean;
+  readonly waitsForDisk?: boolean;
+  readonly unacknowledgedMs?: number;
+}
+
+/** Ten seconds after the last WAL came, with a look every 50 ms. @returns when each thing happened first. */
+function played(at: (nowMs: number) => Moment) {
+  const watch = new StreamWatch();
+  const first: { asked?: number; silent?: number; redial?: number; unfed?: number } = {};
+  let heardAtMs = 0;
+  for (let nowMs = 0; nowMs < 10_000; nowMs += 50) {
+    const { isHeard = true, answers = true, waitsForDisk = false, unacknowledgedMs = 0, ...is } = at(nowMs);
+    if (isHeard) heardAtMs = nowMs;
+    const quiet = is.isShut ? {} : { quiet: { forMs: nowMs, isReplayed: !is.isBehind } };
+    const postgres = standby({
+      receivedLsn: lsn(100),
+      replayedLsn: lsn(is.isBehind ? 50 : 100),
+      walReceiver: is.isConnecting
+        ? { upstream: "", status: "starting" }
+        : { upstream: ADDRESS, status: "streaming", ...quiet },
+    });
+    const wal = isHeard ? { lsn: lsn(is.hasMore ? 200 : 100), atMs: nowMs } : null;
+    const upstream = { address: ADDRESS, isFar: false, heardAtMs, wal, unacknowledgedMs };
+    const verdict = watch.note({ postgres, upstream, waitsForDisk, patience: PATIENCE }, nowMs);
+    const { walReceiver, unfedMs = 0 } = verdict.postgres as StandbyStatus;
+    expect(walReceiver?.quiet).toBeUndefined();
+    if (verdict.asks) first.asked ??= nowMs;
+    if (verdict.asks && answers) watch.noteAnswer(ADDRESS, nowMs + 5);
+    if (walReceiver?.silentMs !== undefined) first.silent ??= nowMs;
+    if (verdict.whyRedial !== null) first.redial ??= nowMs;
+    if (unfedMs >= PATIENCE.streamMs) first.unfed ??= nowMs;
+  }
+  return first;
+}
+
+test("a quiet stream of a member that is heard costs nothing", () => {
+  expect(played(() => ({}))).toEqual({});
+});
+
+test("without that member the port is asked, and its answers suffice", () => {
+  expect(played(() => ({ isHeard: false }))).toEqual({ asked: 650 });
+});
+
+test.each([false, true])(
+  "a dead host is silent within a second, and its stream stays (no session: %p)",
+  (isShut) => {
+    const first = played(() => ({ isHeard: false, answers: false, isShut }));
+    expect(first).toEqual({ asked: 650, silent: 900, unfed: 2_000 });
+  },
+);
+
+test("a stream that keeps WAL back is silent, and is ended after the patience", () => {
+  const first = played((nowMs) => ({ hasMore: nowMs > 5_000 }));
+  expect(first).toEqual({ silent: 5_900, redial: 7_000, unfed: 7_000 });
+});
+
+test.each([{ isBehind: true }, { waitsForDisk: true }])(
+  "it stays, and nobody else is blamed, with %p",
+  (own) => {
+    expect(played(() => ({ hasMore: true, ...own }))).toEqual({ silent: 900 });
+  },
+);
+
+test("after a long outage it dials at once, although the port answers before the member is heard", () => {
+  const first = played((nowMs) => ({ isHeard: nowMs >= 6_000, answers: nowMs >= 5_000, hasMore: true }));
+  expect(first.redial).toBe(6_200);
+});
+
+test("it dials again if only its acknowledgements are held up", () => {
+  expect(played((nowMs) => ({ unacknowledgedMs: nowMs }))).toEqual({ redial: 2_000 });
+});
+
+test("a receiver that connects begins again when the port is back, and a slow login gets its time", () => {
+  expect(played((nowMs) => ({ isConnecting: true, answers: nowMs >= 3_300 })).redial).toBe(3_350);
+  expect(played(() => ({ isConnecting: true })).redial).toBe(5_000);
+});

@@ -1,0 +1,64 @@
+import { expect, test } from "bun:test";
+import type { WalSender } from "../../../../src/cluster/observation.ts";
+import { standbyNameOf } from "../../../../src/cluster/state.ts";
+import { upstreamOf } from "../../../../src/decision/desired-settings.ts";
+import { judgeCommits } from "../../../../src/decision/failover/stalled-commits.ts";
+import { sendersInTheWay, whyEndCopy } from "../../../../src/decision/replication/stream-ends.ts";
+import {
+  clusterState,
+  clusterView,
+  id,
+  memberView,
+  NOW_MS,
+  observation,
+  primary,
+  reign,
+  type Seen,
+  standby,
+} from "../../../support/situation.ts";
+
+const STATE = clusterState();
+const seenAs = (seen: Record<string, Seen>) =>
+  new Map(Object.entries(seen).map(([name, each]) => [id(name), observation(name, each)]));
+
+test("a sender that does not reply is ended only if its standby has left it", () => {
+  const gone = [{ pid: 7, name: standbyNameOf(STATE, id("m2")) } as WalSender];
+  const ended = (m2: Seen, streaming: string[] = []) => {
+    const own = { selfId: id("m1"), postgres: primary(1, streaming), observations: seenAs({ m2 }) };
+    return sendersInTheWay(memberView(own), gone, NOW_MS);
+  };
+  const without = standby({ walReceiver: null });
+  expect(ended({ postgres: standby() })).toEqual([]);
+  expect(ended({ postgres: without, silentMs: 60_000 })).toEqual([]);
+  expect(ended({ postgres: without })).toEqual([7]);
+  expect(ended({ postgres: standby() }, ["m2"])).toEqual([7]);
+});
+
+test("a copy is given up only if it stands still, its source is silent, and there is another", () => {
+  const isEnded = (source: string, stillMs: number, silentMs: number) => {
+    const observations = seenAs({
+      m1: { postgres: primary(1, []) },
+      [source]: { postgres: standby(), silentMs },
+    });
+    return whyEndCopy(memberView({ observations }), upstreamOf(STATE, id(source)), stillMs, NOW_MS) !== null;
+  };
+  expect(isEnded("m3", 20_000, 20_000)).toBe(true);
+  expect(isEnded("m3", 7_000, 20_000)).toBe(false);
+  expect(isEnded("m3", 20_000, 10)).toBe(false);
+  expect(isEnded("m1", 20_000, 20_000)).toBe(false);
+});
+
+test("commits that have waited for long blame the primary only if standbys were ready for long", () => {
+  const verdict = (unfedMs: number) => {
+    const unfed = { postgres: standby({ walReceiver: null, unfedMs }) };
+    const own = { ...primary(1, []), commitWaitMs: 60_000 };
+    return judgeCommits(
+      clusterView(STATE, { m1: { postgres: own }, m2: unfed, m3: unfed }),
+      reign(),
+      own,
+      "m1",
+    );
+  };
+  expect(verdict(100)).toBeNull();
+  expect(verdict(30_000)?.reason).toBe("commits-stalled");
+});
