@@ -484,7 +484,7 @@ export interface LateStatus {
 export interface WalReceiver {
   /** host:port of the server that it streams from. */
   readonly upstream: string;
-  /** `streaming` when it receives WAL; before that `starting`, `waiting`, … */
+  /** `streaming` when it receives WAL; before that `starting`, `waiting`, …; `silent` when the silence has outlasted the patience. */
   readonly status: string;
   /**
    * For how long the upstream has given no sign of life, or has kept back WAL that it has. A dead host does not close its connections.

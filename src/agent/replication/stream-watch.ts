@@ -125,8 +125,10 @@ export class StreamWatch {
     if (whyRedial !== null) [line.redialledAtMs, line.connectingSinceMs, line.isBack] = [nowMs, null, false];
     const unfedMs =
       isStreaming && !isSilent ? null : Math.max(0, nowMs - Math.max(line.fedAtMs, line.excusedAtMs));
+    // The connection stays, but after the patience nobody may take it for a stream.
+    const isOver = isStreaming && isSilent && signlessMs >= limitMs && !look.waitsForDisk;
     return {
-      postgres: standby === null ? postgres : judged(standby, isSilent ? signlessMs : null, unfedMs),
+      postgres: standby === null ? postgres : judged(standby, isSilent ? signlessMs : null, unfedMs, isOver),
       asks,
       whyRedial,
       isInDoubt: line.lackingSinceMs !== null && !isBehind && nowMs - line.fedAtMs < 2 * limitMs,
@@ -224,10 +226,15 @@ function decideRedial(
     : null;
 }
 
-function judged(standby: StandbyStatus, silentMs: number | null, unfedMs: number | null): StandbyStatus {
+function judged(
+  standby: StandbyStatus,
+  silentMs: number | null,
+  unfedMs: number | null,
+  isOver = false,
+): StandbyStatus {
   const unfed = unfedMs === null ? {} : { unfedMs: Math.round(unfedMs) };
   if (standby.walReceiver === null) return { ...standby, ...unfed };
   const { upstream, status } = standby.walReceiver;
   const silent = silentMs === null ? {} : { silentMs: Math.round(silentMs) };
-  return { ...standby, ...unfed, walReceiver: { upstream, status, ...silent } };
+  return { ...standby, ...unfed, walReceiver: { upstream, status: isOver ? "silent" : status, ...silent } };
 }

@@ -21,7 +21,7 @@ interface Moment {
 /** Ten seconds after the last WAL came, with a look every 50 ms. @returns when each thing happened first. */
 function played(at: (nowMs: number) => Moment) {
   const watch = new StreamWatch();
-  const first: { asked?: number; silent?: number; redial?: number; unfed?: number } = {};
+  const first: { asked?: number; silent?: number; redial?: number; unfed?: number; over?: number } = {};
   let heardAtMs = 0;
   for (let nowMs = 0; nowMs < 10_000; nowMs += 50) {
     const { isHeard = true, answers = true, waitsForDisk = false, unacknowledgedMs = 0, ...is } = at(nowMs);
@@ -42,6 +42,7 @@ function played(at: (nowMs: number) => Moment) {
     if (verdict.asks) first.asked ??= nowMs;
     if (verdict.asks && answers) watch.noteAnswer(ADDRESS, nowMs + 5);
     if (walReceiver?.silentMs !== undefined) first.silent ??= nowMs;
+    if (walReceiver?.status === "silent") first.over ??= nowMs;
     if (verdict.whyRedial !== null) first.redial ??= nowMs;
     if (unfedMs >= PATIENCE.streamMs) first.unfed ??= nowMs;
   }
@@ -60,19 +61,22 @@ test.each([false, true])(
   "a dead host is silent within a second, and its stream stays (no session: %p)",
   (isShut) => {
     const first = played(() => ({ isHeard: false, answers: false, isShut }));
-    expect(first).toEqual({ asked: 650, silent: 900, unfed: 2_000 });
+    expect(first).toEqual({ asked: 650, silent: 900, unfed: 2_000, over: 2_000 });
   },
 );
 
 test("a stream that keeps WAL back is silent, and is ended after the patience", () => {
   const first = played((nowMs) => ({ hasMore: nowMs > 5_000 }));
-  expect(first).toEqual({ silent: 5_900, redial: 7_000, unfed: 7_000 });
+  expect(first).toEqual({ silent: 5_900, redial: 7_000, unfed: 7_000, over: 7_000 });
 });
 
 test.each([{ isBehind: true }, { waitsForDisk: true }])(
   "it stays, and nobody else is blamed, with %p",
   (own) => {
-    expect(played(() => ({ hasMore: true, ...own }))).toEqual({ silent: 900 });
+    expect(played(() => ({ hasMore: true, ...own }))).toEqual({
+      silent: 900,
+      ...("isBehind" in own ? { over: 2_000 } : {}),
+    });
   },
 );
 
