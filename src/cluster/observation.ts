@@ -25,9 +25,10 @@ import type { BreakGlassStatus } from "./roles/break-glass.ts";
 import type { SourceStatus } from "./site/following.ts";
 import type { LinkStatus } from "./site/link.ts";
 import type { CohortName } from "./state.ts";
+import type { Crowding } from "./status/crowding.ts";
 import type { DatabasesStatus } from "./status/database-troubles.ts";
 import type { LowDisk } from "./status/disk-room.ts";
-import type { Obstacles } from "./status/obstacles.ts";
+import type { LockWait, Obstacles } from "./status/obstacles.ts";
 import type { ReadOnlyDefaults } from "./status/read-only.ts";
 import type { LastingRefusal } from "./status/refusal.ts";
 import type { ExistingData } from "./takeover/existing-data.ts";
@@ -137,6 +138,8 @@ export interface MemberStatus extends FormersReport {
   readonly declared?: DeclaredStatus;
   /** What stands in the way of applications although PostgreSQL runs. Absent: nothing is known to. */
   readonly obstacles?: Obstacles;
+  /** Only from a primary. Absent: members have enough WAL senders and connections, or an older release. */
+  readonly crowding?: Crowding;
   /** The state of the audit trail's copy in syslog. Absent: syslog is not configured. */
   readonly syslog?: SyslogStatus;
   /** The receivers of notifications that this host names. Absent: none. */
@@ -323,6 +326,8 @@ export interface Checks {
   readonly postmasterStoppedMs: number | null;
   /** Absent: it refuses nobody, or only the member's own roles. */
   readonly refusal?: LastingRefusal;
+  /** No failure. Absent: the tests wait for no lock, or an older release. */
+  readonly lockWait?: LockWait;
   /** The last new session that a standby let in, and what it had replayed before. Absent: there was none, or an older release. */
   readonly admitted?: { readonly agoMs: number; readonly replayedLsn: Lsn };
   /** A standby has WAL to replay, and has replayed none for a while, without a pause, a query or a delay as the cause. Absent: it is not so. */

@@ -11,6 +11,7 @@ import type {
   WalSender,
 } from "./observation.ts";
 import type { NamedSlot } from "./replication/slot-advice.ts";
+import type { LockWait } from "./status/obstacles.ts";
 import type { ReadOnlyDefaults } from "./status/read-only.ts";
 import type { Refusal } from "./status/refusal.ts";
 
@@ -42,6 +43,8 @@ export interface CheckResult {
   readonly entry?: EntryProblem | null;
   /** Why others do not get in either; null: they do. Absent: nothing was learnt of that. */
   readonly refusal?: Refusal | null;
+  /** Absent: the check did not wait for a lock. */
+  readonly lockWait?: LockWait;
   /** The check had a new session, and not one that was kept. */
   readonly isAdmitted?: true;
 }

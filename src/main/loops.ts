@@ -17,6 +17,7 @@ import { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import { PowerfulRolesLoop } from "../agent/roles/powerful-roles-loop.ts";
 import { LinkLoop } from "../agent/site/link-loop.ts";
 import { SourceWatch } from "../agent/site/source-watch.ts";
+import { CrowdWatch } from "../agent/status/crowd-watch.ts";
 import { DatabaseWatch } from "../agent/status/database-watch.ts";
 import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
 import { exchangeWith } from "../api/site/link-client.ts";
@@ -151,6 +152,7 @@ export function declareLoops(
       ...common,
       endSessions: (names, deadlineMs) => probe.endSessionsOf(names, deadlineMs),
     }),
+    reporting("crowding", new CrowdWatch({ ...common, server: probe })),
     reporting("databases", new DatabaseWatch({ ...common, server: probe })),
   ];
   return { loops, catalogLoop, notifier, pooler, retention, outageWatch };

@@ -7,6 +7,7 @@ import type { Clock } from "../base/clock.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import type { EntryProblem } from "../cluster/observation.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
+import { isLockTimeout } from "./status/lock-witness.ts";
 import { refusalOf } from "./status/refusals.ts";
 
 export const SUPERUSER = "postgres";
@@ -162,6 +163,7 @@ export class LoginFallbacks {
 /** The server runs, and refuses this login. */
 function isRefusal(error: unknown): error is Error {
   if (error instanceof LacksPrivilege) return true;
+  if (isLockTimeout(error)) return false;
   return error instanceof postgres.PostgresError && !NOT_ACCEPTING.has(error.code) && !STALE.has(error.code);
 }
 

@@ -13,6 +13,13 @@ export interface SuperuserHome {
   readonly database: string;
   /** Null: not known. */
   readonly major: number | null;
+  /** Logins wait for a lock on a catalog. Absent: they are not known to. */
+  readonly isLocked?: true;
+}
+
+/** A login that waits for a lock keeps its connection, also when it is given up. @throws {Error} while one would. */
+export function requireEntry({ isLocked }: SuperuserHome): void {
+  if (isLocked === true) throw new Error("logins wait for a lock on a catalog");
 }
 
 /**
@@ -29,6 +36,8 @@ export interface SessionOptions {
   readonly connections?: number;
   /** In seconds; 0: it stays open. */
   readonly idleTimeout: number;
+  /** The login may take any time. Absent: some seconds. */
+  readonly isPatient?: true;
   /** Told when the server says it, which is before anything of a session's own runs. */
   readonly onMajor?: (major: number) => void;
 }
@@ -47,7 +56,7 @@ export function openSession(place: SessionPlace, options: SessionOptions): postg
     max: options.connections ?? 1,
     idle_timeout: options.idleTimeout,
     max_lifetime: null,
-    connect_timeout: 5,
+    connect_timeout: options.isPatient === true ? 0 : 5,
     // We try again ourselves, when there is a reason to: the driver shall not sit and wait.
     backoff: () => 0,
     fetch_types: false,

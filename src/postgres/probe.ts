@@ -16,7 +16,9 @@ import type {
 import { MEMBER_SLOT_PREFIX, type SeenLogicalSlots } from "../cluster/replication/logical-slots.ts";
 import type { SeenSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
 import { RETENTION_SLOT_PREFIX } from "../cluster/replication/retention-slots.ts";
+import type { Crowd } from "../cluster/status/crowding.ts";
 import type { DatabaseTrouble } from "../cluster/status/database-troubles.ts";
+import type { LockWait } from "../cluster/status/obstacles.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 import { prepare } from "./backup/prepare.ts";
 import {
@@ -29,7 +31,7 @@ import {
   SUPERUSER,
 } from "./login-fallbacks.ts";
 import { OTHER_PASSWORD_QUERY, passwordStatements } from "./member-password.ts";
-import { mayStand, openSession, type SuperuserHome } from "./own-session.ts";
+import { mayStand, openSession, requireEntry, type SuperuserHome } from "./own-session.ts";
 import {
   ARCHIVER_QUERY,
   type ArchiverRow,
@@ -55,7 +57,19 @@ import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
 import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./replication/logical-slots-query.ts";
 import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
 import { plainSession, superuserSession } from "./session-settings.ts";
+import { CROWD_QUERY, EVICT_QUERY } from "./status/crowd-query.ts";
 import { DATABASES_QUERY, troublesIn } from "./status/database-trial.ts";
+import {
+  CATALOG_NAMES_QUERY,
+  completeLook,
+  isLockTimeout,
+  LOCK_QUERY,
+  LOCKED_LOOK_QUERY,
+  type LockedLookRow,
+  type LockRow,
+  lockWaitOf,
+  WITNESS_SETTINGS,
+} from "./status/lock-witness.ts";
 import { withServersReadOnly } from "./status/read-only-query.ts";
 import { LEAVE_LAST_QUERY, refusalOf, whyFull } from "./status/refusals.ts";
 
@@ -81,6 +95,14 @@ const SESSION_END_MS = 5;
 
 const DATABASES_TRIED = 3;
 
+/** After a check has used up its time, a second witness gets so much more. */
+const WITNESS_MS = 1_000;
+
+/** A look that waits for a lock is given up within this time. */
+const LAST_TRY_MS = 300;
+
+const UNSEEN_LOCK: LockWait = { catalog: null, holderPid: null };
+
 class DeadlinePassed extends Error {
   override readonly name = "DeadlinePassed";
 }
@@ -94,7 +116,9 @@ class DeadlinePassed extends Error {
 export class Probe {
   readonly #options: ProbeOptions;
   readonly #logins: LoginFallbacks;
-  #looking: Session | null = null;
+  #looking: LookingSession | null = null;
+  /** A login that waits for a lock keeps its connection, also if we give it up. So this one waits for all, and no other is begun meanwhile. */
+  #waiting: postgres.Sql | null = null;
   /** Only where each connection is written down. */
   #checking: (Session & { readonly sinceMs: number }) | null = null;
   /** For what takes long: a checkpoint must not stand in the way of a look. */
@@ -118,7 +142,11 @@ export class Probe {
 
   /** As far as it is known. */
   get home(): SuperuserHome {
-    return { database: this.#logins.database, major: this.#major };
+    return {
+      database: this.#logins.database,
+      major: this.#major,
+      ...(this.#waiting === null ? {} : { isLocked: true }),
+    };
   }
 
   /** Looks once, in one round trip, at the server that `instance` names. Never rejects: what cannot be seen is said with its reason. */
@@ -127,12 +155,18 @@ export class Probe {
       // It may be of another major, and would refuse sessions with settings that it does not have.
       [this.#instance, this.#major, this.#lostMemory, this.#full] = [instance, null, null, null];
       this.#dropLooking();
+      this.#dropWaiting();
       this.#logins.noteNewServer();
     }
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
+    if (this.#waiting !== null && this.#looking === null) return this.#lookLockedOut(untilMs);
     try {
       return await this.#lookOnce(untilMs);
     } catch (error) {
+      if (isLockTimeout(error)) return this.#lookLockedOut(untilMs);
+      // While logins wait, no other session could take its place.
+      if (error instanceof DeadlinePassed && this.#waiting !== null)
+        return describeFailure(error, deadlineMs);
       this.#dropLooking();
       if (error instanceof AllLoginsRefused) {
         const [outside, refusal] = [await this.#lookFromOutside(untilMs), await this.#refusal(untilMs)];
@@ -146,6 +180,15 @@ export class Probe {
       this.#dropLooking();
       return describeFailure(error, deadlineMs);
     }
+  }
+
+  /** A lock keeps the member from looking by SQL. A standby's files tell more than a replication connection does. */
+  async #lookLockedOut(untilMs: number): Promise<ProbedStatus> {
+    const detail = "the member waits for a lock on a catalog";
+    const outside = this.#looking?.last?.is_standby === true ? null : await this.#lookFromOutside(untilMs);
+    return outside?.isStandby === false
+      ? { kind: "closed", detail, outside }
+      : { kind: "unresponsive", detail };
   }
 
   /** Makes the role that members replicate and rewind with. Again is harmless. Rejects if it could not be done in time. */
@@ -268,6 +311,18 @@ export class Probe {
     return told;
   }
 
+  /** Who has the WAL senders and connections. Rejects if it took too long. */
+  async crowd(deadlineMs: number): Promise<Crowd> {
+    const [row] = await this.#ask<Crowd>(CROWD_QUERY, [], deadlineMs);
+    if (row === undefined) throw new Error("the query for connections answers with no row");
+    return row;
+  }
+
+  /** Ends a WAL sender or an idle session. False: it is neither. Rejects if it took too long. */
+  async evict(pid: number, deadlineMs: number): Promise<boolean> {
+    return (await this.#ask(EVICT_QUERY, [String(pid)], deadlineMs)).length > 0;
+  }
+
   /** What the archiver says. Null: nothing is archived here. Rejects if it took too long. */
   async archiver(deadlineMs: number): Promise<ArchiverRow | null> {
     const [row = null] = await this.#ask<ArchiverRow>(ARCHIVER_QUERY, [], deadlineMs);
@@ -317,6 +372,7 @@ export class Probe {
   async #ask<Row>(text: string, parameters: readonly string[], deadlineMs: number): Promise<readonly Row[]> {
     const ask = (sql: postgres.Sql): Promise<readonly Row[]> =>
       sql.unsafe<Row[]>(text, [...parameters], PREPARED);
+    requireEntry(this.home);
     const standing = this.#looking;
     if (standing?.login.user !== SUPERUSER || standing.login.isWalSender === true)
       return this.#alone(deadlineMs, ask);
@@ -326,10 +382,85 @@ export class Probe {
   /**
    * Opens a connection of its own, as a client does, and where `isPrimary` has a little WAL written unless others wrote some
    * since the check before; `withParameters` also asks what waits for a start. Never rejects. A server that answers with an error
-   * does not hang: that is no failure, but may be a refusal.
+   * does not hang: that is no failure, but may be a refusal. Nor is a wait for a lock a failure.
    */
   async check(question: CheckQuestion, deadlineMs: number): Promise<CheckResult> {
-    const untilMs = this.#options.clock.nowMs() + deadlineMs;
+    const { clock } = this.#options;
+    const untilMs = clock.nowMs() + deadlineMs;
+    if (this.#waiting !== null) {
+      const excused = await this.#excuse(question, untilMs);
+      if (excused !== null) return excused;
+      if (this.#waiting !== null)
+        return { connection: "failed", write: "unknown", detail: "a new connection: no answer in time" };
+    }
+    const checked = await this.#checkAnew(question, untilMs);
+    if (checked.connection !== "failed" && checked.write !== "failed") {
+      // If that fails, the next look tells why.
+      if (question.withParameters && this.#looking !== null)
+        await this.#warm(this.#looking, untilMs).catch(ignoreClosed);
+      return checked;
+    }
+    const instance = this.#instance;
+    const excused = await this.#excuse(question, clock.nowMs() + WITNESS_MS);
+    if (excused !== null && instance === this.#instance) this.#beginWaiting();
+    return excused ?? checked;
+  }
+
+  /**
+   * Asks a second witness: the standing session, which also makes the test write, or without one a replication connection. Null: none shows
+   * that the server works and a lock is in the way.
+   */
+  async #excuse({ isPrimary }: CheckQuestion, untilMs: number): Promise<CheckResult | null> {
+    const standing = this.#looking;
+    if (standing?.catalogNames === undefined) {
+      const isReached = (await this.#lookFromOutside(untilMs)) !== null;
+      return isReached ? { ...UNKNOWN, lockWait: UNSEEN_LOCK } : null;
+    }
+    try {
+      const ask = (isWriting: boolean) =>
+        this.#within(untilMs, standing.sql.unsafe<LockRow[]>(LOCK_QUERY, [isWriting], PREPARED));
+      const [row] = await ask(false);
+      const lockWait = row === undefined ? null : lockWaitOf(row, standing.catalogNames);
+      if (lockWait === null) {
+        this.#dropWaiting();
+        return null;
+      }
+      // The holder of the lock may itself hang in a write.
+      if (isPrimary) await ask(true);
+      return { ...UNKNOWN, write: isPrimary ? "works" : "unknown", lockWait };
+    } catch (error) {
+      return isLockTimeout(error) ? { ...UNKNOWN, lockWait: UNSEEN_LOCK } : null;
+    }
+  }
+
+  #beginWaiting(): void {
+    if (this.#waiting !== null) return;
+    const place = { ...this.#options, user: SUPERUSER, database: this.#logins.database };
+    const sql = openSession(place, {
+      idleTimeout: 5,
+      isPatient: true,
+      settings: superuserSession(this.#major),
+    });
+    this.#waiting = sql;
+    const end = (): void => {
+      if (this.#waiting === sql) this.#dropWaiting();
+    };
+    sql.unsafe(CHECK_QUERY).then(end, end);
+  }
+
+  #dropWaiting(): void {
+    this.#waiting?.end({ timeout: 0 }).catch(ignoreClosed);
+    this.#waiting = null;
+  }
+
+  /** Fills the session's caches with what it needs as a witness (`status/lock-witness.ts`). */
+  async #warm({ sql, catalogNames }: LookingSession, untilMs: number): Promise<void> {
+    if (catalogNames === undefined) return;
+    const asked = [sql.unsafe(LOCK_QUERY, [false], PREPARED), sql.unsafe(LOCKED_LOOK_QUERY, [], PREPARED)];
+    await this.#within(untilMs, Promise.all(asked));
+  }
+
+  async #checkAnew(question: CheckQuestion, untilMs: number): Promise<CheckResult> {
     try {
       const checked = await this.#logins.take((login) => this.#checkBy(login, question, untilMs));
       return { ...checked, entry: this.#logins.problem, refusal: await this.#refusal(untilMs) };
@@ -366,7 +497,8 @@ export class Probe {
       return kept === null ? { ...checked, isAdmitted: true } : checked;
     } finally {
       if (isKept) this.#checking = session;
-      else sql.end({ timeout: 0 }).catch(ignoreClosed);
+      // A query that waits for a lock stays until the witness has seen it.
+      else sql.end({ timeout: WITNESS_MS / 1_000 }).catch(ignoreClosed);
     }
   }
 
@@ -424,6 +556,7 @@ export class Probe {
     deadlineMs: number,
   ): Promise<Omit<ServerSettings, "takenOut">> {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
+    requireEntry(this.home);
     const { database, major } = this.home;
     const place = { ...this.#options, user: SUPERUSER, database };
     try {
@@ -455,7 +588,8 @@ export class Probe {
   }
 
   async close(): Promise<void> {
-    const open = [this.#looking?.sql, this.#checking?.sql, this.#working];
+    const open = [this.#looking?.sql, this.#checking?.sql, this.#working, this.#waiting];
+    this.#waiting = null;
     this.#looking = null;
     this.#checking = null;
     this.#working = null;
@@ -470,12 +604,14 @@ export class Probe {
       } catch (error) {
         // Whatever was changed since it came in: another login may still work.
         if (!(error instanceof postgres.PostgresError || error instanceof LacksPrivilege)) throw error;
-        if (STALE.has(errorCode(error))) throw error;
+        if (STALE.has(errorCode(error)) || isLockTimeout(error)) throw error;
       }
     }
     return this.#logins.take(async (login) => {
-      const session = { login, sql: await this.#open(login, untilMs, 0) };
+      const session: LookingSession = { login, sql: await this.#open(login, untilMs, 0) };
       try {
+        const isWitness = mayStand(login.database) && login.user === SUPERUSER && login.isWalSender !== true;
+        if (isWitness) await this.#makeWitness(session, untilMs);
         const seen = await this.#lookBy(session, untilMs);
         this.#dropLooking();
         if (mayStand(login.database)) this.#looking = session;
@@ -486,6 +622,16 @@ export class Probe {
         throw error;
       }
     });
+  }
+
+  async #makeWitness(session: LookingSession, untilMs: number): Promise<void> {
+    const { sql } = session;
+    await this.#within(untilMs, sql.unsafe(WITNESS_SETTINGS));
+    const [row] = await this.#within(
+      untilMs,
+      sql.unsafe<{ names: Record<string, string> }[]>(CATALOG_NAMES_QUERY),
+    );
+    session.catalogNames = row?.names ?? {};
   }
 
   /** As one who replicates, which takes no database: the members' role, or else the superuser. Null: neither may. */
@@ -509,11 +655,25 @@ export class Probe {
     return null;
   }
 
-  async #lookBy({ sql, login }: Session, untilMs: number): Promise<ProbedServer> {
+  async #lookBy(session: LookingSession, untilMs: number): Promise<ProbedServer> {
+    const { sql, login, last } = session;
     const how = login.isWalSender === true ? {} : PREPARED;
-    const [row] = await this.#within(untilMs, sql.unsafe<ProbeRow[]>(LOOK_QUERY, [], how));
-    requireTrust(login, row);
-    return parseProbeRow(row);
+    try {
+      const [row] = await this.#within(untilMs, sql.unsafe<ProbeRow[]>(LOOK_QUERY, [], how));
+      requireTrust(login, row);
+      session.last = row;
+      return parseProbeRow(row);
+    } catch (error) {
+      if (!isLockTimeout(error) || last === undefined) throw error;
+      if (last.is_standby) {
+        // A short lock must not take a standby from its readers.
+        if (untilMs - this.#options.clock.nowMs() < LAST_TRY_MS) throw error;
+        return this.#lookBy(session, untilMs);
+      }
+      const [row] = await this.#within(untilMs, sql.unsafe<LockedLookRow[]>(LOCKED_LOOK_QUERY, [], PREPARED));
+      if (row === undefined) throw error;
+      return parseProbeRow(completeLook(row, last));
+    }
   }
 
   /** For the member's own loop, which does one thing at a time: it ends the work before it. */
@@ -565,6 +725,7 @@ export class Probe {
     idleTimeout: number,
     adapt = (settings: Readonly<Record<string, string>>) => settings,
   ): Promise<postgres.Sql> {
+    requireEntry(this.home);
     const place = { ...this.#options, ...login };
     const protocol: Readonly<Record<string, string>> =
       login.isWalSender === true ? { replication: "database" } : {};
@@ -595,6 +756,13 @@ export class Probe {
 interface Session {
   readonly sql: postgres.Sql;
   readonly login: Login;
+}
+
+interface LookingSession extends Session {
+  /** By their ids. Absent: this session cannot be a witness of locks. */
+  catalogNames?: Readonly<Record<string, string>>;
+  /** The last whole look. */
+  last?: ProbeRow;
 }
 
 const UNKNOWN: CheckResult = { connection: "unknown", write: "unknown", detail: null };

@@ -51,6 +51,9 @@ const UNHARMED: Readonly<Record<string, string>> = {
   max_parallel_workers_per_gather: "0",
 };
 
+/** A query that waits for a lock ends when we have given it up. Otherwise each would keep a connection. */
+const NOT_LEFT_BEHIND: Readonly<Record<string, string>> = { client_connection_check_interval: "1000" };
+
 /** Libraries that a session would load, and may be gone. The driver leaves out what is empty, so they go as options. */
 const NOTHING_LOADED = "-c session_preload_libraries= -c local_preload_libraries=";
 
@@ -65,7 +68,7 @@ const SINCE_17: Readonly<Record<string, string>> = { transaction_timeout: "0", e
  */
 export function superuserSession(major: number | null): Readonly<Record<string, string>> {
   const newer = major !== null && major >= TIMED_MAJOR ? SINCE_17 : {};
-  return { ...UNSEEN, ...UNHARMED, ...newer, options: NOTHING_LOADED };
+  return { ...UNSEEN, ...UNHARMED, ...NOT_LEFT_BEHIND, ...newer, options: NOTHING_LOADED };
 }
 
 /** After it people's own event triggers see what is done in a session of the superuser, which its login needs none of. */

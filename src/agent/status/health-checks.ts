@@ -14,6 +14,7 @@ import {
   servedAs,
 } from "../../cluster/observation.ts";
 import type { CheckResult } from "../../cluster/probed-server.ts";
+import type { LockWait } from "../../cluster/status/obstacles.ts";
 import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
 import type { ProbePort } from "../ports.ts";
 
@@ -48,6 +49,7 @@ export class HealthChecks {
   #writeFailingSinceMs: number | null = null;
   #stoppedSinceMs: number | null = null;
   #detail: string | null = null;
+  #lockWait: LockWait | undefined;
   /** The latest answer to each question. */
   #answers: Partial<CheckResult> = {};
   #refusing: (Omit<LastingRefusal, "forMs"> & { readonly sinceMs: number }) | null = null;
@@ -134,6 +136,7 @@ export class HealthChecks {
       detail: this.#detail,
       ...(this.#isReplayStuck(postgres, nowMs) ? { isReplayStuck: true } : {}),
       ...(refusal === null ? {} : { refusal }),
+      ...(this.#lockWait === undefined ? {} : { lockWait: this.#lockWait }),
       ...(admitted === null
         ? {}
         : { admitted: { agoMs: Math.round(nowMs - admitted.atMs), replayedLsn: admitted.replayedLsn } }),
@@ -195,12 +198,13 @@ export class HealthChecks {
   }
 
   /** What fails has been failing since it was asked. */
-  #take({ connection, write, detail, ...answers }: CheckResult, askedAtMs: number): void {
+  #take({ connection, write, detail, lockWait, ...answers }: CheckResult, askedAtMs: number): void {
     const before = this.#news;
     this.#connectionFailingSinceMs =
       connection === "failed" ? (this.#connectionFailingSinceMs ?? askedAtMs) : null;
     this.#writeFailingSinceMs = write === "failed" ? (this.#writeFailingSinceMs ?? askedAtMs) : null;
     this.#detail = detail;
+    this.#lockWait = lockWait;
     this.#answers = { ...this.#answers, ...answers };
     if (before !== this.#news) this.#onNews();
   }
@@ -216,6 +220,7 @@ export class HealthChecks {
     this.#connectionFailingSinceMs = null;
     this.#writeFailingSinceMs = null;
     this.#detail = null;
+    this.#lockWait = undefined;
     this.#answers = {};
     this.#admitted = null;
   }

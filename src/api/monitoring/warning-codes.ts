@@ -137,6 +137,18 @@ export const STATUS_WARNINGS = {
     "PostgreSQL has no connection left on a member. A failover would not help.",
     "End sessions that are not needed (`pg_stat_activity`), use a pooler, or raise the limit with `guacamole config set`.",
   ),
+  "connections-low": warning(
+    "The primary has fewer connections left than its members may need.",
+    "End sessions that are not needed (`pg_stat_activity`), use a pooler, or raise `max_connections` with `guacamole config set`.",
+  ),
+  "wal-senders-low": warning(
+    "Other consumers leave too few WAL senders for the standbys and a clone. The newest is disconnected when a member finds none.",
+    "End consumers that are not needed (`pg_stat_replication`), or raise `max_wal_senders` with `guacamole config set`.",
+  ),
+  "catalog-locked": warning(
+    "Logins on the primary wait for a lock on a catalog. The server works, and is not replaced.",
+    "Wait for the end of the `VACUUM FULL`, `REINDEX` or transaction, or end the process that `guacamole status` names.",
+  ),
   "pooler-failing": warning(
     "A host's pooler does not run, queries through it fail, or it has not taken its settings. PostgreSQL is not affected.",
     "`guacamole pooler show` has the cause. On that host, `guacamole doctor` checks the program and the port, and PgBouncer's log is `pooler.log` in `<data-dir>.guacamole`. It is tried again by itself.",

@@ -35,6 +35,7 @@ import { describeSlots } from "../replication/describe-slots.ts";
 import { describeSubscriptionTroubles } from "../replication/describe-subscriptions.ts";
 import { describeSiteTroubles } from "../site/describe-site.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
+import { describeCrowding } from "./describe-crowding.ts";
 import { describeDisks, goneWithLowDisk, lacksRoomToStart } from "./describe-disks.ts";
 import { describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
 import { describeUntestedMajors } from "./describe-majors.ts";
@@ -69,6 +70,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] 
     ...describePlacement(snapshot),
     ...describeEntryProblems(snapshot),
     ...describeRefusals(snapshot),
+    ...describeCrowding(snapshot),
     ...describeDatabaseTroubles(snapshot),
     ...describePoolerTroubles(snapshot),
     ...describePoolerRules(snapshot.state),

@@ -9,6 +9,14 @@ export interface Obstacles {
   readonly wraparound?: Wraparound;
 }
 
+/** The member's test login waits for a lock, and another way into the server shows that it works. */
+export interface LockWait {
+  /** Null: not known. */
+  readonly catalog: string | null;
+  /** Null: not known, or a prepared transaction. */
+  readonly holderPid: number | null;
+}
+
 export interface UnresolvedName {
   readonly host: string;
   readonly why: string;

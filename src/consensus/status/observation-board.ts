@@ -210,6 +210,7 @@ function contentOf({ lease, disks, checks, ...status }: MemberStatus): string {
       slowSteps(checks.connectionFailingMs),
       slowSteps(checks.writeFailingMs),
       slowSteps(checks.postmasterStoppedMs),
+      checks.lockWait,
       checks.refusal && [checks.refusal.cause, slowSteps(checks.refusal.forMs)],
     ],
   });

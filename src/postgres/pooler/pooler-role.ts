@@ -5,7 +5,7 @@ import { hashJson } from "../../base/json-hash.ts";
 import { within } from "../../base/within.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
-import { openSession, type SuperuserHome } from "../own-session.ts";
+import { openSession, requireEntry, type SuperuserHome } from "../own-session.ts";
 import { superuserSession } from "../session-settings.ts";
 import { CREATE_LOGIN_FUNCTION, LOGIN_FUNCTION } from "./login-function.ts";
 
@@ -129,6 +129,7 @@ export class PoolerRole {
 
   #open(database: string): postgres.Sql {
     const { socketDirectory, port, home } = this.#options;
+    requireEntry(home());
     const settings = { ...superuserSession(home().major), ...SESSION };
     return openSession({ socketDirectory, port, user: SUPERUSER, database }, { idleTimeout: 0, settings });
   }

@@ -17,7 +17,7 @@ import {
 import type { DatabaseSpec, InsideQuestion } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
-import { mayStand, openSession, type SuperuserHome } from "../own-session.ts";
+import { mayStand, openSession, requireEntry, type SuperuserHome } from "../own-session.ts";
 import { END_POOLED_QUERY } from "../pooler/login-function.ts";
 import { readExposedAtSource, readExposedHere } from "../replication/exposed-tables.ts";
 import { keepPaused } from "../replication/keep-paused.ts";
@@ -390,6 +390,7 @@ export class Catalog {
 
   #connect(database: string, session: Readonly<Record<string, string>>, connections: number): postgres.Sql {
     const { socketDirectory, port, home } = this.#options;
+    requireEntry(home());
     return openSession(
       { socketDirectory, port, user: SUPERUSER, database },
       {

@@ -5,7 +5,7 @@ import { within } from "../../base/within.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
 import { REWIND_FUNCTIONS } from "../../cluster/site/source-facts.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
-import { openSession, type SuperuserHome } from "../own-session.ts";
+import { openSession, requireEntry, type SuperuserHome } from "../own-session.ts";
 import { superuserSession } from "../session-settings.ts";
 
 export interface LinkRoleOptions {
@@ -76,6 +76,7 @@ export class LinkRole {
 
   async #inSession<T>(work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
     const { socketDirectory, port, home, clock } = this.#options;
+    requireEntry(home());
     const { database, major } = home();
     const settings = { ...superuserSession(major), ...SESSION };
     const sql = openSession(

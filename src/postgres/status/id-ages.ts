@@ -2,7 +2,7 @@ import type { Clock } from "../../base/clock.ts";
 import { within } from "../../base/within.ts";
 import type { IdAges } from "../../cluster/status/obstacles.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
-import { openSession, type SuperuserHome } from "../own-session.ts";
+import { openSession, requireEntry, type SuperuserHome } from "../own-session.ts";
 import { superuserSession } from "../session-settings.ts";
 
 /**
@@ -40,7 +40,9 @@ export interface IdAgesPlace {
 }
 
 /** How old the oldest transaction and multixact IDs of the local server are. Rejects if it does not answer. */
-export async function readIdAges(place: IdAgesPlace, { database, major }: SuperuserHome): Promise<IdAges> {
+export async function readIdAges(place: IdAgesPlace, home: SuperuserHome): Promise<IdAges> {
+  requireEntry(home);
+  const { database, major } = home;
   const options = { idleTimeout: 5, settings: superuserSession(major) };
   const sql = openSession({ ...place, user: SUPERUSER, database }, options);
   try {

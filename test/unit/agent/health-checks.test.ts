@@ -182,3 +182,14 @@ test("HealthChecks does not ask a server that did not run when the supervisor fe
   expect(checks.consider({ kind: "unknown", detail: "no answer" }, null)).toEqual(NOTHING);
   expect(asked()).toBe(0);
 });
+
+test("HealthChecks counts a wait for a lock as no failure, and tells of it while it lasts", async () => {
+  const { checks, at, answer } = checked();
+  const lockWait = { catalog: "pg_class", holderPid: 42 };
+  checks.consider(PRIMARY, "running");
+  await answer({ connection: "unknown", write: "works", detail: null, lockWait });
+  at(1_000);
+  expect(checks.consider(PRIMARY, "running")).toEqual({ ...NOTHING, lockWait });
+  await answer(WORKS);
+  expect(checks.consider(PRIMARY, "running")).toEqual(NOTHING);
+});

@@ -1,0 +1,97 @@
+/** On the primary: tells when others leave members too few WAL senders or connections, and makes room for one that is kept out. */
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { type Crowd, type Crowding, crowdingOf } from "../../cluster/status/crowding.ts";
+import { type Claim, claimsOn, decideEvictions } from "../../decision/replication/make-room.ts";
+import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+
+export interface CrowdWatchOptions {
+  readonly selfId: MemberId;
+  readonly consensus: Pick<Consensus, "state" | "observations" | "onChange">;
+  readonly status: () => MemberStatus | null;
+  /** Each rejects if the server does not answer. */
+  readonly server: {
+    crowd(deadlineMs: number): Promise<Crowd>;
+    /** False: that process is gone, or at work. */
+    evict(pid: number, deadlineMs: number): Promise<boolean>;
+  };
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+const TURN_MS = 5_000;
+/** While a member waits. A standby tries ten times a second, so it mostly comes before a consumer that was ended. */
+const CLAIMED_MS = 250;
+/** Each turn may cost an application a session. */
+const SESSIONS_MS = 1_000;
+/** A member tells of a refused rewind only until it has started its server again, which takes a moment. */
+const REMEMBERED_MS = 1_500;
+const DEADLINE_MS = 1_000;
+
+export class CrowdWatch {
+  readonly #options: CrowdWatchOptions;
+  readonly #loop: WakeableLoop;
+  #crowding: Crowding | null = null;
+  #rewind: { readonly claim: Claim; readonly atMs: number } | null = null;
+
+  constructor(options: CrowdWatchOptions) {
+    this.#options = options;
+    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
+  }
+
+  /** Null: there is room, or this is no primary. */
+  get status(): Crowding | null {
+    return this.#crowding;
+  }
+
+  start(): void {
+    this.#loop.startWith(this.#options.consensus, () => {
+      this.#claims();
+      return "";
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.#loop.stop();
+  }
+
+  /** Asked at each change in consensus, so that none is missed. */
+  #claims(): readonly Claim[] {
+    const { selfId, consensus, clock } = this.#options;
+    const claims = claimsOn(consensus.state, consensus.observations, selfId);
+    const claim = claims.find(({ of }) => of === "connection");
+    if (claim !== undefined) this.#rewind = { claim, atMs: clock.nowMs() };
+    if (claim !== undefined || this.#rewind === null) return claims;
+    return clock.nowMs() - this.#rewind.atMs < REMEMBERED_MS ? [...claims, this.#rewind.claim] : claims;
+  }
+
+  async #turn(): Promise<Pause> {
+    const { selfId, consensus, status, server, log } = this.#options;
+    const isPrimary = () => status()?.postgres.kind === "primary";
+    const claims = () => this.#claims();
+    if (!isPrimary()) {
+      this.#crowding = null;
+      return { until: isPrimary };
+    }
+    try {
+      const crowd = await server.crowd(DEADLINE_MS);
+      const standbys = consensus.state.members.filter(({ id, kind }) => kind === "data" && id !== selfId);
+      this.#crowding = crowdingOf(crowd, standbys.length);
+      for (const { of, member, pid, role, application } of decideEvictions(claims(), crowd)) {
+        if (await server.evict(pid, DEADLINE_MS))
+          log.warn("member.room-made", { of, for: member, pid, role, application });
+      }
+    } catch (error) {
+      // What was seen last stands. Why the server does not answer, the member's own look says.
+      log.info("member.crowd-not-read", { why: messageOf(error) });
+      return SESSIONS_MS;
+    }
+    const waiting = claims();
+    if (waiting.length > 0) return waiting.some(({ of }) => of === "sender") ? CLAIMED_MS : SESSIONS_MS;
+    return { until: () => !isPrimary() || claims().length > 0, atMostMs: TURN_MS };
+  }
+}

@@ -1,0 +1,32 @@
+import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
+import { BREAK_GLASS_PREFIX } from "../../cluster/roles/break-glass.ts";
+import { LINK_ROLE } from "../../cluster/site/link.ts";
+
+/**
+ * Answers with a `Crowd`. Anybody can choose a name for an application, so the role says who is guacamole; the superuser on the Unix socket
+ * is the member, its backup, or whoever looks after the host. `reserved_connections` came with 16.
+ */
+export const CROWD_QUERY = `
+  WITH sessions AS MATERIALIZED (
+    SELECT backend_type = 'walsender' AS is_sender, state, backend_start, application_name,
+      usename IN ('${REPLICATION_ROLE}', '${LINK_ROLE}') OR (usename = 'postgres' AND client_addr IS NULL)
+        OR starts_with(usename::text, '${BREAK_GLASS_PREFIX}') AS is_own,
+      json_build_object('pid', pid, 'role', usename, 'application', application_name) AS occupant
+    FROM pg_stat_activity WHERE backend_type IN ('walsender', 'client backend')
+  )
+  SELECT
+    json_build_object('allowed', current_setting('max_wal_senders')::int, 'used', count(*) FILTER (WHERE is_sender)) AS senders,
+    json_build_object(
+      'allowed', current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+        - coalesce(current_setting('reserved_connections', true)::int, 0),
+      'used', count(*) FILTER (WHERE NOT is_sender)) AS connections,
+    coalesce(json_agg(application_name) FILTER (WHERE is_own), '[]') AS "ownNames",
+    coalesce(json_agg(occupant ORDER BY backend_start DESC) FILTER (WHERE is_sender AND NOT is_own), '[]') AS "foreignSenders",
+    (SELECT occupant FROM sessions WHERE NOT is_sender AND NOT is_own AND state = 'idle'
+      ORDER BY backend_start DESC LIMIT 1) AS "idleSession"
+  FROM sessions`;
+
+/** A session that has begun a transaction since it was chosen stays. One row if the process was told to end. */
+export const EVICT_QUERY = `
+  SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+  WHERE pid = $1::text::int AND (backend_type = 'walsender' OR state = 'idle')`;

@@ -1,0 +1,84 @@
+/**
+ * What the standing session can still ask while catalogs are locked. A view or a catalog in a query is locked at each execution. A prepared
+ * query of built-in functions takes no lock, as long as the session's caches have what it needs: so it is run now and then without a need.
+ */
+import postgres from "postgres";
+import type { LockWait } from "../../cluster/status/obstacles.ts";
+import { OWN_NAME } from "../own-session.ts";
+import type { ProbeRow, StandbyRow } from "../probe-query.ts";
+
+/** The session gives up a wait for a lock, so that it stays free to tell of it. Its test write waits for no standby. */
+export const WITNESS_SETTINGS =
+  "SET lock_timeout = '100ms'; SET plan_cache_mode = force_generic_plan; SET synchronous_commit = local";
+
+/** Of catalogs and their indexes. The ids are fixed for a major. */
+export const CATALOG_NAMES_QUERY = `
+  SELECT json_object_agg(oid, relname) AS names FROM pg_class WHERE relnamespace = 'pg_catalog'::regnamespace`;
+
+/**
+ * `$1`: also the test write. A process that is still logging in has no database among the activities. Whoever queues for an exclusive lock
+ * keeps others out, too: then a process is named that it waits for.
+ */
+export const LOCK_QUERY = `
+  WITH locks AS MATERIALIZED (
+    SELECT pid, database, relation, granted, mode = 'AccessExclusiveLock' AS is_exclusive
+    FROM pg_lock_status() WHERE locktype = 'relation' AND relation < 16384::oid
+  ), awaited AS MATERIALIZED (
+    SELECT database, relation FROM locks
+    WHERE NOT granted AND NOT EXISTS (
+      SELECT FROM pg_stat_get_activity(locks.pid) WHERE datid IS NOT NULL AND application_name <> '${OWN_NAME}'
+    )
+    LIMIT 1
+  )
+  SELECT
+    (SELECT relation::text FROM awaited) AS relation,
+    (SELECT pid FROM locks JOIN awaited USING (database, relation) WHERE granted ORDER BY is_exclusive DESC LIMIT 1) AS holder,
+    CASE WHEN $1::boolean AND NOT pg_is_in_recovery() THEN pg_logical_emit_message(true, '${OWN_NAME}', '')::text END AS written`;
+
+export interface LockRow {
+  /** Null: no login and no session of guacamole waits for a catalog. */
+  readonly relation: string | null;
+  /** Null: a prepared transaction. */
+  readonly holder: number | null;
+}
+
+export function lockWaitOf(
+  { relation, holder }: LockRow,
+  names: Readonly<Record<string, string>>,
+): LockWait | null {
+  return relation === null ? null : { catalog: names[relation] ?? null, holderPid: holder };
+}
+
+/** The part of `LOOK_QUERY` that changes on a primary without a change of catalogs. No row on a standby. */
+export const LOCKED_LOOK_QUERY = `
+  SELECT
+    (SELECT timeline_id FROM pg_control_checkpoint()) AS checkpoint_timeline,
+    pg_current_wal_flush_lsn()::text AS written_lsn,
+    current_setting('synchronous_standby_names') AS synchronous_standby_names,
+    (SELECT json_agg(json_build_object(
+        'name', application_name, 'state', sender.state, 'flushed', flush_lsn::text, 'replayed', replay_lsn::text,
+        'sync', sync_state, 'pid', pid, 'client', client_addr::text, 'replied', reply_time::text,
+        'slotted', EXISTS (SELECT FROM pg_get_replication_slots() WHERE active_pid = pid AND slot_type = 'physical'))
+        ORDER BY application_name, pid)
+      FROM pg_stat_get_wal_senders() AS sender JOIN pg_stat_get_activity(NULL) AS activity USING (pid)
+      WHERE application_name <> '${OWN_NAME}') AS standbys,
+    (SELECT json_agg(concat_ws('.', pid, backend_xid, extract(epoch FROM query_start)))
+      FROM pg_stat_get_activity(NULL) WHERE wait_event_type = 'IPC' AND wait_event = 'SyncRep') AS waiting_commits
+  WHERE NOT pg_is_in_recovery()`;
+
+export type LockedLookRow = Pick<
+  ProbeRow,
+  "checkpoint_timeline" | "written_lsn" | "synchronous_standby_names" | "waiting_commits"
+> & { readonly standbys: readonly Omit<StandbyRow, "role">[] | null };
+
+/** What only catalogs tell is as at the last whole look. */
+export function completeLook(row: LockedLookRow, last: ProbeRow): ProbeRow {
+  const roleOf = (pid: number) => last.standbys?.find((each) => each.pid === pid)?.role ?? null;
+  const standbys = row.standbys?.map((each) => ({ ...each, role: roleOf(each.pid) })) ?? null;
+  return { ...last, ...row, standbys };
+}
+
+/** The server has given up a wait for a lock, so it works. */
+export function isLockTimeout(error: unknown): boolean {
+  return error instanceof postgres.PostgresError && error.code === "55P03";
+}

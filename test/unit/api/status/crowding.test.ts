@@ -1,0 +1,84 @@
+import { expect, test } from "bun:test";
+import type { ClusterSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
+import { describeCrowding } from "../../../../src/api/status/describe-crowding.ts";
+import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { type Crowd, crowdingOf } from "../../../../src/cluster/status/crowding.ts";
+import { claimsOn, decideEvictions } from "../../../../src/decision/replication/make-room.ts";
+import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
+
+/** Of ten senders m3 has one. The consumer with the process id 1 is the newest. */
+function crowd(consumers: number, over: Partial<Crowd> = {}): Crowd {
+  return {
+    senders: { allowed: 10, used: consumers + 1 },
+    connections: { allowed: 97, used: 5 },
+    ownNames: ["m3"],
+    foreignSenders: Array.from({ length: consumers }, (_, index) => ({
+      pid: index + 1,
+      role: "cdc",
+      application: "",
+    })),
+    idleSession: { pid: 99, role: "app", application: "" },
+    ...over,
+  };
+}
+
+function ended(m2: Partial<MemberStatus>, seen: Crowd, isConnected = true): readonly number[] {
+  const observations = new Map([[M2, observed(statusOf(M2, STANDBY, m2), { isConnected })]]);
+  return decideEvictions(claimsOn(stateOf(), observations, M1), seen).map(({ pid }) => pid);
+}
+
+function warningsOf(m1: Partial<MemberStatus>) {
+  const observations = new Map([[M1, observed(statusOf(M1, PRIMARY, m1))]]);
+  return describeCrowding({
+    selfId: M3,
+    selfStatus: null,
+    state: stateOf(),
+    observations,
+  } as unknown as ClusterSnapshot);
+}
+
+const NO_SENDER = "number of requested standby connections exceeds max_wal_senders (currently 10)";
+const FULL = { connections: { allowed: 97, used: 97 } };
+
+test("the warning comes when the standbys and a clone would not all find room", () => {
+  expect(crowdingOf(crowd(6), 2)).toBeNull();
+  expect(crowdingOf(crowd(0), 9)).toBeNull();
+  const crowding = crowdingOf(crowd(7, { connections: { allowed: 97, used: 95 } }), 2) ?? {};
+  expect(warningsOf({ crowding }).map(({ code }) => code)).toEqual(["wal-senders-low", "connections-low"]);
+  expect(warningsOf({ crowding })[0]?.hint).toContain("max_wal_senders=11");
+});
+
+test("the newest consumers go for a member that finds no sender, and no more than it needs", () => {
+  const refused = (why: string) => ({
+    reason: "connecting",
+    obstacles: { upstream: { address: "m1:5432", why } },
+  });
+  expect(ended({ reason: "connecting" }, crowd(9))).toEqual([1]);
+  expect(ended(refused(NO_SENDER), crowd(9))).toEqual([1]);
+  expect(ended({ reason: "cloning", detail: NO_SENDER }, crowd(9))).toEqual([1, 2]);
+  expect(ended({ reason: "cloning", detail: NO_SENDER }, crowd(8))).toEqual([1]);
+  const cloning = crowd(9, { ownNames: ["guacamole_clone", "guacamole_clone"] });
+  expect(ended({ reason: "cloning", detail: NO_SENDER }, cloning)).toEqual([]);
+  expect(ended(refused(NO_SENDER), crowd(8))).toEqual([]);
+  expect(ended(refused("certificate has expired"), crowd(9))).toEqual([]);
+  expect(ended(refused(NO_SENDER), crowd(9), false)).toEqual([]);
+  expect(ended({}, crowd(9))).toEqual([]);
+});
+
+test("an idle session goes only for a rewind that was refused, while the server is full", () => {
+  const refused = { reason: "starting", detail: "pg_rewind: FATAL:  sorry, too many clients already" };
+  expect(ended(refused, crowd(0, FULL))).toEqual([99]);
+  expect(ended(refused, crowd(0))).toEqual([]);
+  expect(ended(refused, crowd(0, { ...FULL, idleSession: null }))).toEqual([]);
+  expect(ended(refused, crowd(0, { ...FULL, ownNames: ["guacamole_rewind"] }))).toEqual([]);
+  expect(ended({ reason: "rewinding" }, crowd(0, FULL))).toEqual([]);
+});
+
+test("a lock's holder is named where it is known", () => {
+  const checks = { connectionFailingMs: null, writeFailingMs: null, postmasterStoppedMs: null, detail: null };
+  const textOf = (catalog: string | null, holderPid: number | null) =>
+    warningsOf({ checks: { ...checks, lockWait: { catalog, holderPid } } })[0]?.text;
+  expect(textOf("pg_class", 42)).toContain("on pg_class, which process 42 holds.");
+  expect(textOf(null, null)).toContain("on a catalog.");
+  expect(warningsOf({ checks })).toEqual([]);
+});
