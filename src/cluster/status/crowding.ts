@@ -37,6 +37,11 @@ export interface Crowding {
   readonly connections?: Shortage;
 }
 
+/** Whether a program was refused because the server has no connection left. */
+export function lacksConnection(message: string): boolean {
+  return /connection slots are reserved|too many clients/.test(message);
+}
+
 /** One for the files, and one for WAL. */
 export const SENDERS_OF_CLONE = 2;
 

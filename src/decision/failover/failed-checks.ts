@@ -4,6 +4,7 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { type Lost, lost } from "./judgement.ts";
 
+/** Null: nothing has failed for long. A test that waits for a lock has not failed (`postgres/status/lock-witness.ts`). */
 export function judgeChecks(view: ClusterView, { checks }: MemberStatus, name: string): Lost | null {
   if (checks === undefined) return null;
   const { connectionFailingMs, writeFailingMs, detail } = checks;

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
+import { lacksConnection } from "../../cluster/status/crowding.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
 import { type ProgramFailure, type ProgramOutput, runProgram } from "../program.ts";
@@ -66,6 +67,8 @@ export function isKeptOutOfSql(stderr: string): boolean {
 
 /** True if it may go better in another database of the source: it was not let into this one, or not at files there. */
 export function mayGoElsewhere(stderr: string): boolean {
+  // A connection that comes free just then would lead to a database where files may not be read, and so to a clone.
+  if (lacksConnection(stderr)) return false;
   const lacksFiles = !stderr.includes("servers diverged") && stderr.includes("could not fetch remote file");
   return lacksFiles || failedBeforeTouching(stderr);
 }

@@ -42,6 +42,7 @@ export interface LockRow {
   readonly holder: number | null;
 }
 
+/** Null: nothing of ours waits. `names`: of catalogs, by their ids. */
 export function lockWaitOf(
   { relation, holder }: LockRow,
   names: Readonly<Record<string, string>>,
