@@ -47,7 +47,7 @@ export interface ProbePort {
   /** Ends the sessions of clients, as `Action` says it. */
   endClients(whose: "clients" | "waiting-clients", deadlineMs: number): Promise<void>;
   /** Ends these WAL senders. Absent: they end by themselves. */
-  endSenders?(pids: readonly number[], deadlineMs: number): Promise<void>;
+  endSessionsOf?(whom: { readonly senderPids: readonly number[] }, deadlineMs: number): Promise<unknown>;
   /** Opens a new connection and, on a primary that writes nothing else, writes a little WAL. Never rejects. */
   check(question: CheckQuestion, deadlineMs: number): Promise<CheckResult>;
 }

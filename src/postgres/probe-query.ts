@@ -183,17 +183,17 @@ export const END_CLIENTS_QUERY = `
 /** Of those only whose commit waits for standbys. */
 export const END_WAITING_CLIENTS_QUERY = `${END_CLIENTS_QUERY} AND wait_event = 'SyncRep'`;
 
-/** Ends WAL senders. An id of a process that is none any more ends nothing. */
-export function endSendersQuery(pids: readonly number[]): string {
-  return `SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE pid IN (${pids.join(", ")})`;
-}
+/** Those that began with the certificates of members with these common names, or these WAL senders. */
+export type Sessions = readonly string[] | { readonly senderPids: readonly number[] };
 
 /**
- * Ends the sessions that began with these certificates of members. The common name is first in `client_dn`, of which PostgreSQL keeps 63
+ * Ends these sessions. A common name is first in `client_dn`, of which PostgreSQL keeps 63
  * characters: more than it has. Without parameters, so that a replication connection takes it, too.
  */
-export function endSessionsQuery(commonNames: readonly string[]): string {
-  const names = commonNames.map((name) => `'/CN=${name.replaceAll("'", "''")}'`).join(", ");
+export function endSessionsQuery(whom: Sessions): string {
+  if ("senderPids" in whom)
+    return `SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE pid IN (${whom.senderPids.join(", ")})`;
+  const names = whom.map((name) => `'/CN=${name.replaceAll("'", "''")}'`).join(", ");
   return `SELECT pg_terminate_backend(pid) FROM pg_stat_ssl WHERE '/' || split_part(client_dn, '/', 2) IN (${names})`;
 }
 

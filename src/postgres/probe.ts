@@ -45,12 +45,12 @@ import {
   type CheckRow,
   END_CLIENTS_QUERY,
   END_WAITING_CLIENTS_QUERY,
-  endSendersQuery,
   endSessionsQuery,
   FREE_REPLAY_QUERY,
   LOOK_QUERY,
   PROVISION_STATEMENTS,
   type ProbeRow,
+  type Sessions,
   WRITE_STATEMENTS,
 } from "./probe-query.ts";
 import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
@@ -242,14 +242,9 @@ export class Probe {
     });
   }
 
-  /** Rejects if it took too long. */
-  async endSenders(pids: readonly number[], deadlineMs: number): Promise<void> {
-    await this.#alone(deadlineMs, (sql) => sql.unsafe(endSendersQuery(pids)));
-  }
-
-  /** Ends the sessions that began with these certificates of members. Rejects if it took too long. @returns how many there were. */
-  async endSessionsOf(commonNames: readonly string[], deadlineMs: number): Promise<number> {
-    return this.#alone(deadlineMs, async (sql) => (await sql.unsafe(endSessionsQuery(commonNames))).length);
+  /** Ends these sessions. Rejects if it took too long. @returns how many there were. */
+  async endSessionsOf(whom: Sessions, deadlineMs: number): Promise<number> {
+    return this.#alone(deadlineMs, async (sql) => (await sql.unsafe(endSessionsQuery(whom))).length);
   }
 
   /** Rejects if it took too long. */

@@ -44,7 +44,7 @@ import { type Look, WalReach } from "./replication/wal-reach.ts";
 import { Restarting } from "./restarting.ts";
 import { BreakGlassAccess } from "./roles/break-glass-access.ts";
 import { type AnsweringParts, answerQuestion } from "./socket/answer-question.ts";
-import type { SupervisorReport, SupervisorRequest, SupervisorResponse } from "./socket/protocol.ts";
+import type { SupervisorReport, SupervisorResponse, SupervisorWork } from "./socket/protocol.ts";
 import { isAboutHost, isQuestion, type Question } from "./socket/questions.ts";
 import { notRunning, RequestRefused, refuseIf, refuseSuperseded } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
@@ -54,12 +54,6 @@ import { reportData } from "./status/report-data.ts";
 import { reportPostmaster } from "./status/report-postmaster.ts";
 import type { SupervisorOptions } from "./supervisor-options.ts";
 import { ExistingData } from "./takeover/existing-data.ts";
-
-/** Requests about PostgreSQL and its data, not about the supervisor's own process. */
-export type SupervisorWork = Exclude<
-  SupervisorRequest,
-  { kind: "hand-over" | "list-shared-ports" | "share-health" }
->;
 
 const GUARD_TICK_MS = 20;
 /** In a failover a member looks every few milliseconds, and the guard against `pg_ctl` takes several calls to the disk each time. */
@@ -361,7 +355,8 @@ export class Supervisor {
       case "reload":
         return this.#reload();
       case "hang-up":
-        return request.what === "copy" ? this.#task.endCopy() : this.#endReceiver();
+        if (request.what === "copy") return this.#task.endCopy();
+        return this.#postmaster.endWalReceiver(this.#configuration.effective?.memberName ?? "");
       case "promote":
         return this.#promote(request);
       case "pledge":
@@ -419,11 +414,6 @@ export class Supervisor {
       this.#postmaster.endWalReceiver(settings.memberName);
   }
 
-  #endReceiver(): void {
-    const settings = this.#configuration.effective;
-    if (settings !== null) this.#postmaster.endWalReceiver(settings.memberName);
-  }
-
   async #pledge(epoch: Epoch): Promise<void> {
     this.#fencing.keep(withPledge(this.#fencing.current, epoch));
     this.#task.endUpTo(epoch);
@@ -464,7 +454,7 @@ export class Supervisor {
 
   /** One after the other: the first request may take longer, and the last one must win (F1). */
   #configureInTurn(
-    request: Extract<SupervisorRequest, { kind: "configure" }>,
+    request: Extract<SupervisorWork, { kind: "configure" }>,
     isCurrentMember: () => boolean,
   ): Promise<void> {
     const configured = this.#configuring.then(() => this.#configure(request, isCurrentMember));
@@ -473,7 +463,7 @@ export class Supervisor {
   }
 
   async #configure(
-    request: Extract<SupervisorRequest, { kind: "configure" }>,
+    request: Extract<SupervisorWork, { kind: "configure" }>,
     isCurrentMember: () => boolean,
   ): Promise<void> {
     if (this.#restarting.isUnderWay)
@@ -498,7 +488,7 @@ export class Supervisor {
     this.#configuration.configure(request);
   }
 
-  async #promote(request: Extract<SupervisorRequest, { kind: "promote" }>): Promise<void> {
+  async #promote(request: Extract<SupervisorWork, { kind: "promote" }>): Promise<void> {
     const { epoch } = request;
     refuseIf(refusePledged(this.#fencing.current, epoch));
     if (request.needsLease) {
@@ -525,7 +515,7 @@ export class Supervisor {
     this.#options.log.info("supervisor.promote.signalled", { epoch });
   }
 
-  async #start(request: Extract<SupervisorRequest, { kind: "start" }>, stopCountWhenAsked: number) {
+  async #start(request: Extract<SupervisorWork, { kind: "start" }>, stopCountWhenAsked: number) {
     const { epoch, dropsLogicalSlots = false } = request;
     await this.#existing.beforeStart();
     await this.#watch.lookAnew();

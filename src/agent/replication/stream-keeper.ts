@@ -86,7 +86,7 @@ export class StreamKeeper {
     const pids = sendersInTheWay(view, gone, nowMs);
     if (pids.length === 0 || !this.#isDue(nowMs)) return;
     const fields = { what: "sender", why: "its standby has left it", pids: pids.join(",") };
-    this.#local.probe.endSenders?.(pids, DEADLINE_MS).then(
+    this.#local.probe.endSessionsOf?.({ senderPids: pids }, DEADLINE_MS).then(
       () => this.#log.info("member.hung-up", fields),
       (error) => this.#log.warn("member.hang-up-failed", { ...fields, error: messageOf(error) }),
     );

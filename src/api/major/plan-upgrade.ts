@@ -1,10 +1,10 @@
 /** What can be said of an upgrade before any host is asked. */
 import { formatDuration } from "../../base/duration.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import { replayObjection } from "../../cluster/failover/replay-objection.ts";
 import type { UpgradePlan } from "../../cluster/major/major-upgrade.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { whyUntested } from "../../cluster/members/tested-majors.ts";
-import { replayObjection } from "../../cluster/observation.ts";
 import { namesOf, type Parameters } from "../../cluster/parameters/parameters.ts";
 import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";

@@ -1,8 +1,9 @@
 /** Whether the following site could take over now. It is asked before the primary stops, so a refusal costs no write. */
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
+import { replayObjection } from "../failover/replay-objection.ts";
 import { type Member, shouldRun } from "../member.ts";
-import { type MemberStatus, replayObjection } from "../observation.ts";
+import type { MemberStatus } from "../observation.ts";
 import { STANDBY_LIMITS } from "../parameters/parameter-rules.ts";
 import { whyNeverPrimary } from "../replication/delays.ts";
 import { isLogical } from "../replication/logical-slots.ts";

@@ -91,6 +91,12 @@ export type SupervisorRequest =
   /** `fast` escalates to `immediate` after `deadlineMs`. Resolves once the postmaster is gone. */
   | { readonly kind: "stop"; readonly mode: "fast" | "immediate"; readonly deadlineMs: number };
 
+/** Requests about PostgreSQL and its data, not about the supervisor's own process. */
+export type SupervisorWork = Exclude<
+  SupervisorRequest,
+  { kind: "hand-over" | "list-shared-ports" | "share-health" }
+>;
+
 /** PostgreSQL itself kills its children five seconds into an immediate shutdown. */
 export const IMMEDIATE_DEADLINE_MS = 6_000;
 

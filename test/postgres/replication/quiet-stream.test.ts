@@ -1,7 +1,7 @@
 /** What members tell a quiet stream from a silent one by, and how they dial again. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { askForSign } from "../../../src/postgres/replication/sign-of-life.ts";
+import { askForSign } from "../../../src/peer/sign-of-life.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -45,7 +45,7 @@ for (const installation of postgresMajors())
       const isNew = async (old: string) => (["", old].includes(m2.sql(RECEIVER)) ? null : m2.sql(RECEIVER));
       const second = await until("it has dialled again", () => isNew(first));
       const pids = m1.sql("SELECT pid FROM pg_stat_replication").split("\n").map(Number);
-      await m1.probe.endSenders(pids, WAIT_MS_MAX);
+      await m1.probe.endSessionsOf({ senderPids: pids }, WAIT_MS_MAX);
       await until("its sender was ended", () => isNew(second));
 
       await m1.ask({ kind: "stop", mode: "immediate", deadlineMs: 10_000 });

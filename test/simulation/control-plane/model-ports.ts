@@ -296,8 +296,8 @@ export class ModelProbePort implements ProbePort {
     await this.#work(deadlineMs, () => {});
   }
 
-  async endSenders(pids: readonly number[], deadlineMs: number): Promise<void> {
-    await this.#work(deadlineMs, () => this.#host.postgres.endSenders(pids));
+  async endSessionsOf({ senderPids }: { senderPids: readonly number[] }, deadlineMs: number): Promise<void> {
+    await this.#work(deadlineMs, () => this.#host.postgres.endSenders(senderPids));
   }
 
   /** As `LocalPostgres.askForSign`. */

@@ -1,5 +1,6 @@
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
+import { parseAddress } from "./address.ts";
 
 /** @see https://www.postgresql.org/docs/current/protocol-message-formats.html */
 const SSL_REQUEST = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
@@ -9,11 +10,10 @@ const SSL_REQUEST = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
  * only accepted is no sign: the kernel does that for a stopped server, and a proxy for a dead one. Never rejects.
  */
 export function askForSign(address: string, deadlineMs: number): Promise<boolean> {
-  const [, bracketed, plain, port] = /^(?:\[(.+)\]|(.+)):(\d+)$/.exec(address) ?? [];
-  const host = bracketed ?? plain;
-  if (host === undefined || Number(port) > 65_535) return Promise.resolve(false);
+  const place = parseAddress(address);
+  if (!place.ok) return Promise.resolve(false);
   const { promise, resolve } = Promise.withResolvers<boolean>();
-  const socket = connect({ host, port: Number(port) }, () => socket.write(SSL_REQUEST));
+  const socket = connect(place.value, () => socket.write(SSL_REQUEST));
   const giveUp = (): void => {
     clearTimeout(timer);
     socket.destroy();
