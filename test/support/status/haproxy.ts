@@ -84,7 +84,7 @@ export class Haproxy {
       (before, { name, address, postgresPort, apiPort }) =>
         replaced(
           before,
-          new RegExp(`server ${name} \\S+`, "g"),
+          new RegExp(`(?<!use-)server ${name} \\S+`, "g"),
           `server ${name} ${address}:${postgresPort} port ${apiPort}`,
         ),
       text,
