@@ -1,18 +1,9 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
-import { IN_TIME } from "../base/within.ts";
 import type { Preparation, WalEnd } from "../cluster/backup/backup.ts";
-import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
-import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
-import type {
-  CheckQuestion,
-  CheckResult,
-  OutsideLook,
-  ProbedServer,
-  ProbedStatus,
-} from "../cluster/probed-server.ts";
+import type { CheckQuestion, CheckResult, ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
 import { MEMBER_SLOT_PREFIX, type SeenLogicalSlots } from "../cluster/replication/logical-slots.ts";
 import type { SeenSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
 import { RETENTION_SLOT_PREFIX } from "../cluster/replication/retention-slots.ts";
@@ -32,14 +23,7 @@ import {
 } from "./login-fallbacks.ts";
 import { OTHER_PASSWORD_QUERY, passwordStatements } from "./member-password.ts";
 import { mayStand, openSession, requireEntry, type SuperuserHome } from "./own-session.ts";
-import {
-  ARCHIVER_QUERY,
-  type ArchiverRow,
-  PENDING_QUERY,
-  type PendingRow,
-  SETTINGS_QUERY,
-  type SettingsRow,
-} from "./parameters/settings-query.ts";
+import { ARCHIVER_QUERY, type ArchiverRow } from "./parameters/settings-query.ts";
 import {
   CHECK_QUERY,
   type CheckRow,
@@ -47,29 +31,36 @@ import {
   END_WAITING_CLIENTS_QUERY,
   endSessionsQuery,
   FREE_REPLAY_QUERY,
-  LOOK_QUERY,
   PROVISION_STATEMENTS,
-  type ProbeRow,
   type Sessions,
-  WRITE_STATEMENTS,
 } from "./probe-query.ts";
-import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
+import {
+  byDeadline,
+  DeadlinePassed,
+  describeFailure,
+  EVENTS_UNSEEN,
+  errorCode,
+  ignoreClosed,
+  inTransaction,
+  type LookingSession,
+  lookBy,
+  lookFromOutside,
+  makeWitness,
+  PREPARED,
+  pendingRestart,
+  requireTrust,
+  type Session,
+  settingsBy,
+  UNKNOWN,
+  warm,
+  writeLittle,
+} from "./probe-session.ts";
 import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./replication/logical-slots-query.ts";
 import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
 import { plainSession, superuserSession } from "./session-settings.ts";
 import { CROWD_QUERY, EVICT_QUERY } from "./status/crowd-query.ts";
 import { DATABASES_QUERY, troublesIn } from "./status/database-trial.ts";
-import {
-  CATALOG_NAMES_QUERY,
-  completeLook,
-  isLockTimeout,
-  LOCK_QUERY,
-  LOCKED_LOOK_QUERY,
-  type LockedLookRow,
-  type LockRow,
-  lockWaitOf,
-  WITNESS_SETTINGS,
-} from "./status/lock-witness.ts";
+import { isLockTimeout, LOCK_QUERY, type LockRow, lockWaitOf } from "./status/lock-witness.ts";
 import { withServersReadOnly } from "./status/read-only-query.ts";
 import { LEAVE_LAST_QUERY, refusalOf, whyFull } from "./status/refusals.ts";
 
@@ -80,12 +71,6 @@ export interface ProbeOptions {
   /** The verifier that the members' role is created with. Absent or null: none. */
   readonly memberVerifier?: () => string | null;
 }
-
-/**
- * Planned once for each connection: planning takes five times as long as carrying out. Without parameters the driver takes the
- * simple protocol, which knows no prepared statements, unless it is told not to.
- */
-const PREPARED = { prepare: true, simple: false };
 
 /** Where each connection is written down, the one that checks is used for so long. */
 const LOGGED_MS = 15_000;
@@ -98,14 +83,7 @@ const DATABASES_TRIED = 3;
 /** After a check has used up its time, a second witness gets so much more. */
 const WITNESS_MS = 1_000;
 
-/** A look that waits for a lock is given up within this time. */
-const LAST_TRY_MS = 300;
-
 const UNSEEN_LOCK: LockWait = { catalog: null, holderPid: null };
-
-class DeadlinePassed extends Error {
-  override readonly name = "DeadlinePassed";
-}
 
 /**
  * The SQL connection of a member to its own PostgreSQL, over the Unix socket.
@@ -169,7 +147,10 @@ export class Probe {
         return describeFailure(error, deadlineMs);
       this.#dropLooking();
       if (error instanceof AllLoginsRefused) {
-        const [outside, refusal] = [await this.#lookFromOutside(untilMs), await this.#refusal(untilMs)];
+        const [outside, refusal] = [
+          await lookFromOutside(this.#options, untilMs),
+          await this.#refusal(untilMs),
+        ];
         return { kind: "closed", detail: error.message, outside, ...(refusal === null ? {} : { refusal }) };
       }
       if (!STALE.has(errorCode(error))) return describeFailure(error, deadlineMs);
@@ -185,7 +166,8 @@ export class Probe {
   /** A lock keeps the member from looking by SQL. A standby's files tell more than a replication connection does. */
   async #lookLockedOut(untilMs: number): Promise<ProbedStatus> {
     const detail = "the member waits for a lock on a catalog";
-    const outside = this.#looking?.last?.is_standby === true ? null : await this.#lookFromOutside(untilMs);
+    const outside =
+      this.#looking?.last?.is_standby === true ? null : await lookFromOutside(this.#options, untilMs);
     return outside?.isStandby === false
       ? { kind: "closed", detail, outside }
       : { kind: "unresponsive", detail };
@@ -392,7 +374,7 @@ export class Probe {
     if (checked.connection !== "failed" && checked.write !== "failed") {
       // If that fails, the next look tells why.
       if (question.withParameters && this.#looking !== null)
-        await this.#warm(this.#looking, untilMs).catch(ignoreClosed);
+        await warm(this.#options.clock, this.#looking, untilMs).catch(ignoreClosed);
       return checked;
     }
     const instance = this.#instance;
@@ -408,7 +390,7 @@ export class Probe {
   async #excuse({ isPrimary }: CheckQuestion, untilMs: number): Promise<CheckResult | null> {
     const standing = this.#looking;
     if (standing?.catalogNames === undefined) {
-      const isReached = (await this.#lookFromOutside(untilMs)) !== null;
+      const isReached = (await lookFromOutside(this.#options, untilMs)) !== null;
       return isReached ? { ...UNKNOWN, lockWait: UNSEEN_LOCK } : null;
     }
     try {
@@ -446,13 +428,6 @@ export class Probe {
   #dropWaiting(): void {
     this.#waiting?.end({ timeout: 0 }).catch(ignoreClosed);
     this.#waiting = null;
-  }
-
-  /** Fills the session's caches with what it needs as a witness (`status/lock-witness.ts`). */
-  async #warm({ sql, catalogNames }: LookingSession, untilMs: number): Promise<void> {
-    if (catalogNames === undefined) return;
-    const asked = [sql.unsafe(LOCK_QUERY, [false], PREPARED), sql.unsafe(LOCKED_LOOK_QUERY, [], PREPARED)];
-    await this.#within(untilMs, Promise.all(asked));
   }
 
   async #checkAnew(question: CheckQuestion, untilMs: number): Promise<CheckResult> {
@@ -526,20 +501,8 @@ export class Probe {
     }
     const write = isPrimary ? "works" : "unknown";
     const isAsked = withParameters && login.isWalSender !== true;
-    const pending = isAsked ? await this.#pendingRestart(sql, untilMs) : {};
+    const pending = isAsked ? await pendingRestart(this.#options.clock, sql, untilMs) : {};
     return { connection: "works", write, detail: null, ...pending };
-  }
-
-  /** That it is not told is no failure of the server. */
-  async #pendingRestart(sql: postgres.Sql, untilMs: number): Promise<PendingRow> {
-    try {
-      const asked = sql.unsafe<PendingRow[]>(PENDING_QUERY, [JSON.stringify(STANDBY_LIMITS)]);
-      const [row] = await this.#within(untilMs, asked);
-      return row ?? {};
-    } catch {
-      // The next check tells whether something is wrong.
-      return {};
-    }
   }
 
   /**
@@ -556,29 +519,12 @@ export class Probe {
     const place = { ...this.#options, user: SUPERUSER, database };
     try {
       // As any session has them: only what would end it is put aside, and read from where a RESET would take it.
-      return await this.#settingsBy(openSession(place, { idleTimeout: 5 }), names, untilMs);
+      return await settingsBy(this.#options.clock, openSession(place, { idleTimeout: 5 }), names, untilMs);
     } catch (error) {
       if (error instanceof DeadlinePassed || NOT_ACCEPTING.has(errorCode(error))) throw error;
       // No session is like that: what keeps them all out is among the settings that are to be read.
       const ours = openSession(place, { idleTimeout: 5, settings: superuserSession(major) });
-      return await this.#settingsBy(ours, names, untilMs);
-    }
-  }
-
-  async #settingsBy(
-    sql: postgres.Sql,
-    names: readonly string[] | null,
-    untilMs: number,
-  ): Promise<Omit<ServerSettings, "takenOut">> {
-    try {
-      const parameters = [names === null ? null : JSON.stringify(names)];
-      for (const setting of SESSION_OF_ANYBODY) await this.#within(untilMs, sql.unsafe(`SET ${setting}`));
-      const [row] = await this.#within(untilMs, sql.unsafe<SettingsRow[]>(SETTINGS_QUERY, parameters));
-      if (row === undefined) throw new Error("the query for settings answers with no row");
-      const { file_errors: fileErrors, ...others } = row;
-      return { ...others, fileErrors };
-    } finally {
-      sql.end({ timeout: 0 }).catch(ignoreClosed);
+      return await settingsBy(this.#options.clock, ours, names, untilMs);
     }
   }
 
@@ -595,7 +541,7 @@ export class Probe {
     const standing = this.#looking;
     if (standing !== null && !this.#logins.isBetterThan(standing.login)) {
       try {
-        return await this.#lookBy(standing, untilMs);
+        return await lookBy(this.#options.clock, standing, untilMs);
       } catch (error) {
         // Whatever was changed since it came in: another login may still work.
         if (!(error instanceof postgres.PostgresError || error instanceof LacksPrivilege)) throw error;
@@ -606,8 +552,8 @@ export class Probe {
       const session: LookingSession = { login, sql: await this.#open(login, untilMs, 0) };
       try {
         const isWitness = mayStand(login.database) && login.user === SUPERUSER && login.isWalSender !== true;
-        if (isWitness) await this.#makeWitness(session, untilMs);
-        const seen = await this.#lookBy(session, untilMs);
+        if (isWitness) await makeWitness(this.#options.clock, session, untilMs);
+        const seen = await lookBy(this.#options.clock, session, untilMs);
         this.#dropLooking();
         if (mayStand(login.database)) this.#looking = session;
         else session.sql.end({ timeout: 0 }).catch(ignoreClosed);
@@ -617,58 +563,6 @@ export class Probe {
         throw error;
       }
     });
-  }
-
-  async #makeWitness(session: LookingSession, untilMs: number): Promise<void> {
-    const { sql } = session;
-    await this.#within(untilMs, sql.unsafe(WITNESS_SETTINGS));
-    const [row] = await this.#within(
-      untilMs,
-      sql.unsafe<{ names: Record<string, string> }[]>(CATALOG_NAMES_QUERY),
-    );
-    session.catalogNames = row?.names ?? {};
-  }
-
-  /** As one who replicates, which takes no database: the members' role, or else the superuser. Null: neither may. */
-  async #lookFromOutside(untilMs: number): Promise<OutsideLook | null> {
-    for (const user of [REPLICATION_ROLE, SUPERUSER]) {
-      const place = { ...this.#options, user, database: "postgres" };
-      const sql = openSession(place, { idleTimeout: 5, settings: { replication: "true" } });
-      try {
-        const ask = <T>(command: string) => this.#within(untilMs, sql.unsafe<T[]>(command).simple());
-        const [system] = await ask<SystemRow>("IDENTIFY_SYSTEM");
-        const [recovery] = await ask<{ in_hot_standby: string }>("SHOW in_hot_standby");
-        const [rule] = await ask<{ synchronous_standby_names: string }>("SHOW synchronous_standby_names");
-        if (system !== undefined && recovery !== undefined && rule !== undefined)
-          return parseOutside(system, recovery.in_hot_standby, rule.synchronous_standby_names);
-      } catch (error) {
-        if (!(error instanceof postgres.PostgresError)) return null;
-      } finally {
-        sql.end({ timeout: 0 }).catch(ignoreClosed);
-      }
-    }
-    return null;
-  }
-
-  async #lookBy(session: LookingSession, untilMs: number): Promise<ProbedServer> {
-    const { sql, login, last } = session;
-    const how = login.isWalSender === true ? {} : PREPARED;
-    try {
-      const [row] = await this.#within(untilMs, sql.unsafe<ProbeRow[]>(LOOK_QUERY, [], how));
-      requireTrust(login, row);
-      session.last = row;
-      return parseProbeRow(row);
-    } catch (error) {
-      if (!isLockTimeout(error) || last === undefined) throw error;
-      if (last.is_standby) {
-        // A short lock must not take a standby from its readers.
-        if (untilMs - this.#options.clock.nowMs() < LAST_TRY_MS) throw error;
-        return this.#lookBy(session, untilMs);
-      }
-      const [row] = await this.#within(untilMs, sql.unsafe<LockedLookRow[]>(LOCKED_LOOK_QUERY, [], PREPARED));
-      if (row === undefined) throw error;
-      return parseProbeRow(completeLook(row, last));
-    }
   }
 
   /** For the member's own loop, which does one thing at a time: it ends the work before it. */
@@ -691,21 +585,8 @@ export class Probe {
     }, needsSuperuser);
   }
 
-  async #within<T>(untilMs: number, work: Promise<T>): Promise<T> {
-    const { clock } = this.#options;
-    const timer = new AbortController();
-    const timeout = clock.sleep(Math.max(0, untilMs - clock.nowMs()), timer.signal).then(
-      () => {
-        throw new DeadlinePassed("no answer in time");
-      },
-      // Aborted: the answer came first, and nobody waits for this any more.
-      () => new Promise<never>(() => undefined),
-    );
-    try {
-      return await Promise.race([work, timeout]);
-    } finally {
-      timer.abort(IN_TIME);
-    }
+  #within<T>(untilMs: number, work: Promise<T>): Promise<T> {
+    return byDeadline(this.#options.clock, untilMs, work);
   }
 
   #dropLooking(): void {
@@ -746,71 +627,4 @@ export class Probe {
     }
     return open();
   }
-}
-
-interface Session {
-  readonly sql: postgres.Sql;
-  readonly login: Login;
-}
-
-interface LookingSession extends Session {
-  /** By their ids. Absent: this session cannot be a witness of locks. */
-  catalogNames?: Readonly<Record<string, string>>;
-  /** The last whole look. */
-  last?: ProbeRow;
-}
-
-const UNKNOWN: CheckResult = { connection: "unknown", write: "unknown", detail: null };
-
-/** What is set in a session is told apart from what it had: `settings` reads the latter. */
-const SESSION_OF_ANYBODY: readonly string[] = [
-  "ROLE NONE",
-  "statement_timeout = 0",
-  "default_transaction_isolation = 'read committed'",
-  "search_path = pg_catalog",
-];
-
-/** Event triggers of older majors, too, but for those that fire always. */
-const EVENTS_UNSEEN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  [SUPERUSER]: { session_replication_role: "replica" },
-};
-
-/** A role that may not see all is shown a server with nobody on it. */
-function requireTrust<R extends { readonly sees_all: boolean }>(
-  { user }: Login,
-  row: R | undefined,
-): asserts row is R {
-  if (row === undefined) throw new Error("the query answers with no row");
-  if (!row.sees_all) throw new LacksPrivilege(`role "${user}" may not see what is asked`);
-}
-
-async function writeLittle(sql: postgres.Sql): Promise<void> {
-  // The statements of one message are one transaction.
-  await sql.unsafe(`SET TRANSACTION READ WRITE; ${WRITE_STATEMENTS.local}; ${WRITE_STATEMENTS.write}`);
-}
-
-function describeFailure(error: unknown, deadlineMs: number): ProbedStatus {
-  if (error instanceof DeadlinePassed) {
-    return { kind: "unresponsive", detail: `PostgreSQL does not answer a query within ${deadlineMs} ms` };
-  }
-  if (error instanceof AllLoginsRefused) return { kind: "closed", detail: error.message, outside: null };
-  return {
-    kind: NOT_ACCEPTING.has(errorCode(error)) ? "starting" : "unresponsive",
-    detail: messageOf(error),
-  };
-}
-
-function errorCode(error: unknown): string {
-  return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : "";
-}
-
-/** The connection is being thrown away: however it ends, it is gone. */
-function ignoreClosed(): undefined {
-  return undefined;
-}
-
-async function inTransaction(sql: postgres.Sql, statements: readonly string[]): Promise<void> {
-  await sql.begin(async (transaction) => {
-    for (const statement of statements) await transaction.unsafe(statement);
-  });
 }
