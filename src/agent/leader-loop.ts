@@ -79,6 +79,7 @@ export class LeaderLoop {
   #streamedAtMs: number | null = null;
   #writable: WritableSeen | null = null;
   #currentLeaderId: MemberId | null = null;
+  #currentTerm: Term | null = null;
   #reign: ReignSeen = NO_REIGN_SEEN;
   /** The other site's offer that is not decided yet. */
   #offer: { readonly term: number; readonly sinceMs: number } | null = null;
@@ -135,8 +136,9 @@ export class LeaderLoop {
   }
 
   #noteLeader(): void {
-    const { leaderId } = this.#options.consensus.raft;
-    if (leaderId === null || leaderId === this.#currentLeaderId) return;
+    const { leaderId, term } = this.#options.consensus.raft;
+    if (leaderId === null || (leaderId === this.#currentLeaderId && term === this.#currentTerm)) return;
+    this.#currentTerm = term;
     this.#formerLeaderId = this.#currentLeaderId;
     this.#currentLeaderId = leaderId;
   }

@@ -135,6 +135,7 @@ export class MemberLoop {
   #fencingState: FencingState = INITIAL_FENCING_STATE;
   readonly #cutOff = new CutOffWatch();
   readonly #down = new DownWatch();
+  #leaseEnded: Pick<MemberStatus, "leaseEndedIn"> = {};
   readonly #upstream = new UpstreamWatch();
   readonly #streams: StreamKeeper | null;
   readonly #slot = new SlotWatch();
@@ -223,6 +224,7 @@ export class MemberLoop {
             postgres?.kind === "starting" || (postgres?.kind === "standby" && !hasStarted(postgres));
           const wasStarting = isOnItsWay || this.#running?.plan.reason === "starting";
           if (event.kind === "postmaster-exited") this.#down.noteStop(this.#options.clock.nowMs());
+          if (event.kind === "lease-ended") this.#leaseEnded = { leaseEndedIn: event.epoch };
           this.#lastView = null;
           this.#failedStarts.note(event, wasStarting, this.#isOutOfSpace);
           this.#loop.wake();
@@ -498,6 +500,7 @@ export class MemberLoop {
       ...(upgradedAtMs === undefined ? {} : { upgradedAtMs }),
       postmasterState: status.postmasterState,
       ...this.#silence.status(this.#options.clock.nowMs()),
+      ...this.#leaseEnded,
       ...this.#down.status(this.#options.clock.nowMs()),
       disks: status.disks,
       lease: status.lease ?? null,

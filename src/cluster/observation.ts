@@ -86,6 +86,8 @@ export interface MemberStatus extends FormersReport {
   readonly postmasterState?: PostmasterState | null;
   /** For how long the supervisor or PostgreSQL has not answered the member. Absent: both answer. */
   readonly unansweredMs?: number;
+  /** The epoch whose lease has run out here, so that the supervisor stopped PostgreSQL. Absent: none has, or an older release. */
+  readonly leaseEndedIn?: Epoch;
   /** For how long the appointed primary has served no clients. Absent: it does, or never did, or an older release. */
   readonly downMs?: number;
   /** What makes new sessions read-only. Absent: nothing does, or that is unknown. */

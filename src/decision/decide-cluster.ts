@@ -248,7 +248,7 @@ function awaitLeaseEnd(view: ClusterView, reign: Reign, { reason, detail }: Susp
 function decideInPlace(view: ClusterView, { reason }: Lost): ClusterDecision | null {
   const step = inPlaceStep(view.state);
   if (step === null || view.state.restart == null) return null;
-  const awaited = awaitInPlace(view, step, reason === "postmaster-died");
+  const awaited = awaitInPlace(view, step, reason === "postmaster-died" || reason === "lease-ended");
   const status = view.observations.get(step.memberId)?.status;
   return awaited ?? giveUpInPlace(view.state.restart, memberName(view.state, step.memberId), status);
 }

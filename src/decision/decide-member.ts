@@ -573,6 +573,8 @@ function cutOffFirst(view: MemberView, reign: Reign, postgres: StandbyStatus): P
   // A delayed standby never has replayed all its WAL, and receives none.
   const isHeldBack = postgres.late !== undefined && postgres.isReplayingOwnWal === true;
   if (postgres.walReceiver === null || isHeldBack) return null;
+  // It may have connected once more between the reload and its end.
+  if (!isPledged && postgres.walReceiver.status === "waiting") return act("configuring", { kind: "reload" });
   return postgres.isReplayingOwnWal === true
     ? wait("configuring", `it replays its own WAL first, now at ${formatLsn(postgres.replayedLsn)}`, "urgent")
     : wait("configuring", "the old WAL receiver is still ending", "urgent");

@@ -39,6 +39,7 @@ export const REASONS = {
   "primary-goes-on": "The cluster was recovered: its primary goes on in a new epoch, without a restart.",
   "promotion-seen": "The new primary left recovery; its timeline is recorded.",
   "postmaster-died": "PostgreSQL died on the primary.",
+  "lease-ended": "The primary heard no leader until its lease ended, and was stopped.",
   "promises-missing":
     "The directory PGDATA.guacamole, with what this member promised, is missing beside its data.",
   "delayed-data-kept": "The delayed standby cannot follow the primary any more, and keeps its older data.",

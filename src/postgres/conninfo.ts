@@ -57,13 +57,21 @@ function render(connection: ReplicationConnection, limits: readonly (readonly [s
  */
 export const STREAM_TIMEOUT_S = 120;
 
+/** A standby replies each second, so probes are sent only to a silent one. The supervisor counts them (`supervisor/process/client-socket.ts`). */
+const SENDER_SETTINGS = [
+  `wal_sender_timeout=${STREAM_TIMEOUT_S}s`,
+  "tcp_keepalives_idle=2",
+  "tcp_keepalives_interval=1",
+  `tcp_keepalives_count=${STREAM_TIMEOUT_S}`,
+];
+
 const STREAM_LIMITS = [
   ["connect_timeout", "10"],
   ["keepalives_idle", "10"],
   ["keepalives_interval", "5"],
   ["keepalives_count", String(STREAM_TIMEOUT_S / 5)],
   ["tcp_user_timeout", String(STREAM_TIMEOUT_S * 1_000)],
-  ["options", `-c wal_sender_timeout=${STREAM_TIMEOUT_S}s`],
+  ["options", SENDER_SETTINGS.map((setting) => `-c ${setting}`).join(" ")],
 ] as const;
 
 /** A peer that has disappeared is noticed within seconds, not after hours as by the kernel's default. */

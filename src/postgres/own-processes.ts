@@ -186,6 +186,7 @@ function send(pid: number, signal: NodeJS.Signals): void {
 /** `ESRCH`: the process ended meanwhile. */
 const GONE_OR_HIDDEN: ReadonlySet<unknown> = new Set(["ENOENT", "ENOTDIR", "ESRCH", "EACCES", "EPERM"]);
 
-function isGoneOrHidden(error: unknown): boolean {
+/** Whether reading from /proc failed because the process has ended, or belongs to somebody else. */
+export function isGoneOrHidden(error: unknown): boolean {
   return error instanceof Error && "code" in error && GONE_OR_HIDDEN.has(error.code);
 }

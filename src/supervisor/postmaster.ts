@@ -29,6 +29,7 @@ import { forgetReachedData, hasReachedData } from "../postgres/parameters/dry-st
 import { saidOf } from "../postgres/parameters/try-config.ts";
 import { giveOrdinaryPriority, serverEnvironment } from "../postgres/program.ts";
 import { lostSocket } from "./lost-socket.ts";
+import { clientSocketOf } from "./process/client-socket.ts";
 import { onProcessEnd } from "./process/process-end.ts";
 import { parentOf, processState, processTitle } from "./process/process-table.ts";
 import { IMMEDIATE_DEADLINE_MS } from "./socket/protocol.ts";
@@ -77,6 +78,7 @@ const STRANGER_LOOK_MS = 250;
 /** During a fast stop: how often the senders are looked at, and how long a standby may take to confirm the last byte. */
 const SENDERS_LOOK_MS = 150;
 const SENDERS_GRACE_MS = 400;
+const SENDER_STUCK_MS = 1_000;
 /** From spawn to sockets bound; PostgreSQL needs some 20 ms. */
 const START_DEADLINE_MS = 10_000;
 const KILL_DEADLINE_MS = 10_000;
@@ -365,20 +367,27 @@ export class Postmaster {
 
   /**
    * A fast stop ends once each standby has confirmed everything. One that is frozen never does, and would hold the stop up for
-   * `wal_sender_timeout`: once the shutdown's checkpoint is written, a sender that is still there after a while is ended.
+   * `wal_sender_timeout`: once the shutdown's checkpoint is written, a sender that is still there after a while is ended. One whose
+   * socket is full holds up that checkpoint, too, and is ended once nothing leaves.
    */
   async #endsFast(ended: Promise<void>, deadlineMs: number): Promise<boolean> {
     const { clock } = this.#options;
     const untilMs = clock.nowMs() + deadlineMs;
     let writtenAtMs: number | null = null;
+    const unsent = new Map<number, { readonly bytes: number; readonly sinceMs: number }>();
+    const isStuck = (pid: number): boolean => {
+      const { unsentBytes: bytes = 0, muteMs = 0 } = clientSocketOf(pid) ?? {};
+      if (bytes === 0 || unsent.get(pid)?.bytes !== bytes) unsent.set(pid, { bytes, sinceMs: clock.nowMs() });
+      return Math.max(muteMs, clock.nowMs() - (unsent.get(pid)?.sinceMs ?? 0)) >= SENDER_STUCK_MS;
+    };
     while (clock.nowMs() < untilMs) {
       const leftMs = untilMs - clock.nowMs();
       if (await this.#endsWithin(ended, Math.min(leftMs, SENDERS_LOOK_MS))) return true;
-      if (!hasShutDown(this.#options.dataDirectory)) continue;
-      writtenAtMs ??= clock.nowMs();
-      if (clock.nowMs() - writtenAtMs < SENDERS_GRACE_MS) continue;
+      if (hasShutDown(this.#options.dataDirectory)) writtenAtMs ??= clock.nowMs();
+      const isOver = clock.nowMs() - (writtenAtMs ?? Number.POSITIVE_INFINITY) >= SENDERS_GRACE_MS;
       for (const own of this.processes())
-        if (processTitle(own.pid)?.includes(": walsender ")) signalOwn(own, "SIGTERM");
+        if (processTitle(own.pid)?.includes(": walsender ") && (isOver || isStuck(own.pid)))
+          signalOwn(own, "SIGTERM");
     }
     return false;
   }

@@ -409,9 +409,8 @@ export class Supervisor {
   #reload(): void {
     if (!this.#postmaster.reload()) throw notRunning();
     const settings = this.#configuration.effective;
-    // While it waits at a commit, PostgreSQL does not end a WAL receiver that is no longer configured.
-    if (settings?.late !== undefined && settings.upstream === null)
-      this.#postmaster.endWalReceiver(settings.memberName);
+    // PostgreSQL leaves a WAL receiver that is not configured while replay waits at a commit, or the receiver at the end of a timeline.
+    if (settings?.upstream === null) this.#postmaster.endWalReceiver(settings.memberName);
   }
 
   async #pledge(epoch: Epoch): Promise<void> {

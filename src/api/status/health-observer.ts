@@ -47,6 +47,7 @@ export class HealthObserver {
       primaryLsn: this.#primaryLsn,
       isPrimarySeen: newestLsn !== null,
       diskMs: patienceOf(state.spec).diskMs,
+      hostMs: patienceOf(state.spec).hostMs,
       ...(state.following?.headId === selfId && state.following.ending === null ? { isHead: true } : {}),
       ...(selfStatus?.reason === "cut-off" || this.#ports.isStranded?.() === true ? { isCutOff: true } : {}),
       ...(selfStatus !== null && doubtOf(snapshot, selfStatus) !== null ? { isUnknown: true } : {}),

@@ -38,6 +38,7 @@ export interface HealthView {
   readonly isPrimarySeen: boolean;
   /** As in `Patience`. Absent: an older release. */
   readonly diskMs?: number;
+  readonly hostMs?: number;
   /** There may be a new primary that is unknown here. Absent: the member would know of it. */
   readonly mayBeOver?: boolean;
   /** The sessions of this primary end, because it reaches nobody. So it may show commits that its successor does not have. Absent: not so. */

@@ -5,7 +5,12 @@ import type { Reason } from "../reasons.ts";
 import type { Lost } from "./judgement.ts";
 
 /** What says only that the primary was gone, and not that something is wrong with its host. */
-const ABSENCES: ReadonlySet<string> = new Set<Reason>(["postmaster-died", "member-gone", "member-lost"]);
+const ABSENCES: ReadonlySet<string> = new Set<Reason>([
+  "postmaster-died",
+  "lease-ended",
+  "member-gone",
+  "member-lost",
+]);
 
 /**
  * Whether a primary that crashed, was out of reach, or needs only a restart, is restarted instead of replaced. With a lease it may have commits that nobody else

@@ -20,7 +20,7 @@ import {
 } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
-import { memberById, memberName, type Reign } from "../../cluster/state.ts";
+import { leaseMsOf, memberById, memberName, type Reign } from "../../cluster/state.ts";
 import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
 import { isCuredByRestart } from "../../cluster/status/refusal.ts";
 import type { ClusterView } from "../cluster-view.ts";
@@ -57,6 +57,10 @@ export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
     case "unknown":
       return judgeMute(view, reign, status);
     default:
+      if (status.leaseEndedIn === reign.epoch && view.state.featureLevel >= 7)
+        return lost("lease-ended", view.nowMs - observation.statusAtMs, [
+          `${nameOf(view, reign.primaryId)} got no new lease for ${leaseMsOf(view.state)} ms, so its supervisor stopped PostgreSQL`,
+        ]);
       return lost("postmaster-died", view.nowMs - observation.statusAtMs, [
         `the supervisor of ${nameOf(view, reign.primaryId)} reports that its PostgreSQL is ${status.postgres.kind}`,
       ]);

@@ -107,9 +107,8 @@ export function sendersInTheWay(
     if (!isHeard(seen, nowMs)) return false;
     const theirs = seen.status.postgres;
     if (theirs.kind !== "standby") return theirs.kind === "stopped" || theirs.kind === "absent";
-    return (
-      theirs.walReceiver?.status !== "streaming" || !isSameAddress(theirs.walReceiver.upstream, ownAddress)
-    );
+    // A receiver that is only silent stays while its replay is behind, and PostgreSQL would start no other before.
+    return !isSameAddress(theirs.walReceiver?.upstream ?? "", ownAddress);
   };
   return gone.filter(({ name }) => isLeft(name)).map(({ pid }) => pid);
 }

@@ -2,9 +2,11 @@
  * What the supervisor does whatever its disks do. Requests go to the disk thread in the order in which they came, and only its answers say
  * that something was done. So nothing that is said here can count as a pledge, a position or a stamp for a lease.
  */
+
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
+import { clientSocketOf } from "../process/client-socket.ts";
 import { hostTime } from "../process/host-time.ts";
 import { parentOf } from "../process/process-table.ts";
 import { MemberLines } from "../socket/member-lines.ts";
@@ -198,7 +200,10 @@ export class Front {
         ...this.#diskStatus.map(({ place, pendingMs }) => (place === "state" ? 0 : (pendingMs ?? 0))),
       ),
       leasedEpoch: epoch !== undefined && epoch > facts.promises.pledgedEpoch ? epoch : null,
-      isSending: (pid) => postmaster !== undefined && parentOf(pid) === postmaster,
+      isSending: (pid, withinMs) =>
+        postmaster !== undefined &&
+        parentOf(pid) === postmaster &&
+        (clientSocketOf(pid)?.muteMs ?? 0) < withinMs,
     };
   }
 

@@ -17,8 +17,8 @@ export interface KnownAlone {
   readonly leasedEpoch: Epoch | null;
   /** How long the member has been silent. */
   readonly silentMs: number;
-  /** Whether a process of PostgreSQL sends WAL still, by its id. */
-  readonly isSending: (pid: number) => boolean;
+  /** Whether a process of PostgreSQL sends WAL still, to a host that has answered within this time. */
+  readonly isSending: (pid: number, withinMs: number) => boolean;
   /** What a server that is not taken over yet is now. Absent: that is not known. */
   readonly existingServes?: () => ExistingData["serves"];
   /** Absent: that is not known. */
@@ -32,6 +32,8 @@ export interface KnownAlone {
 const UNWITNESSED_MS_MAX = 60_000;
 /** While the member is silent, no failover takes a primary out of the load balancers whose disk has hung for so long. */
 const DEAD_DISK_MS_MIN = 10_000;
+/** A standby that is cut off cannot end its stream here. TCP finds one that is back this much later. */
+const BACKOFF_MS = 3_000;
 
 /**
  * What the member told last, as far as it still is so: what load balancers are answered while the member is silent.
@@ -53,7 +55,7 @@ export function viewAlone(told: HealthView, known: KnownAlone): HealthView {
 }
 
 function postgresAlone(
-  { state, diskMs = 0 }: HealthView,
+  { state, diskMs = 0, hostMs = 0 }: HealthView,
   told: PostgresStatus,
   known: KnownAlone,
 ): PostgresStatus {
@@ -73,6 +75,7 @@ function postgresAlone(
   const hasOthers = state.members.filter(({ kind }) => kind === "data").length > 1;
   if (reign?.cohort.k === 0 && !reignsUnderLease(state) && hasOthers && known.silentMs > UNWITNESSED_MS_MAX)
     return unknown("its member has been silent for long, and no standby shows that it is still primary");
-  const standbys = told.standbys.filter(({ pid }) => pid !== undefined && known.isSending(pid));
+  const withinMs = hostMs + BACKOFF_MS;
+  const standbys = told.standbys.filter(({ pid }) => pid !== undefined && known.isSending(pid, withinMs));
   return { ...told, standbys };
 }

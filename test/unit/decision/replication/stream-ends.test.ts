@@ -29,6 +29,8 @@ test("a sender that does not reply is ended only if its standby has left it", ()
   };
   const without = standby({ walReceiver: null });
   expect(ended({ postgres: standby() })).toEqual([]);
+  const silent = { upstream: standby().walReceiver?.upstream ?? "", status: "silent", silentMs: 20_000 };
+  expect(ended({ postgres: standby({ walReceiver: silent }) })).toEqual([]);
   expect(ended({ postgres: without, silentMs: 60_000 })).toEqual([]);
   expect(ended({ postgres: without })).toEqual([7]);
   expect(ended({ postgres: standby() }, ["m2"])).toEqual([7]);

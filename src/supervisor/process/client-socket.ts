@@ -1,0 +1,57 @@
+/** What the kernel knows of the TCP connection of one of PostgreSQL's processes. It takes no session and no disk. */
+import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { isGoneOrHidden } from "../../postgres/own-processes.ts";
+
+export interface ClientSocket {
+  /** Bytes that the other host has not acknowledged. */
+  readonly unsentBytes: number;
+  /** For about how long the other host has answered no packet. */
+  readonly muteMs: number;
+}
+
+const TICK_MS = 10;
+/** As `tcp_keepalives_interval` of a member's stream. */
+const PROBE_MS = 1_000;
+
+/** Null: the process is gone, or has no such connection. */
+export function clientSocketOf(pid: number): ClientSocket | null {
+  const inodes = new Set(
+    orNothing(() => readdirSync(`/proc/${pid}/fd`), []).flatMap(
+      (fd) =>
+        /^socket:\[(\d+)\]$/.exec(orNothing(() => readlinkSync(`/proc/${pid}/fd/${fd}`), ""))?.[1] ?? [],
+    ),
+  );
+  for (const table of ["tcp", "tcp6"]) {
+    const found = findSocket(
+      orNothing(() => readFileSync(`/proc/${pid}/net/${table}`, "latin1"), ""),
+      inodes,
+    );
+    if (found !== null) return found;
+  }
+  return null;
+}
+
+/** @param table as in proc_net_tcp of the kernel's documentation. */
+export function findSocket(table: string, inodes: ReadonlySet<string>): ClientSocket | null {
+  for (const line of table.split("\n")) {
+    const [, , , , queues = "", timer = "", retransmits = "", , probes, inode = "", , , rto] = line
+      .trim()
+      .split(/\s+/);
+    if (!inodes.has(inode)) continue;
+    const dueMs = Number.parseInt(timer.slice(3), 16) * TICK_MS;
+    // Each try waits twice as long as the one before, so all earlier ones together took about as long as the present one does.
+    const triedMs = Number.parseInt(retransmits, 16) > 0 ? 2 * Number(rto) * TICK_MS - dueMs : 0;
+    return { unsentBytes: Number.parseInt(queues, 16), muteMs: Math.max(triedMs, Number(probes) * PROBE_MS) };
+  }
+  return null;
+}
+
+/** A process may end, or close a file, at any moment; and not every kernel has IPv6. */
+function orNothing<T>(read: () => T, nothing: T): T {
+  try {
+    return read();
+  } catch (error) {
+    if (isGoneOrHidden(error)) return nothing;
+    throw error;
+  }
+}
