@@ -94,7 +94,9 @@ export function firstAfterGap(names: readonly string[], history: ArchivedHistory
     null,
   );
   if (last === null || first === null) return null;
-  return first.startLsn > last.startLsn + segmentBytes ? first.name : null;
+  // A lost primary may have archived beyond the point where this history left its timeline.
+  const leftAtLsn = history.ancestors.find(({ timeline }) => timeline === last.timeline)?.endLsn ?? Infinity;
+  return first.startLsn > Math.min(last.startLsn + segmentBytes, leftAtLsn) ? first.name : null;
 }
 
 /** Without that of a `.partial` file. */

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import {
+  firstAfterGap,
   readArchiveMarks,
   setArchiveMark,
   unarchivedAmong,
@@ -105,4 +106,15 @@ test("a file is fetched as PostgreSQL does it, and compared where anything was w
   expect(await isSame(segment("nothing").subarray(0, 8192))).toBe(false);
   const missing = { dataDirectory: directory, wal: name(1, 3), path: "there", restoreCommand: "cp %f %p" };
   expect(await fetchFromArchive(missing)).toBe(false);
+});
+
+test("what a lost primary archived beyond the fork closes no gap of the next timeline", () => {
+  const history = {
+    timeline: 4 as TimelineId,
+    ancestors: [{ timeline: 3 as TimelineId, endLsn: (8.5 * SEGMENT) as Lsn }],
+    segmentBytes: SEGMENT,
+    lastWal: name(3, 18),
+  };
+  expect(firstAfterGap([name(4, 8), name(4, 9)], history)).toBeNull();
+  expect(firstAfterGap([name(4, 14), name(4, 15)], history)).toBe(name(4, 14));
 });
