@@ -179,7 +179,7 @@ export async function lookBy(clock: Clock, session: LookingSession, untilMs: num
       sql.unsafe<LockedLookRow[]>(LOCKED_LOOK_QUERY, [], PREPARED),
     );
     if (row === undefined) throw error;
-    return parseProbeRow(completeLook(row, last));
+    return parseProbeRow(completeLook(row, last, session.catalogNames));
   }
 }
 

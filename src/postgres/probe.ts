@@ -97,6 +97,8 @@ export class Probe {
   #looking: LookingSession | null = null;
   /** A login that waits for a lock keeps its connection, also if we give it up. So this one waits for all, and no other is begun meanwhile. */
   #waiting: postgres.Sql | null = null;
+  /** How much WAL the last replication connection showed. */
+  #witnessedLsn: number | null = null;
   /** Only where each connection is written down. */
   #checking: (Session & { readonly sinceMs: number }) | null = null;
   /** For what takes long: a checkpoint must not stand in the way of a look. */
@@ -378,7 +380,7 @@ export class Probe {
       return checked;
     }
     const instance = this.#instance;
-    const excused = await this.#excuse(question, clock.nowMs() + WITNESS_MS);
+    const excused = await this.#excuse(question, clock.nowMs() + WITNESS_MS, checked.write === "failed");
     if (excused !== null && instance === this.#instance) this.#beginWaiting();
     return excused ?? checked;
   }
@@ -387,10 +389,18 @@ export class Probe {
    * Asks a second witness: the standing session, which also makes the test write, or without one a replication connection. Null: none shows
    * that the server works and a lock is in the way.
    */
-  async #excuse({ isPrimary }: CheckQuestion, untilMs: number): Promise<CheckResult | null> {
+  async #excuse(
+    { isPrimary }: CheckQuestion,
+    untilMs: number,
+    isOfWrite = false,
+  ): Promise<CheckResult | null> {
     const standing = this.#looking;
     if (standing?.catalogNames === undefined) {
-      const isReached = (await lookFromOutside(this.#options, untilMs)) !== null;
+      const before = this.#witnessedLsn;
+      this.#witnessedLsn = (await lookFromOutside(this.#options, untilMs))?.lsn ?? null;
+      // Only other writes excuse a write.
+      const isReached =
+        this.#witnessedLsn !== null && (!isOfWrite || this.#witnessedLsn > (before ?? Infinity));
       return isReached ? { ...UNKNOWN, lockWait: UNSEEN_LOCK } : null;
     }
     try {

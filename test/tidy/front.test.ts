@@ -25,6 +25,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "src/supervisor/process/libc.ts": ['"bun:ffi"', "closeSync", "readdirSync", "readlinkSync"],
   "src/supervisor/process/host-time.ts": ["readFileSync"],
   "src/supervisor/process/process-table.ts": ["readdirSync"],
+  "src/supervisor/process/client-socket.ts": ["readFileSync", "readdirSync", "readlinkSync"],
   "src/supervisor/status/connection-limit.ts": ["closeSync", "openSync", "readFileSync", "readdirSync"],
   // `/proc`, too, but for `statSync`, which follows a process into its directory: see `WITHOUT_DISK`.
   "src/postgres/own-processes.ts": ["readFileSync", "readdirSync", "readlinkSync", "statSync"],

@@ -2,7 +2,9 @@
  * What the standing session can still ask while catalogs are locked. A view or a catalog in a query is locked at each execution. A prepared
  * query of built-in functions takes no lock, as long as the session's caches have what it needs: so it is run now and then without a need.
  */
+
 import postgres from "postgres";
+import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import type { LockWait } from "../../cluster/status/obstacles.ts";
 import { OWN_NAME } from "../own-session.ts";
 import type { ProbeRow, StandbyRow } from "../probe-query.ts";
@@ -11,9 +13,15 @@ import type { ProbeRow, StandbyRow } from "../probe-query.ts";
 export const WITNESS_SETTINGS =
   "SET lock_timeout = '100ms'; SET plan_cache_mode = force_generic_plan; SET synchronous_commit = local";
 
-/** Of catalogs and their indexes. The ids are fixed for a major. */
+/** Of catalogs and their indexes, whose ids are fixed for a major, and of the members' role. */
 export const CATALOG_NAMES_QUERY = `
-  SELECT json_object_agg(oid, relname) AS names FROM pg_class WHERE relnamespace = 'pg_catalog'::regnamespace`;
+  SELECT json_object_agg(oid, name) AS names FROM (
+    SELECT oid, relname FROM pg_class WHERE relnamespace = 'pg_catalog'::regnamespace
+    UNION ALL SELECT oid, rolname FROM pg_roles WHERE rolname = '${REPLICATION_ROLE}'
+  ) AS named (oid, name)`;
+
+/** A login also locks its database, as an object of this catalog. */
+const PG_DATABASE = 1262;
 
 /**
  * `$1`: also the test write. A process that is still logging in has no database among the activities. Whoever queues for an exclusive lock
@@ -21,10 +29,12 @@ export const CATALOG_NAMES_QUERY = `
  */
 export const LOCK_QUERY = `
   WITH locks AS MATERIALIZED (
-    SELECT pid, database, relation, granted, mode = 'AccessExclusiveLock' AS is_exclusive
-    FROM pg_lock_status() WHERE locktype = 'relation' AND relation < 16384::oid
+    SELECT pid, database, coalesce(relation, classid) AS relation, coalesce(objid, 0::oid) AS objid, granted,
+      mode = 'AccessExclusiveLock' OR locktype = 'object' AND mode = 'ShareLock' AS is_exclusive
+    FROM pg_lock_status()
+    WHERE locktype = 'relation' AND relation < 16384::oid OR locktype = 'object' AND classid = ${PG_DATABASE}::oid
   ), awaited AS MATERIALIZED (
-    SELECT database, relation FROM locks
+    SELECT database, relation, objid FROM locks
     WHERE NOT granted AND NOT EXISTS (
       SELECT FROM pg_stat_get_activity(locks.pid) WHERE datid IS NOT NULL AND application_name <> '${OWN_NAME}'
     )
@@ -32,7 +42,7 @@ export const LOCK_QUERY = `
   )
   SELECT
     (SELECT relation::text FROM awaited) AS relation,
-    (SELECT pid FROM locks JOIN awaited USING (database, relation) WHERE granted ORDER BY is_exclusive DESC LIMIT 1) AS holder,
+    (SELECT pid FROM locks JOIN awaited USING (database, relation, objid) WHERE granted ORDER BY is_exclusive DESC LIMIT 1) AS holder,
     CASE WHEN $1::boolean AND NOT pg_is_in_recovery() THEN pg_logical_emit_message(true, '${OWN_NAME}', '')::text END AS written`;
 
 export interface LockRow {
@@ -58,7 +68,7 @@ export const LOCKED_LOOK_QUERY = `
     current_setting('synchronous_standby_names') AS synchronous_standby_names,
     (SELECT json_agg(json_build_object(
         'name', application_name, 'state', sender.state, 'flushed', flush_lsn::text, 'replayed', replay_lsn::text,
-        'sync', sync_state, 'pid', pid, 'client', client_addr::text, 'replied', reply_time::text,
+        'sync', sync_state, 'pid', pid, 'roleId', usesysid::text, 'client', client_addr::text, 'replied', reply_time::text,
         'slotted', EXISTS (SELECT FROM pg_get_replication_slots() WHERE active_pid = pid AND slot_type = 'physical'))
         ORDER BY application_name, pid)
       FROM pg_stat_get_wal_senders() AS sender JOIN pg_stat_get_activity(NULL) AS activity USING (pid)
@@ -70,12 +80,23 @@ export const LOCKED_LOOK_QUERY = `
 export type LockedLookRow = Pick<
   ProbeRow,
   "checkpoint_timeline" | "written_lsn" | "synchronous_standby_names" | "waiting_commits"
-> & { readonly standbys: readonly Omit<StandbyRow, "role">[] | null };
+> & { readonly standbys: readonly (Omit<StandbyRow, "role"> & { readonly roleId: string })[] | null };
 
-/** What only catalogs tell is as at the last whole look. */
-export function completeLook(row: LockedLookRow, last: ProbeRow): ProbeRow {
-  const roleOf = (pid: number) => last.standbys?.find((each) => each.pid === pid)?.role ?? null;
-  const standbys = row.standbys?.map((each) => ({ ...each, role: roleOf(each.pid) })) ?? null;
+/**
+ * What only catalogs tell is as at the last whole look. A standby that has connected since must not be taken for a rival of its own name: no
+ * commit would be acknowledged, not even the one that ends the lock.
+ */
+export function completeLook(
+  row: LockedLookRow,
+  last: ProbeRow,
+  names: Readonly<Record<string, string>> = {},
+): ProbeRow {
+  const isRoleKnown = Object.values(names).includes(REPLICATION_ROLE);
+  const standbys =
+    row.standbys?.map(({ roleId, ...each }) => {
+      const before = last.standbys?.find(({ pid }) => pid === each.pid)?.role;
+      return { ...each, role: before ?? (isRoleKnown ? (names[roleId] ?? null) : REPLICATION_ROLE) };
+    }) ?? null;
   return { ...last, ...row, standbys };
 }
 
