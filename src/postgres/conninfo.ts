@@ -60,6 +60,7 @@ export const STREAM_TIMEOUT_S = 120;
 /** A standby replies each second, so probes are sent only to a silent one. The supervisor counts them (`supervisor/process/client-socket.ts`). */
 const SENDER_SETTINGS = [
   `wal_sender_timeout=${STREAM_TIMEOUT_S}s`,
+  `tcp_user_timeout=${STREAM_TIMEOUT_S * 1_000}`,
   "tcp_keepalives_idle=2",
   "tcp_keepalives_interval=1",
   `tcp_keepalives_count=${STREAM_TIMEOUT_S}`,

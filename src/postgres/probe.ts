@@ -374,6 +374,7 @@ export class Probe {
     }
     const checked = await this.#checkAnew(question, untilMs);
     if (checked.connection !== "failed" && checked.write !== "failed") {
+      this.#witnessedLsn = null;
       // If that fails, the next look tells why.
       if (question.withParameters && this.#looking !== null)
         await warm(this.#options.clock, this.#looking, untilMs).catch(ignoreClosed);

@@ -79,6 +79,8 @@ const STRANGER_LOOK_MS = 250;
 const SENDERS_LOOK_MS = 150;
 const SENDERS_GRACE_MS = 400;
 const SENDER_STUCK_MS = 1_000;
+/** Linux gives a connection no smaller buffer. */
+const FULL_SOCKET_BYTES_MIN = 16 * 1024;
 /** From spawn to sockets bound; PostgreSQL needs some 20 ms. */
 const START_DEADLINE_MS = 10_000;
 const KILL_DEADLINE_MS = 10_000;
@@ -377,8 +379,9 @@ export class Postmaster {
     const unsent = new Map<number, { readonly bytes: number; readonly sinceMs: number }>();
     const isStuck = (pid: number): boolean => {
       const { unsentBytes: bytes = 0, muteMs = 0 } = clientSocketOf(pid) ?? {};
-      if (bytes === 0 || unsent.get(pid)?.bytes !== bytes) unsent.set(pid, { bytes, sinceMs: clock.nowMs() });
-      return Math.max(muteMs, clock.nowMs() - (unsent.get(pid)?.sinceMs ?? 0)) >= SENDER_STUCK_MS;
+      if (unsent.get(pid)?.bytes !== bytes) unsent.set(pid, { bytes, sinceMs: clock.nowMs() });
+      const stillMs = Math.max(muteMs, clock.nowMs() - (unsent.get(pid)?.sinceMs ?? 0));
+      return bytes >= FULL_SOCKET_BYTES_MIN && stillMs >= SENDER_STUCK_MS;
     };
     while (clock.nowMs() < untilMs) {
       const leftMs = untilMs - clock.nowMs();
