@@ -3,7 +3,12 @@ import type { MemberId } from "../../base/ids.ts";
 import { shouldRun } from "../../cluster/member.ts";
 import type { MemberStatus, Observation } from "../../cluster/observation.ts";
 import { type ClusterState, isNamedByReign, standbyNameOf } from "../../cluster/state.ts";
-import { type Crowd, lacksConnection, type Occupant, SENDERS_OF_CLONE } from "../../cluster/status/crowding.ts";
+import {
+  type Crowd,
+  lacksConnection,
+  type Occupant,
+  SENDERS_OF_CLONE,
+} from "../../cluster/status/crowding.ts";
 
 /** A member that waits to get into the primary. */
 export interface Claim {
@@ -40,7 +45,8 @@ export function claimsOn(
 
 function claimOf(state: ClusterState, status: MemberStatus): Omit<Claim, "member"> | null {
   const { memberId, reason, detail, obstacles, postgres } = status;
-  if (detail?.includes("pg_rewind") === true && lacksConnection(detail)) return { of: "connection", count: 1, name: "guacamole_rewind" };
+  if (detail?.includes("pg_rewind") === true && lacksConnection(detail))
+    return { of: "connection", count: 1, name: "guacamole_rewind" };
   if (NO_SENDER.test(detail ?? "")) return { of: "sender", count: SENDERS_OF_CLONE, name: "guacamole_clone" };
   if (obstacles?.upstream !== undefined)
     return NO_SENDER.test(obstacles.upstream.why) ? { of: "sender", count: 1, name: null } : null;
