@@ -38,6 +38,7 @@ const WITHOUT_DISK: ReadonlySet<string> = new Set([
   "childrenOf",
   "processStat",
   "readProcess",
+  "isGoneOrHidden",
   "signalProcess",
   "startTicksIn",
 ]);
