@@ -62,6 +62,8 @@ const MEMBER: Budget = {
 const PRIMARY: Budget = {
   ...MEMBER,
   "break-glass-loop: SQL look": 6,
+  "crowd-watch: turns": 12,
+  "crowd-watch: SQL crowd": 12,
   "obstacle-watch: SQL idAges": 1,
   "subscription-watch: turns": 2,
   "subscription-watch: SQL sampleSubscriptions": 1,
@@ -179,6 +181,13 @@ function postgresOf(name: string, clock: CountingClock): OwnPostgres {
       look: name === "m1" ? asPrimary : STANDBY_SEEN,
       check: { connection: "works", write: "works", detail: null, limits: {} },
       archiver: null,
+      crowd: {
+        senders: { allowed: 10, used: 2 },
+        connections: { allowed: 97, used: 2 },
+        ownNames: [],
+        foreignSenders: [],
+        idleSession: null,
+      },
       databases: ["postgres"],
       tryDatabase: [],
       slots: { slots: [], retention: [], redoLsn: lsn(60) },
