@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
+import { runProgram } from "../outside/program.ts";
 import { type ReplicationConnection, renderConninfo } from "./conninfo.ts";
-import { runProgram } from "./program.ts";
 import { PSQL_SESSION } from "./session-settings.ts";
 
 /** The lines that a server answers to these statements. The error is for people: not every installation has `psql`. */

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import { LSN_ZERO, type Lsn, type Position, parseLsn } from "../base/lsn.ts";
 import { err, ok, type Result } from "../base/result.ts";
+import { runProgram } from "../outside/program.ts";
 import type { StandbyLimits } from "./parameters/standby-limits.ts";
-import { runProgram } from "./program.ts";
 import type { WalForm } from "./wal/wal-segments.ts";
 
 /** The control file of a stopped server's data directory, read by `pg_controldata`. */

@@ -5,9 +5,9 @@ import { parseJson } from "../base/nesting.ts";
 import type { Marker } from "../cluster/failover/noted-data.ts";
 import { removeDurably } from "../disk/durable-file.ts";
 import { isMountPoint } from "../disk/mount-point.ts";
+import { type DirectoryId, directoryId } from "../outside/own-processes.ts";
 import { MARKER } from "./data-conventions.ts";
 import { writeDataFile } from "./data-files.ts";
-import { type DirectoryId, directoryId } from "./own-processes.ts";
 
 /**
  * What a data directory contains, by its files only: nothing, guacamole's data (with its marker), or foreign data, which is never

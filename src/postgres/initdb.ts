@@ -4,8 +4,8 @@ import type { ClusterId } from "../base/ids.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { InitdbOptions } from "../cluster/state.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
+import { type ProgramFailure, runProgram } from "../outside/program.ts";
 import { ensureStandbySignal, markDataDirectory } from "./data-directory.ts";
-import { type ProgramFailure, runProgram } from "./program.ts";
 
 export interface InitdbRun {
   readonly binDirectory: string;

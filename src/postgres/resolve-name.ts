@@ -1,4 +1,4 @@
-import { runProgram } from "./program.ts";
+import { runProgram } from "../outside/program.ts";
 
 const RESOLVE_MS_MAX = 3_000;
 

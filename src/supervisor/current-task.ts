@@ -4,7 +4,7 @@ import type { Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import type { Result } from "../base/result.ts";
 import type { WorkProgress } from "../cluster/observation.ts";
-import type { ProgramFailure } from "../postgres/program.ts";
+import type { ProgramFailure } from "../outside/program.ts";
 import type { CopyProgress } from "../postgres/replication/clone.ts";
 import { endLeftProgram, noteProgram } from "./process/left-program.ts";
 import { RequestRefused } from "./socket/refused.ts";

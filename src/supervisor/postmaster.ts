@@ -5,14 +5,6 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
-import { logWithoutKeys } from "../postgres/backup/log-without-keys.ts";
-import { hasShutDown } from "../postgres/control-data.ts";
-import {
-  closeToOthers,
-  ensureStandbySignal,
-  ownDirectory,
-  removeStandbySignal,
-} from "../postgres/data-directory.ts";
 import {
   allPostgresIn,
   childOf,
@@ -24,10 +16,18 @@ import {
   type StartedProcess,
   signalOwn,
   workingDirectoryOf,
-} from "../postgres/own-processes.ts";
+} from "../outside/own-processes.ts";
+import { giveOrdinaryPriority, serverEnvironment } from "../outside/program.ts";
+import { logWithoutKeys } from "../postgres/backup/log-without-keys.ts";
+import { hasShutDown } from "../postgres/control-data.ts";
+import {
+  closeToOthers,
+  ensureStandbySignal,
+  ownDirectory,
+  removeStandbySignal,
+} from "../postgres/data-directory.ts";
 import { forgetReachedData, hasReachedData } from "../postgres/parameters/dry-start.ts";
 import { saidOf } from "../postgres/parameters/try-config.ts";
-import { giveOrdinaryPriority, serverEnvironment } from "../postgres/program.ts";
 import { lostSocket } from "./lost-socket.ts";
 import { clientSocketOf } from "./process/client-socket.ts";
 import { onProcessEnd } from "./process/process-end.ts";

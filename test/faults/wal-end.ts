@@ -3,7 +3,7 @@
 import { closeSync, existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { formatLsn, type Lsn, type Position, parseLsn } from "../../src/base/lsn.ts";
-import { runProgram } from "../../src/postgres/program.ts";
+import { runProgram } from "../../src/outside/program.ts";
 import {
   hasPageAt,
   openIfThere,

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { chmodSync, lstatSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
-import { allPostgresIn, directoryId } from "../../src/postgres/own-processes.ts";
+import { allPostgresIn, directoryId } from "../../src/outside/own-processes.ts";
 import { LogRotation } from "../../src/supervisor/process/log-rotation.ts";
 import { processTitle } from "../../src/supervisor/process/process-table.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";

@@ -2,10 +2,10 @@
 import { beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { changedDeclaration, insideQuestions } from "../../src/cluster/roles/declared.ts";
+import { runProgram } from "../../src/outside/program.ts";
 import { readUnloggedTables } from "../../src/postgres/failover/unlogged-tables.ts";
 import { readCodeAuthors } from "../../src/postgres/major/code-authors.ts";
 import { analyzePartitioned, superuserAt, surveyServer } from "../../src/postgres/major/survey-server.ts";
-import { runProgram } from "../../src/postgres/program.ts";
 import { readExistingServer } from "../../src/postgres/takeover/existing-server.ts";
 import { describePrimary } from "../support/postgres/one-primary.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../src/postgres/own-processes.ts";
+import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../src/outside/own-processes.ts";
 import { processState } from "../../src/supervisor/process/process-table.ts";
 import { MountNamespace } from "../support/hosts/mount-namespace.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";

@@ -28,7 +28,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   "src/supervisor/process/client-socket.ts": ["readFileSync", "readdirSync", "readlinkSync"],
   "src/supervisor/status/connection-limit.ts": ["closeSync", "openSync", "readFileSync", "readdirSync"],
   // `/proc`, too, but for `statSync`, which follows a process into its directory: see `WITHOUT_DISK`.
-  "src/postgres/own-processes.ts": ["readFileSync", "readdirSync", "readlinkSync", "statSync"],
+  "src/outside/own-processes.ts": ["readFileSync", "readdirSync", "readlinkSync", "statSync"],
   // guacamole's own program.
   "src/supervisor/process/next-release.ts": ["Bun.spawn", "statSync"],
 };
@@ -89,7 +89,7 @@ test.each([
   ],
   [
     "a look into a process's directory",
-    'import { signalOwn } from "../postgres/own-processes.ts"; signalOwn();',
+    'import { signalOwn } from "../outside/own-processes.ts"; signalOwn();',
   ],
   ["a write to the log's file", 'console.log("x");'],
 ])("the check finds %s", (_what, text) => {

@@ -20,6 +20,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: "cluster", mayImport: ["base"], owns: [] },
   { folder: "decision", mayImport: ["cluster", "base"], owns: [] },
   { folder: "disk", mayImport: [], owns: [] },
+  { folder: "outside", mayImport: ["base"], owns: [] },
   { folder: "raft", mayImport: ["base"], owns: [] },
   {
     folder: "store",
@@ -34,16 +35,16 @@ export const LAYERS: readonly Layer[] = [
   },
   // The running member of a Raft group: its worker thread, and the client of that on the main thread.
   { folder: "consensus", mayImport: ["peer", "store", "raft", "disk", "cluster", "base"], owns: [] },
-  { folder: "postgres", mayImport: ["disk", "cluster", "base"], owns: ["postgres"] },
+  { folder: "postgres", mayImport: ["outside", "disk", "cluster", "base"], owns: ["postgres"] },
   {
     folder: "supervisor",
-    mayImport: ["postgres", "disk", "cluster", "base"],
+    mayImport: ["postgres", "outside", "disk", "cluster", "base"],
     except: ["postgres/probe.ts", "postgres/roles/catalog.ts"],
     owns: [],
   },
   {
     folder: "agent",
-    mayImport: ["decision", "raft", "postgres", "supervisor", "cluster", "base"],
+    mayImport: ["decision", "raft", "postgres", "supervisor", "outside", "cluster", "base"],
     owns: [],
   },
   {
@@ -66,6 +67,7 @@ export const LAYERS: readonly Layer[] = [
       "api/status/cluster-documents.ts",
       "api/http/operation-document.ts",
       "postgres",
+      "outside",
       "cluster",
       "base",
     ],
@@ -90,6 +92,7 @@ export const LAYERS: readonly Layer[] = [
       "store",
       "raft",
       "decision",
+      "outside",
       "disk",
       "cluster",
       "base",

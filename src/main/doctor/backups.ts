@@ -1,8 +1,8 @@
 import { messageOf } from "../../base/message-of.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
 import type { BackupTool, PgBackRest } from "../../cluster/backup/backup-tool.ts";
+import { serverEnvironment } from "../../outside/program.ts";
 import { backupsInInfo, infoCommand } from "../../postgres/backup/pgbackrest.ts";
-import { serverEnvironment } from "../../postgres/program.ts";
 import { asSystemUser } from "../../supervisor/process/spawn.ts";
 import type { PostgresConfig } from "../config/config.ts";
 import { STORAGE_MS_MAX, whyNotWritable } from "./postgres.ts";

@@ -1,7 +1,7 @@
 import { lookup } from "node:dns/promises";
 import { BESIDE_PATRONI } from "../../api/server/listen-api.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
-import { allPostgresIn, directoryId } from "../../postgres/own-processes.ts";
+import { allPostgresIn, directoryId } from "../../outside/own-processes.ts";
 import { apiSocketPath, type MemberConfig } from "../config/config.ts";
 import { formatHostPort, type HostPort, parseHostPort } from "../config/host-port.ts";
 import { systemClock } from "../process/system-clock.ts";

@@ -19,7 +19,7 @@ import type { HookName, HookResult, HooksStatus, NamedHook } from "../../cluster
 import type { PrimaryChange } from "../../decision/failover/primary-changes.ts";
 import type { ServedRole } from "../../decision/served-role.ts";
 import { writeWhole } from "../../disk/durable-file.ts";
-import { runProgram } from "../../postgres/program.ts";
+import { runProgram } from "../../outside/program.ts";
 import { asSystemUser } from "../../supervisor/process/spawn.ts";
 import type { HooksConfig } from "../config/config.ts";
 

@@ -8,8 +8,8 @@ import type { MemberPlace, SurvivingWal } from "../../cli/members/recover-ports.
 import { epochOfTimeline } from "../../cluster/failover/timelines.ts";
 import type { FencingState } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { allPostgresIn, directoryId } from "../../outside/own-processes.ts";
 import { identifierOf, isStandby, majorOfData } from "../../postgres/data-directory.ts";
-import { allPostgresIn, directoryId } from "../../postgres/own-processes.ts";
 import { readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { endOfWal } from "../../postgres/wal/wal-end.ts";
 import { INITIAL_FENCING_STATE, parseFencingState } from "../../supervisor/failover/fencing-state.ts";

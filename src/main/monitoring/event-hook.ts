@@ -1,5 +1,5 @@
 /** Runs the hook `on-event` for a notification. */
-import { runProgram } from "../../postgres/program.ts";
+import { runProgram } from "../../outside/program.ts";
 import { asSystemUser } from "../../supervisor/process/spawn.ts";
 import type { EventHookConfig } from "./notify-config.ts";
 import { type Receiver, receiverId } from "./receiver.ts";

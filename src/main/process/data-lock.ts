@@ -6,7 +6,7 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { type StartedProcess, signalProcess } from "../../postgres/own-processes.ts";
+import { type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
 import { tryLock } from "../../supervisor/process/libc.ts";
 import { isSameProcess, processStartTicks } from "../../supervisor/process/process-table.ts";
 

@@ -11,7 +11,12 @@ import type { RehearsalCheck } from "../../cluster/backup/backups-spec.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { SUPERUSER } from "../../cluster/roles/check-role.ts";
 import { readTail } from "../../disk/read-part.ts";
-import { type ProgramFailure, type ProgramOutput, type ProgramRun, runProgram } from "../program.ts";
+import {
+  type ProgramFailure,
+  type ProgramOutput,
+  type ProgramRun,
+  runProgram,
+} from "../../outside/program.ts";
 import { newReaderName, readerAdmission, readerCreation } from "./copy-reader.ts";
 import { FaultFound, hostTroubleIn, isDamage } from "./fault-found.ts";
 import { isReady, type SealedServer, startSealed } from "./recover-backup.ts";

@@ -1,4 +1,4 @@
-import { runProgram, serverEnvironment } from "../program.ts";
+import { runProgram, serverEnvironment } from "../../outside/program.ts";
 
 export interface ArchiveFetch {
   readonly dataDirectory: string;

@@ -6,10 +6,10 @@ import { chmodSync, closeSync, existsSync, openSync, readFileSync, rmSync, write
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { RestoreTarget } from "../../cluster/backup/restore.ts";
+import { inBackground, serverEnvironment } from "../../outside/program.ts";
 import { readControlData } from "../control-data.ts";
 import { cleanAutoConf } from "../parameters/auto-conf.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
-import { inBackground, serverEnvironment } from "../program.ts";
 import { pauseInCopy } from "../replication/pause-subscriptions.ts";
 import { LOG_LINE_PREFIX, resultIn, wrongSizeIn } from "./recovery-log.ts";
 import { withPath } from "./shell-path.ts";

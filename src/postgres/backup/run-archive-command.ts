@@ -1,5 +1,5 @@
 import { appendFileSync } from "node:fs";
-import { runProgram, serverEnvironment } from "../program.ts";
+import { runProgram, serverEnvironment } from "../../outside/program.ts";
 
 export interface ArchiveRun {
   readonly dataDirectory: string;

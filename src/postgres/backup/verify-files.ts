@@ -1,6 +1,6 @@
 /** Compares the files of a copy with the manifest of `pg_basebackup`, before recovery changes them. */
 import { join } from "node:path";
-import { type ProgramRun, runProgram } from "../program.ts";
+import { type ProgramRun, runProgram } from "../../outside/program.ts";
 
 export interface Verification
   extends Pick<ProgramRun, "signal" | "isBackground" | "onStarted" | "onErrorLine"> {

@@ -7,7 +7,7 @@ import { positionInName } from "../../base/wal-names.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { WalCut } from "../../cluster/backup/expiry.ts";
 import { readHead } from "../../disk/read-part.ts";
-import { runProgram } from "../program.ts";
+import { runProgram } from "../../outside/program.ts";
 
 /** The program that unpacks each ending. */
 const UNPACKERS: Readonly<Record<string, string>> = {

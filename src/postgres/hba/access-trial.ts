@@ -10,8 +10,8 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "nod
 import { join } from "node:path";
 import type { AccessFault, AccessTrial } from "../../cluster/hba/access-trial.ts";
 import type { OwnTls } from "../../cluster/identity/own-tls.ts";
+import { runProgram } from "../../outside/program.ts";
 import { layOutWithoutWal } from "../parameters/dry-start.ts";
-import { runProgram } from "../program.ts";
 
 export interface AccessTrialOptions {
   readonly binDirectory: string;

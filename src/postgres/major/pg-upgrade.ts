@@ -4,9 +4,14 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } 
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import type { Result } from "../../base/result.ts";
+import {
+  type ProgramFailure,
+  type ProgramOutput,
+  runProgram,
+  serverEnvironment,
+} from "../../outside/program.ts";
 import type { ControlData } from "../control-data.ts";
 import { saidOf } from "../parameters/try-config.ts";
-import { type ProgramFailure, type ProgramOutput, runProgram, serverEnvironment } from "../program.ts";
 import { programSession } from "../session-settings.ts";
 import type { Installation } from "../versions.ts";
 import { lendEntries } from "./own-entries.ts";

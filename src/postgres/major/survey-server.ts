@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
 import type { UpgradeFacts } from "../../cluster/major/major-upgrade.ts";
 import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
-import { runProgram } from "../program.ts";
+import { runProgram } from "../../outside/program.ts";
 import { programSession } from "../session-settings.ts";
 
 export interface LocalServer {

@@ -7,7 +7,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { decodesOnDemand } from "../../cluster/replication/logical-slots.ts";
-import { runProgram } from "../program.ts";
+import { runProgram } from "../../outside/program.ts";
 
 /** The least value of a parameter. */
 export interface Requirement {

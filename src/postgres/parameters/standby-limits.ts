@@ -13,7 +13,7 @@ import {
   type StandbyLimit,
   WAL_SENDERS_MIN,
 } from "../../cluster/parameters/parameter-rules.ts";
-import { runProgram } from "../program.ts";
+import { runProgram } from "../../outside/program.ts";
 import { withoutGuard } from "../takeover/start-guard.ts";
 
 /** The minimum values, by the control file. */

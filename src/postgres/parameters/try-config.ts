@@ -16,7 +16,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
-import { type ProgramFailure, runProgram } from "../program.ts";
+import { type ProgramFailure, runProgram } from "../../outside/program.ts";
 import { hasReachedData, layOutWithoutWal } from "./dry-start.ts";
 import { type ConfigPlaces, renderCommandLine, renderPostgresqlConf } from "./render-config.ts";
 import { requiredCapacity } from "./required-capacity.ts";

@@ -3,10 +3,10 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { runProgram } from "../../outside/program.ts";
 import { askByPsql } from "../ask-by-psql.ts";
 import type { Locations } from "../backup/backup-tablespaces.ts";
 import { type ReplicationConnection, renderConninfo } from "../conninfo.ts";
-import { runProgram } from "../program.ts";
 
 export interface PrimaryFacts {
   readonly major: number;

@@ -2,9 +2,9 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { type ProgramFailure, runProgram } from "../../outside/program.ts";
 import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
 import { ensureStandbySignal, markDataDirectory } from "../data-directory.ts";
-import { type ProgramFailure, runProgram } from "../program.ts";
 import { mappingOption } from "../tablespaces.ts";
 
 export interface CloneRun {

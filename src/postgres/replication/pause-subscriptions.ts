@@ -3,8 +3,8 @@
  * primary knows why. `pg_subscription` is shared by all databases: unlike ALTER SUBSCRIPTION, one UPDATE reaches them all.
  */
 import { err, ok, type Result } from "../../base/result.ts";
+import { serverEnvironment } from "../../outside/program.ts";
 import { saidOf } from "../parameters/try-config.ts";
-import { serverEnvironment } from "../program.ts";
 
 /** The name of a subscription's mark, as SQL. */
 export const MARK = "'guacamole_paused_' || pg_subscription.oid";

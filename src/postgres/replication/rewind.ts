@@ -6,8 +6,8 @@ import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
 import { lacksConnection } from "../../cluster/status/crowding.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
+import { type ProgramFailure, type ProgramOutput, runProgram } from "../../outside/program.ts";
 import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
-import { type ProgramFailure, type ProgramOutput, runProgram } from "../program.ts";
 import { segmentsFrom } from "../wal/wal-segments.ts";
 import { type CopyProgress, parseCopyProgress } from "./clone.ts";
 

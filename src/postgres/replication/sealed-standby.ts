@@ -7,12 +7,12 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
+import { childOf, type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
+import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import { sealedSettings } from "../backup/recover-backup.ts";
 import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
 import { ensureStandbySignal } from "../data-directory.ts";
-import { childOf, type StartedProcess, signalProcess } from "../own-processes.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
-import { runProgram, serverEnvironment } from "../program.ts";
 
 export interface SealedStandbyOptions {
   readonly binDirectory: string;

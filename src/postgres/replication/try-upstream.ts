@@ -1,6 +1,6 @@
 import { join } from "node:path";
+import { runProgram } from "../../outside/program.ts";
 import { type ReplicationConnection, renderConninfo } from "../conninfo.ts";
-import { runProgram } from "../program.ts";
 
 /** libpq's own limit does not cover the time that it takes to resolve a name. */
 export const TRY_UPSTREAM_MS_MAX = 5_000;

@@ -2,8 +2,8 @@
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import { runProgram } from "../../outside/program.ts";
 import { type ReplicationConnection, renderConninfo } from "../conninfo.ts";
-import { runProgram } from "../program.ts";
 import { PSQL_SESSION } from "../session-settings.ts";
 
 export interface Guest {

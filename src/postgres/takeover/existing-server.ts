@@ -5,7 +5,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
 import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
-import { runProgram } from "../program.ts";
+import { runProgram } from "../../outside/program.ts";
 import { PARAMETERS_QUERY, type ParameterRow, settingsInForce } from "./settings-in-force.ts";
 
 /** Where it takes connections on this host. */

@@ -2,8 +2,8 @@
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { err, type Result } from "../../base/result.ts";
+import { runProgram } from "../../outside/program.ts";
 import { type Trial, tryConfiguration } from "../parameters/try-config.ts";
-import { runProgram } from "../program.ts";
 
 /** A trial needs a control file. Where there is no data, one is made beside the trial and removed. The error is what PostgreSQL said. */
 export async function tryBeforeTakeover(trial: Trial): Promise<Result<null, string>> {

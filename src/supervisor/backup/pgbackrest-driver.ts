@@ -4,6 +4,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { type Backup, setsOf } from "../../cluster/backup/backup.ts";
 import type { BackupType, PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import { stateFileName } from "../../cluster/backup/state-keys.ts";
+import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import {
   ANNOTATION,
   backupsInInfo,
@@ -18,7 +19,6 @@ import {
   shellCommand,
   TYPE_OPTION,
 } from "../../postgres/backup/pgbackrest.ts";
-import { runProgram, serverEnvironment } from "../../postgres/program.ts";
 import { linksOf } from "../../postgres/tablespaces.ts";
 import { noteProgram } from "../process/left-program.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";

@@ -7,7 +7,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { within } from "../../base/within.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
-import { rehearsalDirectoryName } from "../../postgres/own-processes.ts";
+import { rehearsalDirectoryName } from "../../outside/own-processes.ts";
 import { readJson } from "../json-file.ts";
 import { endLeftProgram } from "../process/left-program.ts";
 import { RequestRefused } from "../socket/refused.ts";

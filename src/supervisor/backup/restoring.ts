@@ -21,11 +21,11 @@ import type {
   RestoreRequest,
 } from "../../cluster/backup/restore.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
+import { allPostgresIn, directoryId, signalOwn } from "../../outside/own-processes.ts";
 import { completeHistories, holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
 import { readControlData } from "../../postgres/control-data.ts";
 import { ensureStandbySignal, isToRecover, markDataDirectory } from "../../postgres/data-directory.ts";
 import { readDataTrace } from "../../postgres/failover/data-trace.ts";
-import { allPostgresIn, directoryId, signalOwn } from "../../postgres/own-processes.ts";
 import { hasInAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { newestHistory } from "../../postgres/wal/timeline-history.ts";
 import type { FencingStore } from "../failover/fencing-state.ts";

@@ -16,8 +16,8 @@ import {
   sentenceOf,
 } from "../../cluster/takeover/former-starts.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
+import { directoryId, postgresIn } from "../../outside/own-processes.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
-import { directoryId, postgresIn } from "../../postgres/own-processes.ts";
 import { guardLineOf, isGuarded, writeGuard } from "../../postgres/takeover/start-guard.ts";
 import { readJson } from "../json-file.ts";
 import { readPidFile } from "../postmaster.ts";

@@ -3,8 +3,8 @@ import { accessSync, constants, existsSync, readFileSync, realpathSync, statSync
 import { basename, dirname, join, resolve } from "node:path";
 import { type FormerConfiguration, type StartConf, startNote } from "../../cluster/takeover/former-starts.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
+import { directoryId, postgresIn, readProcess } from "../../outside/own-processes.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
-import { directoryId, postgresIn, readProcess } from "../../postgres/own-processes.ts";
 import { guardLineOf } from "../../postgres/takeover/start-guard.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { ifSeen, isSamePlace, pathsIn, readSettings, textIn } from "./others-files.ts";

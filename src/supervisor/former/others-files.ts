@@ -1,7 +1,7 @@
 /** Reads files of other programs, which may be missing or another user's. */
 import { readdirSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { directoryId } from "../../postgres/own-processes.ts";
+import { directoryId } from "../../outside/own-processes.ts";
 
 const FILE_BYTES_MAX = 1024 * 1024;
 /** As in PostgreSQL. */

@@ -4,7 +4,7 @@
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
-import { childrenOf, type StartedProcess, signalProcess } from "../../postgres/own-processes.ts";
+import { childrenOf, type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
 import { type Lease, stopsAtMs, stopTimes } from "../failover/lease.ts";
 import type { HostTime } from "../process/host-time.ts";
 import { onProcessEnd } from "../process/process-end.ts";

@@ -1,7 +1,7 @@
 /** What the supervisor's two threads say to each other, as JSON. Each hears the other in order. */
 import type { LogFields } from "../../base/log.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
-import type { StartedProcess } from "../../postgres/own-processes.ts";
+import type { StartedProcess } from "../../outside/own-processes.ts";
 import type { Lease } from "../failover/lease.ts";
 import type { WatchdogMode } from "../failover/watchdog.ts";
 import type { SupervisorEvent, SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";

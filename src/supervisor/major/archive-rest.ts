@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { formatDuration } from "../../base/duration.ts";
 import { WAL_FILE } from "../../cluster/backup/archive.ts";
 import { USED_BY_GUACAMOLE } from "../../cluster/parameters/parameter-rules.ts";
+import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import { readArchiveMarks } from "../../postgres/backup/archive-status.ts";
 import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
-import { runProgram, serverEnvironment } from "../../postgres/program.ts";
 import type { UpgradeJob } from "./upgrade-job.ts";
 
 const WAITING_MAX = 8;

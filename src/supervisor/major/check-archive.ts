@@ -4,11 +4,11 @@ import { randomBytes } from "node:crypto";
 import { mkdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { UpgradeFacts } from "../../cluster/major/major-upgrade.ts";
+import { runProgram } from "../../outside/program.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { logOptions } from "../../postgres/backup/pgbackrest.ts";
 import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
 import { PGBACKREST_ALONE } from "../../postgres/major/survey-server.ts";
-import { runProgram } from "../../postgres/program.ts";
 import type { UpgradeJob } from "./upgrade-job.ts";
 import { upgradePlaces } from "./upgrade-places.ts";
 

@@ -3,9 +3,9 @@
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
+import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import { logOptions, pgbackrestCommand, shellCommand } from "../../postgres/backup/pgbackrest.ts";
 import { analyzePartitioned, superuserAt } from "../../postgres/major/survey-server.ts";
-import { runProgram, serverEnvironment } from "../../postgres/program.ts";
 import { connectionOf } from "../backup/pgbackrest-driver.ts";
 import { type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
 

@@ -5,6 +5,7 @@ import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import type { UpgradedData } from "../../cluster/major/major-upgrade.ts";
+import { runProgram } from "../../outside/program.ts";
 import { removeStandbySignal } from "../../postgres/data-directory.ts";
 import { describeUpgraded, writeBundle } from "../../postgres/major/bundle.ts";
 import {
@@ -16,7 +17,6 @@ import {
 } from "../../postgres/major/pg-upgrade.ts";
 import { type Relink, relink } from "../../postgres/major/relink.ts";
 import { superuserAt } from "../../postgres/major/survey-server.ts";
-import { runProgram } from "../../postgres/program.ts";
 import { linksOf, mappingOption } from "../../postgres/tablespaces.ts";
 import { whyNoRoomBeside } from "../replication/clone-room.ts";
 import { archiveRest } from "./archive-rest.ts";

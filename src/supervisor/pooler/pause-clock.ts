@@ -1,7 +1,7 @@
 /** Ends each pause of the pooler in time, whoever has asked for it, and also if this process dies or hangs. */
 import type { Clock } from "../../base/clock.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
-import { childOf, killGroup, type StartedProcess } from "../../postgres/own-processes.ts";
+import { childOf, killGroup, type StartedProcess } from "../../outside/own-processes.ts";
 import { isSameProcess } from "../process/process-table.ts";
 
 const REMEMBERED_MAX = 16;

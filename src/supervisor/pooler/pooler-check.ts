@@ -4,10 +4,10 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { PooledDatabase, PooledServer, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { runProgram } from "../../outside/program.ts";
 import { isRefusal, LOGIN_FUNCTION } from "../../postgres/pooler/login-function.ts";
 import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
 import { loginEnvironment, OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
-import { runProgram } from "../../postgres/program.ts";
 import type { Logins } from "./login-watch.ts";
 
 const ANSWER_MS = 3_000;

@@ -10,9 +10,9 @@ import {
   readProcess,
   type StartedProcess,
   signalProcess,
-} from "../../postgres/own-processes.ts";
+} from "../../outside/own-processes.ts";
+import { giveOrdinaryPriority, programEnvironment } from "../../outside/program.ts";
 import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
-import { giveOrdinaryPriority, programEnvironment } from "../../postgres/program.ts";
 import { onProcessEnd } from "../process/process-end.ts";
 import { isSameProcess } from "../process/process-table.ts";
 

@@ -9,7 +9,7 @@ import {
   type PoolerSettings,
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { type StartedProcess, signalProcess } from "../../postgres/own-processes.ts";
+import { type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
 import { OWN_NAMES, type PooledName, readersOf } from "../../postgres/pooler/render-pooler.ts";
 import type { Question } from "../socket/questions.ts";
 import { CrashWatch } from "./crash-watch.ts";

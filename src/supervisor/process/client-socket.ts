@@ -1,6 +1,6 @@
 /** What the kernel knows of the TCP connection of one of PostgreSQL's processes. It takes no session and no disk. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import { isGoneOrHidden } from "../../postgres/own-processes.ts";
+import { isGoneOrHidden } from "../../outside/own-processes.ts";
 
 export interface ClientSocket {
   /** Bytes that the other host has not acknowledged. */

@@ -3,7 +3,7 @@ import { rmSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { writeWhole } from "../../disk/durable-file.ts";
-import { childOf, directoryId, hasGroupIn, killGroup } from "../../postgres/own-processes.ts";
+import { childOf, directoryId, hasGroupIn, killGroup } from "../../outside/own-processes.ts";
 import { readJson } from "../json-file.ts";
 
 /** Names a program that was just started, in place of the one before. */

@@ -5,7 +5,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { IO_THREADS } from "../../disk/io-threads.ts";
 import { makeOwned, openOwned } from "../../disk/owned-file.ts";
-import { isLibpqVariable } from "../../postgres/program.ts";
+import { isLibpqVariable } from "../../outside/program.ts";
 import { connectSupervisor } from "../socket/client.ts";
 import { statePaths } from "../state-directory.ts";
 

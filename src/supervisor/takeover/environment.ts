@@ -1,5 +1,5 @@
-import { readProcess } from "../../postgres/own-processes.ts";
-import { serverEnvironment } from "../../postgres/program.ts";
+import { readProcess } from "../../outside/own-processes.ts";
+import { serverEnvironment } from "../../outside/program.ts";
 import { readPidFile } from "../postmaster.ts";
 
 /** Of shells, service managers and PostgreSQL's own start: no command of the server is told anything by them. */

@@ -2,7 +2,7 @@ import { accessSync, constants, existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Result } from "../../base/result.ts";
 import type { Equipment } from "../../cluster/takeover/host.ts";
-import { runProgram } from "../../postgres/program.ts";
+import { runProgram } from "../../outside/program.ts";
 import type { Installation } from "../../postgres/versions.ts";
 
 /** What this host has of the things that the primary's data needs. */

@@ -1,8 +1,8 @@
 /** Finds another program that starts, stops or promotes the PostgreSQL of a data directory. It would work against guacamole. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
+import { directoryId, postgresIn, readProcess } from "../../outside/own-processes.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
-import { directoryId, postgresIn, readProcess } from "../../postgres/own-processes.ts";
 import { managerCommandOf, mayManage, type ProcessContext } from "../former/manager-command.ts";
 import { ifSeen } from "../former/others-files.ts";
 import { readPidFile } from "../postmaster.ts";

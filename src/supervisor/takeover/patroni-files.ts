@@ -13,7 +13,7 @@ import {
   sectionOf,
 } from "../../cluster/takeover/patroni/read.ts";
 import { writeDurably } from "../../disk/durable-file.ts";
-import { directoryId, readProcess } from "../../postgres/own-processes.ts";
+import { directoryId, readProcess } from "../../outside/own-processes.ts";
 import { textIn } from "../former/others-files.ts";
 import { readJson } from "../json-file.ts";
 import type { StatePaths } from "../state-directory.ts";

@@ -18,7 +18,7 @@ import {
   rehearsedPostgresIn,
   signalOwn,
   signalProcess,
-} from "../../../src/postgres/own-processes.ts";
+} from "../../../src/outside/own-processes.ts";
 import { RehearsedServer } from "../../support/backup/rehearsed-server.ts";
 import { hangDisk, hangRefusal } from "../../support/hosts/hanging-disk.ts";
 import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";

@@ -8,7 +8,7 @@ import {
   directoryId,
   type OwnProcess,
   signalOwn,
-} from "../../../src/postgres/own-processes.ts";
+} from "../../../src/outside/own-processes.ts";
 import { processTitle } from "../../../src/supervisor/process/process-table.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";

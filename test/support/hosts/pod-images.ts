@@ -3,7 +3,7 @@
 import { cpSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { mountPointsUnder } from "../../../src/disk/mount-point.ts";
-import { readProcess } from "../../../src/postgres/own-processes.ts";
+import { readProcess } from "../../../src/outside/own-processes.ts";
 import { pgBouncerDirectory, whyNoPgBouncer } from "../pooler/pgbouncer.ts";
 import { isEnclosed } from "../runner/enclosure.ts";
 import { ROOT } from "../source-tree.ts";

@@ -15,7 +15,7 @@ import {
   readProcess,
   signalOwn,
   signalProcess,
-} from "../../../src/postgres/own-processes.ts";
+} from "../../../src/outside/own-processes.ts";
 import { untilTrue } from "../../support/until.ts";
 
 let root = "";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { runProgram } from "../../../src/postgres/program.ts";
+import { runProgram } from "../../../src/outside/program.ts";
 
 test("a program that cannot be followed to its end is a failure, not a rejection", async () => {
   const onOutputLine = (): never => {

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../../src/base/log.ts";
-import { workingDirectoryOf } from "../../../src/postgres/own-processes.ts";
+import { workingDirectoryOf } from "../../../src/outside/own-processes.ts";
 import { endLeftProgram, noteProgram } from "../../../src/supervisor/process/left-program.ts";
 import { until } from "../../support/until.ts";
 
