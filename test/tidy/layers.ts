@@ -49,7 +49,7 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: "api",
-    mayImport: ["cluster", "base"],
+    mayImport: ["decision", "cluster", "base"],
     owns: ["elysia", "@elysiajs/swagger", "@sinclair/typebox", "swagger-ui-dist", "jose"],
   },
   // How members with the same file find each other, before there is anything to agree with.

@@ -6,9 +6,10 @@ import type { RestoreQuestion, RestoreReport } from "../../cluster/backup/restor
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { Reign } from "../../cluster/state.ts";
-import { readSnapshot, requireReign, statusOf } from "../http/cluster-snapshot.ts";
+import { statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { changeRequestOf, PROPOSE_DEADLINE_MS, type RequestCaller, submit } from "../http/submit.ts";
 import { archiveNow } from "./archive-now.ts";
 

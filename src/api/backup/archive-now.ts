@@ -6,8 +6,9 @@ import type { WalEnd } from "../../cluster/backup/backup.ts";
 import { PREPARE } from "../../cluster/backup/calls.ts";
 import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
 import { positionOf } from "../../cluster/observation.ts";
-import { type ClusterSnapshot, readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
 
 export interface ArchiveEnd {
   /** The archive has all WAL up to this file. Null: no member knows one. */

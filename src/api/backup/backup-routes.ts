@@ -1,10 +1,10 @@
 import { BACKUPS } from "../../cluster/backup/calls.ts";
 import { affectedBy } from "../../cluster/backup/faults.ts";
 import { FAULT_KINDS } from "../../cluster/backup/job-records.ts";
-import { readSnapshot } from "../http/cluster-snapshot.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
 import {
   BackupRequestSchema,
   type BackupsDocument,

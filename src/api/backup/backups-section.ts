@@ -7,7 +7,7 @@ import type { BackupsSpec, Retention } from "../../cluster/backup/backups-spec.t
 import { KEYS_MAX, PUBLIC_KEY } from "../../cluster/backup/state-keys.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { closed, ONE_LINE, orNull } from "../http/schema.ts";
 import { contradiction, section } from "../spec/section.ts";
 

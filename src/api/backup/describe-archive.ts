@@ -1,6 +1,6 @@
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ClusterDocument } from "../status/cluster-documents.ts";
 import type { ArchiveDocument } from "./archive-documents.ts";

@@ -1,5 +1,5 @@
 /** Warns while the newest backup has pages that were damaged on the primary already. */
-import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 import { checksOf } from "./describe-restorable.ts";
 

@@ -3,7 +3,12 @@ import { commandMarkOf, type RestoreVerdict } from "../../cluster/backup/checked
 import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable, seenPrimary, statusOf } from "../http/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  isUnreachable,
+  seenPrimary,
+  statusOf,
+} from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ClusterDocument } from "../status/cluster-documents.ts";
 import type { ArchiveDocument } from "./archive-documents.ts";

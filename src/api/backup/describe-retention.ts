@@ -1,5 +1,5 @@
 /** The warnings of the retention. The leader finds them (`agent/backup/retention-loop.ts`). */
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 const TEXTS = {

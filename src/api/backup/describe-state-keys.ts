@@ -1,6 +1,6 @@
 /** Warns if scheduled backups would not bring the cluster back: they lack its state. */
 import { keyIdOf } from "../../cluster/backup/state-keys.ts";
-import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 import { checksOf } from "./describe-restorable.ts";
 

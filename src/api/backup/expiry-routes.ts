@@ -6,11 +6,11 @@ import { EXPIRE } from "../../cluster/backup/calls.ts";
 import { KEEP_REASONS } from "../../cluster/backup/expiry.ts";
 import type { RestoreRequest } from "../../cluster/backup/restore.ts";
 import { memberName } from "../../cluster/state.ts";
-import { readSnapshot } from "../http/cluster-snapshot.ts";
 import { action, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, instant, orNull } from "../http/schema.ts";
 import { RetentionSchema, retentionFrom } from "./backups-section.ts";
 

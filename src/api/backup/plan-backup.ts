@@ -4,17 +4,11 @@ import { BACKUPS, PREPARE } from "../../cluster/backup/calls.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { StandbyStatus } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import {
-  type ClusterSnapshot,
-  isUnreachable,
-  namedMember,
-  readSnapshot,
-  refuseWhileFollowing,
-  statusOf,
-} from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { HostWork } from "../http/host-operation.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember, readSnapshot, refuseWhileFollowing } from "../http/read-snapshot.ts";
 
 const REPLAYED_MS_MAX = 20_000;
 const POLL_MS = 100;

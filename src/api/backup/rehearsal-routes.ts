@@ -11,18 +11,12 @@ import type { Member } from "../../cluster/member.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { memberName } from "../../cluster/state.ts";
-import {
-  type ClusterSnapshot,
-  isUnreachable,
-  namedMember,
-  readSnapshot,
-  requireReign,
-  statusOf,
-} from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { onHost } from "../http/endpoint.ts";
 import type { HostWork } from "../http/host-operation.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { closed, ONE_LINE } from "../http/schema.ts";
 import { archiveNow } from "./archive-now.ts";
 import { requireNotExpiring } from "./expiry-routes.ts";

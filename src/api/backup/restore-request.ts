@@ -11,17 +11,11 @@ import { type Aim, chooseBackup, expectationOf } from "../../cluster/backup/rest
 import type { Member } from "../../cluster/member.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import {
-  type ClusterSnapshot,
-  namedMember,
-  readSnapshot,
-  refuseWhileFollowing,
-  requireReign,
-  statusOf,
-} from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember, readSnapshot, refuseWhileFollowing, requireReign } from "../http/read-snapshot.ts";
 import { archiveNow } from "./archive-now.ts";
 import type { RestoreRequestSchema } from "./restore-documents.ts";
 

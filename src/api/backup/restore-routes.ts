@@ -10,17 +10,12 @@ import { RESTORE } from "../../cluster/backup/calls.ts";
 import type { RestoreReport, RestoreRequest } from "../../cluster/backup/restore.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { mayDo } from "../http/access.ts";
-import {
-  type ClusterSnapshot,
-  namedMember,
-  readSnapshot,
-  requireReign,
-  statusOf,
-} from "../http/cluster-snapshot.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { adoptRestored, askToRestore } from "./adopt-restored.ts";
 import { requireNotExpiring } from "./expiry-routes.ts";

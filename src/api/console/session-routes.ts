@@ -1,10 +1,10 @@
 import { type ClusterState, memberByName } from "../../cluster/state.ts";
 import { type Caller, mayDo, unauthorized } from "../http/access.ts";
-import { namedMember, readSnapshot } from "../http/cluster-snapshot.ts";
 import { action, command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, outcomeProblem } from "../http/problem.ts";
+import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { grantOf } from "./grant-of.ts";
 import { formatCode, LINK_MS, LINKS_MAX, makerOf, OpenLinks } from "./open-links.ts";

@@ -3,7 +3,7 @@
 import { formatDuration } from "../../base/duration.ts";
 import type { PlacementSpec } from "../../cluster/failover/placement.ts";
 import { memberById } from "../../cluster/state.ts";
-import { type ClusterSnapshot, leadingOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, leadingOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { lineText } from "../http/line-sentences.ts";
 import type { Warning } from "../status/warning.ts";

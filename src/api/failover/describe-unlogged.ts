@@ -1,6 +1,6 @@
 /** The unlogged tables in `explain`. They are looked for only when somebody asks. */
 import { UNLOGGED_TABLES } from "../../cluster/failover/calls.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import type { ExplanationDocument } from "./failover-documents.ts";
 

@@ -18,17 +18,15 @@ import { whyUseless } from "../../cluster/status/fitness.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
-  namedMember,
-  readSnapshot,
-  requireReign,
   statusOf,
   writability,
-} from "../http/cluster-snapshot.ts";
+} from "../../decision/cluster-snapshot.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { describeExplanation } from "./describe-explanation.ts";
 import { unloggedDescriber } from "./describe-unlogged.ts";
 import {

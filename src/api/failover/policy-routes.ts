@@ -16,7 +16,7 @@ import {
   type Timing,
 } from "../../cluster/spec/spec.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
-import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { command, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeMember, describeTags, roleOf } from "../members/describe-member.ts";

@@ -11,16 +11,10 @@ import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import type { Reign } from "../../cluster/state.ts";
 import { memberById } from "../../cluster/state.ts";
 import { whyUnfit, whyUseless } from "../../cluster/status/fitness.ts";
-import {
-  type ClusterSnapshot,
-  isUnreachable,
-  namedMember,
-  readSnapshot,
-  requireReign,
-  statusOf,
-} from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { whyNoPrimaryIn } from "./policy-sections.ts";
 
 /** How long to wait for obstacles that end by themselves, for example a standby that is just coming back. */

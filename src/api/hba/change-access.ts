@@ -5,8 +5,8 @@
 import type { AccessSpec } from "../../cluster/hba/hba-rule.ts";
 import { renderIdentLine, renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Prepared, toSpec } from "../http/change-spec.ts";
-import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
 import type { Call, ClusterCall } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { queryFlag } from "../http/schema.ts";

@@ -10,8 +10,8 @@ import type { Member } from "../../cluster/member.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { type Caller, mayDo } from "../http/access.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
 import { poolerRuleWarnings } from "../pooler/describe-pooler-rules.ts";
 import type { HbaDocument } from "./access-documents.ts";
 

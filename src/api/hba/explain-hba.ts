@@ -5,7 +5,7 @@ import type { HbaRole, HbaRule } from "../../cluster/hba/hba-rule.ts";
 import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { ApiProblem } from "../http/problem.ts";
 import type { HbaExplainRequest, HbaExplanationDocument } from "./access-documents.ts";
 import { masked } from "./describe-hba.ts";

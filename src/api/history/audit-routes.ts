@@ -1,10 +1,10 @@
 import { t } from "elysia";
 import type { StoredEvent } from "../../cluster/consensus.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { requireConsensus } from "../http/cluster-snapshot.ts";
 import { read } from "../http/endpoint.ts";
 import { parseInstantOrDay } from "../http/instant.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { requireConsensus } from "../http/read-snapshot.ts";
 import { type Author, authorOf, describeAttempt, describeChange } from "./describe-audit.ts";
 import { AuditPageSchema, type AuditRecordDocument } from "./event-documents.ts";
 import { readWanted } from "./event-pages.ts";

@@ -1,11 +1,11 @@
 import { t } from "elysia";
 import type { Clock } from "../../base/clock.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
-import { requireConsensus } from "../http/cluster-snapshot.ts";
 import { describeOperation, showOperation } from "../http/describe-operation.ts";
 import { read } from "../http/endpoint.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { requireConsensus } from "../http/read-snapshot.ts";
 import { describeEvent } from "./describe-event.ts";
 import { type EventPageDocument, EventPageSchema } from "./event-documents.ts";
 import { isForEverybody, readWanted } from "./event-pages.ts";

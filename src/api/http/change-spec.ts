@@ -5,9 +5,10 @@
 import type { Change } from "../../cluster/command.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type ClusterSnapshot, readSnapshot } from "./cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, outcomeProblem } from "./problem.ts";
+import { readSnapshot } from "./read-snapshot.ts";
 import { requireMatch } from "./spec-version.ts";
 import {
   type ChangeRequest,

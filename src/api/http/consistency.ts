@@ -1,7 +1,8 @@
 import { t } from "elysia";
-import { type ClusterSnapshot, readSnapshot, requireConsensus } from "./cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
+import { readSnapshot, requireConsensus } from "./read-snapshot.ts";
 import { PROPOSE_DEADLINE_MS } from "./submit.ts";
 
 /** How current the answer of a read must be. */

@@ -1,7 +1,7 @@
 /** A long-running operation as the API shows it. */
 
 import { type ClusterState, memberName, type Operation } from "../../cluster/state.ts";
-import { type ClusterSnapshot, statusOf } from "./cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "./instant.ts";
 import { lineText } from "./line-sentences.ts";
 import type { OperationDocument } from "./operation-document.ts";

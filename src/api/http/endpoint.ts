@@ -17,10 +17,10 @@ import type { Static, TObject, TProperties, TSchema } from "@sinclair/typebox";
 import type { Change } from "../../cluster/command.ts";
 import type { HostOperationKind } from "../../cluster/history/operation-kind.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Caller, Need } from "./access.ts";
 import type { BodyLimits } from "./body-limits.ts";
 import { changeSpec, type Prepared } from "./change-spec.ts";
-import { type ClusterSnapshot, readSnapshot } from "./cluster-snapshot.ts";
 import { CONSISTENCY, readSnapshotWith } from "./consistency.ts";
 import { describeOperation } from "./describe-operation.ts";
 import type { Group } from "./groups.ts";
@@ -28,6 +28,7 @@ import { begunEarlier, type HostWork, runOnHost } from "./host-operation.ts";
 import { type OperationDocument, OperationSchema } from "./operation-document.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
+import { readSnapshot } from "./read-snapshot.ts";
 import { etagOf } from "./spec-version.ts";
 import {
   type Author,

@@ -3,10 +3,10 @@ import { messageOf } from "../../base/message-of.ts";
 import type { HostOperationKind } from "../../cluster/history/operation-kind.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { Operation } from "../../cluster/state.ts";
-import { readSnapshot } from "./cluster-snapshot.ts";
 import { lineText } from "./line-sentences.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem } from "./problem.ts";
+import { readSnapshot } from "./read-snapshot.ts";
 import { type ChangeRequest, operationOf, PROPOSE_DEADLINE_MS, submit, wasCommitted } from "./submit.ts";
 
 /** From this feature level on every member knows these operations. */

@@ -4,10 +4,10 @@ import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 import type { Caller } from "./access.ts";
-import { readSnapshot, requireConsensus } from "./cluster-snapshot.ts";
 import { hashSecret } from "./credential.ts";
 import type { ApiPorts } from "./ports.ts";
 import { ApiProblem, outcomeProblem } from "./problem.ts";
+import { readSnapshot, requireConsensus } from "./read-snapshot.ts";
 
 /** After this time the client gets an answer, even if the result is unknown. */
 export const PROPOSE_DEADLINE_MS = 10_000;

@@ -8,7 +8,7 @@ import {
   whyAuthorityWaits,
 } from "../../cluster/identity/trusted-authorities.ts";
 import type { CertificatesStatus } from "../../cluster/observation.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { certificateFingerprint } from "../http/credential.ts";
 import type { Warning } from "../status/warning.ts";
 import type { AuthorityDocument } from "./authority-documents.ts";

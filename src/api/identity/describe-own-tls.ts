@@ -1,6 +1,6 @@
 /** The owner's certificates on PostgreSQL's port, across the hosts. */
 import { NO_OWN_TLS, type OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 interface Host extends OwnTlsInUse {

@@ -1,11 +1,11 @@
 import { t } from "elysia";
 import { isExpired } from "../../cluster/identity/apply-tokens.ts";
 import type { ApiToken } from "../../cluster/state.ts";
-import { readSnapshot } from "../http/cluster-snapshot.ts";
 import { formatToken, hashSecret } from "../http/credential.ts";
 import { action, type ClusterCall, command, read } from "../http/endpoint.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
 import { invalidField } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
 import { NewTokenSchema, type TokenDocument, TokenRequestSchema, TokenSchema } from "./token-documents.ts";
 import type { TokenUse } from "./token-use.ts";
 

@@ -1,5 +1,5 @@
 import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 /** What the leader cannot keep in Kubernetes. */

@@ -6,12 +6,13 @@ import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
 import { trialOf } from "../../cluster/parameters/server-settings.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { askHook } from "../failover/switchover-routes.ts";
-import { type ClusterSnapshot, isUnreachable, requireReign, statusOf } from "../http/cluster-snapshot.ts";
 import { command, operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, outcomeProblem } from "../http/problem.ts";
+import { requireReign } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { planUpgrade } from "./plan-upgrade.ts";
 import {

@@ -9,16 +9,15 @@ import { namesOf, type Parameters } from "../../cluster/parameters/parameters.ts
 import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { checksOf } from "../backup/describe-restorable.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
-  namedMember,
-  requireReign,
   statusOf,
   writability,
-} from "../http/cluster-snapshot.ts";
+} from "../../decision/cluster-snapshot.ts";
+import { checksOf } from "../backup/describe-restorable.ts";
 import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";
+import { namedMember, requireReign } from "../http/read-snapshot.ts";
 import { type UpgradeRequest, WAY_BACK_SECONDS } from "./upgrade-documents.ts";
 
 /** @throws {ApiProblem} 409 `upgrade-refused` with every reason, or 422. */

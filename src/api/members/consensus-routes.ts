@@ -2,10 +2,10 @@ import { createReadStream, fstatSync, openSync, unlinkSync } from "node:fs";
 import { Readable } from "node:stream";
 import { messageOf } from "../../base/message-of.ts";
 import type { StateBackup } from "../../cluster/consensus.ts";
-import { requireConsensus } from "../http/cluster-snapshot.ts";
 import { plain, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { requireConsensus } from "../http/read-snapshot.ts";
 import { ConsensusSchema } from "./consensus-documents.ts";
 import { describeConsensus } from "./describe-consensus.ts";
 

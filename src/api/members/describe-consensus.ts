@@ -2,7 +2,7 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, leadingOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, leadingOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ConsensusDocument } from "./consensus-documents.ts";
 

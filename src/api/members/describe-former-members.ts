@@ -1,5 +1,5 @@
 import type { HeardFormer } from "../../cluster/members/former-clusters.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 const BY_HAND = "stop guacamole and PostgreSQL there, move guacamole's data-dir away, and let the host join";

@@ -4,7 +4,7 @@ import type { FoundRestore } from "../../cluster/backup/restore.ts";
 import { doubtOf } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 export function describeKeptData(snapshot: ClusterSnapshot): Warning[] {

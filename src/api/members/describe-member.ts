@@ -8,7 +8,7 @@ import type { Member, MemberTags } from "../../cluster/member.ts";
 import { type MemberStatus, positionOf } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isReigning } from "../../cluster/status/writable.ts";
-import { type ClusterSnapshot, isUnreachable, lagOf, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
 import type { HooksDocument, MemberDocument } from "./member-documents.ts";

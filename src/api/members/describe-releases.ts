@@ -3,7 +3,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import { type PendingUpgrade, pendingUpgrade } from "../../cluster/members/upgrade.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 /** Null: not every member is upgraded yet, or no upgrade is pending. */

@@ -2,7 +2,7 @@
 import { shouldRun } from "../../cluster/member.ts";
 import { nextStart, openStart, usableStart } from "../../cluster/members/window.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import type { Warning } from "../status/warning.ts";
 import { describeMaintenance } from "./maintenance-section.ts";

@@ -1,9 +1,9 @@
 /** Creates the cluster's PostgreSQL, or takes over one that runs on a member's host. */
 import type { Member } from "../../cluster/member.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { namedMember, readSnapshot } from "../http/cluster-snapshot.ts";
 import { operation } from "../http/endpoint.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { contradiction } from "../spec/section.ts";
 import { DEFAULT_WAL_SEGMENT_MB, InitializeRequestSchema } from "../status/cluster-documents.ts";
 import { awaitRoom } from "../takeover/await-room.ts";

@@ -4,17 +4,12 @@ import { LIST_FORKS } from "../../cluster/failover/calls.ts";
 import type { Fork } from "../../cluster/failover/fork.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberById } from "../../cluster/state.ts";
-import {
-  type ClusterSnapshot,
-  isUnreachable,
-  namedMember,
-  readSnapshot,
-  statusOf,
-} from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { certificateFingerprint, formatJoinToken, hashSecret } from "../http/credential.ts";
 import { action, command, operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { describeMember } from "./describe-member.ts";
 import {

@@ -7,21 +7,19 @@ import { RESTART_TIMEOUT_MS, type RestartStrategy } from "../../cluster/members/
 import { whyStall } from "../../cluster/members/restart-stall.ts";
 import { whyInVain } from "../../cluster/parameters/values-in-force.ts";
 import type { Reign } from "../../cluster/state.ts";
-import type { Caller } from "../http/access.ts";
 import {
   ableToAcknowledge,
   type ClusterSnapshot,
   isUnreachable,
-  namedMember,
-  readSnapshot,
-  requireFollowedReign,
   seenPrimary,
   statusOf,
-} from "../http/cluster-snapshot.ts";
+} from "../../decision/cluster-snapshot.ts";
+import type { Caller } from "../http/access.ts";
 import { showOperation } from "../http/describe-operation.ts";
 import { action, command, operation } from "../http/endpoint.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember, readSnapshot, requireFollowedReign } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { describeMember } from "./describe-member.ts";
 import { MemberSchema } from "./member-documents.ts";

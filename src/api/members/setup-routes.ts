@@ -1,9 +1,9 @@
 import { t } from "elysia";
 import { DEFAULT_TAGS } from "../../cluster/member.ts";
-import { readSnapshot } from "../http/cluster-snapshot.ts";
 import { certificateFingerprint, parseJoinToken, secretMatches } from "../http/credential.ts";
 import { action, plain } from "../http/endpoint.ts";
 import { ApiProblem, invalidField, refusalProblem } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
 import { TLS_ADVICE } from "../status/warnings.ts";
 import { FEATURE_LEVEL_HEADER } from "./request-admission.ts";
 import {

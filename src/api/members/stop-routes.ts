@@ -2,18 +2,12 @@ import type { MemberId } from "../../base/ids.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import type { Member } from "../../cluster/member.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
+import { ableToAcknowledge, type ClusterSnapshot, seenPrimary } from "../../decision/cluster-snapshot.ts";
 import { awaitTarget, PATIENCE_MS, POLL_MS } from "../failover/switchover-target.ts";
-import {
-  ableToAcknowledge,
-  type ClusterSnapshot,
-  namedMember,
-  readSnapshot,
-  requireFollowedReign,
-  seenPrimary,
-} from "../http/cluster-snapshot.ts";
 import { operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember, readSnapshot, requireFollowedReign } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { StopRequestSchema } from "./member-documents.ts";
 import { requireRole } from "./restart-routes.ts";

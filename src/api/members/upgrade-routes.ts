@@ -1,6 +1,6 @@
 import { type Static, t } from "elysia";
 import type { PendingUpgrade } from "../../cluster/members/upgrade.ts";
-import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { ApiProblem } from "../http/problem.ts";

@@ -1,6 +1,6 @@
-import { tryReadSnapshot } from "../http/cluster-snapshot.ts";
 import { plain } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { tryReadSnapshot } from "../http/read-snapshot.ts";
 import { poolerReportOf } from "../pooler/describe-pooler.ts";
 import { renderMetrics } from "./metrics.ts";
 import { PATRONI_METRICS_PATH, renderPatroniMetrics } from "./patroni-metrics.ts";

@@ -5,7 +5,6 @@ import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { Pool, PoolerReport } from "../../cluster/pooler/pooler.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
-import { tookMs } from "../backup/describe-jobs.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
@@ -14,7 +13,8 @@ import {
   seenPrimary,
   statusOf,
   writability,
-} from "../http/cluster-snapshot.ts";
+} from "../../decision/cluster-snapshot.ts";
+import { tookMs } from "../backup/describe-jobs.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { stateOf } from "../members/describe-member.ts";

@@ -3,8 +3,8 @@ import type { Member } from "../../cluster/member.ts";
 import { TEST_RECEIVERS } from "../../cluster/monitoring/calls.ts";
 import { heardStatus } from "../../cluster/monitoring/hearing.ts";
 import { NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
-import { namedMember, readSnapshot } from "../http/cluster-snapshot.ts";
 import { action } from "../http/endpoint.ts";
+import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { closed, memberName, orNull } from "../http/schema.ts";
 
 const TrialsSchema = t.Object(

@@ -3,8 +3,8 @@
 import type { ClusterEvent } from "../../cluster/command.ts";
 import type { EventName } from "../../cluster/history/event-fields.ts";
 import { memberById } from "../../cluster/state.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { describeEvent } from "../history/describe-event.ts";
-import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
 import { remedyLink, SEVERITIES, type Severity, WARNINGS, type WarningCode } from "./warning-codes.ts";
 
 /** It has no `type` and no `fields`: chat services give those a meaning of their own. */

@@ -1,5 +1,5 @@
 /** The metrics that dashboards and alerts for Patroni use, with Patroni's names. */
-import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { describeForMonitoring, PATRONI_VERSION } from "../status/compatible-reads.ts";
 
 /** The path on the API's port. No token is needed. */

@@ -2,9 +2,9 @@ import { t } from "elysia";
 import type { Member } from "../../cluster/member.ts";
 import { SUPPORT_FILE } from "../../cluster/monitoring/calls.ts";
 import { type MemberFiles, SUPPORT_FILES, type SupportFile } from "../../cluster/monitoring/support-files.ts";
-import { namedMember, readSnapshot } from "../http/cluster-snapshot.ts";
 import { plain } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 
 const MemberFilesSchema = t.Object({
   member: t.String(),

@@ -3,7 +3,7 @@
 import { heardStatus } from "../../cluster/monitoring/hearing.ts";
 import type { BegunWarning, OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
 import { memberByName, memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, seenPrimary, writability } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, seenPrimary, writability } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 import { describeLostMajority, findWarnings } from "../status/warnings.ts";
 import type { FailoverReadiness } from "./failover-readiness.ts";

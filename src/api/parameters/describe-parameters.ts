@@ -21,7 +21,7 @@ import type {
 import { isSameValue } from "../../cluster/parameters/shown-value.ts";
 import { type Hides, MASK } from "../../cluster/spec/secrets.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ParametersDocument } from "./parameter-documents.ts";
 
 type ParameterDocument = ParametersDocument["parameters"][number];

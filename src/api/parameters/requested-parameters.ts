@@ -5,8 +5,8 @@ import {
   parseParameterName,
 } from "../../cluster/parameters/parameters.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { namedMember } from "../http/cluster-snapshot.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember } from "../http/read-snapshot.ts";
 import type { ParametersChange } from "./parameter-documents.ts";
 
 /** Names in lower case. @throws {ApiProblem} 422 */

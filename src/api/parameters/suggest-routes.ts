@@ -14,10 +14,11 @@ import {
   suggestParameters,
   weakestOf,
 } from "../../cluster/parameters/suggest-parameters.ts";
-import { type ClusterSnapshot, namedMember, requireReign } from "../http/cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { namedMember, requireReign } from "../http/read-snapshot.ts";
 import { orNull } from "../http/schema.ts";
 import { dataMembers, roleIn } from "./describe-parameters.ts";
 

@@ -5,7 +5,7 @@ import { isSameJson } from "../../base/json-hash.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import type { PoolerReport, PoolerStatus } from "../../cluster/pooler/pooler.ts";
 import { POOLER_FEATURE_LEVEL, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import type { Warning } from "../status/warning.ts";
 import type { MemberPoolerDocument, PoolerDocument } from "./pooler-documents.ts";

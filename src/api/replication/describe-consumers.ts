@@ -3,7 +3,7 @@
 import type { Member } from "../../cluster/member.ts";
 import { isLogical, type LogicalSlot } from "../../cluster/replication/logical-slots.ts";
 import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ConsumerDocument } from "./logical-documents.ts";
 
 export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[] {

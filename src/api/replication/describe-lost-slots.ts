@@ -1,7 +1,7 @@
 /** Replication slots that PostgreSQL has invalidated: whoever uses them stands still. */
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 const PREVENTION = "A larger max_slot_wal_keep_size lets it stay away longer.";

@@ -1,6 +1,6 @@
 /** Subscriptions that a restore, or a change of the major, has paused: why, and the ways out. */
 import { isAmong, type SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 const NAMED_MAX = 10;

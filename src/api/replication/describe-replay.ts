@@ -1,7 +1,7 @@
 /** Warnings about standbys whose replay stands still. */
 import type { MemberStatus, StandbyStatus } from "../../cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 /** What replay was paused for may be forgotten. A query that holds it up is no news while WAL arrives. */

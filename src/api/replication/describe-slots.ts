@@ -3,7 +3,7 @@ import { formatLsn } from "../../base/lsn.ts";
 import type { Member } from "../../cluster/member.ts";
 import { declaredSlots, isAwaited, type SlotStatus } from "../../cluster/replication/replication-slots.ts";
 import { neededFrom, retainingMembers, retentionSlotOf } from "../../cluster/replication/retention-slots.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { SlotsDocument } from "./slot-documents.ts";
 
 export function describeSlots(snapshot: ClusterSnapshot): SlotsDocument {

@@ -1,6 +1,6 @@
 /** Warnings about subscriptions that make no progress, miss rows, would lose some in a failover, or lend the superuser to owners of tables. */
 import type { SubscriptionTrouble } from "../../cluster/replication/subscriptions.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 /** By the primary's last look. */

@@ -6,8 +6,8 @@ import type { ReplicationReport, SubscriptionState } from "../../cluster/replica
 import { heldSubscriptions, isAmong } from "../../cluster/replication/paused-subscriptions.ts";
 import type { DeclaredProblem, DeclaredReport } from "../../cluster/roles/catalog.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
+import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import type { Prepared } from "../http/change-spec.ts";
-import { type ClusterSnapshot, isUnreachable } from "../http/cluster-snapshot.ts";
 import { type Call, type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";

@@ -14,6 +14,7 @@ import {
   synchronousStandbysOf,
 } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import {
   cloneRateMax,
   DelaySchema,
@@ -23,7 +24,6 @@ import {
   upstreamName,
   upstreamsOf,
 } from "../failover/policy-documents.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
 import { closed, orNull } from "../http/schema.ts";
 import { contradiction, section } from "../spec/section.ts";

@@ -1,8 +1,8 @@
 import { declaredSlots, SLOTS_MAX } from "../../cluster/replication/replication-slots.ts";
 import { replicationWithoutDefaults } from "../../cluster/spec/spec.ts";
-import { refuseWhileFollowing } from "../http/cluster-snapshot.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { refuseWhileFollowing } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { changeSections } from "../spec/validate-spec.ts";
 import { describeSlots } from "./describe-slots.ts";

@@ -4,10 +4,11 @@ import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
 import type { Member } from "../../cluster/member.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassGrant, expiresAtMs } from "../../cluster/roles/break-glass.ts";
 import { breakGlassPolicyOf } from "../../cluster/spec/spec.ts";
-import { type ClusterSnapshot, isUnreachable, readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { action, type ClusterCall, command, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
 import { changeSections } from "../spec/validate-spec.ts";
 import {
   type BreakGlassDocument,

@@ -11,11 +11,12 @@ import {
 import { validateLoginNames } from "../../cluster/roles/login-pair.ts";
 import { newSessionSettings, validateSessionSetting } from "../../cluster/roles/session-settings.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { type Caller, scopesText } from "../http/access.ts";
 import type { Prepared } from "../http/change-spec.ts";
-import { type ClusterSnapshot, isUnreachable, refuseWhileFollowing } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { refuseWhileFollowing } from "../http/read-snapshot.ts";
 
 /** Checks changes of declared roles and databases. @throws {ApiProblem} 409 or 422 */
 export async function declare(

@@ -9,10 +9,10 @@ import {
   STRANGER_LIMITS,
   USUAL_LIMITS,
 } from "../http/body-limits.ts";
-import { tryReadSnapshot } from "../http/cluster-snapshot.ts";
 import type { Endpoint } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { invalidField, startingProblem, tlsRequired, toProblem } from "../http/problem.ts";
+import { tryReadSnapshot } from "../http/read-snapshot.ts";
 import { IdentityGate } from "../identity/identity-gate.ts";
 import type { ShownCertificate } from "../identity/shown-certificate.ts";
 import { TokenUse } from "../identity/token-use.ts";

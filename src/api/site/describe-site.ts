@@ -4,7 +4,7 @@ import { sourceOf } from "../../cluster/site/followed-reign.ts";
 import type { Following } from "../../cluster/site/following.ts";
 import type { Link } from "../../cluster/site/link.ts";
 import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 import type { SiteDocument } from "./site-documents.ts";
 

@@ -8,19 +8,12 @@ import type { Link, OtherSite } from "../../cluster/site/link.ts";
 import { mirrorHashOf } from "../../cluster/site/mirror.ts";
 import { type HandoverNeeds, type Readiness, troubleKey } from "../../cluster/site/readiness.ts";
 import type { ClusterState, Reign } from "../../cluster/state.ts";
+import { type ClusterSnapshot, seenPrimary, statusOf, writability } from "../../decision/cluster-snapshot.ts";
 import { askHook } from "../failover/switchover-routes.ts";
-import {
-  type ClusterSnapshot,
-  readSnapshot,
-  requireConsensus,
-  requireReign,
-  seenPrimary,
-  statusOf,
-  writability,
-} from "../http/cluster-snapshot.ts";
 import { operation, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, outcomeProblem } from "../http/problem.ts";
+import { readSnapshot, requireConsensus, requireReign } from "../http/read-snapshot.ts";
 import { exchangeWith, plain } from "./link-client.ts";
 import { HandoverCheckSchema, HandoverRequestSchema } from "./link-documents.ts";
 import { librariesOf } from "./link-libraries.ts";

@@ -3,10 +3,10 @@ import { createHmac } from "node:crypto";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Link } from "../../cluster/site/link.ts";
 import { bearerIn, expiredToken, unauthorized } from "../http/access.ts";
-import { readSnapshot } from "../http/cluster-snapshot.ts";
 import { hashSecret, type JoinTokenParts, secretMatches } from "../http/credential.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { outcomeProblem } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
 
 const LINK_TOKEN = /^gcm_link\.([A-Za-z0-9-]{1,64})\.([A-Za-z0-9-]{16,128})\.([0-9a-f]{64})$/;
 

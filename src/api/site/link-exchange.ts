@@ -13,10 +13,11 @@ import {
   objectionsToHandover,
   type Readiness,
 } from "../../cluster/site/readiness.ts";
-import { isUnreachable, readSnapshot, requireConsensus, statusOf } from "../http/cluster-snapshot.ts";
+import { isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { action } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, outcomeProblem } from "../http/problem.ts";
+import { readSnapshot, requireConsensus } from "../http/read-snapshot.ts";
 import { plain } from "./link-client.ts";
 import { requireInvited, requireOtherSite } from "./link-credential.ts";
 import { IntroductionSchema, SiteRequestSchema } from "./link-documents.ts";

@@ -1,10 +1,10 @@
 /** Links a second site to this cluster, and ends the link. */
 import { memberById } from "../../cluster/state.ts";
-import { readSnapshot } from "../http/cluster-snapshot.ts";
 import { certificateFingerprint } from "../http/credential.ts";
 import { action, command, operation } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
 import { formatLinkToken } from "./link-credential.ts";
 import {
   FollowSiteRequestSchema,

@@ -12,7 +12,7 @@ import { sourceOf } from "../../cluster/site/followed-reign.ts";
 import type { Following, HostPosition, SourceHost, SourceStatus } from "../../cluster/site/following.ts";
 import { isOffHistory } from "../../cluster/site/sightings.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";

@@ -3,7 +3,7 @@ import { formatLsn } from "../../base/lsn.ts";
 import type { Member } from "../../cluster/member.ts";
 import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type ClusterSnapshot, lagOf, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, lagOf, statusOf } from "../../decision/cluster-snapshot.ts";
 import { stateOf } from "../members/describe-member.ts";
 import { describeScheduled } from "./describe-cluster.ts";
 

@@ -2,10 +2,10 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { type ClusterState, type Cohort, memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, leadingOf, statusOf, writability } from "../../decision/cluster-snapshot.ts";
+import { firstStep } from "../../decision/status/first-step.ts";
 import { describeArchive } from "../backup/describe-archive.ts";
 import { describeJob } from "../backup/describe-jobs.ts";
-import { type ClusterSnapshot, leadingOf, statusOf, writability } from "../http/cluster-snapshot.ts";
-import { firstStep } from "../http/first-step.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { describeMember } from "../members/describe-member.ts";

@@ -1,6 +1,6 @@
 /** Warnings of what others hold that members need: locks on catalogs, WAL senders and connections. */
 import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
 
 /** Only of the primary: its standbys replay the same locks. */

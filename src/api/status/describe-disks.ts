@@ -8,7 +8,7 @@ import {
   type RoomTaker,
   type Taken,
 } from "../../cluster/status/disk-room.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
 
 const PLACES: Readonly<Record<DiskPlace, string>> = {

@@ -3,7 +3,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { DatabaseTrouble } from "../../cluster/status/database-troubles.ts";
 import { whyUnfit } from "../../cluster/status/fitness.ts";
 import type { RefusalCause } from "../../cluster/status/refusal.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { lacksRoomToStart } from "./describe-disks.ts";
 import type { Warning } from "./warning.ts";
 

@@ -1,5 +1,5 @@
 import { UNTESTED_HINT, whyUntested } from "../../cluster/members/tested-majors.ts";
-import { type ClusterSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
 
 /** One warning for each major version of PostgreSQL that members have, and that this release was never tested with. */

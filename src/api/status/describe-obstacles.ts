@@ -2,7 +2,12 @@
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type Holder, type Obstacles, stopsWrites, type Wraparound } from "../../cluster/status/obstacles.ts";
-import { type ClusterSnapshot, isUnreachable, seenPrimary, statusOf } from "../http/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  isUnreachable,
+  seenPrimary,
+  statusOf,
+} from "../../decision/cluster-snapshot.ts";
 import { lacksRoomToStart } from "./describe-disks.ts";
 import type { Warning } from "./warning.ts";
 

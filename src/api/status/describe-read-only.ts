@@ -5,7 +5,7 @@ import { isOn } from "../../cluster/parameters/check-parameters.ts";
 import { desiredParameters } from "../../cluster/parameters/parameters.ts";
 import { shellWord } from "../../cluster/replication/slot-advice.ts";
 import { READ_ONLY, type ReadOnlyDefaults } from "../../cluster/status/read-only.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { sourceOfFile } from "../parameters/describe-parameters.ts";
 import type { ClusterDocument } from "./cluster-documents.ts";
 import type { Warning } from "./warning.ts";

@@ -1,5 +1,5 @@
 import type { Verdict } from "../../cluster/status/health.ts";
-import type { ClusterSnapshot } from "../http/cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { page } from "../http/page.ts";
 import { describeMember } from "../members/describe-member.ts";
 

@@ -13,9 +13,9 @@ import {
   isUnreachable,
   newestLsnOf,
   statusOf,
-  tryReadSnapshot,
-} from "../http/cluster-snapshot.ts";
+} from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { tryReadSnapshot } from "../http/read-snapshot.ts";
 
 /**
  * The input of all health checks. It keeps the last primary's WAL position, because standbys are compared with it

@@ -4,7 +4,7 @@ import { hasPhase } from "../../cluster/failover/failover-history.ts";
 import { downForMs, pausedBefore } from "../../cluster/failover/write-pause.ts";
 import { keepsAllOut } from "../../cluster/status/refusal.ts";
 import type { Outage } from "../../cluster/status/writable.ts";
-import { type ClusterSnapshot, isUnreachable, writability } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, writability } from "../../decision/cluster-snapshot.ts";
 
 /** What a member keeps from one look to the next. */
 export interface WritesSeen {

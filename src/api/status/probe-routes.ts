@@ -1,9 +1,10 @@
 import type { TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import { HEALTH_CHECKS, HEALTH_MEANINGS, statusCodeOf } from "../../cluster/status/health.ts";
-import { type ClusterSnapshot, tryReadSnapshot } from "../http/cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Call, plain } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { tryReadSnapshot } from "../http/read-snapshot.ts";
 import { PATRONI_METRICS_PATH } from "../monitoring/patroni-metrics.ts";
 import {
   describeClusterForMonitoring,

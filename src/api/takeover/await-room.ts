@@ -1,9 +1,10 @@
 import type { MemberId } from "../../base/ids.ts";
 import { memberName } from "../../cluster/state.ts";
 import { MAKE_ROOM } from "../../cluster/takeover/make-room.ts";
-import { type ClusterSnapshot, isUnreachable, readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
 
 /** A member that has just started needs a moment to read its data directory. */
 const FIRST_LOOK_MS_MAX = 5_000;

@@ -9,10 +9,11 @@ import { DESCRIBE_HOST } from "../../cluster/takeover/calls.ts";
 import { needsOf } from "../../cluster/takeover/equipment.ts";
 import type { HostFacts, Takeover, TakeoverChoices, TakeoverHost } from "../../cluster/takeover/host.ts";
 import { planTakeover, type TakeoverPlan } from "../../cluster/takeover/plan.ts";
+import { statusOf } from "../../decision/cluster-snapshot.ts";
 import { changeSpec, toSpec } from "../http/change-spec.ts";
-import { readSnapshot, statusOf } from "../http/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
 import { changeRequestOf, type RequestCaller, submit } from "../http/submit.ts";
 
 export interface PlannedTakeover {

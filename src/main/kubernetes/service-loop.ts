@@ -1,8 +1,8 @@
 /** On the leader: keeps the EndpointSlice of one Service. It writes at once when its members change, and looks now and then. */
 import { type Pause, WakeableLoop } from "../../agent/wakeable-loop.ts";
-import { writability } from "../../api/http/cluster-snapshot.ts";
 import type { KubernetesTrouble } from "../../cluster/kubernetes/pod.ts";
 import { memberName } from "../../cluster/state.ts";
+import { writability } from "../../decision/cluster-snapshot.ts";
 import {
   decideSlice,
   type ServiceRole,

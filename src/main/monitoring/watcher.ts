@@ -1,5 +1,5 @@
 /** What the loops of this folder are given, and how they look at the cluster and write to its log. */
-import type { ClusterSnapshot } from "../../api/http/cluster-snapshot.ts";
+
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
@@ -7,6 +7,7 @@ import type { Change } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName } from "../../cluster/state.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { newId } from "../process/system-random.ts";
 
 export interface Watcher {

@@ -1,7 +1,7 @@
 /** Every member that believes that it leads writes one EndpointSlice, through faults of every kind. Some writes arrive seconds late. */
 import { expect, test } from "bun:test";
-import { writability } from "../../../src/api/http/cluster-snapshot.ts";
 import { memberName } from "../../../src/cluster/state.ts";
+import { writability } from "../../../src/decision/cluster-snapshot.ts";
 import { decideSlice, type Slice, type SliceView } from "../../../src/decision/kubernetes/decide-slice.ts";
 import { Chance } from "../control-plane/chance.ts";
 import { type Host, isAlive } from "../control-plane/host.ts";

@@ -6,7 +6,6 @@ import {
   describeRestorable,
   describeUnreturnedWal,
 } from "../../../src/api/backup/describe-restorable.ts";
-import type { ClusterSnapshot } from "../../../src/api/http/cluster-snapshot.ts";
 import { toInstant } from "../../../src/api/http/instant.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
 import type { ArchiveStatus } from "../../../src/cluster/backup/archive.ts";
@@ -15,6 +14,7 @@ import type { BackupTool } from "../../../src/cluster/backup/backup-tool.ts";
 import type { CheckedWal } from "../../../src/cluster/backup/checked-wal.ts";
 import type { Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState, FailoverRecord, Operation } from "../../../src/cluster/state.ts";
+import type { ClusterSnapshot } from "../../../src/decision/cluster-snapshot.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import {
   clusterState,

@@ -1,7 +1,7 @@
 /** Which member makes a backup if none is named. */
 import { expect, test } from "bun:test";
 import { type BackupChoice, sourceOf } from "../../../../src/api/backup/plan-backup.ts";
-import type { ClusterSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
+import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { clusterState, id, observation, primary, standby } from "../../../support/situation.ts";
 
 type Postgres = NonNullable<Parameters<typeof observation>[1]["postgres"]>;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { readSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
+import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
 import { describeConsumers } from "../../../../src/api/replication/describe-consumers.ts";
 import { describeSite } from "../../../../src/api/site/describe-site.ts";
 import { describeAdvice } from "../../../../src/api/status/warnings.ts";

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import type { ClusterSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
 import { describeCrowding } from "../../../../src/api/status/describe-crowding.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { type Crowd, crowdingOf } from "../../../../src/cluster/status/crowding.ts";
+import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { claimsOn, decideEvictions } from "../../../../src/decision/replication/make-room.ts";
 import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 

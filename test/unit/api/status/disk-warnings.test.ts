@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import type { ClusterSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import type { LowDisk } from "../../../../src/cluster/status/disk-room.ts";
+import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { M1, M2, M3, observed, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 const GB = 2 ** 30;

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { type ClusterSnapshot, writability } from "../../../../src/api/http/cluster-snapshot.ts";
 import { describeLostSlots } from "../../../../src/api/replication/describe-lost-slots.ts";
 import { describeObstacles, wayPastObstacles } from "../../../../src/api/status/describe-obstacles.ts";
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { type IdAges, wraparoundOf } from "../../../../src/cluster/status/obstacles.ts";
+import { type ClusterSnapshot, writability } from "../../../../src/decision/cluster-snapshot.ts";
 import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 /** m1 is primary, and m3 answers. */

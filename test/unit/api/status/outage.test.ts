@@ -1,8 +1,9 @@
 import { expect, test } from "bun:test";
-import { type ClusterSnapshot, readSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
+import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
 import { seeWrites, type WritesSeen } from "../../../../src/api/status/outage.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import type { ClusterState, FailoverRecord } from "../../../../src/cluster/state.ts";
+import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { createFake, M1, M2, observed, PRIMARY, reignOf, stateOf, statusOf } from "../fixture.ts";
 
 const WALL_MS = 1_000_000;

@@ -1,9 +1,9 @@
 /** Warnings of read-only sessions and of slots, where every server is healthy. */
 import { expect, test } from "bun:test";
-import type { ClusterSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
 import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 /** As the primary m1 sees it, where it and m2 report this. */

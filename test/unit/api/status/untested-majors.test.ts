@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import type { ClusterSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
 import { describeUntestedMajors } from "../../../../src/api/status/describe-majors.ts";
 import { NEWEST_TESTED_MAJOR } from "../../../../src/cluster/members/tested-majors.ts";
+import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { M1, M2, M3, observed, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 test("a major version that was never tested is one warning, with the members that have it", () => {

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { describeForeignTimeline } from "../../../../src/api/backup/describe-archive.ts";
-import type { ClusterSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
 import { describeKeptData } from "../../../../src/api/members/describe-kept-data.ts";
 import { describeAdvice, describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import {
   createFake,
   M1,

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { readSnapshot } from "../../../../src/api/http/cluster-snapshot.ts";
+import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
 import { describeCluster } from "../../../../src/api/status/describe-cluster.ts";
 import { renderStatus } from "../../../../src/cli/status/render-status.ts";
 import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "../../api/fixture.ts";

@@ -1,29 +1,14 @@
-import type { MemberId } from "../../base/ids.ts";
-import type { Lsn } from "../../base/lsn.ts";
-import type { Consensus, RaftStatus } from "../../cluster/consensus.ts";
-import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
-import type { Member } from "../../cluster/member.ts";
-import {
-  type MemberStatus,
-  type Observation,
-  type PrimaryStatus,
-  servedAs,
-} from "../../cluster/observation.ts";
-import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
-import { type ClusterState, memberByName, memberName, type Reign } from "../../cluster/state.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
-import { stopsWrites } from "../../cluster/status/obstacles.ts";
-import { keepsAllOut } from "../../cluster/status/refusal.ts";
-import {
-  cohortInForce,
-  isReigning,
-  isWritable,
-  MUTE_MS,
-  streamingOf,
-} from "../../cluster/status/writable.ts";
-import { firstStep } from "./first-step.ts";
-import type { ApiPorts } from "./ports.ts";
-import { ApiProblem, notReadyProblem } from "./problem.ts";
+import type { MemberId } from "../base/ids.ts";
+import type { Lsn } from "../base/lsn.ts";
+import type { RaftStatus } from "../cluster/consensus.ts";
+import { whyOutside } from "../cluster/failover/outside-cohort.ts";
+import { type MemberStatus, type Observation, type PrimaryStatus, servedAs } from "../cluster/observation.ts";
+import { type ClusterState, memberName, type Reign } from "../cluster/state.ts";
+import { whyUnfit } from "../cluster/status/fitness.ts";
+import { stopsWrites } from "../cluster/status/obstacles.ts";
+import { keepsAllOut } from "../cluster/status/refusal.ts";
+import { cohortInForce, isReigning, isWritable, MUTE_MS, streamingOf } from "../cluster/status/writable.ts";
+import { firstStep } from "./status/first-step.ts";
 
 /** The cluster state and the members' reports at one moment. Every read of the API is a pure function of it. */
 export interface ClusterSnapshot {
@@ -34,69 +19,8 @@ export interface ClusterSnapshot {
   readonly appliedIndex: number;
   readonly observations: ReadonlyMap<MemberId, Observation>;
   readonly nowMs: number;
-  /** As in `ApiPorts`. Absent: null there. */
+  /** With `init = "auto"`: what this host waits for, as a clause. Absent: people form and initialize the cluster. */
   readonly founding?: string;
-}
-
-/** Null before this member formed or joined. */
-export function tryReadSnapshot(ports: ApiPorts): ClusterSnapshot | null {
-  const consensus = ports.consensus();
-  const selfId = ports.memberId();
-  if (consensus === null || selfId === null) return null;
-  const founding = ports.founding();
-  return {
-    ...(founding === null ? {} : { founding }),
-    selfId,
-    selfStatus: ports.localStatus(),
-    state: consensus.state,
-    raft: consensus.raft,
-    appliedIndex: consensus.appliedIndex,
-    observations: consensus.observations,
-    nowMs: ports.clock.nowMs(),
-  };
-}
-
-/** @throws {ApiProblem} 409 `not-formed`; 503 `starting` until this member's control plane runs. */
-export function readSnapshot(ports: ApiPorts): ClusterSnapshot {
-  const snapshot = tryReadSnapshot(ports);
-  if (snapshot === null) throw notReadyProblem(ports);
-  return snapshot;
-}
-
-/** @throws {ApiProblem} as `readSnapshot` does. */
-export function requireConsensus(ports: ApiPorts): Consensus {
-  const consensus = ports.consensus();
-  if (consensus === null) throw notReadyProblem(ports);
-  return consensus;
-}
-
-/** @throws {ApiProblem} 409 `not-initialized` or `following`; `purpose` ends the sentence. */
-export function requireReign(snapshot: ClusterSnapshot, purpose: string): Reign {
-  const { reign } = snapshot.state;
-  if (reign !== null) return reign;
-  refuseWhileFollowing(snapshot, purpose);
-  throw new ApiProblem({
-    status: 409,
-    code: "not-initialized",
-    detail: `There is no primary ${purpose}: PostgreSQL is not initialized.`,
-    hint: `${firstStep(snapshot)}.`,
-  });
-}
-
-/** For what a new cluster may ask for before it has a primary. @throws {ApiProblem} 409 `following`; `purpose` ends the sentence. */
-export function refuseWhileFollowing(snapshot: ClusterSnapshot, purpose: string): void {
-  if (snapshot.state.following == null) return;
-  throw new ApiProblem({
-    status: 409,
-    code: "following",
-    detail: `There is no primary ${purpose}: this cluster follows one elsewhere. Nothing was changed.`,
-    hint: `${firstStep(snapshot)}.`,
-  });
-}
-
-/** The reign whose WAL standbys receive, for what a cluster that follows can do too. @throws {ApiProblem} 409 `not-initialized` */
-export function requireFollowedReign(snapshot: ClusterSnapshot, purpose: string): Reign {
-  return reignFollowedBy(snapshot.state) ?? requireReign(snapshot, purpose);
 }
 
 /** The latest status of a member; for this member its own. */
@@ -236,16 +160,4 @@ export function lagOf(
 export function leadingOf(snapshot: ClusterSnapshot): MemberStatus["leading"] {
   const { leaderId } = snapshot.raft;
   return leaderId === null ? null : (statusOf(snapshot, leaderId)?.leading ?? null);
-}
-
-/** @throws {ApiProblem} `member-unknown`. */
-export function namedMember(state: ClusterState, name: string, status: 404 | 409 = 409): Member {
-  const member = memberByName(state, name);
-  if (member !== undefined) return member;
-  throw new ApiProblem({
-    status,
-    code: "member-unknown",
-    detail: "No member has this name.",
-    hint: `Members are: ${state.members.map((each) => each.name).join(", ")}.`,
-  });
 }
