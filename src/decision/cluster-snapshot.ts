@@ -3,11 +3,12 @@ import type { Lsn } from "../base/lsn.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
 import { whyOutside } from "../cluster/failover/outside-cohort.ts";
 import { type MemberStatus, type Observation, type PrimaryStatus, servedAs } from "../cluster/observation.ts";
-import { type ClusterState, memberName, type Reign } from "../cluster/state.ts";
+import { type ClusterState, longestLeaseMs, memberName, type Reign } from "../cluster/state.ts";
 import { whyUnfit } from "../cluster/status/fitness.ts";
 import { stopsWrites } from "../cluster/status/obstacles.ts";
 import { keepsAllOut } from "../cluster/status/refusal.ts";
 import { cohortInForce, isReigning, isWritable, MUTE_MS, streamingOf } from "../cluster/status/writable.ts";
+import type { ClusterView } from "./cluster-view.ts";
 import { firstStep } from "./status/first-step.ts";
 
 /** The cluster state and the members' reports at one moment. Every read of the API is a pure function of it. */
@@ -19,8 +20,33 @@ export interface ClusterSnapshot {
   readonly appliedIndex: number;
   readonly observations: ReadonlyMap<MemberId, Observation>;
   readonly nowMs: number;
+  readonly nowWallMs: number;
+  /** How far this member, as leader, saw the primary write. A leader that holds a failover because of it is to explain that, too. */
+  readonly seenLsn?: Lsn | null;
   /** With `init = "auto"`: what this host waits for, as a clause. Absent: people form and initialize the cluster. */
   readonly founding?: string;
+}
+
+/** The view of a leader in this member's place. For facts that only a leader knows, it has the most careful value. */
+export function viewOf(snapshot: ClusterSnapshot): ClusterView {
+  const { state, selfId, observations, raft, nowMs, nowWallMs, seenLsn = null } = snapshot;
+  const primary = state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.postgres;
+  return {
+    state,
+    selfId,
+    observations,
+    voterIds: raft.voterIds,
+    nowMs,
+    nowWallMs,
+    // Silence counts from when a member was last heard, whoever leads.
+    leadingSinceMs: Number.NEGATIVE_INFINITY,
+    reignSinceMs: Number.NEGATIVE_INFINITY,
+    fenceSinceMs: null,
+    lastFenceSinceMs: null,
+    leaseUntilMs: nowMs + longestLeaseMs(state),
+    primaryLsn: primary?.kind === "primary" ? primary.writtenLsn : seenLsn,
+    formerLeaderId: null,
+  };
 }
 
 /** The latest status of a member; for this member its own. */

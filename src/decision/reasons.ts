@@ -222,3 +222,8 @@ export const REASONS = {
 } as const satisfies Readonly<Record<string, string>>;
 
 export type Reason = keyof typeof REASONS;
+
+/** The log, or a member of another release, may name a reason that this release lacks. */
+export function isReason(reason: string): reason is Reason {
+  return Object.hasOwn(REASONS, reason);
+}

@@ -6,7 +6,6 @@ import { err } from "../base/result.ts";
 import { createAuthority } from "../peer/certificates.ts";
 import { signRole } from "../peer/role-certificate.ts";
 import type { ControlPlane } from "./control-plane.ts";
-import { explain, reasonOf } from "./failover/explain.ts";
 import type { SyslogForwarder } from "./history/syslog-forwarder.ts";
 import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
 import { readWantedPods } from "./kubernetes/wanted-secret.ts";
@@ -48,12 +47,7 @@ export function apiPorts(
     ...member,
     consensus: () => plane()?.consensus ?? null,
     localStatus: () => plane()?.memberLoop.status ?? null,
-    explain: (lost) => {
-      const self = plane();
-      if (self === null) return null;
-      return explain(self.consensus, self.memberId, clock, lost, self.leaderLoop.primaryLsn);
-    },
-    reasonOf,
+    seenLsn: () => plane()?.leaderLoop.primaryLsn ?? null,
     outage: () => plane()?.outageWatch.look() ?? null,
     ask: async (to, call, request) =>
       (await plane()?.ask(to, call, request)) ?? err("this member is starting"),

@@ -2,14 +2,14 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
-import type { ExplainedLoss } from "../../cluster/failover/explained-loss.ts";
 import { memberName, type Reign, rulesOf } from "../../cluster/state.ts";
 import { type ClusterSnapshot, seenPrimary, statusOf, writability } from "../../decision/cluster-snapshot.ts";
+import { type ExplainedLoss, explain } from "../../decision/failover/explain.ts";
+import { REASONS } from "../../decision/reasons.ts";
 import { firstStep } from "../../decision/status/first-step.ts";
+import { wayOutOf } from "../../decision/ways-out.ts";
 import { explainArchive } from "../backup/describe-archive.ts";
 import { toInstant } from "../http/instant.ts";
-import type { ApiPorts } from "../http/ports.ts";
-import { notReadyProblem } from "../http/problem.ts";
 import { describeStranded } from "../replication/describe-consumers.ts";
 import { describeCohort, presentWayOut } from "../status/describe-cluster.ts";
 import type { ExplanationDocument } from "./failover-documents.ts";
@@ -19,27 +19,26 @@ import { formatLossOffer } from "./loss-offer.ts";
 const OFFER_MS = 300_000;
 
 export function describeExplanation(
-  ports: ApiPorts,
   snapshot: ClusterSnapshot,
   lostIds: readonly MemberId[],
 ): ExplanationDocument {
   const nameOf = (id: MemberId) => memberName(snapshot.state, id);
   const { reign } = snapshot.state;
-  const explained = explainOf(ports, snapshot, lostIds);
-  const words = explained.reason === null ? null : ports.reasonOf(explained.reason, explained.offer !== null);
+  const explained = explainOf(snapshot, lostIds);
   const { detectionMs, writableAfterMs, loss, outcome, reason, isMajorityLeft } = explained;
   // Without a majority no setting can be changed, so nothing else ends the wait.
-  const remedy = outcome === "commits-wait" && !isMajorityLeft ? ports.reasonOf("majority-lost") : words;
+  const cause = outcome === "commits-wait" && !isMajorityLeft ? "majority-lost" : reason;
+  const wayOut = cause === null ? null : wayOutOf(cause, explained.offer !== null);
   const now = writability(snapshot);
   const isHeldNow = outcome === "held" && lostIds.length === 0 && reign?.fence === null && !now.isWritable;
   const stopped = isHeldNow ? `Not writable now: ${now.reason}. ` : "";
   return {
     lost: lostIds.map(nameOf),
     outcome,
-    sentence: `${stopped}${sentenceOf(ports, snapshot, explained)}`,
+    sentence: `${stopped}${sentenceOf(snapshot, explained)}`,
     reason,
-    reasonText: words?.text ?? null,
-    wayOut: reason === "not-initialized" ? `${firstStep(snapshot)}.` : (remedy?.wayOut ?? null),
+    reasonText: reason === null ? null : REASONS[reason],
+    wayOut: reason === "not-initialized" ? `${firstStep(snapshot)}.` : wayOut,
     isMajorityLeft,
     primary: reign === null ? null : nameOf(reign.primaryId),
     successor: explained.successorId === null ? null : nameOf(explained.successorId),
@@ -51,16 +50,16 @@ export function describeExplanation(
     detectionMs,
     writableAfterMs,
     loss,
-    lossOffer: lostIds.length === 0 ? describeOffer(ports, snapshot, explained) : null,
+    lossOffer: lostIds.length === 0 ? describeOffer(snapshot, explained) : null,
     archive: explainArchive(snapshot),
     consumersLost: describeStranded(snapshot),
-    leader: describeLeader(ports, snapshot),
+    leader: describeLeader(snapshot),
     ifLost:
       lostIds.length > 0
         ? []
         : snapshot.state.members.map(({ id, name }) => {
-            const alone = explainOf(ports, snapshot, [id]);
-            return { member: name, outcome: alone.outcome, sentence: sentenceOf(ports, snapshot, alone) };
+            const alone = explainOf(snapshot, [id]);
+            return { member: name, outcome: alone.outcome, sentence: sentenceOf(snapshot, alone) };
           }),
     seenAgoMs: Object.fromEntries(
       [...snapshot.observations].map(([id, { statusAtMs }]) => [
@@ -71,17 +70,15 @@ export function describeExplanation(
   };
 }
 
-function explainOf(ports: ApiPorts, snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
-  const byRules = ports.explain(new Set(lostIds));
-  if (byRules === null) throw notReadyProblem(ports);
-  const explained = withUnguarded(snapshot, byRules);
+function explainOf(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
+  const explained = withUnguarded(snapshot, explain(snapshot, lostIds));
   const { isWritable, reason } = writability(snapshot);
   const { reign, switchover } = snapshot.state;
   if (isWritable || reign === null || reign.fence !== null || lostIds.includes(reign.primaryId))
     return explained;
   // Writes that have stopped do not continue, whichever other members are lost.
   const isDown = switchover === null && seenPrimary(snapshot) === null;
-  const without = isDown ? ports.explain(new Set([...lostIds, reign.primaryId])) : null;
+  const without = isDown ? explain(snapshot, [...lostIds, reign.primaryId]) : null;
   if (without !== null && LASTING_HOLDS.has(without.reason)) return without;
   if (!isDown && explained.outcome === "commits-wait") return explained;
   return { ...explained, outcome: "commits-wait", reason: null, detail: reason };
@@ -100,10 +97,10 @@ function withUnguarded(snapshot: ClusterSnapshot, explained: ExplainedLoss): Exp
 /** Why a primary that is down is not replaced, whatever the standbys have. */
 const LASTING_HOLDS: ReadonlySet<string | null> = new Set(["paused", "crash-loop", "majority-lost"]);
 
-function sentenceOf(ports: ApiPorts, snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
+function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string {
   const { outcome, reason, detail, successorId, detectionMs, writableAfterMs, loss } = explained;
   const because = detail === null ? "" : ` (${detail})`;
-  const why = reason === null ? "" : `${ports.reasonOf(reason)?.text ?? reason}${because}`;
+  const why = reason === null ? "" : `${REASONS[reason]}${because}`;
   switch (outcome) {
     case "no-primary":
       return snapshot.state.following == null
@@ -129,7 +126,7 @@ function sentenceOf(ports: ApiPorts, snapshot: ClusterSnapshot, explained: Expla
   }
 }
 
-function describeLeader(ports: ApiPorts, snapshot: ClusterSnapshot): ExplanationDocument["leader"] {
+function describeLeader(snapshot: ClusterSnapshot): ExplanationDocument["leader"] {
   const { leaderId } = snapshot.raft;
   const leading = leaderId === null ? null : (statusOf(snapshot, leaderId)?.leading ?? null);
   if (leaderId === null || leading === null) return null;
@@ -138,20 +135,19 @@ function describeLeader(ports: ApiPorts, snapshot: ClusterSnapshot): Explanation
     by: memberName(snapshot.state, leaderId),
     reason,
     text,
-    wayOut: presentWayOut(ports, snapshot, reason),
+    wayOut: presentWayOut(snapshot, reason),
   };
 }
 
 // ---- accepting a loss of commits ------------------------------------------------------------------------------
 
 function describeOffer(
-  ports: ApiPorts,
   snapshot: ClusterSnapshot,
   { offer, detail, reason }: ExplainedLoss,
 ): ExplanationDocument["lossOffer"] {
   const { reign } = snapshot.state;
   if (offer === null || reign === null || reign.fence === null) return null;
-  const expiresAtMs = ports.clock.wallMs() + OFFER_MS;
+  const expiresAtMs = snapshot.nowWallMs + OFFER_MS;
   const { timeline, lsn } = offer.position;
   const loss = { epoch: reign.epoch, memberId: offer.memberId, position: { timeline, lsn }, expiresAtMs };
   return {

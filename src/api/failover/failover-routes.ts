@@ -21,6 +21,7 @@ import {
   statusOf,
   writability,
 } from "../../decision/cluster-snapshot.ts";
+import { isReason, REASONS } from "../../decision/reasons.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
@@ -46,8 +47,8 @@ export function failoverRoutes() {
       group: "failover",
       summary: "List failovers and switchovers, newest first",
       answers: { 200: t.Array(FailoverSchema) },
-      show: ({ ports, state }) =>
-        (state.failovers ?? []).toReversed().map((record) => describeFailover(ports, state, record)),
+      show: ({ state }) =>
+        (state.failovers ?? []).toReversed().map((record) => describeFailover(state, record)),
     }),
     read("GET /v1/history/:number", {
       scope: "viewer",
@@ -55,9 +56,9 @@ export function failoverRoutes() {
       summary: "Show one failover or switchover: evidence, phases in milliseconds, positions, reasons",
       params: { number: t.String({ pattern: "^[0-9]{1,9}$", examples: ["1"] }) },
       answers: { 200: FailoverSchema },
-      show({ ports, state, params }) {
+      show({ state, params }) {
         const record = state.failovers?.find(({ number }) => String(number) === params.number);
-        if (record !== undefined) return describeFailover(ports, state, record);
+        if (record !== undefined) return describeFailover(state, record);
         throw new ApiProblem({
           status: 404,
           code: "failover-unknown",
@@ -78,7 +79,7 @@ export function failoverRoutes() {
       },
       answers: { 200: ExplanationSchema },
       show: async ({ ports, snapshot, query }) => ({
-        ...describeExplanation(ports, snapshot, lostMembers(snapshot, query)),
+        ...describeExplanation(snapshot, lostMembers(snapshot, query)),
         ...(await describeUnlogged(ports, snapshot)),
       }),
     }),
@@ -91,16 +92,15 @@ export function failoverRoutes() {
       body: FailoverRequestSchema,
       answers: { 202: ExplanationSchema },
       repeatAs: "failover",
-      change: ({ ports, snapshot, body }) => endEpoch(ports, snapshot, body),
+      change: ({ snapshot, body }) => endEpoch(snapshot, body),
       explainRefusal: withLossOffer,
-      show: ({ ports, snapshot }) => describeExplanation(ports, snapshot, []),
+      show: ({ snapshot }) => describeExplanation(snapshot, []),
     }),
   ];
 }
 
 /** Ends the primary's epoch. @throws {ApiProblem} if that would be unsafe or useless. */
 function endEpoch(
-  ports: ApiPorts,
   snapshot: ClusterSnapshot,
   { to, acceptLoss }: Static<typeof FailoverRequestSchema>,
 ): Change {
@@ -111,7 +111,7 @@ function endEpoch(
     if (preferred !== null && preferred.id !== taken.memberId) throw otherOffer();
     return { kind: "accept-loss", ...taken };
   }
-  if (reign.fence !== null) throw alreadyEnding(ports, snapshot);
+  if (reign.fence !== null) throw alreadyEnding(snapshot);
   if (preferred !== null) refuseUnsuitable(snapshot, reign, preferred);
   refuseUnendable(snapshot, reign);
   return {
@@ -130,18 +130,18 @@ function endEpoch(
 /** Adds to a refusal the loss that a person could accept to get the failover all the same. */
 function withLossOffer(problem: ApiProblem, ports: ApiPorts): ApiProblem {
   if (problem.parts.status !== 409 || ports.consensus() === null) return problem;
-  const { lossOffer } = describeExplanation(ports, readSnapshot(ports), []);
+  const { lossOffer } = describeExplanation(readSnapshot(ports), []);
   return lossOffer === null ? problem : new ApiProblem({ ...problem.parts, lossOffer });
 }
 
-function describeFailover(ports: ApiPorts, state: ClusterState, record: FailoverRecord): FailoverDocument {
+function describeFailover(state: ClusterState, record: FailoverRecord): FailoverDocument {
   const { atMs, positions, phases, passedOver, evidence, ...rest } = record;
   return {
     ...rest,
     ...describeAuthor(state, record.by),
     at: toInstant(atMs),
     pauseMs: pauseOf(state.failovers ?? [], record),
-    reasonText: ports.reasonOf(record.reason)?.text ?? record.reason,
+    reasonText: isReason(record.reason) ? REASONS[record.reason] : record.reason,
     basis: basisOf(record),
     evidence: [...evidence],
     phases: phases.map((each) => ({ ...each })),
@@ -256,8 +256,8 @@ function objectionTo(snapshot: ClusterSnapshot, { primaryId }: Reign, member: Me
   return isUnreachable(snapshot, id) ? "cannot be reached" : null;
 }
 
-function alreadyEnding(ports: ApiPorts, snapshot: ClusterSnapshot): ApiProblem {
-  const { sentence, wayOut } = describeExplanation(ports, snapshot, []);
+function alreadyEnding(snapshot: ClusterSnapshot): ApiProblem {
+  const { sentence, wayOut } = describeExplanation(snapshot, []);
   return new ApiProblem({
     status: 409,
     code: "stale-epoch",

@@ -1,11 +1,11 @@
 import type { Clock } from "../../base/clock.ts";
 import type { ClusterId, LogIndex, MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
+import type { Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
 import type { Aim } from "../../cluster/backup/restore-plan.ts";
 import type { RequestOrigin } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
-import type { ExplainedLoss } from "../../cluster/failover/explained-loss.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
 import type { CertificateAuthority } from "../../cluster/identity/authority-change.ts";
 import type { WantedPods } from "../../cluster/kubernetes/pod.ts";
@@ -67,16 +67,8 @@ export interface ApiPorts {
   answerDiscovery(question: string): Promise<string | null>;
   /** Creates a CA that can replace the present one. */
   succeedAuthority(state: ClusterState): Promise<CertificateAuthority>;
-  /**
-   * What would happen if these members were lost now; with an empty set, the present situation. Null until this
-   * member formed or joined.
-   */
-  explain(lostIds: ReadonlySet<MemberId>): ExplainedLoss | null;
-  /** The sentence for a reason code, and what a person can do. Null: unknown code. `hasOffer`: a loss could be accepted. */
-  reasonOf(
-    reason: string,
-    hasOffer?: boolean,
-  ): { readonly text: string; readonly wayOut: string | null } | null;
+  /** As in `ClusterSnapshot`. */
+  seenLsn(): Lsn | null;
   /** Null: writes are accepted, or there is no initialized cluster. */
   outage(): Outage | null;
   readonly ask: Ask;

@@ -23,6 +23,8 @@ export function tryReadSnapshot(ports: ApiPorts): ClusterSnapshot | null {
     appliedIndex: consensus.appliedIndex,
     observations: consensus.observations,
     nowMs: ports.clock.nowMs(),
+    nowWallMs: ports.clock.wallMs(),
+    seenLsn: ports.seenLsn(),
   };
 }
 

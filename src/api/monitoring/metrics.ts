@@ -14,6 +14,7 @@ import {
   statusOf,
   writability,
 } from "../../decision/cluster-snapshot.ts";
+import { failoverReadiness } from "../../decision/failover/failover-readiness.ts";
 import { tookMs } from "../backup/describe-jobs.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -21,7 +22,6 @@ import { stateOf } from "../members/describe-member.ts";
 import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.ts";
 import { describeSite } from "../site/describe-site.ts";
 import { describeWarnings } from "../status/warnings.ts";
-import { failoverReadiness } from "./failover-readiness.ts";
 import { type Family, renderFamily, type Sample } from "./prometheus-text.ts";
 import { STATUS_WARNING_CODES, STATUS_WARNINGS } from "./warning-codes.ts";
 
@@ -164,7 +164,7 @@ const OF_CLUSTER: readonly Metric[] = [
   single(
     "failover_possible",
     "1 if writes would go on by themselves after the loss of the primary's host. Absent with only one PostgreSQL.",
-    (seen) => failoverReadiness(seen, seen.ports)?.isPossible,
+    (seen) => failoverReadiness(seen)?.isPossible,
   ),
   labelled("warning", ["code", "severity"], "How many warnings with this code 'status' shows.", (seen) => {
     const codes = describeWarnings(seen, toInstant(seen.ports.clock.wallMs())).map(({ code }) => code);

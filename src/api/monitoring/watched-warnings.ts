@@ -4,23 +4,20 @@ import { heardStatus } from "../../cluster/monitoring/hearing.ts";
 import type { BegunWarning, OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
 import { memberByName, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, seenPrimary, writability } from "../../decision/cluster-snapshot.ts";
+import { failoverReadiness } from "../../decision/failover/failover-readiness.ts";
+import { toInstant } from "../http/instant.ts";
 import type { Warning } from "../status/warning.ts";
 import { describeLostMajority, findWarnings } from "../status/warnings.ts";
-import type { FailoverReadiness } from "./failover-readiness.ts";
 import type { WarningCode } from "./warning-codes.ts";
 
 type Watched = Omit<Warning, "code"> & { readonly code: WarningCode };
 
 /** As the leader sees them. */
-export function watchedWarnings(
-  snapshot: ClusterSnapshot,
-  failover: FailoverReadiness | null,
-  now: string,
-): readonly BegunWarning[] {
+export function watchedWarnings(snapshot: ClusterSnapshot): readonly BegunWarning[] {
   return [
-    ...describeService(snapshot, failover),
+    ...describeService(snapshot),
     ...describeUnheard(snapshot),
-    ...findWarnings(snapshot, now),
+    ...findWarnings(snapshot, toInstant(snapshot.nowWallMs)),
   ].map(recorded);
 }
 
@@ -63,11 +60,12 @@ export function leaderlessWarning(snapshot: ClusterSnapshot): BegunWarning {
 }
 
 /** A cluster that is still being set up lacks both, and nobody needs to be told. */
-function describeService(snapshot: ClusterSnapshot, failover: FailoverReadiness | null): readonly Watched[] {
+function describeService(snapshot: ClusterSnapshot): readonly Watched[] {
   const { reign, operations } = snapshot.state;
   if (reign === null || operations.some(({ kind, status }) => kind === "initialize" && status === "running"))
     return [];
   const writes = writability(snapshot);
+  const failover = failoverReadiness(snapshot);
   const found: Watched[] = [];
   if (!writes.isWritable)
     found.push({

@@ -3,7 +3,10 @@
 import type { MemberId } from "../../base/ids.ts";
 import { type ClusterState, type Cohort, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, leadingOf, statusOf, writability } from "../../decision/cluster-snapshot.ts";
+import { explain } from "../../decision/failover/explain.ts";
+import { isReason } from "../../decision/reasons.ts";
 import { firstStep } from "../../decision/status/first-step.ts";
+import { wayOutOf } from "../../decision/ways-out.ts";
 import { describeArchive } from "../backup/describe-archive.ts";
 import { describeJob } from "../backup/describe-jobs.ts";
 import { toInstant } from "../http/instant.ts";
@@ -18,7 +21,7 @@ import { describeAdvice, describeWarnings } from "./warnings.ts";
 
 export function describeCluster(
   snapshot: ClusterSnapshot,
-  ports: Pick<ApiPorts, "name" | "reasonOf" | "explain" | "outage" | "clock">,
+  ports: Pick<ApiPorts, "name" | "outage" | "clock">,
   consistency: "local" | "linearizable",
 ): ClusterDocument {
   const { name: answeredBy, clock } = ports;
@@ -69,7 +72,7 @@ export function describeCluster(
       voters: raft.voterIds.map((id) => memberName(state, id)),
       learners: raft.config.learners.map((id) => memberName(state, id)),
     },
-    decision: describeDecision(snapshot, ports),
+    decision: describeDecision(snapshot),
     members: state.members.map((member) => describeMember(snapshot, member)),
     switchover:
       switchover === null
@@ -120,27 +123,21 @@ export function describeScheduled(state: ClusterState): ScheduledSwitchoverDocum
 const ADVICE_AFTER_MS = 5_000;
 
 /** What the leader reports, and what a person can do about it. */
-function describeDecision(
-  snapshot: ClusterSnapshot,
-  ports: Pick<ApiPorts, "reasonOf" | "explain">,
-): ClusterDocument["decision"] {
+function describeDecision(snapshot: ClusterSnapshot): ClusterDocument["decision"] {
   const { leaderId } = snapshot.raft;
   const leading = leadingOf(snapshot);
   if (leaderId === null || leading === null) return null;
   const { heldMs = Number.POSITIVE_INFINITY, returnWaits: _inWarning, ...said } = leading;
-  const wayOut = heldMs < ADVICE_AFTER_MS ? null : presentWayOut(ports, snapshot, leading.reason);
+  const wayOut = heldMs < ADVICE_AFTER_MS ? null : presentWayOut(snapshot, leading.reason);
   return { by: memberName(snapshot.state, leaderId), ...said, wayOut };
 }
 
 /** The way out of the leader's hold, by the same explanation that `guacamole failover --accept-loss` asks for. */
-export function presentWayOut(
-  ports: Pick<ApiPorts, "reasonOf" | "explain">,
-  snapshot: ClusterSnapshot,
-  reason: string,
-): string | null {
+export function presentWayOut(snapshot: ClusterSnapshot, reason: string): string | null {
   if (reason === "not-initialized") return `${firstStep(snapshot)}.`;
-  const hasOffer = ports.reasonOf(reason)?.wayOut != null && ports.explain(new Set())?.offer != null;
-  return wayPastObstacles(snapshot, reason, ports.reasonOf(reason, hasOffer)?.wayOut ?? null);
+  const hasWayOut = isReason(reason) && wayOutOf(reason, true) !== null;
+  const wayOut = hasWayOut ? wayOutOf(reason, explain(snapshot, []).offer !== null) : null;
+  return wayPastObstacles(snapshot, reason, wayOut);
 }
 
 export function describeCohort(snapshot: ClusterSnapshot, cohort: Cohort): { standbys: string[]; k: number } {

@@ -4,10 +4,11 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
-import type { ExplainedLoss } from "../../cluster/failover/explained-loss.ts";
+import type { Position } from "../../base/lsn.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
-import { type FailoverRecord, leaseMsOf, memberName, type Reign } from "../../cluster/state.ts";
+import { type Cohort, type FailoverRecord, leaseMsOf, memberName, type Reign } from "../../cluster/state.ts";
 import { streamingOf } from "../../cluster/status/writable.ts";
+import { type ClusterSnapshot, viewOf } from "../cluster-snapshot.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { couldPledge, heardStandby, isHeard } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
@@ -15,7 +16,32 @@ import { chooseSuccessor, type Succession } from "./choose-successor.ts";
 import { crashLoop } from "./crash-loop.ts";
 import { needsLease } from "./quorum.ts";
 
-type Explanation = ExplainedLoss<Reason>;
+export interface ExplainedLoss {
+  readonly outcome: /** There is no primary. */
+    | "no-primary"
+    /** The primary is not affected, and commits continue. */
+    | "goes-on"
+    /** The primary is not affected, but commits wait, or need fewer standbys. */
+    | "commits-wait"
+    | "commits-weaker"
+    | "failover"
+    /** The epoch would end without a successor, or nothing would be done. */
+    | "held";
+  /** The reason, if something prevents a failover. */
+  readonly reason: Reason | null;
+  readonly detail: string | null;
+  readonly isMajorityLeft: boolean;
+  readonly successorId: MemberId | null;
+  readonly cohort: Cohort | null;
+  readonly passedOver: readonly { readonly memberId: MemberId; readonly reason: string }[];
+  /** Times from the loss to the reaction, and to the next acknowledged commit. Null: it never happens automatically. */
+  readonly detectionMs: number | null;
+  readonly writableAfterMs: number | null;
+  /** Which acknowledged commits may be lost. Null: none. */
+  readonly loss: string | null;
+  /** If the failover is held: the member that an operator could have appointed by accepting a loss. */
+  readonly offer: { readonly memberId: MemberId; readonly position: Position } | null;
+}
 
 const NOTHING = {
   reason: null,
@@ -32,6 +58,11 @@ const NOTHING = {
 /** From the fence to the first acknowledged commit, if nothing was measured here yet. */
 const USUAL_MS = 300;
 
+/** As the member of this snapshot sees it. */
+export function explain(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): ExplainedLoss {
+  return explainLoss(viewOf(snapshot), new Set(lostIds), snapshot.raft.leaderId);
+}
+
 /**
  * @param lost members whose hosts are lost at the same time. Empty: the present state.
  * @param leaderId the present leader; null: unknown.
@@ -40,7 +71,7 @@ export function explainLoss(
   view: ClusterView,
   lost: ReadonlySet<MemberId>,
   leaderId: MemberId | null,
-): Explanation {
+): ExplainedLoss {
   const { reign } = view.state;
   const isMajorityLeft = hasMajority(view, lost);
   if (reign === null) return { ...NOTHING, outcome: "no-primary", reason: "not-initialized", isMajorityLeft };
@@ -57,7 +88,7 @@ function whyNoFailover(
   view: ClusterView,
   reign: Reign,
   lost: ReadonlySet<MemberId>,
-): Pick<Explanation, "reason" | "detail"> | null {
+): Pick<ExplainedLoss, "reason" | "detail"> | null {
   if (!hasMajority(view, lost)) return { reason: "majority-lost", detail: whoeverVotes(view, lost) };
   if (reign.fence !== null) return null;
   const pauses = view.state.pauses ?? [];
@@ -88,7 +119,7 @@ function explainCommits(
   reign: Reign,
   lost: ReadonlySet<MemberId>,
   isMajorityLeft: boolean,
-): Pick<Explanation, "outcome" | "reason" | "detail"> {
+): Pick<ExplainedLoss, "outcome" | "reason" | "detail"> {
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   const { k } = reign.cohort;
   const left =
@@ -115,7 +146,7 @@ function explainSuccession(
   reign: Reign,
   lost: ReadonlySet<MemberId>,
   leaderId: MemberId | null,
-): Partial<Explanation> & Pick<Explanation, "outcome"> {
+): Partial<ExplainedLoss> & Pick<ExplainedLoss, "outcome"> {
   const succession = chooseSuccessor(...afterwards(view, reign, lost));
   if (succession.kind !== "chosen") {
     const offer = "offer" in succession ? succession.offer : null;
@@ -180,7 +211,7 @@ function afterwards(view: ClusterView, reign: Reign, lost: ReadonlySet<MemberId>
 function whyHeld(
   view: ClusterView,
   succession: Exclude<Succession, { kind: "chosen" }>,
-): Pick<Explanation, "reason" | "detail"> {
+): Pick<ExplainedLoss, "reason" | "detail"> {
   const nameOf = (id: MemberId) => memberName(view.state, id);
   switch (succession.kind) {
     case "waiting":

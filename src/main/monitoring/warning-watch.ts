@@ -1,13 +1,10 @@
 /** On the leader: records warnings as they begin and end, and forgets receivers that no host names. */
 
 import { type Pause, WakeableLoop } from "../../agent/wakeable-loop.ts";
-import { toInstant } from "../../api/http/instant.ts";
-import { failoverReadiness } from "../../api/monitoring/failover-readiness.ts";
 import { canTell, watchedWarnings } from "../../api/monitoring/watched-warnings.ts";
 import { NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
 import { forgottenReceivers } from "../../decision/monitoring/decide-senders.ts";
 import { decideWarnings } from "../../decision/monitoring/decide-warnings.ts";
-import { explain, reasonOf } from "../failover/explain.ts";
 import { record, snapshotOf, type Watcher } from "./watcher.ts";
 
 const LOOK_MS = 5_000;
@@ -53,12 +50,7 @@ export class WarningWatch {
 
   async #look(): Promise<void> {
     const snapshot = snapshotOf(this.#watcher);
-    const { selfId, clock } = this.#watcher;
-    const failover = failoverReadiness(snapshot, {
-      explain: (lost) => explain(snapshot, selfId, clock, lost, null),
-      reasonOf,
-    });
-    const found = watchedWarnings(snapshot, failover, toInstant(clock.wallMs()));
+    const found = watchedWarnings(snapshot);
     const { begun, ended, differsSinceMs } = decideWarnings({
       open: snapshot.state.openWarnings ?? [],
       found,

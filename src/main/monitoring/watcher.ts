@@ -24,7 +24,8 @@ export const CONSENSUS_DEADLINE_MS = 2_000;
 /** The cluster as this member sees it now. */
 export function snapshotOf({ selfId, consensus, status, clock }: Watcher): ClusterSnapshot {
   const { state, raft, appliedIndex, observations } = consensus;
-  return { selfId, selfStatus: status(), state, raft, appliedIndex, observations, nowMs: clock.nowMs() };
+  const [nowMs, nowWallMs] = [clock.nowMs(), clock.wallMs()];
+  return { selfId, selfStatus: status(), state, raft, appliedIndex, observations, nowMs, nowWallMs };
 }
 
 /** @returns whether it is known to be in the log. If not, a later look finds the same again. */

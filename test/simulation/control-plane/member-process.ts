@@ -18,7 +18,7 @@ import { err, ok, type Result } from "../../../src/base/result.ts";
 import type { Leading } from "../../../src/cluster/observation.ts";
 import { memberById } from "../../../src/cluster/state.ts";
 import { ObservationBoard } from "../../../src/consensus/status/observation-board.ts";
-import { explain } from "../../../src/main/failover/explain.ts";
+import { explain } from "../../../src/decision/failover/explain.ts";
 import { reportAddresses, reportFor } from "../../../src/main/members/report-addresses.ts";
 import type { Group } from "./group.ts";
 import { addressesOf, type Host } from "./host.ts";
@@ -166,7 +166,10 @@ export class MemberProcess {
 
   /** As the API asks it. */
   explain(): ReturnType<typeof explain> {
-    return explain(this.consensus, this.#host.id, this.#clock(), new Set(), this.#leader.primaryLsn);
+    const { state, raft, appliedIndex, observations } = this.consensus;
+    const [nowMs, nowWallMs] = [this.#clock().nowMs(), this.#clock().wallMs()];
+    const own = { selfId: this.#host.id, selfStatus: null, seenLsn: this.#leader.primaryLsn };
+    return explain({ ...own, state, raft, appliedIndex, observations, nowMs, nowWallMs }, []);
   }
 
   // --- Its life ------------------------------------------------------------------------------------------------------

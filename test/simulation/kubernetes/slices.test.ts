@@ -32,6 +32,7 @@ function viewOf(world: World, host: Host): SliceView | null {
     appliedIndex,
     observations,
     nowMs: world.hostMs(host),
+    nowWallMs: world.wallMs(host),
   };
   return { ...snapshot, term: raft.term, isWritable: writability(snapshot).isWritable };
 }

@@ -157,6 +157,7 @@ export class UpgradedCluster {
       appliedIndex,
       observations,
       nowMs: world.hostMs(leader),
+      nowWallMs: world.wallMs(leader),
     };
     try {
       const planned = planUpgrade(snapshot, { to: NEW_MAJOR, clone: [...lost].map(({ name }) => name) });

@@ -140,6 +140,7 @@ class World {
       raft: null as never,
       appliedIndex: 0,
       nowMs: 0,
+      nowWallMs: 0,
     };
   }
 }

@@ -32,7 +32,6 @@ import type { ServerSetting } from "../../../src/cluster/parameters/server-setti
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState, Reign } from "../../../src/cluster/state.ts";
 import type { ExistingServer } from "../../../src/cluster/takeover/existing-server.ts";
-import { explain, reasonOf } from "../../../src/main/failover/explain.ts";
 import { AnswerCheck } from "../../support/openapi-answers.ts";
 import type { OpenApi } from "../../support/openapi-requests.ts";
 import { hostFactsOf } from "../../support/takeover/host-facts.ts";
@@ -306,8 +305,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
       stalledReason: () => null,
       startFailure: () => null,
       founding: () => null,
-      explain: (lost) => (fake.state === null ? null : explain(consensus, fake.selfId, clock, lost, null)),
-      reasonOf,
+      seenLsn: () => null,
       outage: () => null,
       wantedPods: async () => ({ ok: true, value: null }),
       ask: async (memberId, { method, answer }, request) => {

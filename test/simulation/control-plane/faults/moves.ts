@@ -147,9 +147,18 @@ export class Moves {
     const { process } = host;
     if (process === null) return null;
     const { state, raft, observations, appliedIndex } = process.consensus;
-    const nowMs = this.#world.hostMs(host);
-    const snapshot = { selfId: host.id, selfStatus: null, state, raft, observations, appliedIndex, nowMs };
-    const warnings = describeWarnings(snapshot, new Date(this.#world.wallMs(host)).toISOString());
+    const [nowMs, nowWallMs] = [this.#world.hostMs(host), this.#world.wallMs(host)];
+    const snapshot = {
+      selfId: host.id,
+      selfStatus: null,
+      state,
+      raft,
+      observations,
+      appliedIndex,
+      nowMs,
+      nowWallMs,
+    };
+    const warnings = describeWarnings(snapshot, new Date(nowWallMs).toISOString());
     return warnings.map(({ hint }) => COMMAND.exec(hint)?.[1]).find((each) => each !== undefined) ?? null;
   }
 

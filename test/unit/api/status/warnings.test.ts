@@ -32,6 +32,7 @@ test("a lost majority is reported with the way out, and an election is not", () 
       appliedIndex: 1,
       observations: new Map(heard.map((id) => [id, observed(statusOf(id, PRIMARY))])),
       nowMs: 0,
+      nowWallMs: 0,
     };
     return describeWarnings(snapshot, "2027-01-01T00:00:00Z").filter(({ code }) => code === "majority-lost");
   };

@@ -1,8 +1,9 @@
 import type { MemberId } from "../../base/ids.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
 import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
-import type { ApiPorts } from "../http/ports.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
+import { REASONS } from "../reasons.ts";
+import { explain } from "./explain.ts";
 
 export interface FailoverReadiness {
   /** If the primary's host were lost now, another member would take over by itself, and commits would go on there. */
@@ -12,18 +13,13 @@ export interface FailoverReadiness {
 }
 
 /** By the decisions of a real failover. Null: there is no primary to lose, or no other member with PostgreSQL, so none is expected. */
-export function failoverReadiness(
-  snapshot: ClusterSnapshot,
-  ports: Pick<ApiPorts, "explain" | "reasonOf">,
-): FailoverReadiness | null {
+export function failoverReadiness(snapshot: ClusterSnapshot): FailoverReadiness | null {
   const { state } = snapshot;
   const { reign } = state;
   if (reign === null || state.members.filter(({ kind }) => kind === "data").length < 2) return null;
-  const explained = ports.explain(new Set([reign.primaryId]));
-  if (explained === null) return null;
-  const { outcome, reason, detail, cohort, successorId } = explained;
+  const { outcome, reason, detail, cohort, successorId } = explain(snapshot, [reign.primaryId]);
   if (outcome !== "failover" || successorId === null) {
-    const why = reason === null ? "No member could take over." : (ports.reasonOf(reason)?.text ?? reason);
+    const why = reason === null ? "No member could take over." : REASONS[reason];
     return { isPossible: false, reason: detail === null ? why : `${why} (${detail})` };
   }
   const isStuck = (id: MemberId) => statusOf(snapshot, id)?.checks?.isReplayStuck === true;

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
-import { explain } from "../../../src/main/failover/explain.ts";
+import { explain } from "../../../src/decision/failover/explain.ts";
 import {
   clusterState,
   clusterView,
@@ -22,15 +22,18 @@ test("a primary that died before its host was lost: the commits that its standby
   const seen = { m2: { postgres: pledgedStandby(100) }, m3: { postgres: pledgedStandby(90) } };
   const { observations, voterIds } = clusterView(state, seen);
   const raft = { leaderId: id("m2"), voterIds } as Consensus["raft"];
-  const clock = { nowMs: () => NOW_MS, wallMs: () => NOW_MS };
+  const times = { nowMs: NOW_MS, nowWallMs: NOW_MS };
+  const snapshot = {
+    selfId: id("m2"),
+    selfStatus: null,
+    state,
+    raft,
+    appliedIndex: 1,
+    observations,
+    ...times,
+  };
   const ask = (seenLsn: number | null) =>
-    explain(
-      { state, raft, observations },
-      id("m2"),
-      clock,
-      new Set(),
-      seenLsn === null ? null : lsn(seenLsn),
-    );
+    explain({ ...snapshot, seenLsn: seenLsn === null ? null : lsn(seenLsn) }, []);
 
   expect(ask(1_000)).toMatchObject({
     outcome: "held",
