@@ -1,8 +1,21 @@
 /** Readers for the questions about the pooler. Their values become lines of PgBouncer's files. */
+
+import {
+  flag,
+  lines,
+  listOf,
+  nullable,
+  object,
+  oneOf,
+  optional,
+  text,
+  texts,
+  upstream,
+  whole,
+} from "../../cluster/messages/fields.ts";
 import type { PooledServer, PoolerPause, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLED_METHODS, POOLED_TYPES } from "../../cluster/pooler/pooler-access.ts";
 import { POOL_MODES } from "../../cluster/pooler/pooler-spec.ts";
-import { flag, nullable, object, optional, text, texts, upstream, whole } from "../socket/fields.ts";
 
 /** A member's PostgreSQL. */
 export function pooledServer(value: unknown, name: string): PooledServer {
@@ -37,27 +50,12 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
   rulesRevision: nullable(whole),
   access: object({
     password: text,
-    certificatePem: text,
-    privateKeyPem: text,
-    caPem: nullable(text),
+    certificatePem: lines,
+    privateKeyPem: lines,
+    caPem: nullable(lines),
     shownId: text,
     needsTls13: flag,
     primaryRules: pooledRules,
     standbyRules: pooledRules,
   }),
 });
-
-function oneOf<Value extends string>(values: readonly Value[]) {
-  return (value: unknown, name: string): Value => {
-    const found = values.find((each) => each === value);
-    if (found === undefined) throw new Error(`${name} must be one of ${values.join(", ")}`);
-    return found;
-  };
-}
-
-function listOf<Value>(read: (value: unknown, name: string) => Value) {
-  return (value: unknown, name: string): readonly Value[] => {
-    if (!Array.isArray(value)) throw new Error(`${name} must be a list`);
-    return value.map((each) => read(each, name));
-  };
-}

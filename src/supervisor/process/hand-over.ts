@@ -1,13 +1,12 @@
 import type { Clock } from "../../base/clock.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
+import { MESSAGES } from "../socket/questions.ts";
 import type { StateLock } from "../state-directory.ts";
 import { whyBusy } from "./successor.ts";
 
 /** How long the next supervisor may take to get the lock that it waits for. */
 const TAKES_MS_MAX = 5_000;
 const POLL_MS = 10;
-/** Requests that change nothing can be interrupted. */
-const HARMLESS: ReadonlySet<SupervisorRequest["kind"]> = new Set(["look", "hand-over"]);
 
 /**
  * How this supervisor gives its place to the next one, and takes it back if that fails.
@@ -38,7 +37,7 @@ export class HandOver {
     carryOut: () => Promise<SupervisorResponse>,
   ): Promise<SupervisorResponse> {
     if (this.#isGranted) return refused("the next supervisor takes this one's place");
-    if (HARMLESS.has(kind)) return carryOut();
+    if (MESSAGES[kind].lane === "interruptible") return carryOut();
     this.#underWay += 1;
     try {
       return await carryOut();

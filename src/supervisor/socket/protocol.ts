@@ -2,9 +2,9 @@ import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { FoundRestore } from "../../cluster/backup/restore.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
-import type { OwnTls, OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
-import type { MachineRequest } from "../../cluster/machine-request.ts";
+import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
+import type { RequestIn } from "../../cluster/messages/message.ts";
 import type {
   AccessStatus,
   ConfigDrift,
@@ -16,86 +16,29 @@ import type {
   WalReceiver,
   WorkProgress,
 } from "../../cluster/observation.ts";
-import type { GuardedGrant, GuardedStatus } from "../../cluster/roles/break-glass.ts";
-import type { HealthNotice, HealthPlace } from "../../cluster/status/health-notice.ts";
+import type { GuardedStatus } from "../../cluster/roles/break-glass.ts";
+import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import type { Refusal } from "../../cluster/status/refusal.ts";
 import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
 import type { StandbyLimits } from "../../postgres/parameters/standby-limits.ts";
-import type { Answers, Question } from "./questions.ts";
+import type { Answers, MESSAGES, MessageKind } from "./questions.ts";
 
 /**
  * What a member may ask of the supervisor: newline-delimited JSON over a Unix socket, `{ id, request }` one way,
  * `{ id, response }` or `{ event }` the other. The supervisor decides nothing.
  */
-export type SupervisorRequest =
-  | MachineRequest
-  | Question
-  /** With `isStarting` the control file is read anew although PostgreSQL runs: SQL cannot report its content yet. */
-  | {
-      readonly kind: "look";
-      readonly isStarting?: true;
-      /** The answer has `walUntilLsn`: of a standby that gets nothing. */
-      readonly wantsWal?: true;
-      /** The answer has `reach` although PostgreSQL runs. */
-      readonly wantsReach?: true;
-      /** The answer has `wholeLsn`: the end of the last whole record up to this end of a page. */
-      readonly wholeUpTo?: Position;
-      /** The answer has `walEnd`. The running standby is known to have all WAL before this position; 0 if nothing is known. */
-      readonly endFrom?: Lsn;
-    }
-  /**
-   * PostgreSQL may reign under `epoch` until `stampMs + durationMs` by this host's own time, which a look reported as `stampMs`. An
-   * older stamp never shortens what stands, and one that is over by now extends nothing.
-   */
-  | {
-      readonly kind: "extend-lease";
-      readonly epoch: Epoch;
-      readonly stampMs: number;
-      readonly durationMs: number;
-    }
-  /** The member's process: while a lease is held, one that is frozen or gone is replaced. Only from the same host. */
-  | {
-      readonly kind: "hello";
-      readonly pid: number;
-      readonly startTicks: number;
-      /** The key of its database, for the member that is started in its place. Absent: that one finds it by itself. */
-      readonly storeKey?: string;
-    }
-  /** TLS material for PostgreSQL and for its replication connections; the key never leaves the state directory. */
-  | {
-      readonly kind: "install-certificates";
-      readonly caPem: string;
-      readonly certificatePem: string;
-      readonly privateKeyPem: string;
-      /** Lists of revoked certificates, one of each authority in `caPem`. Null, or of an older member absent: there are none. */
-      readonly revocationsPem?: string | null;
-      /** Absent: it stays as it is. */
-      readonly own?: OwnTls;
-    }
-  /**
-   * All break-glass grants, with their ends, which the supervisor enforces even without the member. When it is answered, PostgreSQL has
-   * their rules.
-   */
-  | { readonly kind: "guard-break-glass"; readonly grants: readonly GuardedGrant[] }
-  /** Ends the WAL receiver, so that PostgreSQL connects anew, or the clone or rewind that runs. Releases before 0.5.0 refuse it. */
-  | { readonly kind: "hang-up"; readonly what: "receiver" | "copy" }
-  /** Where this supervisor answers load balancers, for a member that is about to listen there: the answer has `sharedPorts`. */
-  | { readonly kind: "list-shared-ports" }
-  /** The member answers load balancers there; the supervisor does when the member does not. Null: it lets go of the ports. */
-  | { readonly kind: "share-health"; readonly place: HealthPlace | null }
-  /**
-   * The next supervisor asks for this one's place (`successor.ts`). Granted, this one answers nobody any more, and lets go of the
-   * lock; should the next one not come up, it goes on. Refused while something is under way.
-   */
-  | { readonly kind: "hand-over" }
-  /** `fast` escalates to `immediate` after `deadlineMs`. Resolves once the postmaster is gone. */
-  | { readonly kind: "stop"; readonly mode: "fast" | "immediate"; readonly deadlineMs: number };
+export type SupervisorRequest<Kind extends MessageKind = MessageKind> = RequestIn<typeof MESSAGES, Kind>;
 
 /** Requests about PostgreSQL and its data, not about the supervisor's own process. */
 export type SupervisorWork = Exclude<
   SupervisorRequest,
   { kind: "hand-over" | "list-shared-ports" | "share-health" }
 >;
+
+/** How a supervisor of any release refuses a kind of message that it does not know. Members recognize these very words. */
+export function unknownKindWords(kind: string): string {
+  return `'${kind}' is not a request that this supervisor knows (is it older than the member?)`;
+}
 
 /** PostgreSQL itself kills its children five seconds into an immediate shutdown. */
 export const IMMEDIATE_DEADLINE_MS = 6_000;

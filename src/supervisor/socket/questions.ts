@@ -1,226 +1,419 @@
-/**
- * Questions to the supervisor: each kind with the readers of its fields, from which its type and its parser follow. `answer-question.ts`
- * has the handlers. The requests that give PostgreSQL its role are in `protocol.ts`.
- */
+/** Every message to the supervisor, by the `kind` of its line. `cluster/messages/message.ts` explains the form. */
 
-import type {
-  ArchiveAnswer,
-  InheritedFile,
-  NotedArchive,
-  UnarchivedWal,
-} from "../../cluster/backup/archive.ts";
+import type { ArchiveAnswer, InheritedFile, UnarchivedWal } from "../../cluster/backup/archive.ts";
 import type { BackupReport } from "../../cluster/backup/backup.ts";
-import { BACKUP_TYPES, type BackupTool, type BackupType } from "../../cluster/backup/backup-tool.ts";
-import type { RehearsalCheck } from "../../cluster/backup/backups-spec.ts";
-import type { RemovalStep, StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
+import { BACKUP_TYPES } from "../../cluster/backup/backup-tool.ts";
+import type { StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
 import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
-import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
 import type { Fork } from "../../cluster/failover/fork.ts";
 import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
+import { trusted } from "../../cluster/host-call.ts";
+import { MACHINE_MESSAGES } from "../../cluster/machine-request.ts";
 import type { PiecePlace } from "../../cluster/major/calls.ts";
-import { UPGRADE_STEPS, type UpgradeStep } from "../../cluster/major/major-upgrade.ts";
-import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
-import type { PooledTransaction, PoolerReport } from "../../cluster/pooler/pooler.ts";
-import type { LocalAccess } from "../../cluster/roles/local-access.ts";
-import type { Likeness } from "../../cluster/site/following.ts";
-import type { SourceFacts, SourceLook } from "../../cluster/site/source-facts.ts";
-import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
-import type { HostFacts } from "../../cluster/takeover/host.ts";
-import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
+import { UPGRADE_STEPS } from "../../cluster/major/major-upgrade.ts";
 import {
   accessLines,
   ancestors,
   clusterId,
+  defaulted,
+  duration,
   epoch,
-  type Fields,
   flag,
+  lines,
+  listOf,
   lsn,
   nullable,
-  type ObjectOf,
   object,
+  oneOf,
   optional,
   orNull,
   ownTls,
   parameters,
-  record,
-  type Shape,
+  position,
   text,
   texts,
   timelineId,
   upstream,
-  upstreams,
   walFile,
   whole,
-} from "./fields.ts";
+} from "../../cluster/messages/fields.ts";
+import { message, type RequestIn } from "../../cluster/messages/message.ts";
+import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
+import { LEAVE_MS_MIN, type PooledTransaction, type PoolerReport } from "../../cluster/pooler/pooler.ts";
+import type { LocalAccess } from "../../cluster/roles/local-access.ts";
+import type { Likeness } from "../../cluster/site/following.ts";
+import { SOURCE_LOOK_MS_MAX, type SourceFacts, type SourceLook } from "../../cluster/site/source-facts.ts";
+import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
+import type { HostFacts } from "../../cluster/takeover/host.ts";
+import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
+import {
+  backupTool,
+  guardedGrant,
+  healthPlace,
+  insidePath,
+  notedArchive,
+  rehearsalRequest,
+  removalStep,
+  restoreRequest,
+  sealedState,
+} from "./message-fields.ts";
 
-/** They change nothing of PostgreSQL, so a member process that has a successor gets an answer, too. */
-const ABOUT_HOST = {
-  /** The WAL that was kept before rewinds: the answer has `forks`. */
-  "list-forks": {},
-  /** Has PostgreSQL read rules for connections, beside the running server: the answer has `trial`. Nothing comes into force. */
-  "try-access": { lines: accessLines },
-  /** Whether PostgreSQL would start with these: `program-failed`, with its message, if not. */
-  "try-own-tls": { own: ownTls },
-  /** Connects to a server as a WAL receiver does, and receives nothing: the answer has `upstreamProblem` if that fails. */
-  "try-upstream": { source: upstream },
-  /** Asks servers outside the cluster which of them accepts writes: the answer has `sourceLook`, and `sourceFacts` if they are wanted. */
-  "look-at-source": { hosts: upstreams, wantsFacts: flag },
-  /** Whether a server with this history has the WAL that ends here at `lsn`: the answer has `likeness`. */
-  "compare-with-source": { source: upstream, timeline: timelineId, ancestors, lsn },
-  /** Whether the record that ends at this position is the checkpoint of a shutdown: the answer has `isShutdown`. */
-  "read-last-record": { timeline: timelineId, lsn },
-  /** The hardware: the answer has `machine`. */
-  "describe-machine": {},
-  /** The PostgreSQL that ran here before guacamole: the answer has `existing`. */
-  "describe-existing": {},
-  /** All that the plan of a takeover needs to know of this host: the answer has `host`. */
-  "describe-host": { major: orNull(whole), directories: texts },
-  /** Uses of local access on this host: the answer has `localAccess`. `told` names those that are recorded already. */
-  "list-local-access": { told: texts },
-} satisfies Record<string, Shape>;
+/** The archive, or the storage for backups, may be far away. */
+const ARCHIVE_MS = 130_000;
+/** Remote storage is slow to list, and a large copy slow to remove. */
+const RESTORE_MS = 600_000;
 
 /** See `ToolFields`. */
 const TOOL = { tool: optional(backupTool), directory: optional(text) };
+/** The asker cannot just ask again in its next turn, so the deadline is longer. */
+const PATIENCE = { isPatient: flag };
+const LOOK = {
+  ...PATIENCE,
+  /** The control file is read anew although PostgreSQL runs: SQL cannot report its content yet. */
+  isStarting: flag,
+  /** The report has `walUntilLsn`: of a standby that gets nothing. */
+  wantsWal: flag,
+  /** The report has `reach` although PostgreSQL runs. */
+  wantsReach: flag,
+  /** The report has `wholeLsn`: the end of the last whole record up to this end of a page. */
+  wholeUpTo: optional(position),
+  /** The report has `walEnd`. The running standby is known to have all WAL before this position; 0 if nothing is known. */
+  endFrom: optional(lsn),
+  /** The answer has `understands`: the kinds of all messages. Releases before 0.5.0 do not tell them. */
+  wantsKinds: flag,
+};
+const STOP = { mode: oneOf(["fast", "immediate"]), deadlineMs: whole };
+const SOURCE_HOSTS = { hosts: listOf(upstream), wantsFacts: flag };
+const DRAIN = { server: pooledServer, withinMs: whole, pauseId: optional(text) };
 
-const QUESTIONS = {
-  ...ABOUT_HOST,
+const ports = trusted<{ readonly sharedPorts: readonly number[] }>;
+const archived = trusted<{ readonly archived: ArchiveAnswer }>;
+const backups = trusted<{ readonly backups: BackupReport }>;
+const restore = trusted<{ readonly restore: RestoreReport | null }>;
+const rehearsal = trusted<{ readonly rehearsal: RehearsalReport | null }>;
+const pooler = trusted<{ readonly pooler: PoolerReport }>;
+
+export const MESSAGES = {
+  ...MACHINE_MESSAGES,
+
+  look: message({
+    request: LOOK,
+    answer: trusted<{ readonly understands?: readonly string[] }>,
+    deadlineMs: ({ isPatient }) => (isPatient ? 5_000 : 2_000),
+    lane: "interruptible",
+  }),
+  /** `fast` escalates to `immediate` after the request's `deadlineMs`. Answered once the postmaster is gone, and a disk that hangs is back. */
+  stop: message({
+    request: STOP,
+    deadlineMs: (stop) => Math.max(60_000, stop.deadlineMs + 20_000),
+  }),
+  /**
+   * PostgreSQL may reign under `epoch` until `stampMs + durationMs` by this host's own time, which a look reported as `stampMs`. An
+   * older stamp never shortens what stands, and one that is over by now extends nothing.
+   */
+  "extend-lease": message({ request: { epoch, stampMs: duration, durationMs: duration }, deadlineMs: 1_000 }),
+  /** Ends the WAL receiver, so that PostgreSQL connects anew, or the clone or rewind that runs. Releases before 0.5.0 refuse it. */
+  "hang-up": message({ request: { what: oneOf(["receiver", "copy"]) }, deadlineMs: 2_000 }),
+
+  /**
+   * The member's process: while a lease is held, one that is frozen or gone is replaced. Only from the same host. `storeKey` opens its
+   * database for the member that is started in its place; without it, that one finds the key by itself.
+   */
+  hello: message({ request: { pid: whole, startTicks: whole, storeKey: optional(text) }, deadlineMs: 5_000 }),
+  /** TLS material for PostgreSQL and for its replication connections; the key never leaves the state directory. */
+  "install-certificates": message({
+    request: {
+      caPem: lines,
+      certificatePem: lines,
+      privateKeyPem: lines,
+      /** Lists of revoked certificates, one of each authority in `caPem`. Null, or of an older member absent: there are none. */
+      revocationsPem: defaulted<string | null>(lines, null),
+      /** Absent: it stays as it is. */
+      own: optional(ownTls),
+    },
+    deadlineMs: 5_000,
+  }),
+  /**
+   * All break-glass grants, with their ends, which the supervisor enforces even without the member. When it is answered, PostgreSQL has
+   * their rules.
+   */
+  "guard-break-glass": message({ request: { grants: listOf(guardedGrant) }, deadlineMs: 5_000 }),
+  /** Where this supervisor answers load balancers, for a member that is about to listen there. */
+  "list-shared-ports": message({ answer: ports, deadlineMs: 2_000, lane: "front", isOpenToOldMember: true }),
+  /** The member answers load balancers there; the supervisor does when the member does not. Null: it lets go of the ports. */
+  "share-health": message({
+    request: { place: nullable(healthPlace) },
+    answer: ports,
+    deadlineMs: 5_000,
+    lane: "front",
+    isOpenToOldMember: true,
+  }),
+  /**
+   * The next supervisor asks for this one's place (`successor.ts`). Granted, this one answers nobody any more, and lets go of the
+   * lock; should the next one not come up, it goes on. Refused while something is under way.
+   */
+  "hand-over": message({ deadlineMs: 5_000, lane: "interruptible", isOpenToOldMember: true }),
+
+  /** The WAL that was kept before rewinds. */
+  "list-forks": message({
+    answer: trusted<{ readonly forks: readonly Fork[] }>,
+    deadlineMs: 8_000,
+    isOpenToOldMember: true,
+  }),
+  /** Has PostgreSQL read rules for connections, beside the running server. Nothing comes into force. */
+  "try-access": message({
+    request: { lines: accessLines },
+    answer: trusted<{ readonly trial: AccessTrial }>,
+    deadlineMs: 8_000,
+    isOpenToOldMember: true,
+  }),
+  /** Whether PostgreSQL would start with these: `program-failed`, with its message, if not. */
+  "try-own-tls": message({ request: { own: ownTls }, deadlineMs: 5_000, isOpenToOldMember: true }),
+  /** Connects to a server as a WAL receiver does, for half the deadline at most, and receives nothing. */
+  "try-upstream": message({
+    request: { source: upstream },
+    answer: trusted<{ readonly upstreamProblem?: string }>,
+    deadlineMs: 10_000,
+    isOpenToOldMember: true,
+  }),
+  /** Asks servers outside the cluster which of them accepts writes. Facts come if they are wanted, and one does. */
+  "look-at-source": message({
+    request: SOURCE_HOSTS,
+    answer: trusted<{ readonly sourceLook: SourceLook; readonly sourceFacts?: SourceFacts }>,
+    deadlineMs: ({ wantsFacts }) => SOURCE_LOOK_MS_MAX + (wantsFacts ? 5_000 : 2_000),
+    isOpenToOldMember: true,
+  }),
+  /** Whether a server with this history has the WAL that ends here at `lsn`. */
+  "compare-with-source": message({
+    request: { source: upstream, timeline: timelineId, ancestors, lsn },
+    answer: trusted<{ readonly likeness: Likeness }>,
+    deadlineMs: SOURCE_LOOK_MS_MAX + 2_000,
+    isOpenToOldMember: true,
+  }),
+  /** Whether the record that ends at this position is the checkpoint of a shutdown. */
+  "read-last-record": message({
+    request: { timeline: timelineId, lsn },
+    answer: trusted<{ readonly isShutdown: boolean }>,
+    deadlineMs: 4_000,
+    isOpenToOldMember: true,
+  }),
+  /** The hardware. */
+  "describe-machine": message({
+    answer: trusted<{ readonly machine: MachineFacts }>,
+    deadlineMs: 5_000,
+    isOpenToOldMember: true,
+  }),
+  /** The PostgreSQL that ran here before guacamole. */
+  "describe-existing": message({
+    answer: trusted<{ readonly existing: ExistingServer }>,
+    deadlineMs: 8_000,
+    isOpenToOldMember: true,
+  }),
+  /** All that the plan of a takeover needs to know of this host. */
+  "describe-host": message({
+    request: { major: orNull(whole), directories: texts },
+    answer: trusted<{ readonly host: HostFacts }>,
+    deadlineMs: 20_000,
+    isOpenToOldMember: true,
+  }),
+  /** Uses of local access on this host. `told` names those that are recorded already. */
+  "list-local-access": message({
+    request: { told: texts },
+    answer: trusted<{ readonly localAccess: readonly LocalAccess[] }>,
+    deadlineMs: 5_000,
+    isOpenToOldMember: true,
+  }),
   /** Whether PostgreSQL would start with these parameters instead of its present ones: `program-failed`, with its message, if not. */
-  "try-parameters": { major: optional(nullable(whole)), parameters },
+  "try-parameters": message({
+    request: { major: optional(nullable(whole)), parameters },
+    deadlineMs: 25_000,
+  }),
   /** Closes the former ways to start data that is the cluster's, also beside a running server. Refused with what stays open. */
-  "close-former-ways": {},
+  "close-former-ways": message({ deadlineMs: 20_000, lane: "queue" }),
 
   /** How far the archive has all WAL. Null: there is no archive. */
-  "note-archive": { archive: nullable(notedArchive) },
-  /** WAL of earlier timelines that may not be in the archive: the answer has `inheritedWal`. Of a primary. */
-  "list-inherited-wal": {},
+  "note-archive": message({ request: { archive: nullable(notedArchive) }, deadlineMs: 2_000 }),
+  /** WAL of earlier timelines that may not be in the archive. Of a primary. */
+  "list-inherited-wal": message({
+    answer: trusted<{
+      readonly inheritedWal: { readonly files: readonly InheritedFile[]; readonly fromWal: string | null };
+    }>,
+    deadlineMs: 2_000,
+  }),
   /** Sets the archive mark of such a file (`inherited-wal.ts`). */
-  "mark-wal": { as: walMark, wal: walFile },
-  /** Compares such a file with the archive's: the answer has `archived`. */
-  "ask-archive": { wal: walFile, restoreCommand: text },
-  /** Fetches a file of the history with these ancestors, and checks it: the answer has `walProblem`. */
-  "check-wal": { wal: walFile, restoreCommand: text, ancestors },
-  /** WAL that this member had not archived when it was primary last: the answer has `unarchivedWal`. */
-  "list-unarchived-wal": {},
-  /** Archives such a file, if the archive does not have it: the answer has `archived`. */
-  "archive-wal": { wal: walFile, archiveCommand: text, restoreCommand: text },
+  "mark-wal": message({
+    request: { as: oneOf(["offered", "kept", "archived"]), wal: walFile },
+    deadlineMs: 2_000,
+  }),
+  /** Compares such a file with the archive's. */
+  "ask-archive": message({
+    request: { wal: walFile, restoreCommand: text },
+    answer: archived,
+    deadlineMs: ARCHIVE_MS,
+  }),
+  /** Fetches a file of the history with these ancestors. Null: it is that file of this cluster. A problem has nothing of the command or its output. */
+  "check-wal": message({
+    request: { wal: walFile, restoreCommand: text, ancestors },
+    answer: trusted<{ readonly walProblem: string | null }>,
+    deadlineMs: ARCHIVE_MS,
+  }),
+  /** WAL that this member had not archived when it was primary last. */
+  "list-unarchived-wal": message({
+    answer: trusted<{ readonly unarchivedWal: UnarchivedWal }>,
+    deadlineMs: 2_000,
+  }),
+  /** Archives such a file, if the archive does not have it. */
+  "archive-wal": message({
+    request: { wal: walFile, archiveCommand: text, restoreCommand: text },
+    answer: archived,
+    deadlineMs: ARCHIVE_MS,
+  }),
   /** Such a file is not needed any more. */
-  "forget-wal": { wal: walFile },
+  "forget-wal": message({ request: { wal: walFile }, deadlineMs: 2_000 }),
 
-  // The answers have `backups`.
-  "make-backup": {
-    ...TOOL,
-    state: optional(sealedState),
-    member: text,
-    type: optional(backupType),
-    unsound: optional(texts),
-    operationId: optional(text),
-  },
-  /** With `onlyProgress` the storage is not asked, and no backup is listed. */
-  "list-backups": { ...TOOL, onlyProgress: flag },
-
-  /** For the retention: the answer has `storage`. */
-  "describe-storage": { tool: nullable(backupTool), systemIdentifier: text },
-  /** One step of a removal: the answer has `removal`. */
-  "remove-old": { tool: backupTool, systemIdentifier: text, step: removalStep },
-
-  // `RestoreQuestion` describes these. The answers have `restore`.
-  "begin-restore": {
-    // Its values become arguments and a shell command, which the scope `admin` may give.
-    restore: object({
-      target: kindAndValue(["latest", "time", "lsn", "name"]),
-      source: kindAndValue(["directory", "command"]),
-      restoreCommand: text,
-      lastWal: optional(nullable(walFile)),
-      history: optional(object({ timeline: timelineId, ancestors })),
-      takenTimeline: optional(timelineId),
-      givenUpTimeline: optional(timelineId),
-      systemIdentifier: optional(text),
-      isEndUnknown: flag,
-      atMs: optional(whole),
-      endLsn: optional(lsn),
-      replacedAtMs: optional(whole),
+  /** Answered once the backup has begun. */
+  "make-backup": message({
+    request: {
+      ...TOOL,
+      state: optional(sealedState),
+      member: text,
+      type: optional(oneOf(BACKUP_TYPES)),
+      unsound: optional(texts),
       operationId: optional(text),
-      acceptsShorter: flag,
-      skipsVerify: flag,
-      loneBackup: optional(text),
-    }),
-  },
-  /** Of a restore with `loneBackup`: the answer has `sealedState`. */
-  "read-sealed-state": {},
+    },
+    answer: backups,
+    deadlineMs: 10_000,
+  }),
+  /** With `onlyProgress` the storage is not asked, and no backup is listed. */
+  "list-backups": message({
+    request: { ...TOOL, ...PATIENCE, onlyProgress: flag },
+    answer: backups,
+    deadlineMs: ({ isPatient, onlyProgress }) => {
+      if (onlyProgress) return 5_000;
+      return isPatient ? RESTORE_MS : ARCHIVE_MS;
+    },
+  }),
+  /** For the retention. It and the next end a second before the calls that pass them on, so that their answers still arrive. */
+  "describe-storage": message({
+    request: { tool: nullable(backupTool), systemIdentifier: text },
+    answer: trusted<{ readonly storage: StorageReport }>,
+    deadlineMs: 14_000,
+  }),
+  /** One step of a removal. */
+  "remove-old": message({
+    request: { tool: backupTool, systemIdentifier: text, step: removalStep },
+    answer: trusted<{ readonly removal: StepResult }>,
+    deadlineMs: 19_000,
+  }),
+
+  // `RestoreQuestion` describes these four.
+  "begin-restore": message({ request: { restore: restoreRequest }, answer: restore, deadlineMs: RESTORE_MS }),
+  "describe-restore": message({
+    request: { ...PATIENCE, withOutput: flag },
+    answer: restore,
+    deadlineMs: ({ isPatient }) => (isPatient ? RESTORE_MS : 5_000),
+  }),
+  "adopt-restored": message({
+    request: {
+      epoch,
+      doubt: optional(text),
+      dataId: optional(text),
+      clusterId: optional(clusterId),
+      isGivenUp: flag,
+      takenTimeline: optional(timelineId),
+    },
+    answer: restore,
+    deadlineMs: 60_000,
+    // Nothing may start, clone or rewind while the data changes places.
+    lane: "queue",
+  }),
+  "forget-restore": message({ answer: restore, deadlineMs: RESTORE_MS }),
+  /** Of a restore with `loneBackup`. Null: the backup is still being copied. */
+  "read-sealed-state": message({
+    answer: trusted<{ readonly sealedState: string | null }>,
+    deadlineMs: RESTORE_MS,
+  }),
   /** Lets such a restore recover its copy. */
-  "recover-lone": {
-    plan: object({
-      tool: backupTool,
-      restoreCommand: text,
-      parameters,
-      systemIdentifier: text,
-      takenTimeline: timelineId,
-      timeline: optional(timelineId),
-      stateAtMs: whole,
-    }),
-  },
-  "describe-restore": { withOutput: flag },
-  "adopt-restored": {
-    epoch,
-    doubt: optional(text),
-    dataId: optional(text),
-    clusterId: optional(clusterId),
-    isGivenUp: flag,
-    takenTimeline: optional(timelineId),
-  },
-  "forget-restore": {},
+  "recover-lone": message({
+    request: {
+      plan: object({
+        tool: backupTool,
+        restoreCommand: text,
+        parameters,
+        systemIdentifier: text,
+        takenTimeline: timelineId,
+        timeline: optional(timelineId),
+        stateAtMs: whole,
+      }),
+    },
+    deadlineMs: RESTORE_MS,
+  }),
 
   /** Stops the work of this operation, if it runs here. Its report says when that is over. */
-  "cancel-work": { operationId: text },
+  "cancel-work": message({ request: { operationId: text }, deadlineMs: 5_000 }),
 
-  // `RehearsalQuestion` describes these. The answers have `rehearsal`.
-  "begin-rehearsal": {
-    rehearsal: object({
+  // `RehearsalQuestion` describes these.
+  "begin-rehearsal": message({
+    request: { rehearsal: rehearsalRequest, place: optional(object({ directory: text, member: text })) },
+    answer: rehearsal,
+    deadlineMs: 20_000,
+  }),
+  "describe-rehearsal": message({ answer: rehearsal, deadlineMs: 20_000 }),
+
+  // `Action` describes these three. Looks show the result.
+  "begin-upgrade-step": message({
+    request: {
       operationId: text,
-      backup: object({ name: text, bytes: whole, startWal: walFile, endedAtMs: whole }),
-      source: kindAndValue(["directory", "command"]),
-      restoreCommand: text,
-      point: object({ name: text, timeline: timelineId, lsn }),
-      checks: rehearsalChecks,
-      history: optional(object({ timeline: timelineId, ancestors })),
-      takenTimeline: optional(timelineId),
-      givenUpTimeline: optional(timelineId),
-      systemIdentifier: optional(text),
-    }),
-    place: optional(object({ directory: text, member: text })),
-  },
-  "describe-rehearsal": {},
+      epoch,
+      step: oneOf(UPGRADE_STEPS),
+      to: whole,
+      isUpgrader: flag,
+      isRollback: flag,
+      archiveCommand: optional(text),
+      restoreCommand: optional(text),
+      endLsn: optional(lsn),
+      made: optional(object({ systemIdentifier: text, bundleHash: text, tookMs: whole })),
+      tool: optional(backupTool),
+    },
+    deadlineMs: 10_000,
+  }),
+  "switch-upgrade": message({ request: { operationId: text, epoch }, deadlineMs: 10_000, lane: "queue" }),
+  "discard-upgrade": message({
+    request: { operationId: text, isRollback: flag },
+    deadlineMs: 3_600_000,
+    lane: "queue",
+  }),
+  /** A piece of the upgraded data, in base64. */
+  "read-upgraded": message({
+    request: { operationId: text, path: insidePath, offset: whole },
+    answer: trusted<{ readonly piece: string }>,
+    deadlineMs: 10_000,
+  }),
+  /** Takes such a piece from the primary's host, and says if another one is wanted. */
+  "take-piece": message({
+    request: { operationId: text, piece: optional(object({ path: text, offset: whole, data: text })) },
+    answer: trusted<{ readonly wantedPiece?: PiecePlace }>,
+    deadlineMs: 10_000,
+  }),
 
-  // The first, the second and the last are as in `Action`. Looks show the result.
-  "begin-upgrade-step": {
-    operationId: text,
-    epoch,
-    step: upgradeStep,
-    to: whole,
-    isUpgrader: flag,
-    isRollback: flag,
-    archiveCommand: optional(text),
-    restoreCommand: optional(text),
-    endLsn: optional(lsn),
-    made: optional(object({ systemIdentifier: text, bundleHash: text, tookMs: whole })),
-    tool: optional(backupTool),
-  },
-  "switch-upgrade": { operationId: text, epoch },
-  /** The answer has `piece`. */
-  "read-upgraded": { operationId: text, path: insidePath, offset: whole },
-  /** Takes a piece from the primary's host, in base64: the answer has `wantedPiece` if another one is wanted. */
-  "take-piece": { operationId: text, piece: optional(object({ path: text, offset: whole, data: text })) },
-  "discard-upgrade": { operationId: text, isRollback: flag },
+  /** Without `settings` it counts only if those of `settingsId` are known. */
+  "keep-pooler": message({
+    request: { settingsId: text, settings: optional(poolerSettings), pause: nullable(poolerPause) },
+    answer: pooler,
+    deadlineMs: 1_000,
+  }),
+  "describe-pooler": message({ answer: pooler, deadlineMs: 1_000 }),
+  /** Waits until the pooler has left a server: by that pause, or else for another standby. */
+  "drain-pooler": message({
+    request: DRAIN,
+    answer: trusted<{ readonly running: readonly PooledTransaction[] }>,
+    deadlineMs: ({ withinMs }) => Math.max(withinMs, LEAVE_MS_MIN) + 1_000,
+  }),
+  "end-pooler": message({ deadlineMs: 20_000 }),
+};
 
-  /** Without `settings` it counts only if those of `settingsId` are known. The answer has `pooler`. */
-  "keep-pooler": { settingsId: text, settings: optional(poolerSettings), pause: nullable(poolerPause) },
-  /** The answer has `pooler`. */
-  "describe-pooler": {},
-  /** Waits until the pooler has left a server: by that pause, or else for another standby. The answer has `running`. */
-  "drain-pooler": { server: pooledServer, withinMs: whole, pauseId: optional(text) },
-  "end-pooler": {},
-} satisfies Record<string, Shape>;
+export type MessageKind = keyof typeof MESSAGES;
 
 /** The fields that questions add to the supervisor's response. */
 export interface Answers {
@@ -254,107 +447,29 @@ export interface Answers {
   readonly sealedState?: string | null;
 }
 
-export type QuestionKind = keyof typeof QUESTIONS;
+const OF_ROLE = [
+  "look",
+  "stop",
+  "extend-lease",
+  "hang-up",
+  "hello",
+  "install-certificates",
+  "guard-break-glass",
+  "list-shared-ports",
+  "share-health",
+  "hand-over",
+] as const;
 
-export type Question<Kind extends QuestionKind = QuestionKind> = {
-  [Each in Kind]: { readonly kind: Each } & ObjectOf<(typeof QUESTIONS)[Each]>;
-}[Kind];
+export type QuestionKind = Exclude<MessageKind, keyof typeof MACHINE_MESSAGES | (typeof OF_ROLE)[number]>;
 
-/** False: another request, or none. */
-export function isQuestionKind(kind: string): kind is QuestionKind {
-  return Object.hasOwn(QUESTIONS, kind);
-}
+export type Question<Kind extends QuestionKind = QuestionKind> = RequestIn<typeof MESSAGES, Kind>;
 
 /** Whether `answerQuestion` handles a request. */
 export function isQuestion(request: { readonly kind: string }): request is Question {
-  return isQuestionKind(request.kind);
+  return !Object.hasOwn(MACHINE_MESSAGES, request.kind) && !OF_ROLE.some((kind) => kind === request.kind);
 }
 
 /** Whether a member process that has a successor may still ask it. */
-export function isAboutHost({ kind }: { readonly kind: string }): boolean {
-  return Object.hasOwn(ABOUT_HOST, kind);
-}
-
-/** @throws {Error} that names the first wrong field. */
-export function parseQuestion<Kind extends QuestionKind>(kind: Kind, fields: Fields): Question<Kind> {
-  return { kind, ...object(QUESTIONS[kind])(fields, "request") };
-}
-
-function notedArchive(value: unknown, name: string): NotedArchive {
-  const file = orNull(walFile);
-  const { filledBefore, ...noted } = object({
-    filledBefore: file,
-    lastWal: file,
-    fromWal: file,
-    lastAncestors: optional(ancestors),
-  })(value, name);
-  return filledBefore === null ? noted : { ...noted, filledBefore };
-}
-
-function backupTool(value: unknown, name: string): BackupTool {
-  const { kind } = record(value, name);
-  if (kind === "pg_basebackup")
-    return { kind, ...object({ directory: text, walDirectory: orNull(text) })(value, name) };
-  if (kind !== "pgbackrest") throw new Error(`${name} is of no known kind`);
-  const fields = { program: text, stanza: text, configFile: orNull(text), repository: orNull(whole) };
-  return { kind, ...object(fields)(value, name) };
-}
-
-function sealedState(value: unknown, name: string): SealedState {
-  const state = object({ keyIds: texts, text })(value, name);
-  if (keyIdsOfFile(stateFileName(state.keyIds)) === null) throw new Error(`${name} has no ids of keys`);
-  return state;
-}
-
-function upgradeStep(value: unknown, name: string): UpgradeStep {
-  const step = UPGRADE_STEPS.find((each) => each === value);
-  if (step === undefined) throw new Error(`${name} must be one of ${UPGRADE_STEPS.join(", ")}`);
-  return step;
-}
-
-/** Of a relation's file in a data directory, or empty. */
-function insidePath(value: unknown, name: string): string {
-  const path = text(value, name);
-  if (!/^(?:(?:base|pg_tblspc)(?:\/\w+)+(?:\.\d+)?)?$/.test(path))
-    throw new Error(`${name}: '${path}' is no relation's file`);
-  return path;
-}
-
-function backupType(value: unknown, name: string): BackupType {
-  const type = BACKUP_TYPES.find((each) => each === value);
-  if (type === undefined) throw new Error(`${name} must be one of ${BACKUP_TYPES.join(", ")}`);
-  return type;
-}
-
-function removalStep(value: unknown, name: string): RemovalStep {
-  const { kind } = record(value, name);
-  if (kind === "remove-backups") return { kind, ...object({ names: texts })(value, name) };
-  if (kind !== "look-at-wal" && kind !== "remove-wal") throw new Error(`${name} is of no known kind`);
-  const cut = object({ before: walFile, timeline: timelineId, evidence: walFile });
-  return { kind, ...object({ cut })(value, name) };
-}
-
-/** A query may have several lines. */
-function rehearsalChecks(value: unknown, name: string): readonly RehearsalCheck[] {
-  if (!Array.isArray(value)) throw new Error(`${name} must be a list`);
-  return value.map((each) => {
-    const { database, sql } = record(each, name);
-    if (typeof sql !== "string") throw new Error(`${name}.sql must be a string`);
-    return { database: text(database, `${name}.database`), sql };
-  });
-}
-
-function walMark(value: unknown, name: string): "offered" | "kept" | "archived" {
-  if (value === "offered" || value === "kept" || value === "archived") return value;
-  throw new Error(`${name} must be 'offered', 'kept' or 'archived'`);
-}
-
-/** Reads a target or a source of a restore. */
-export function kindAndValue<Kind extends string>(kinds: readonly Kind[]) {
-  return (value: unknown, name: string): { readonly kind: Kind; readonly value: string } => {
-    const fields = record(value, name);
-    const kind = kinds.find((each) => each === fields["kind"]);
-    if (kind === undefined) throw new Error("restore: its target or its source is of no known kind");
-    return { kind, value: text(fields["value"], `${name}.value`) };
-  };
+export function isAboutHost({ kind }: { readonly kind: MessageKind }): boolean {
+  return MESSAGES[kind].isOpenToOldMember === true;
 }

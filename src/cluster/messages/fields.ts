@@ -1,17 +1,17 @@
 /** Readers for the fields of a request. Each returns the checked value, or throws an error that names the field. */
 
 import { type ClusterId, type Epoch, parseClusterId, type TimelineId } from "../../base/ids.ts";
-import type { Lsn } from "../../base/lsn.ts";
-import { WAL_FILE } from "../../cluster/backup/archive.ts";
-import type { Ancestor } from "../../cluster/failover/timelines.ts";
-import type { OwnTls } from "../../cluster/identity/own-tls.ts";
-import type { AccessLines, Upstream } from "../../cluster/managed-settings.ts";
-import { type Parameters, parseParameterName } from "../../cluster/parameters/parameters.ts";
-import { SLOT_NAME } from "../../cluster/replication/replication-slots.ts";
+import type { Lsn, Position } from "../../base/lsn.ts";
+import { WAL_FILE } from "../backup/archive.ts";
+import type { Ancestor } from "../failover/timelines.ts";
+import type { OwnTls } from "../identity/own-tls.ts";
+import type { AccessLines, Upstream } from "../managed-settings.ts";
+import { type Parameters, parseParameterName } from "../parameters/parameters.ts";
+import { SLOT_NAME } from "../replication/replication-slots.ts";
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-type Reader<Value> = (value: unknown, name: string) => Value;
+export type Reader<Value> = (value: unknown, name: string) => Value;
 
 /** A reader for each field of an object. */
 export type Shape = Readonly<Record<string, Reader<unknown>>>;
@@ -49,10 +49,57 @@ export function orNull<Value>(read: Reader<Value>): Reader<Value | null> {
   return (value, name) => (value == null ? null : read(value, name));
 }
 
+/** The sender may leave the field out, or send null. */
+export function defaulted<Value>(read: Reader<Value>, fallback: Value): Reader<Value | undefined> {
+  return (value, name) => (value == null ? fallback : read(value, name));
+}
+
+/** A field that the member adds for itself. The supervisor drops it. */
+export function unread<Value>(): Value | undefined {
+  return undefined;
+}
+
 /** Anything but `true` counts as absent. */
 export function flag(value: unknown): true | undefined {
   return value === true ? true : undefined;
 }
+
+/** Anything but `true` counts as false. */
+export function isTrue(value: unknown): boolean {
+  return value === true;
+}
+
+/** One of these words. */
+export function oneOf<const Value extends string>(values: readonly Value[]): Reader<Value> {
+  return (value, name) => {
+    const found = values.find((each) => each === value);
+    if (found === undefined) throw new Error(`${name} must be one of ${values.join(", ")}`);
+    return found;
+  };
+}
+
+/** An error names the list, not the place in it. */
+export function listOf<Value>(read: Reader<Value>): Reader<readonly Value[]> {
+  return (value, name) => {
+    if (!Array.isArray(value)) throw new Error(`${name} must be a list`);
+    return value.map((each) => read(each, name));
+  };
+}
+
+/** A target or a source of a restore. */
+export function kindAndValue<const Kind extends string>(kinds: readonly Kind[]) {
+  return object({ kind: oneOf(kinds), value: text });
+}
+
+/** Milliseconds, with fractions. */
+export function duration(value: unknown, name: string): number {
+  if (typeof value !== "number" || !Number.isFinite(value) || value < 0)
+    throw new Error(`${name} must be a number of milliseconds`);
+  return value;
+}
+
+/** A place in a timeline's WAL. */
+export const position: Reader<Position> = object({ timeline: timelineId, lsn });
 
 /** A position in the WAL, as a number. */
 export function lsn(value: unknown, name: string): Lsn {
@@ -66,20 +113,21 @@ export function record(value: unknown, name: string): Fields {
   return Object.fromEntries(Object.entries(value));
 }
 
-const PEM: ReadonlySet<string> = new Set(["caPem", "certificatePem", "privateKeyPem", "revocationsPem"]);
-
-/** No line breaks or zero bytes, except in PEM: these become lines of configuration files. */
-export function text(value: unknown, name: string): string {
+/** A string that may have several lines, as PEM and SQL do. */
+export function lines(value: unknown, name: string): string {
   if (typeof value !== "string") throw new Error(`${name} must be a string`);
-  if (!PEM.has(name) && /[\n\r\0]/.test(value)) throw new Error(`${name} must be one line`);
   return value;
 }
 
-/** A list of `text`. */
-export function texts(value: unknown, name: string): readonly string[] {
-  if (!Array.isArray(value)) throw new Error(`${name} must be a list`);
-  return value.map((each) => text(each, name));
+/** No line breaks or zero bytes: these become lines of configuration files. */
+export function text(value: unknown, name: string): string {
+  const line = lines(value, name);
+  if (/[\n\r\0]/.test(line)) throw new Error(`${name} must be one line`);
+  return line;
 }
+
+/** A list of `text`. */
+export const texts = listOf(text);
 
 /** A safe integer from 0. */
 export function whole(value: unknown, name: string): number {
@@ -113,37 +161,6 @@ export function walFile(value: unknown, name: string): string {
   return file;
 }
 
-/** A timeline's history. */
-export function ancestors(value: unknown): readonly Ancestor[] {
-  if (!Array.isArray(value)) throw new Error("ancestors must be a list");
-  return value.map((each) => {
-    const { timeline, endLsn } = record(each, "ancestors");
-    return {
-      timeline: whole(timeline, "ancestors.timeline") as TimelineId,
-      endLsn: whole(endLsn, "ancestors.endLsn") as Lsn,
-    };
-  });
-}
-
-/** A server to connect to. */
-export function upstream(value: unknown, name: string): Upstream {
-  const fields = record(value, name);
-  return {
-    host: text(fields["host"], `${name}.host`),
-    port: whole(fields["port"], `${name}.port`),
-    ...(fields["asksPassword"] === true ? { asksPassword: true } : {}),
-    ...(fields["outside"] === undefined
-      ? {}
-      : { outside: outsideLogin(fields["outside"], `${name}.outside`) }),
-  };
-}
-
-/** A list of `upstream`. */
-export function upstreams(value: unknown, name: string): readonly Upstream[] {
-  if (!Array.isArray(value)) throw new Error(`${name} must be a list`);
-  return value.map((each) => upstream(each, name));
-}
-
 /** It may stand in a statement. */
 export function slot(value: unknown, name: string): string {
   const read = text(value, name);
@@ -151,21 +168,24 @@ export function slot(value: unknown, name: string): string {
   return read;
 }
 
-const TLS_MODES = ["disable", "require", "verify-ca", "verify-full", "bound"] as const;
-
-function tlsMode(value: unknown, name: string): (typeof TLS_MODES)[number] {
-  const mode = TLS_MODES.find((each) => each === value);
-  if (mode === undefined) throw new Error(`${name} must be one of ${TLS_MODES.join(", ")}`);
-  return mode;
-}
+/** A timeline's history. */
+export const ancestors: Reader<readonly Ancestor[]> = listOf(object({ timeline: timelineId, endLsn: lsn }));
 
 const outsideLogin = object({
   name: text,
   user: text,
   password: nullable(text),
-  tls: tlsMode,
-  caPem: optional(text),
+  tls: oneOf(["disable", "require", "verify-ca", "verify-full", "bound"]),
+  caPem: optional(lines),
   slot: optional(slot),
+});
+
+/** A server to connect to. */
+export const upstream: Reader<Upstream> = object({
+  host: text,
+  port: whole,
+  asksPassword: flag,
+  outside: optional(outsideLogin),
 });
 
 /** Names and values become lines of a configuration file. */
@@ -178,36 +198,18 @@ export function parameters(value: unknown): Parameters {
 }
 
 /** Lines of `pg_hba.conf` and `pg_ident.conf`. */
-export function accessLines(value: unknown, name: string): AccessLines {
-  const fields = record(value, name);
-  return {
-    revision: whole(fields["revision"], "access.revision"),
-    hba: texts(fields["hba"], "access.hba"),
-    identMaps: texts(fields["identMaps"], "access.identMaps"),
-  };
-}
+export const accessLines: Reader<AccessLines> = object({ revision: whole, hba: texts, identMaps: texts });
 
 /** The owner's certificates and the members' password. Absent parts stay absent. */
-export function ownTls(value: unknown): OwnTls {
-  const { shown, clients, memberPassword } = record(value, "own");
-  const pem = (part: unknown, name: string) => text(record(part, "own")[name], name);
-  const hasLists = clients != null && record(clients, "own")["revocationsPem"] !== null;
-  const listsEndAtMs = clients == null ? undefined : record(clients, "own")["listsEndAtMs"];
-  const pair =
-    shown == null
-      ? null
-      : { certificatePem: pem(shown, "certificatePem"), privateKeyPem: pem(shown, "privateKeyPem") };
-  const trusted =
-    clients == null
-      ? null
-      : {
-          caPem: pem(clients, "caPem"),
-          revocationsPem: hasLists ? pem(clients, "revocationsPem") : null,
-          ...(typeof listsEndAtMs === "number" ? { listsEndAtMs } : {}),
-        };
-  return {
-    ...(shown === undefined ? {} : { shown: pair }),
-    ...(clients === undefined ? {} : { clients: trusted }),
-    ...(memberPassword === undefined ? {} : { memberPassword: text(memberPassword, "own.memberPassword") }),
-  };
+export const ownTls: Reader<OwnTls> = object({
+  shown: optional(nullable(object({ certificatePem: lines, privateKeyPem: lines }))),
+  clients: optional(
+    nullable(object({ caPem: lines, revocationsPem: nullable(lines), listsEndAtMs: moment })),
+  ),
+  memberPassword: optional(text),
+});
+
+/** A time that somebody else's file names, so any number. Anything else counts as absent. */
+function moment(value: unknown): number | undefined {
+  return typeof value === "number" ? value : undefined;
 }

@@ -1,0 +1,45 @@
+import { type MemberId, parseMemberId } from "../../base/ids.ts";
+import type { ManagedSettings } from "../managed-settings.ts";
+import {
+  accessLines,
+  clusterId,
+  duration,
+  flag,
+  listOf,
+  nullable,
+  object,
+  optional,
+  parameters,
+  type Reader,
+  slot,
+  text,
+  texts,
+  upstream,
+  whole,
+} from "./fields.ts";
+
+/** Their values become lines of PostgreSQL's files. */
+export const managedSettings: Reader<ManagedSettings> = object({
+  memberName: text,
+  clusterId,
+  listenAddresses: text,
+  port: whole,
+  socketDirectory: text,
+  upstream: nullable(upstream),
+  synchronousStandbyNames: nullable(object({ k: whole, names: texts })),
+  parameters: optional(parameters),
+  toleratesAlterSystem: flag,
+  memberIds: optional(listOf(memberId)),
+  asksPassword: flag,
+  admitsPoolers: flag,
+  admitsLink: flag,
+  access: optional(accessLines),
+  late: optional(object({ ms: duration, restoreCommand: optional(text), untilMs: optional(duration) })),
+  logical: optional(object({ slotName: nullable(slot), awaitedSlots: listOf(slot) })),
+});
+
+function memberId(value: unknown, name: string): MemberId {
+  const id = parseMemberId(text(value, name));
+  if (!id.ok) throw new Error(`${name}: ${id.error}`);
+  return id.value;
+}

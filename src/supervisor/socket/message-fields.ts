@@ -1,0 +1,141 @@
+/** Readers for the fields that only one or two messages have. */
+import { parseIpNetwork } from "../../base/ip-network.ts";
+import type { NotedArchive } from "../../cluster/backup/archive.ts";
+import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
+import type { RemovalStep } from "../../cluster/backup/expiry.ts";
+import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
+import {
+  ancestors,
+  duration,
+  flag,
+  isTrue,
+  kindAndValue,
+  lines,
+  listOf,
+  lsn,
+  nullable,
+  object,
+  optional,
+  orNull,
+  type Reader,
+  record,
+  text,
+  texts,
+  timelineId,
+  walFile,
+  whole,
+} from "../../cluster/messages/fields.ts";
+import { BREAK_GLASS_PREFIX, type GuardedGrant } from "../../cluster/roles/break-glass.ts";
+import type { HealthPlace } from "../../cluster/status/health-notice.ts";
+
+const ENDPOINT = { hostname: text, port: whole };
+const portCertificate = object({ cert: lines, key: lines, serverName: optional(text) });
+
+export const healthPlace: Reader<HealthPlace> = object({
+  secure: nullable(object({ ...ENDPOINT, certificates: listOf(portCertificate) })),
+  plain: nullable(object(ENDPOINT)),
+  program: text,
+});
+
+/** Roles and addresses become lines of pg_hba.conf, and roles stand in statements. */
+export const guardedGrant: Reader<GuardedGrant> = object({
+  id: text,
+  role: breakGlassRole,
+  address: network,
+  durationMs: duration,
+  expiresAtMs: duration,
+  isOver: isTrue,
+  knownMs: duration,
+});
+
+function breakGlassRole(value: unknown, name: string): string {
+  const role = text(value, name);
+  if (!role.startsWith(BREAK_GLASS_PREFIX) || !/^[a-z0-9_]{1,63}$/.test(role))
+    throw new Error(`${name}: '${role}' is no role for break-glass access`);
+  return role;
+}
+
+function network(value: unknown, name: string): string {
+  const address = text(value, name);
+  const parsed = parseIpNetwork(address);
+  if (!parsed.ok) throw new Error(`${name}: ${parsed.error}`);
+  return address;
+}
+
+/** The part that a restore and a rehearsal share. Its values become arguments and a shell command, which the scope `admin` may give. */
+const RECOVERY = {
+  source: kindAndValue(["directory", "command"]),
+  restoreCommand: text,
+  history: optional(object({ timeline: timelineId, ancestors })),
+  takenTimeline: optional(timelineId),
+  givenUpTimeline: optional(timelineId),
+  systemIdentifier: optional(text),
+};
+
+export const restoreRequest = object({
+  ...RECOVERY,
+  target: kindAndValue(["latest", "time", "lsn", "name"]),
+  lastWal: optional(nullable(walFile)),
+  isEndUnknown: flag,
+  atMs: optional(whole),
+  endLsn: optional(lsn),
+  replacedAtMs: optional(whole),
+  operationId: optional(text),
+  acceptsShorter: flag,
+  skipsVerify: flag,
+  loneBackup: optional(text),
+});
+
+export const rehearsalRequest = object({
+  ...RECOVERY,
+  operationId: text,
+  backup: object({ name: text, bytes: whole, startWal: walFile, endedAtMs: whole }),
+  point: object({ name: text, timeline: timelineId, lsn }),
+  checks: listOf(object({ database: text, sql: lines })),
+});
+
+/** A `filledBefore` of null counts as absent. */
+export function notedArchive(value: unknown, name: string): NotedArchive {
+  const file = orNull(walFile);
+  const { filledBefore, ...noted } = object({
+    filledBefore: file,
+    lastWal: file,
+    fromWal: file,
+    lastAncestors: optional(ancestors),
+  })(value, name);
+  return filledBefore === null ? noted : { ...noted, filledBefore };
+}
+
+/** Each kind of tool has its own fields. */
+export function backupTool(value: unknown, name: string): BackupTool {
+  const { kind } = record(value, name);
+  if (kind === "pg_basebackup")
+    return { kind, ...object({ directory: text, walDirectory: orNull(text) })(value, name) };
+  if (kind !== "pgbackrest") throw new Error(`${name} is of no known kind`);
+  const fields = { program: text, stanza: text, configFile: orNull(text), repository: orNull(whole) };
+  return { kind, ...object(fields)(value, name) };
+}
+
+/** The ids of its keys become the name of a file. */
+export function sealedState(value: unknown, name: string): SealedState {
+  const state = object({ keyIds: texts, text })(value, name);
+  if (keyIdsOfFile(stateFileName(state.keyIds)) === null) throw new Error(`${name} has no ids of keys`);
+  return state;
+}
+
+/** Each kind of step has its own fields. */
+export function removalStep(value: unknown, name: string): RemovalStep {
+  const { kind } = record(value, name);
+  if (kind === "remove-backups") return { kind, ...object({ names: texts })(value, name) };
+  if (kind !== "look-at-wal" && kind !== "remove-wal") throw new Error(`${name} is of no known kind`);
+  const cut = object({ before: walFile, timeline: timelineId, evidence: walFile });
+  return { kind, ...object({ cut })(value, name) };
+}
+
+/** Of a relation's file in a data directory, or empty. */
+export function insidePath(value: unknown, name: string): string {
+  const path = text(value, name);
+  if (!/^(?:(?:base|pg_tblspc)(?:\/\w+)+(?:\.\d+)?)?$/.test(path))
+    throw new Error(`${name}: '${path}' is no relation's file`);
+  return path;
+}
