@@ -6,11 +6,13 @@ import type { Result } from "../base/result.ts";
 import type { WorkProgress } from "../cluster/observation.ts";
 import type { ProgramFailure } from "../outside/program.ts";
 import type { CopyProgress } from "../postgres/replication/clone.ts";
-import { endLeftProgram, noteProgram } from "./process/left-program.ts";
+import { CANCELLED, type HostJob, type HostJobs } from "./host-jobs.ts";
+import { noteProgram } from "./process/left-program.ts";
 import { RequestRefused } from "./socket/refused.ts";
 
 export interface CurrentTaskOptions {
   readonly programFile: string;
+  readonly jobs: HostJobs;
   readonly clock: Clock;
   readonly log: Log;
   /** Called at most a few times a second, and at each new phase. */
@@ -21,20 +23,20 @@ export interface CurrentTaskOptions {
 
 const PROGRESS_INTERVAL_MS = 250;
 
-/** Runs long tasks: one at a time, with its progress, its program, and a way to end it early. */
+/** The queue of the jobs that work on the data directory itself, with their progress. A stop or a pledge ends them, and does not wait. */
 export class CurrentTask {
   readonly #options: CurrentTaskOptions;
   #work: WorkProgress | null = null;
   #progressSentAtMs = Number.NEGATIVE_INFINITY;
   #phaseSinceMs = 0;
   #queue: Promise<void> = Promise.resolve();
-  /** The present clone or initdb, which a stop or a pledge ends. */
-  #cancellable: { readonly controller: AbortController; readonly epoch: Epoch | null } | null = null;
-  #rewind: AbortController | null = null;
+  readonly #preparation: HostJob<never>;
+  #running: { readonly job: HostJob<unknown>; readonly epoch: Epoch | null } | null = null;
   #stopCount = 0;
 
   constructor(options: CurrentTaskOptions) {
     this.#options = options;
+    this.#preparation = options.jobs.add("preparation");
   }
 
   get work(): WorkProgress | null {
@@ -43,8 +45,7 @@ export class CurrentTask {
 
   /** Whether a clone or a rewind runs, or is about to. */
   get isReplacingData(): boolean {
-    const isCloning = this.#cancellable !== null && this.#cancellable.epoch !== null;
-    return isCloning || this.#work?.kind === "rewind";
+    return this.#running?.epoch != null;
   }
 
   /** How often everything was told to stop. Work that was requested before the last stop is not done any more. */
@@ -71,43 +72,44 @@ export class CurrentTask {
     this.progressed(kind, phase, null);
   }
 
-  /** Starts a task that a stop ends, and a pledge of `epoch` or a newer one. */
-  beginCancellable(epoch: Epoch | null): AbortController {
-    const controller = new AbortController();
-    this.#cancellable = { controller, epoch };
-    return controller;
-  }
-
-  /** Starts a task that only `endCopy` ends, because half a rewind leaves data that must be cloned. */
-  beginRewind(): AbortSignal {
-    this.#rewind = new AbortController();
-    return this.#rewind.signal;
+  /** Call it within `enqueue`. @param epoch whose WAL the task receives. Null: it receives none. */
+  run(
+    epoch: Epoch | null,
+    work: (signal: AbortSignal) => Promise<void>,
+    job: HostJob<unknown> = this.#preparation,
+  ): Promise<void> {
+    this.#running = { job, epoch };
+    return job.run(undefined, async ({ signal }) => {
+      try {
+        await work(signal);
+      } finally {
+        this.#running = null;
+        this.#work = null;
+        rmSync(this.#options.programFile, { force: true });
+        this.#options.onFinished();
+      }
+    });
   }
 
   /** Ends the present clone or rewind. */
   endCopy(): void {
-    if (this.isReplacingData) (this.#rewind ?? this.#cancellable?.controller)?.abort();
+    if (this.isReplacingData) this.#running?.job.abort(CANCELLED);
   }
 
-  finish(): void {
-    this.#rewind = null;
-    this.#work = null;
-    this.#cancellable = null;
-    rmSync(this.#options.programFile, { force: true });
-    this.#options.onFinished();
-  }
-
-  /** Ends what can be ended. Waiting tasks do not start. */
+  /** Ends what can be ended. A start that waits is not made. */
   stopAll(): void {
     this.#stopCount += 1;
-    this.#cancellable?.controller.abort();
+    this.#interrupt();
   }
 
   /** Ends tasks that receive WAL of `epoch` or an older one. */
   endUpTo(epoch: Epoch): void {
-    const cancellable = this.#cancellable;
-    if (cancellable === null || cancellable.epoch === null || cancellable.epoch > epoch) return;
-    cancellable.controller.abort();
+    if (this.#running?.epoch != null && this.#running.epoch <= epoch) this.#interrupt();
+  }
+
+  /** Only `endCopy` ends a job for which even the supervisor's exit waits. */
+  #interrupt(): void {
+    if (this.#running?.job.rules.atExit !== "wait") this.#running?.job.abort(CANCELLED);
   }
 
   progressed(kind: WorkProgress["kind"], phase: string, progress: CopyProgress | null): void {
@@ -129,11 +131,7 @@ export class CurrentTask {
 
   /** For the next supervisor, which must end the program first if this one is killed. */
   noteProgram(pid: number): void {
-    noteProgram(this.#options.programFile, pid);
-  }
-
-  endLeftOverProgram(): void {
-    endLeftProgram(this.#options.programFile, this.#options.log);
+    noteProgram(this.#options.programFile, pid, this.#options.log);
   }
 }
 

@@ -60,7 +60,7 @@ export class Restarting {
     await recheckAccess();
     task.begin("start", "restarting in place");
     this.#isUnderWay = true;
-    try {
+    const restart = async () => {
       const isSame = () =>
         JSON.stringify(configuration.effective) === settings && task.stopCount === stopCount;
       if (!isSame()) throw new RequestRefused("unavailable", "its configuration is just being changed");
@@ -72,10 +72,10 @@ export class Restarting {
       const command = await commandOf();
       await this.#end(request);
       await this.#begin(request, { command, commandOf }, isSame);
-    } finally {
+    };
+    await task.run(null, restart).finally(() => {
       this.#isUnderWay = false;
-      task.finish();
-    }
+    });
   }
 
   #requireReigning(epoch: Epoch): void {

@@ -13,6 +13,7 @@ import {
 } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { messageOf } from "../base/message-of.ts";
+import { JOBS } from "./job-kinds.ts";
 import { tryLock } from "./process/libc.ts";
 
 /** The supervisor's files. They lie beside the data directory, so that base backups and rewinds never copy them. */
@@ -167,22 +168,22 @@ export function statePaths(namedDirectory: string): StatePaths {
     poolerLogFile: inside("pooler.log"),
     trialDirectory: inside("trial"),
     rewindMarkFile: inside("rewind-in-progress.json"),
-    cloneMarkFile: inside("clone-complete.json"),
+    cloneMarkFile: inside(JOBS.clone.record.file),
     clonePlacesFile: inside("clone-places.json"),
-    programFile: inside("program.json"),
-    backupProgramFile: inside("backup-program.json"),
-    restoreProgramFile: inside("restore-program.json"),
+    programFile: inside(JOBS.clone.programFile),
+    backupProgramFile: inside(JOBS.backup.programFile),
+    restoreProgramFile: inside(JOBS.restore.programFile),
     begunBackupFile: inside("begun-backup.json"),
     backupMountFile: inside("backup-mount.json"),
     restorePlacesFile: inside("restore-places.json"),
     asideDirectory: `${dataDirectory}.aside`,
     cloneWorkDirectory: `${dataDirectory}.clone-tmp`,
-    restoreFile: inside("restore.json"),
+    restoreFile: inside(JOBS.restore.record.file),
     tablespacesEmptiedFile: inside("tablespaces-emptied"),
     restoreDirectory: `${dataDirectory}.restored`,
     beforeRestoreDirectory: `${dataDirectory}.before-restore`,
-    rehearsalFile: inside("rehearsal.json"),
-    rehearsalProgramFile: inside("rehearsal-program.json"),
+    rehearsalFile: inside(JOBS.rehearsal.record.file),
+    rehearsalProgramFile: inside(JOBS.rehearsal.programFile),
     rehearsalWorkDirectory: inside("rehearsal"),
     rehearsalDirectory: `${dataDirectory}.guacamole-rehearsal`,
   };

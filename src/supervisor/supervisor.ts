@@ -30,6 +30,7 @@ import { LeaseKeeper } from "./failover/lease-keeper.ts";
 import { PromotionMark } from "./failover/promotion-mark.ts";
 import type { DiskFacts } from "./front/thread-protocol.ts";
 import { AccessRules } from "./hba/access-rules.ts";
+import { HostJobs } from "./host-jobs.ts";
 import { LocalData } from "./local-data.ts";
 import { Upgrading } from "./major/upgrading.ts";
 import { PoolerKeeper } from "./pooler/pooler-keeper.ts";
@@ -82,6 +83,7 @@ export class Supervisor {
   readonly #postmaster: Postmaster;
   readonly #data: LocalData;
   readonly #watch: DataWatch;
+  readonly #jobs: HostJobs;
   readonly #task: CurrentTask;
   readonly #answering: AnsweringParts;
   readonly #existing: ExistingData;
@@ -91,8 +93,6 @@ export class Supervisor {
   readonly #inherited: InheritedWal;
   readonly #restoring: Restoring;
   readonly #backups: Backups;
-  readonly #expiring: Expiring;
-  readonly #rehearsing: Rehearsing;
   readonly #upgrading: Upgrading;
   readonly #walReach: WalReach;
   readonly #standby: StandbyFiles;
@@ -152,7 +152,9 @@ export class Supervisor {
     });
     this.#starting = new Starting({ configuration: this.#configuration, postmaster: this.#postmaster, log });
     this.#data = new LocalData({ paths, installation, postmaster: this.#postmaster, log });
+    this.#jobs = new HostJobs({ stateDirectory: paths.stateDirectory, clock, log });
     this.#task = new CurrentTask({
+      jobs: this.#jobs,
       programFile: paths.programFile,
       clock,
       log,
@@ -165,6 +167,7 @@ export class Supervisor {
       fencing,
       configuration: this.#configuration,
       data: this.#data,
+      jobs: this.#jobs,
       task: this.#task,
       clock,
       log,
@@ -175,30 +178,12 @@ export class Supervisor {
     this.#fetching = new Fetching({ ...parts, endStandby: () => this.#endStandby() });
     this.#inherited = new InheritedWal({ paths, data: this.#data, log });
     const server = () => (this.#postmaster.running === null ? null : this.#configuration.effective);
-    this.#backups = new Backups({
-      ...parts,
-      server,
-      serverPid: () => this.#postmaster.running?.pid,
-      expired: () => this.#expiring.settled(),
-    });
-    this.#expiring = new Expiring({
-      ...parts,
-      restorePhase: () => this.#restoring.report?.phase,
-      isBackingUp: () => this.#backups.isRunning,
-    });
+    this.#backups = new Backups({ ...parts, server, serverPid: () => this.#postmaster.running?.pid });
     this.#restoring = new Restoring({
       ...parts,
       restoreCommand: () => this.#configuration.effective?.parameters?.[USED_BY_GUACAMOLE] ?? null,
       pledge: (epoch) => this.#pledge(epoch),
       endStandby: () => this.#endStandby(),
-    });
-    this.#rehearsing = new Rehearsing({
-      ...parts,
-      rehearsalCommand: options.rehearsalCommand,
-      otherWork: () => {
-        if (this.#restoring.isAtWork) return "a restore is under way on this host";
-        return this.#task.work?.kind === "clone" ? "this member is being cloned" : null;
-      },
     });
     this.#upgrading = new Upgrading({
       ...parts,
@@ -227,9 +212,9 @@ export class Supervisor {
       existing: this.#existing,
       inherited: this.#inherited,
       backups: this.#backups,
-      expiring: this.#expiring,
+      expiring: new Expiring(parts),
       restoring: this.#restoring,
-      rehearsing: this.#rehearsing,
+      rehearsing: new Rehearsing({ ...parts, rehearsalCommand: options.rehearsalCommand }),
       upgrading: this.#upgrading,
     };
     const logFiles = [paths.postgresLogFile, paths.supervisorLogFile, paths.poolerLogFile];
@@ -242,13 +227,7 @@ export class Supervisor {
       postmaster: this.#postmaster,
       settings: server,
     });
-    this.#task.endLeftOverProgram();
-    this.#upgrading.recover();
-    this.#backups.recover();
-    this.#cloning.recover();
-    this.#rewinding.recover();
-    this.#restoring.recover();
-    this.#rehearsing.recover();
+    this.#jobs.recover();
     this.#postmaster.adopt();
     this.#promotion = new PromotionMark(paths.promotionFile, this.#postmaster.running, log);
     if (this.#configuration.effective !== null) {
@@ -299,10 +278,7 @@ export class Supervisor {
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
     this.#task.stopAll();
-    this.#backups.stop();
-    this.#expiring.stop();
-    const closed = [this.#rehearsing, this.#upgrading, this.pooler].map((each) => each.close());
-    await Promise.all([this.#task.idle(), ...closed]);
+    await Promise.all([this.#jobs.close(this.#task.idle()), this.pooler.close()]);
     await this.#logs.stop();
     this.#postmaster.release();
   }
@@ -383,7 +359,7 @@ export class Supervisor {
       case "clone":
         return this.#task.enqueue(async () => {
           // Without room beside the old data, a clone removes that first.
-          await this.#rehearsing.stop("it has given way: this member is being cloned");
+          await this.#jobs.makeRoomFor("clone");
           await this.#inherited.followData();
           await this.#configuration.logins.during(request.source, () => this.#cloning.clone(request));
         });
@@ -537,7 +513,7 @@ export class Supervisor {
     await this.#data.completeWal();
     const commandOf = () => startCommand({ ...parts, log: this.#options.log }, needed);
     this.#task.begin("start", "starting");
-    try {
+    await this.#task.run(null, async () => {
       const isWanted = () => this.#task.stopCount === stopCountWhenAsked;
       this.#postmaster.adopt();
       const wasRunning = this.#postmaster.running !== null;
@@ -553,9 +529,7 @@ export class Supervisor {
       if (started.error === "unwanted")
         throw new RequestRefused("unavailable", "a stop came after this start");
       throw new RequestRefused("program-failed", started.error.message);
-    } finally {
-      this.#task.finish();
-    }
+    });
   }
 
   async #stop(mode: "fast" | "immediate", deadlineMs: number): Promise<void> {
@@ -620,6 +594,7 @@ export class Supervisor {
       disks: this.#options.front.disks(),
       promises: this.#fencing.current,
       work: this.#task.work,
+      busy: this.#jobs.busy,
       settingsHash: this.#configuration.hash,
       ...this.#configuration.byHand,
       ...(problem === null ? {} : { startProblem: problem }),

@@ -18,7 +18,7 @@ const REMOVAL_MS_MAX = 45_000;
 
 export class BackupRun {
   readonly #order: BackupOrder;
-  readonly #stop = new AbortController();
+  readonly #stop: AbortController;
   readonly #begun = Promise.withResolvers<void>();
   readonly #beganAtMs: number;
   #heardAtMs: number;
@@ -26,16 +26,19 @@ export class BackupRun {
   #name: string;
   #progress: BackupProgress = { doneBytes: null, totalBytes: null };
   #end: { readonly problem: string | null } | null = null;
-  #isBusy = true;
+  /** Resolves when the backup has an end, and its tool no longer waits for a storage that hangs. */
+  readonly idle: Promise<unknown>;
   readonly remarks: string[] = [];
 
   /** @param ready the tool runs after this. */
-  constructor(driver: BackupDriver, order: BackupOrder, ready: Promise<void>) {
+  constructor(driver: BackupDriver, order: BackupOrder, ready: Promise<void>, stop: AbortController) {
     this.#order = order;
+    this.#stop = stop;
     this.#name = order.name;
     this.#beganAtMs = order.clock.nowMs();
     this.#heardAtMs = this.#beganAtMs;
-    void this.#run(driver, ready);
+    const made = this.#make(driver, ready);
+    this.idle = Promise.allSettled([made, this.#run(driver, made)]);
     void this.#watch();
   }
 
@@ -56,24 +59,19 @@ export class BackupRun {
     return this.#end;
   }
 
-  /** Its tool is at work. After its end: it still waits for a storage that hangs. */
-  get isBusy(): boolean {
-    return this.#isBusy;
-  }
-
   /** Resolves when the copy begins, or at the end. */
   get begun(): Promise<void> {
     return this.#begun.promise;
   }
 
   /** The first reason stays. */
-  giveUp(why: string): void {
+  #giveUp(why: string): void {
     this.#stop.abort(new Error(why));
   }
 
   /** PostgreSQL refuses such a backup only at its end, which may be hours away. */
   noteServerChange(what: string): void {
-    if (!this.#isCopied) this.giveUp(`${what} during the backup`);
+    if (!this.#isCopied) this.#giveUp(`${what} during the backup`);
   }
 
   get #isCopied(): boolean {
@@ -81,12 +79,9 @@ export class BackupRun {
     return percent === 100 || (totalBytes !== null && doneBytes === totalBytes);
   }
 
-  async #run(driver: BackupDriver, ready: Promise<void>): Promise<void> {
+  async #run(driver: BackupDriver, made: Promise<string>): Promise<void> {
     const { clock, log } = this.#order;
     const { signal } = this.#stop;
-    const made = this.#make(driver, ready).finally(() => {
-      this.#isBusy = false;
-    });
     const givenUp = new Promise((resolve) => signal.addEventListener("abort", resolve));
     try {
       await Promise.race([made, givenUp]);
@@ -135,7 +130,7 @@ export class BackupRun {
       isLooking = true;
       try {
         const why = await whyNoRoom(directory, 0);
-        if (why !== null) this.giveUp(why);
+        if (why !== null) this.#giveUp(why);
         isLooking = false;
       } catch (error) {
         log.warn("supervisor.backup.room-unknown", { problem: messageOf(error) });
@@ -147,7 +142,7 @@ export class BackupRun {
       const checkMs = this.#isCopied ? CHECK_PER_COPY * (this.#heardAtMs - this.#beganAtMs) : 0;
       const stillMs = clock.nowMs() - this.#heardAtMs;
       if (stillMs > Math.max(STILL_MS_MAX, checkMs))
-        this.giveUp(`it has stood still for ${Math.floor(stillMs / 60_000)} minutes: its storage may hang`);
+        this.#giveUp(`it has stood still for ${Math.floor(stillMs / 60_000)} minutes: its storage may hang`);
       await clock.sleep(LOOK_MS);
     }
   }

@@ -1,10 +1,11 @@
 /** Makes and lists backups with the host's tool. */
+
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Backup, BackupReport, DamagedEntry } from "../../cluster/backup/backup.ts";
 import { type BackupTool, toolIn } from "../../cluster/backup/backup-tool.ts";
-import { endLeftProgram } from "../process/left-program.ts";
+import type { HostJob, HostJobs } from "../host-jobs.ts";
 import type { Programs } from "../programs.ts";
 import type { Question } from "../socket/questions.ts";
 import { notRunning, RequestRefused } from "../socket/refused.ts";
@@ -22,16 +23,13 @@ export interface BackupsOptions {
   readonly server: () => BackupJob["server"] | null;
   /** Its process. */
   readonly serverPid: () => number | undefined;
-  /** Resolves when no removal runs here. */
-  readonly expired: () => Promise<void>;
+  readonly jobs: HostJobs;
   readonly clock: Clock;
   readonly log: Log;
 }
 
 /** For so long a request waits to hear that its backup cannot begin. A later reason is in the report. */
 const REFUSAL_MS_MAX = 4_000;
-
-const CANCELLED = "it was cancelled";
 
 function driverOf(tool: BackupTool): BackupDriver {
   return tool.kind === "pg_basebackup" ? basebackupDriver(tool) : pgbackrestDriver(tool);
@@ -45,20 +43,20 @@ export function listBackups(tool: BackupTool, paths: StatePaths): Promise<readon
 /** Makes backups, one at a time, and beside all other work: nothing waits for one. */
 export class Backups {
   readonly #options: BackupsOptions;
+  /** Its record is the last backup, once complete: a new supervisor may come before the leader has asked. */
+  readonly #job: HostJob<NonNullable<BackupReport["begun"]>>;
   #last: BackupRun | null = null;
   #listing: Promise<Pick<BackupReport, "backups" | "running" | "damaged">> | null = null;
   #recovered: Promise<void> = Promise.resolve();
-  /** Operations: the request for one may come after its cancellation. */
-  readonly #cancelled = new Set<string | undefined>();
 
   constructor(options: BackupsOptions) {
     this.#options = options;
+    this.#job = options.jobs.add("backup", () => this.#recover());
   }
 
-  /** Ends and removes a backup that an earlier supervisor left unfinished. Only the next backup waits for that storage. */
-  recover(): void {
+  /** Removes a backup that an earlier supervisor left unfinished. Only the next backup waits for that storage. */
+  #recover(): void {
     const { paths, log } = this.#options;
-    endLeftProgram(paths.backupProgramFile, log);
     this.#recovered = removeLastIfUnfinished(paths, log);
     try {
       removeStateFiles(paths.dataDirectory);
@@ -78,16 +76,21 @@ export class Backups {
 
   /** A report without backups. The storage is not asked. */
   progress(tool: BackupTool): BackupReport {
-    const directory = driverOf(tool).place;
-    const { name = "", operationId, end, remarks = [] } = this.#last ?? {};
-    const complete = end?.problem === null ? ({ isComplete: true, remarks } as const) : {};
+    const begun = this.#begun;
     return {
-      directory,
+      directory: driverOf(tool).place,
       backups: [],
       running: this.#running,
-      problem: end?.problem ?? null,
-      ...(operationId === undefined ? {} : { begun: { name, operationId, ...complete } }),
+      problem: this.#last?.end?.problem ?? null,
+      ...(begun === null ? {} : { begun }),
     };
+  }
+
+  get #begun(): NonNullable<BackupReport["begun"]> | null {
+    if (this.#last === null) return this.#job.stored;
+    const { name, operationId, end, remarks } = this.#last;
+    const complete = end?.problem === null ? ({ isComplete: true, remarks } as const) : {};
+    return operationId === undefined ? null : { name, operationId, ...complete };
   }
 
   get #running(): BackupReport["running"] {
@@ -103,37 +106,20 @@ export class Backups {
     return { running, backups, ...(damaged.length === 0 ? {} : { damaged }) };
   }
 
-  /** Gives up the running backup. */
-  stop(): void {
-    this.#last?.giveUp("the supervisor was stopped");
-  }
-
   notePromotion(): void {
     this.#last?.noteServerChange("this member became primary");
   }
 
-  /** Also while the rest of a broken backup is removed. */
-  get isRunning(): boolean {
-    return this.#last?.isBusy === true;
-  }
-
-  cancel(operationId: string): void {
-    this.#cancelled.add(operationId);
-    if (this.#last?.operationId === operationId) this.#last.giveUp(CANCELLED);
-  }
-
   /** @throws {RequestRefused} if the backup cannot begin. */
   async begin({ member, operationId, ...question }: Question<"make-backup">): Promise<void> {
-    // A new leader repeats the request of its predecessor.
-    if (operationId !== undefined && this.#last?.operationId === operationId) return;
     const tool = toolIn(question);
     const driver = driverOf(tool);
-    const { paths, installation, serverPid, expired, clock, log } = this.#options;
+    const { paths, installation, serverPid, jobs, clock, log } = this.#options;
     const refuse = (why: string) => new RequestRefused("unavailable", why);
-    if (this.#running !== null) throw refuse(`a backup is being made here already: ${this.#running.name}`);
-    if (this.isRunning)
+    const isRepeated = operationId !== undefined && this.#begun?.operationId === operationId;
+    if (!isRepeated && this.#job.isRunning && this.#running === null)
       throw refuse(`its last backup is still being removed from ${driver.place}, which may hang`);
-    if (this.#cancelled.has(operationId)) throw refuse(CANCELLED);
+    if (!this.#job.admit(operationId, isRepeated)) return;
     const [server, pid] = [this.#options.server(), serverPid()];
     if (server === null) throw notRunning();
     const startedAtMs = clock.wallMs();
@@ -148,10 +134,15 @@ export class Backups {
       server,
       isSameServer: () => serverPid() === pid,
     };
-    const ready = tool.kind === "pgbackrest" ? this.#recovered.then(expired) : this.#recovered;
-    const run = new BackupRun(driver, { ...order, paths, installation, clock, log }, ready);
-    this.#last = run;
-    await Promise.race([run.begun, clock.sleep(REFUSAL_MS_MAX)]);
-    if (run.end?.problem != null) throw refuse(run.end.problem);
+    // pgBackRest refuses a backup during its `expire`.
+    const ready = this.#recovered.then(() => (tool.kind === "pgbackrest" ? jobs.ended("expiry") : undefined));
+    this.#job.start(operationId, async (stop) => {
+      this.#last = new BackupRun(driver, { ...order, paths, installation, clock, log }, ready, stop);
+      await this.#last.idle;
+      if (this.#begun?.isComplete === true) this.#job.saveResult(this.#begun);
+    });
+    const run = this.#last;
+    await Promise.race([run?.begun, clock.sleep(REFUSAL_MS_MAX)]);
+    if (run?.end?.problem != null) throw refuse(run.end.problem);
   }
 }

@@ -84,7 +84,7 @@ async function make({ directory, walDirectory }: PgBasebackup, job: BackupJob): 
       target,
       stateDirectory: paths.stateDirectory,
       signal: job.signal,
-      onStarted: (pid) => noteProgram(paths.backupProgramFile, pid),
+      onStarted: (pid) => noteProgram(paths.backupProgramFile, pid, log),
       onProgress: job.onProgress,
     });
     if (!made.ok) throw new Error(made.error);

@@ -13,7 +13,7 @@ const EMPTIED = ".guacamole-emptied";
 
 export function basebackupExpirer(
   { directory, walDirectory }: PgBasebackup,
-  { paths, systemIdentifier, signal }: ExpirerOptions,
+  { paths, systemIdentifier, signal }: Omit<ExpirerOptions, "log">,
 ): Expirer {
   // With the system's identifier, because other clusters may share the directory.
   const ending = `.expired-${systemIdentifier}`;

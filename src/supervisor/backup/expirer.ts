@@ -1,4 +1,5 @@
 /** What removes backups and WAL for one tool. */
+import type { Log } from "../../base/log.ts";
 import type { Backup } from "../../cluster/backup/backup.ts";
 import type { BackupStore, WalCut } from "../../cluster/backup/expiry.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -8,6 +9,7 @@ export interface ExpirerOptions {
   /** Nothing of another system is removed. */
   readonly systemIdentifier: string;
   readonly signal: AbortSignal;
+  readonly log: Log;
 }
 
 /** Each method throws an error that says why, also where the storage may be the wrong one. */

@@ -1,12 +1,12 @@
 /** Carries out the steps of a removal, one at a time, and beside all other work. The leader decides them (`agent/backup/retention-loop.ts`). */
+
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import type { BackupStore, RemovalStep, StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
-import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import { readControlData } from "../../postgres/control-data.ts";
-import type { CurrentTask } from "../current-task.ts";
+import type { HostJob, HostJobs } from "../host-jobs.ts";
 import type { Programs } from "../programs.ts";
 import type { Question } from "../socket/questions.ts";
 import { RequestRefused } from "../socket/refused.ts";
@@ -19,9 +19,7 @@ import { pgbackrestExpirer } from "./pgbackrest-expirer.ts";
 export interface ExpiringOptions {
   readonly paths: StatePaths;
   readonly installation: Programs;
-  readonly task: Pick<CurrentTask, "work">;
-  readonly restorePhase: () => RestoreReport["phase"] | undefined;
-  readonly isBackingUp: () => boolean;
+  readonly jobs: HostJobs;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -31,29 +29,20 @@ const ANSWER_MS = 10_000;
 
 export class Expiring {
   readonly #options: ExpiringOptions;
-  readonly #stop = new AbortController();
-  #removing: Promise<unknown> | null = null;
+  readonly #job: HostJob<never>;
   #listing: Promise<BackupStore> | null = null;
   #looked: Promise<unknown> = Promise.resolve();
 
   constructor(options: ExpiringOptions) {
     this.#options = options;
-  }
-
-  /** Resolves when the running step has ended, in whatever way. pgBackRest refuses a backup during its `expire`. */
-  async settled(): Promise<void> {
-    await Promise.allSettled([this.#removing]);
-  }
-
-  stop(): void {
-    this.#stop.abort();
+    this.#job = options.jobs.add("expiry");
   }
 
   /** @throws {RequestRefused} if the storage cannot be read, or may be the wrong one. */
   async describe({ tool, systemIdentifier }: Question<"describe-storage">): Promise<StorageReport> {
     const { paths, installation } = this.#options;
     // Before the list, too: a step that ends meanwhile may not show in it.
-    const wasRemoving = this.#removing !== null;
+    const wasRemoving = this.#job.isRunning;
     // That storage may hang: then one list waits for it.
     if (tool !== null)
       this.#listing ??= this.#list(tool, systemIdentifier).finally(() => {
@@ -66,7 +55,7 @@ export class Expiring {
     return {
       store,
       work: this.#work(tool),
-      isRemoving: wasRemoving || this.#removing !== null,
+      isRemoving: wasRemoving || this.#job.isRunning,
       data: data === null ? null : { redoLsn: data.redoLsn, segmentBytes: data.walSegmentBytes },
     };
   }
@@ -79,9 +68,11 @@ export class Expiring {
       this.#looked = Promise.allSettled([look]);
       return { hasOldWal: await refusing(look) };
     }
-    if (this.#removing !== null || this.#work(tool) !== null) return { isPutOff: true };
-    const removing = this.#alone(this.#remove(tool, systemIdentifier, step));
-    this.#removing = removing;
+    if (this.#job.isRunning || this.#work(tool) !== null) return { isPutOff: true };
+    const removing = this.#job.run(undefined, ({ signal }) =>
+      // A list from before would show what is gone.
+      this.#remove(tool, systemIdentifier, step, signal).finally(() => Promise.allSettled([this.#listing])),
+    );
     const { clock, log } = this.#options;
     removing.catch((error: unknown) =>
       log.warn("supervisor.backup.not-removed", { problem: messageOf(error) }),
@@ -89,18 +80,13 @@ export class Expiring {
     return (await refusing(Promise.race([removing, clock.sleep(ANSWER_MS)]))) ?? { isPutOff: true };
   }
 
-  async #alone(step: Promise<StepResult>): Promise<StepResult> {
-    try {
-      return await step;
-    } finally {
-      // A list from before would show what is gone.
-      await Promise.allSettled([this.#listing]);
-      this.#removing = null;
-    }
-  }
-
-  async #remove(tool: BackupTool, systemIdentifier: string, step: RemovalStep): Promise<StepResult> {
-    const expirer = this.#expirer(tool, systemIdentifier);
+  async #remove(
+    tool: BackupTool,
+    systemIdentifier: string,
+    step: RemovalStep,
+    signal: AbortSignal,
+  ): Promise<StepResult> {
+    const expirer = this.#expirer(tool, systemIdentifier, signal);
     if (step.kind !== "remove-backups") {
       await expirer.removeOldWal(step.cut);
       return { hasOldWal: await expirer.hasOldWal(step.cut) };
@@ -117,10 +103,12 @@ export class Expiring {
 
   /** A backup of `pg_basebackup` has a directory and WAL of its own, so no removal disturbs it. */
   #work(tool: BackupTool | null): StorageReport["work"] {
-    const { task, restorePhase, isBackingUp } = this.#options;
-    if (restorePhase() === "copying" || restorePhase() === "recovering") return "restore";
-    if (task.work?.kind === "clone") return "clone";
-    return tool?.kind === "pgbackrest" && isBackingUp() ? "backup" : null;
+    const { jobs } = this.#options;
+    const holder =
+      jobs.holderOf("backups") ?? (tool?.kind === "pgbackrest" ? jobs.holderOf("repository") : null);
+    if (holder == null) return null;
+    // Leaders know only these three words.
+    return holder.kind === "restore" || holder.kind === "clone" ? holder.kind : "backup";
   }
 
   async #list(tool: BackupTool, systemIdentifier: string): Promise<BackupStore> {
@@ -128,8 +116,8 @@ export class Expiring {
     return this.#expirer(tool, systemIdentifier).describe(listed);
   }
 
-  #expirer(tool: BackupTool, systemIdentifier: string): Expirer {
-    const options = { paths: this.#options.paths, systemIdentifier, signal: this.#stop.signal };
+  #expirer(tool: BackupTool, systemIdentifier: string, signal = this.#options.jobs.exit.signal): Expirer {
+    const options = { ...this.#options, systemIdentifier, signal };
     return tool.kind === "pg_basebackup"
       ? basebackupExpirer(tool, options)
       : pgbackrestExpirer(tool, options);

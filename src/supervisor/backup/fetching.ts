@@ -67,9 +67,8 @@ export class Fetching {
     const control = await data.readControl();
     if (control === null) throw new RequestRefused("unavailable", "the control file cannot be read");
     const segments = segmentsBetween(request, request.fromLsn, request.toLsn, control.walSegmentBytes);
-    const { signal } = task.beginCancellable(request.epoch);
-    task.begin("start", PHASE);
-    try {
+    const fetch = async (signal: AbortSignal) => {
+      task.begin("start", PHASE);
       const totalBytes = segments.length * control.walSegmentBytes;
       await this.#requireWorth(totalBytes);
       mkdirSync(this.#place, { recursive: true, mode: 0o700 });
@@ -90,10 +89,8 @@ export class Fetching {
       }
       syncDirectory(this.#walDirectory);
       log.info("supervisor.wal.fetched", { files: segments.length });
-    } finally {
-      rmSync(this.#place, { recursive: true, force: true });
-      task.finish();
-    }
+    };
+    await task.run(request.epoch, fetch).finally(() => rmSync(this.#place, { recursive: true, force: true }));
   }
 
   /** @throws {RequestRefused} if there is no room, or a clone is less to copy. */

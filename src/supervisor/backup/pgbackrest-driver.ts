@@ -164,7 +164,7 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
     directory: paths.stateDirectory,
     environment: serverEnvironment(process.env, paths.dataDirectory),
     signal: job.signal,
-    onStarted: (pid) => noteProgram(paths.backupProgramFile, pid),
+    onStarted: (pid) => noteProgram(paths.backupProgramFile, pid, job.log),
     onOutputLine: (line) => {
       // The archive is in the repository, too.
       const directory = localRepositoryIn(line, repository);

@@ -14,7 +14,7 @@ const ALL = 9_999_999;
 
 export function pgbackrestExpirer(
   tool: PgBackRest,
-  { paths, systemIdentifier, signal }: ExpirerOptions,
+  { paths, systemIdentifier, signal, log }: ExpirerOptions,
 ): Expirer {
   const look = async () =>
     archiveInInfo(tool, await infoOutput(tool, paths.dataDirectory, [], signal), systemIdentifier);
@@ -38,7 +38,7 @@ export function pgbackrestExpirer(
       directory: paths.stateDirectory,
       environment: serverEnvironment(process.env, paths.dataDirectory),
       signal,
-      onStarted: (pid) => noteProgram(paths.backupProgramFile, pid),
+      onStarted: (pid) => noteProgram(paths.backupProgramFile, pid, log),
     });
     if (!ran.ok) throw new Error(ran.error.message);
   };

@@ -21,12 +21,6 @@ export interface ProcessOptions {
   readonly rehearsalCommand: readonly string[];
 }
 
-interface Watcher {
-  /** Why it must end. Null: it may go on. */
-  readonly whyEnd: () => string | null;
-  readonly onProgress: (progress: Progress) => void;
-}
-
 const WATCH_MS = 250;
 /** A disk that is merely busy holds one call up for less. */
 const SILENT_MS_MAX = 300_000;
@@ -38,17 +32,17 @@ const REMOVAL_SILENT_MS_MAX = 20_000;
 export async function rehearseApart(
   options: ProcessOptions,
   job: Pick<RehearsalJob, "directory" | "request">,
-  { whyEnd, onProgress }: Watcher,
+  signal: AbortSignal,
+  onProgress: (progress: Progress) => void,
 ): Promise<Ending> {
   const child = start(options, job, onProgress);
   const silence = `the disk of ${dirname(job.directory)} or the backup's storage has not answered for ${formatDuration(SILENT_MS_MAX)}`;
   for (;;) {
     const ending = await child.endingWithin(WATCH_MS);
-    const why = whyEnd() ?? (child.silentMs() > SILENT_MS_MAX ? silence : null);
-    if (why !== null) {
+    if (signal.aborted || child.silentMs() > SILENT_MS_MAX) {
       child.signal("SIGTERM");
       if ((await child.endingWithin(ENDED_MS_MAX)) === null) child.signal("SIGKILL");
-      return { phase: "failed", message: why };
+      return { phase: "failed", message: signal.aborted ? messageOf(signal.reason) : silence };
     }
     if (ending !== null) return ending;
   }
@@ -67,7 +61,7 @@ export async function removeApart(options: ProcessOptions, directory: string): P
 function start(
   { paths, installation, clock, log, rehearsalCommand }: ProcessOptions,
   what: Pick<RehearsalJob, "directory" | "request">,
-  onProgress: Watcher["onProgress"],
+  onProgress: (progress: Progress) => void,
 ) {
   const { binDirectory, version, major } = installation;
   const job: RehearsalJob = { ...what, paths, installation: { binDirectory, version, major } };
@@ -84,12 +78,7 @@ function start(
     input: JSON.stringify(job),
     onStarted(pid) {
       started = childOf(pid);
-      try {
-        noteProgram(paths.rehearsalProgramFile, pid);
-      } catch (error) {
-        // A removal is needed most when the disk is full.
-        log.warn("supervisor.rehearsal.not-noted", { problem: messageOf(error) });
-      }
+      noteProgram(paths.rehearsalProgramFile, pid, log);
     },
     onOutputLine(line) {
       const news = parseJson(line) as News;

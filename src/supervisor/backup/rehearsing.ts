@@ -2,21 +2,17 @@
  * One rehearsal at a time, in a directory that holds nothing else. It gives way to everything that the member needs, and its copy is removed
  * however it ends: the record names that directory before it is made. Only a process of its own touches that directory's disk.
  */
+
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
-import { within } from "../../base/within.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
-import { writeDurably } from "../../disk/durable-file.ts";
 import { rehearsalDirectoryName } from "../../outside/own-processes.ts";
-import { readJson } from "../json-file.ts";
-import { endLeftProgram } from "../process/left-program.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { type HostJob, type HostJobs, INTERRUPTED } from "../host-jobs.ts";
 import type { Ending } from "./rehearsal-job.ts";
 import { type ProcessOptions, rehearseApart, removeApart } from "./rehearsal-process.ts";
 
 export interface RehearsingOptions extends ProcessOptions {
-  /** Work that has the first claim to this host's disks, as a clause. Null: none is under way. */
-  readonly otherWork: () => string | null;
+  readonly jobs: HostJobs;
 }
 
 /** `[backup] rehearsal-dir`. Members may share it, so each has a directory of its own in there. */
@@ -28,54 +24,33 @@ export interface RehearsalPlace {
 /** `directory` is absent once it is removed. */
 type Kept = RehearsalReport & { readonly directory?: string };
 
-/** Within the deadline of a request for a restore. */
-const REMOVED_MS_MAX = 40_000;
-const CLOSED_MS_MAX = 2_000;
-const CANCELLED = "it was cancelled";
-const INTERRUPTED = "it was interrupted: the supervisor or its host was stopped. Begin it again";
-
 export class Rehearsing {
   readonly #options: RehearsingOptions;
-  #kept: Kept | null;
-  #cancel = new AbortController();
-  /** Up to the removal of the copy. It never rejects. Null: there is none. */
-  #work: Promise<void> | null = null;
-  /** The cancellation of an operation may overtake its request. */
-  #cancelledId: string | null = null;
-  #isClosed = false;
+  readonly #job: HostJob<Kept>;
 
   constructor(options: RehearsingOptions) {
     this.#options = options;
-    const read = readJson(options.paths.rehearsalFile);
-    if (!read.ok)
-      options.log.warn("supervisor.file.damaged", { message: read.error, taken: "no rehearsal was made" });
-    this.#kept = read.ok ? (read.value as Kept | null) : null;
+    this.#job = options.jobs.add("rehearsal", () => this.#recover());
   }
 
-  /** Ends and removes what an earlier supervisor has left. */
-  recover(): void {
-    const kept = this.#kept;
+  #recover(): void {
+    const kept = this.#job.stored;
     if (kept?.directory === undefined) return;
-    const message = kept.phase === "failed" ? kept.message : INTERRUPTED;
-    this.#run(kept, kept.directory, async () => {
-      this.#endLeftProcess();
-      return { phase: "failed", message };
-    });
+    const { directory } = kept;
+    const message = kept.phase === "failed" ? kept.message : INTERRUPTED.message;
+    this.#job.start(kept.operationId, () => this.#finish(kept, directory, { phase: "failed", message }));
   }
 
   get report(): RehearsalReport | null {
-    if (this.#kept === null) return null;
-    const { directory, ...report } = this.#kept;
+    if (this.#job.stored === null) return null;
+    const { directory, ...report } = this.#job.stored;
     return report;
   }
 
   /** @throws {RequestRefused} */
   begin(request: RehearsalRequest, place: RehearsalPlace | undefined): void {
     const { operationId, backup, point } = request;
-    if (this.#kept?.operationId === operationId) return;
-    if (this.#cancelledId === operationId) throw new RequestRefused("unavailable", CANCELLED);
-    const other = this.#work === null ? this.#options.otherWork() : "another rehearsal is under way here";
-    if (other !== null) throw new RequestRefused("unavailable", other);
+    if (!this.#job.admit(operationId, this.#job.stored?.operationId === operationId)) return;
     const directory =
       place === undefined
         ? this.#options.paths.rehearsalDirectory
@@ -89,51 +64,37 @@ export class Rehearsing {
       message: "starting the copy",
       directory,
     };
-    const left = this.#kept?.directory;
-    writeDurably(this.#options.paths.rehearsalFile, `${JSON.stringify(kept)}\n`);
-    this.#run(kept, directory, async (signal) => {
-      // A disk that was mounted late has hidden a copy from `recover`.
-      if (left !== undefined && left !== directory) await this.#removeFormer(left);
-      this.#endLeftProcess();
-      return this.#rehearse(request, directory, signal);
+    const left = this.#job.stored?.directory;
+    this.#job.save(kept);
+    this.#job.start(operationId, async ({ signal }) => {
+      const ending = await this.#rehearse({ directory, request }, left, signal).catch(
+        (error: unknown): Ending => ({ phase: "failed", message: messageOf(error) }),
+      );
+      await this.#finish(kept, directory, ending);
     });
   }
 
-  /** If this operation is the rehearsal. */
-  cancel(operationId: string): void {
-    this.#cancelledId = operationId;
-    if (this.#kept?.operationId === operationId) this.#cancel.abort(new Error(CANCELLED));
-  }
-
-  /** Waits until the copy is gone, unless its disk is slow or hangs. @param why is the result of a rehearsal that was under way. */
-  async stop(why: string, waitMs = REMOVED_MS_MAX): Promise<void> {
-    if (this.#work === null) return;
-    const { clock, log } = this.#options;
-    this.#cancel.abort(new Error(why));
-    await within(this.#work, waitMs, { clock, what: "the removal of a rehearsal's copy" }).catch(
-      (error: unknown) => log.warn("supervisor.rehearsal.not-ended", { problem: messageOf(error) }),
-    );
-  }
-
-  /** This process ends. The next supervisor removes what is left, and keeps the record. */
-  close(): Promise<void> {
-    this.#isClosed = true;
-    return this.stop(INTERRUPTED, CLOSED_MS_MAX);
-  }
-
-  #run(kept: Kept, directory: string, work: (signal: AbortSignal) => Promise<Ending>): void {
-    this.#cancel = new AbortController();
-    const { signal } = this.#cancel;
-    this.#kept = kept;
-    this.#work = work(signal)
-      .catch((error: unknown): Ending => ({ phase: "failed", message: messageOf(error) }))
-      .then((ending) => this.#finish(kept, directory, ending))
-      .catch((error: unknown) =>
-        this.#options.log.warn("supervisor.rehearsal.not-noted", { problem: messageOf(error) }),
-      )
-      .finally(() => {
-        this.#work = null;
-      });
+  /** @param left the directory of the last rehearsal, if a disk that was mounted late has hidden it from `#recover`. */
+  async #rehearse(
+    order: { readonly directory: string; readonly request: RehearsalRequest },
+    left: string | undefined,
+    signal: AbortSignal,
+  ): Promise<Ending> {
+    // The last process may still wait for a disk, and would go on in the midst of the next one's work.
+    this.#job.endLeftProgram();
+    if (left !== undefined && left !== order.directory) {
+      const problem = await removeApart(this.#options, left);
+      // A former `rehearsal-dir` that is out of order is no reason to fail.
+      if (problem !== null)
+        this.#options.log.warn("supervisor.rehearsal.not-removed", { directory: left, problem });
+      this.#job.endLeftProgram();
+    }
+    let isOver = false;
+    return rehearseApart(this.#options, order, signal, (progress) => {
+      if (!isOver && this.#job.stored !== null) this.#job.stored = { ...this.#job.stored, ...progress };
+    }).finally(() => {
+      isOver = true;
+    });
   }
 
   async #finish(
@@ -141,50 +102,15 @@ export class Rehearsing {
     directory: string,
     ending: Ending,
   ): Promise<void> {
-    const { paths, log } = this.#options;
+    const { log } = this.#options;
     const about = { operationId, backup, backupAtMs, point };
-    this.#kept = { ...about, phase: "removing", message: "removing the copy" };
+    this.#job.stored = { ...about, phase: "removing", message: "removing the copy" };
     const problem = await removeApart(this.#options, directory);
-    if (problem === null) this.#kept = { ...about, ...ending };
-    else {
-      const message = `${ending.message}. Its copy cannot be removed (${problem}): remove ${directory}`;
-      this.#kept = { ...about, ...ending, phase: "failed", message, directory };
-    }
-    const { phase, message } = this.#kept;
-    if (phase === "failed") log.warn("supervisor.rehearsal.failed", { problem: message });
-    else log.info("supervisor.rehearsal.succeeded", { result: message });
-    if (!this.#isClosed) writeDurably(paths.rehearsalFile, `${JSON.stringify(this.#kept)}\n`);
-  }
-
-  /** It may still wait for a disk, and would go on in the midst of the next one's work. */
-  #endLeftProcess(): void {
-    endLeftProgram(this.#options.paths.rehearsalProgramFile, this.#options.log);
-  }
-
-  /** A former `rehearsal-dir` that is out of order is no reason to fail. */
-  async #removeFormer(directory: string): Promise<void> {
-    this.#endLeftProcess();
-    const problem = await removeApart(this.#options, directory);
-    if (problem !== null) this.#options.log.warn("supervisor.rehearsal.not-removed", { directory, problem });
-  }
-
-  #rehearse(request: RehearsalRequest, directory: string, signal: AbortSignal): Promise<Ending> {
-    let isOver = false;
-    return rehearseApart(
-      this.#options,
-      { directory, request },
-      {
-        whyEnd: () => {
-          if (signal.aborted) return messageOf(signal.reason);
-          const other = this.#options.otherWork();
-          return other === null ? null : `it has given way: ${other}`;
-        },
-        onProgress: (progress) => {
-          if (!isOver && this.#kept !== null) this.#kept = { ...this.#kept, ...progress };
-        },
-      },
-    ).finally(() => {
-      isOver = true;
-    });
+    const stays = `${ending.message}. Its copy cannot be removed (${problem}): remove ${directory}`;
+    const left = problem === null ? {} : ({ phase: "failed", message: stays, directory } as const);
+    const result: Kept = { ...about, ...ending, ...left };
+    if (result.phase === "failed") log.warn("supervisor.rehearsal.failed", { problem: result.message });
+    else log.info("supervisor.rehearsal.succeeded", { result: result.message });
+    this.#job.saveResult(result);
   }
 }

@@ -123,7 +123,7 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
       environment: serverEnvironment(process.env, dataDirectory),
       signal,
       isBackground,
-      onStarted: (pid) => noteProgram(restoreProgramFile, pid),
+      onStarted: (pid) => noteProgram(restoreProgramFile, pid, log),
     });
   const bring = async (how: readonly string[], from: readonly string[], into: string) => {
     const done = from.length === 0 ? null : await run(...how, "--", ...from, into);

@@ -5,7 +5,7 @@
  * for the present epoch: so its server receives nothing of what came later, and is no witness of acknowledged commits any more (F1, F3).
  */
 
-import { existsSync, rmSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
@@ -20,8 +20,7 @@ import type {
   RestoreReport,
   RestoreRequest,
 } from "../../cluster/backup/restore.ts";
-import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
-import { allPostgresIn, directoryId, signalOwn } from "../../outside/own-processes.ts";
+import { renameDurably } from "../../disk/durable-file.ts";
 import { completeHistories, holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
 import { readControlData } from "../../postgres/control-data.ts";
 import { ensureStandbySignal, isToRecover, markDataDirectory } from "../../postgres/data-directory.ts";
@@ -29,24 +28,27 @@ import { readDataTrace } from "../../postgres/failover/data-trace.ts";
 import { hasInAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { newestHistory } from "../../postgres/wal/timeline-history.ts";
 import type { FencingStore } from "../failover/fencing-state.ts";
-import { readJson } from "../json-file.ts";
+import { CANCELLED, type HostJob, type HostJobs } from "../host-jobs.ts";
 import type { LocalData, Other } from "../local-data.ts";
-import { endLeftProgram } from "../process/left-program.ts";
+import { killServersIn } from "../process/left-program.ts";
 import type { Programs } from "../programs.ts";
 import { removeData } from "../replication/clone-room.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
+import { swapData } from "../swap-data.ts";
 import { LoneRestore } from "./lone-restore.ts";
 import { CommandFailed, copyBackup, removeCopy, requireFit, verifyCopy } from "./restore-copy.ts";
 import { RestoreProgress } from "./restore-progress.ts";
 import { type HowToRecover, recoverCopy } from "./restore-recovery.ts";
 import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
+import { moveWalOut, walBeside } from "./restore-wal.ts";
 
 export interface RestoringOptions {
   readonly paths: StatePaths;
   readonly installation: Programs;
   readonly fencing: FencingStore;
   readonly data: LocalData;
+  readonly jobs: HostJobs;
   /** The cluster's `restore_command`. Null: there is none. */
   readonly restoreCommand: () => string | null;
   /** Pledges to take no part in this epoch. */
@@ -60,6 +62,8 @@ export interface RestoringOptions {
 type Kept = Omit<RestoreReport, "keptIn" | "copyIn" | "progress"> & {
   /** The highest timeline of the cluster, when it asked for this data. */
   readonly takenTimeline?: TimelineId;
+  /** As in `Swap`. Absent: the copy has its WAL inside. */
+  readonly walDirectory?: string;
 };
 
 type Adoption = Extract<RestoreQuestion, { kind: "adopt-restored" }>;
@@ -68,7 +72,6 @@ type Taken = Omit<Other, "isFading">;
 
 /** Only the data from before is left of a restore. */
 const NO_RECORD = { phase: "adopted", target: null, reached: null, position: null, problem: null } as const;
-const CANCELLED = new Error("it was cancelled");
 const RECOVERED_FIRST = "it is being recovered first; 'guacamole restore status' shows when it is ready";
 
 function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
@@ -80,12 +83,7 @@ function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
 export class Restoring {
   readonly #options: RestoringOptions;
   readonly #paths: StatePaths;
-  #kept: Kept | null;
-  #cancel = new AbortController();
-  /** Operations: the request for one may come after its cancellation. */
-  readonly #cancelled = new Set<string | undefined>();
-  /** The present copy or recovery. It never rejects. */
-  #work: Promise<void> = Promise.resolve();
+  readonly #job: HostJob<Kept>;
   #progress: RestoreProgress | null = null;
   #lone: LoneRestore | null = null;
   /** `begin` and `forget` take their time, and each has the copy to itself. */
@@ -94,24 +92,26 @@ export class Restoring {
   constructor(options: RestoringOptions) {
     this.#options = options;
     this.#paths = options.paths;
-    const read = readJson(options.paths.restoreFile);
-    this.#kept = read.ok ? (read.value as Kept | null) : null;
+    this.#job = options.jobs.add("restore", () => this.#recoverLeft());
+  }
+
+  get #kept(): Kept | null {
+    return this.#job.stored;
   }
 
   /** Completes or gives up what an earlier supervisor began. */
-  recover(): void {
+  #recoverLeft(): void {
     const kept = this.#kept;
     if (kept?.phase === "moving") {
       const problem = this.#putInPlace(kept);
       if (problem !== null) this.#options.log.warn("supervisor.restore.failed", { problem });
     }
     if (kept?.phase !== "copying" && kept?.phase !== "recovering") return;
-    endLeftProgram(this.#paths.restoreProgramFile, this.#options.log);
-    const directory = directoryId(this.#paths.restoreDirectory);
-    for (const own of directory === null ? [] : allPostgresIn(directory)) signalOwn(own, "SIGKILL");
+    const { restoreDirectory } = this.#paths;
+    killServersIn([restoreDirectory]);
     // What somebody brought here nobody can begin again.
-    if (kept.foundBy !== undefined && directory !== null) this.#recoverFound(kept);
-    else this.#keep({ ...kept, phase: "failed", problem: "it was interrupted; begin it again" });
+    if (kept.foundBy !== undefined && existsSync(restoreDirectory)) this.#recoverFound(kept);
+    else this.#job.saveResult({ ...kept, phase: "failed", problem: "it was interrupted; begin it again" });
   }
 
   /** Restored data that somebody put here. Null: there is none, or an operator has decided about it. */
@@ -130,6 +130,8 @@ export class Restoring {
    * @throws {RequestRefused} if there is such data: without its recovery it is the bare backup.
    */
   recoverOther(): void {
+    // No server starts on data whose WAL has not changed places yet.
+    if (this.#kept?.phase === "moving") this.#putInPlace(this.#kept);
     const { data } = this.#options;
     const { other } = data;
     const hasWal = existsSync(join(this.#paths.dataDirectory, "pg_wal"));
@@ -142,7 +144,7 @@ export class Restoring {
     if (obstacle !== null) throw new RequestRefused("unavailable", obstacle);
     const { dataDirectory, restoreDirectory } = this.#paths;
     markDataDirectory(dataDirectory, other.clusterId);
-    this.#keep({ ...keptOf(other), phase: "recovering" });
+    this.#job.save({ ...keptOf(other), phase: "recovering" });
     renameDurably(dataDirectory, restoreDirectory);
     data.forgetControl();
     data.trust();
@@ -154,7 +156,7 @@ export class Restoring {
   #take(other: Taken): void {
     const kept = keptOf(other);
     // First: whoever finds it half done finds the data again.
-    this.#keep(kept);
+    this.#job.save(kept);
     this.#countAsRestored(kept.position);
     markDataDirectory(this.#paths.dataDirectory, other.clusterId);
   }
@@ -190,11 +192,6 @@ export class Restoring {
     return isInPlace && reached != null && position?.timeline === this.#newestTimeline();
   }
 
-  /** A copy is being made or recovered. */
-  get isAtWork(): boolean {
-    return this.#kept?.phase === "copying" || this.#kept?.phase === "recovering";
-  }
-
   /** The record is of a restore that an operator has begun, and whose data is not in place. */
   get #isAsked(): boolean {
     return (
@@ -227,7 +224,7 @@ export class Restoring {
       problem:
         "the cluster went on without the restored data, and cloned this member. Begin the restore again",
     } as const;
-    const { takenTimeline, output, ...report } = this.#kept;
+    const { takenTimeline, walDirectory, output, ...report } = this.#kept;
     return { ...report, ...(isPassedOver ? over : {}), keptIn };
   }
 
@@ -238,6 +235,9 @@ export class Restoring {
   }
 
   async begin(request: RestoreRequest): Promise<RestoreReport | null> {
+    const { operationId } = request;
+    if (!this.#job.admit(operationId, this.#kept?.operationId === operationId)) return this.describe();
+    await this.#options.jobs.makeRoomFor("restore");
     await this.#alone(() => this.#begin(request));
     return this.describe();
   }
@@ -245,21 +245,13 @@ export class Restoring {
   async adopt(request: Adoption): Promise<RestoreReport | null> {
     await this.#alone(() => this.#replaceData(request));
     if (this.#kept !== null && request.takenTimeline !== undefined)
-      this.#keep({ ...this.#kept, takenTimeline: request.takenTimeline });
+      this.#job.save({ ...this.#kept, takenTimeline: request.takenTimeline });
     return this.describe();
   }
 
   async forget(): Promise<RestoreReport | null> {
     await this.#alone(() => this.#forget());
     return this.describe();
-  }
-
-  /** Stops the copy or the recovery of this operation, and removes what it has brought. */
-  cancel(operationId: string): void {
-    this.#cancelled.add(operationId);
-    const { phase, operationId: running } = this.#kept ?? {};
-    if (running === operationId && (phase === "copying" || phase === "recovering"))
-      this.#cancel.abort(CANCELLED);
   }
 
   async #alone(change: () => Promise<void>): Promise<void> {
@@ -300,13 +292,20 @@ export class Restoring {
         "not-empty",
         `the data from before the last restore is still in ${this.#paths.beforeRestoreDirectory}: 'guacamole restore forget' removes it`,
       );
+    const oldWal = walBeside(this.#paths.dataDirectory, this.#paths.beforeRestoreDirectory);
+    if (oldWal !== null)
+      throw new RequestRefused(
+        "not-empty",
+        `the WAL from before the last restore is still in ${oldWal}: move or remove it`,
+      );
     this.#options.data.requireRenamable();
     // A host without data has chosen the newest of its major versions.
     if (request.loneBackup !== undefined && request.source.kind === "directory")
       this.#options.installation.follow(request.source.value);
     await requireFit(this.#options, request);
     const { target, source, history, operationId, loneBackup: backup } = request;
-    if (this.#cancelled.has(operationId)) throw new RequestRefused("unavailable", CANCELLED.message);
+    // A cancellation may have come during the checks.
+    if (!this.#job.admit(operationId, false)) return;
     const kept: Kept = {
       phase: "copying",
       target,
@@ -318,24 +317,24 @@ export class Restoring {
       ...(operationId === undefined ? {} : { operationId }),
       ...(backup === undefined ? {} : { lone: { backup } }),
     };
-    this.#keep(kept);
+    this.#job.save(kept);
     const lone = backup === undefined ? null : new LoneRestore(this.#options, request);
     this.#lone = lone;
     this.#begun(kept, async (signal) => {
       this.#options.log.info("supervisor.restore.started", { target: `${target.kind} ${target.value}` });
+      await this.#removeCopy();
       await copyBackup(this.#options, request.source, signal);
       this.#progress?.noteCopied();
       if (request.skipsVerify !== true) await verifyCopy(this.#options, request.source, signal);
       if (lone === null || backup === undefined) return this.#recover(kept, request, signal);
-      const { reached, missing, ...found } = await lone.recover(signal, () =>
-        this.#keep({ ...kept, phase: "recovering" }),
-      );
-      return this.#recovered({
-        ...kept,
-        reached,
-        ...(missing === null ? {} : { missing }),
-        lone: { backup, found },
+      // Only the member knows how to go on, and it may be gone.
+      this.#job.isWaiting = true;
+      const { reached, missing, ...found } = await lone.recover(signal, () => {
+        this.#job.isWaiting = false;
+        this.#job.save({ ...kept, phase: "recovering" });
       });
+      const lacks = missing === null ? {} : { missing };
+      return this.#recovered({ ...kept, reached, ...lacks, lone: { backup, found } }, signal);
     });
   }
 
@@ -345,31 +344,33 @@ export class Restoring {
     const isConfigured = hasInAutoConf(restoreDirectory, "restore_command");
     const how = { target: null, restoreCommand: isConfigured ? null : this.#options.restoreCommand() };
     this.#begun(kept, (signal) =>
-      isToRecover(restoreDirectory) ? this.#recover(kept, how, signal) : this.#recovered(kept),
+      isToRecover(restoreDirectory) ? this.#recover(kept, how, signal) : this.#recovered(kept, signal),
     );
   }
 
   #begun(kept: Kept, work: (signal: AbortSignal) => Promise<void>): void {
-    this.#cancel = new AbortController();
     const { clock, log } = this.#options;
     this.#progress = new RestoreProgress(this.#paths, clock, kept.backup ?? null);
-    const { signal } = this.#cancel;
-    this.#work = work(signal)
-      .catch(async (error: unknown) => {
-        if (signal.reason !== CANCELLED) throw error;
-        await removeCopy(this.#options);
-        throw CANCELLED;
-      })
-      .catch((error: unknown) => {
-        const problem = messageOf(error);
-        log.warn("supervisor.restore.failed", { problem });
-        const output = error instanceof CommandFailed ? { output: error.output } : {};
-        const failed: Kept = { ...kept, phase: "failed", problem, ...output };
-        // First: the disk may be full.
-        this.#kept = failed;
-        this.#keep(failed);
-      })
-      .catch((error: unknown) => log.warn("supervisor.restore.not-noted", { problem: messageOf(error) }));
+    this.#job.start(kept.operationId, ({ signal }) =>
+      work(signal)
+        .catch(async (error: unknown) => {
+          if (signal.reason !== CANCELLED) throw error;
+          await this.#removeCopy();
+          throw CANCELLED;
+        })
+        .catch((error: unknown) => {
+          const problem = messageOf(error);
+          log.warn("supervisor.restore.failed", { problem });
+          const output = error instanceof CommandFailed ? { output: error.output } : {};
+          this.#job.saveResult({ ...kept, phase: "failed", problem, ...output });
+        }),
+    );
+  }
+
+  async #removeCopy(): Promise<void> {
+    await removeCopy(this.#options);
+    const wal = walBeside(this.#paths.dataDirectory, this.#paths.restoreDirectory);
+    if (wal !== null) await rm(wal, { recursive: true, force: true });
   }
 
   /** The cluster is to have the recovered data: this member's data changes places with it. */
@@ -400,7 +401,8 @@ export class Restoring {
       throw new RequestRefused("unavailable", "it is recovered once more first: run the command again then");
     }
     if (kept?.phase === "recovering") throw new RequestRefused("unavailable", RECOVERED_FIRST);
-    if (kept?.phase !== "ready" || !existsSync(this.#paths.restoreDirectory))
+    // Its WAL may lie on another disk.
+    if (kept?.phase !== "ready" || !existsSync(join(this.#paths.restoreDirectory, "pg_wal")))
       throw new RequestRefused(
         "unavailable",
         `no recovered data is here that could be put in place${this.report?.problem == null ? "" : `: ${this.report.problem}`}`,
@@ -409,7 +411,7 @@ export class Restoring {
     // What somebody brought here cannot be recovered again. Its promotion takes a new number all the same.
     if (timeline <= takenTimeline && kept.foundBy === undefined) {
       const problem = `the primary has changed since the recovery, and has taken its timeline ${timeline}. Begin the restore again`;
-      this.#keep({ ...kept, phase: "failed", problem });
+      this.#job.save({ ...kept, phase: "failed", problem });
       throw new RequestRefused("unavailable", problem);
     }
     this.#options.data.requireRenamable();
@@ -419,7 +421,7 @@ export class Restoring {
     this.#options.data.requireStopped();
     // The backup has the marker of the member that it was made from.
     if (request.clusterId !== undefined) markDataDirectory(this.#paths.restoreDirectory, request.clusterId);
-    this.#keep({ ...kept, phase: "moving" });
+    this.#job.save({ ...kept, phase: "moving" });
     const problem = this.#putInPlace(kept);
     if (problem !== null) throw new RequestRefused("unavailable", problem);
   }
@@ -439,25 +441,20 @@ export class Restoring {
   /** Removes what is kept of a restore: the data from before, and data that was recovered and not used. */
   async #forget(): Promise<void> {
     const { restoreDirectory, beforeRestoreDirectory, dataDirectory } = this.#paths;
-    const { isUnadopted } = this;
+    const isUnadopted = this.isUnadopted || this.#kept?.phase === "moving";
     if (isUnadopted && !existsSync(restoreDirectory) && !this.#isAsked)
       throw new RequestRefused("unavailable", "the restored data is not the cluster's yet: both are kept");
-    this.#cancel.abort();
+    this.#job.abort(new Error("it was forgotten"));
     // It would write into the directory that is being removed.
-    await this.#work;
+    await this.#job.ended();
     // First: half a copy is never adopted.
-    if (this.#kept?.phase !== "in-place") this.#dropRecord();
-    await removeCopy(this.#options);
+    if (this.#kept?.phase !== "in-place") this.#job.save(null);
+    await this.#removeCopy();
     // While an operator has to decide about the data in place, the data from before may be the only good one.
     if (isUnadopted) return;
     if (existsSync(beforeRestoreDirectory)) await removeData(beforeRestoreDirectory, dataDirectory);
     await rm(beforeRestoreDirectory, { recursive: true, force: true });
-    this.#dropRecord();
-  }
-
-  #dropRecord(): void {
-    rmSync(this.#paths.restoreFile, { force: true });
-    this.#kept = null;
+    this.#job.save(null);
   }
 
   /** This server is about to be promoted. It takes a number above `taken`, and with restored data one that the cluster has not used. */
@@ -466,31 +463,29 @@ export class Restoring {
     if (taken !== undefined) holdTimelines(this.#paths.dataDirectory, this.#newestTimeline(), taken);
     if (kept?.takenTimeline !== undefined && kept.position?.timeline === this.#newestTimeline())
       holdTimelines(this.#paths.dataDirectory, kept.position.timeline, kept.takenTimeline);
-    if (kept?.phase === "in-place") this.#keep({ ...kept, phase: "adopted" });
+    if (kept?.phase === "in-place") this.#job.save({ ...kept, phase: "adopted" });
   }
 
   #newestTimeline(): TimelineId {
     return newestHistory(this.#paths.dataDirectory) ?? (1 as TimelineId);
   }
 
-  #keep(kept: Kept): void {
-    writeDurably(this.#paths.restoreFile, `${JSON.stringify(kept)}\n`);
-    this.#kept = kept;
-  }
-
   async #recover(kept: Kept, how: HowToRecover, signal: AbortSignal): Promise<void> {
-    this.#keep({ ...kept, phase: "recovering" });
+    this.#job.save({ ...kept, phase: "recovering" });
     const { reached, missing } = await recoverCopy(this.#options, how, signal);
-    return this.#recovered({ ...kept, reached, ...(missing === null ? {} : { missing }) });
+    return this.#recovered({ ...kept, reached, ...(missing === null ? {} : { missing }) }, signal);
   }
 
-  async #recovered(kept: Kept): Promise<void> {
+  async #recovered(kept: Kept, signal: AbortSignal): Promise<void> {
     const { installation, log } = this.#options;
     removeDroppedTablespaces(this.#options);
     const control = await readControlData(installation.binDirectory, this.#paths.restoreDirectory);
     if (!control.ok) throw new Error(control.error);
     const { timeline, checkpointLsn: lsn } = control.value;
-    this.#keep({ ...kept, phase: "ready", position: { timeline, lsn } });
+    // Found data cannot be brought again, so its only WAL is not moved.
+    const walDirectory = kept.foundBy === undefined ? await moveWalOut(this.#options, signal) : null;
+    const wal = walDirectory === null ? {} : { walDirectory };
+    this.#job.save({ ...kept, ...wal, phase: "ready", position: { timeline, lsn } });
     log.info("supervisor.restore.ready", { reached: kept.reached });
   }
 
@@ -498,16 +493,30 @@ export class Restoring {
   #putInPlace(kept: Kept): string | null {
     const { position } = kept;
     assert(position !== null, "only data whose end is known takes the place of other data");
+    const { dataDirectory, restoreDirectory: incoming, beforeRestoreDirectory: keepOldAt } = this.#paths;
+    const beforeOldLeaves = () => markDataDirectory(incoming, this.#options.data.requireOurs("replace"));
     try {
-      this.#changePlaces();
+      if (existsSync(incoming)) ensureStandbySignal(incoming);
+      swapData({
+        dataDirectory,
+        incoming,
+        keepOldAt,
+        walDirectory: kept.walDirectory ?? null,
+        beforeOldLeaves,
+      });
     } catch (error) {
+      // The restored data is in place, and must not pass for the member's own. The record stays for the next attempt.
+      if (!existsSync(incoming)) {
+        this.#countAsRestored(position);
+        throw error;
+      }
       const problem = `the restored data could not be put in place: ${messageOf(error)}`;
-      this.#keep({ ...kept, phase: "failed", problem });
+      this.#job.save({ ...kept, phase: "failed", problem });
       return problem;
     }
     this.#countAsRestored(position);
-    this.#keep({ ...kept, phase: "in-place" });
-    this.#options.log.warn("supervisor.restore.in-place", { before: this.#paths.beforeRestoreDirectory });
+    this.#job.save({ ...kept, phase: "in-place" });
+    this.#options.log.warn("supervisor.restore.in-place", { before: keepOldAt });
     return null;
   }
 
@@ -517,24 +526,5 @@ export class Restoring {
     fencing.keep({ ...fencing.current, timelines: [{ timeline, epoch: EPOCH_ZERO }] });
     data.forgetControl();
     data.trust();
-  }
-
-  /** @throws {Error} if one of them cannot be renamed. Then the data from before is in its place. */
-  #changePlaces(): void {
-    const { data } = this.#options;
-    const { dataDirectory, restoreDirectory, beforeRestoreDirectory } = this.#paths;
-    if (!existsSync(restoreDirectory)) return;
-    ensureStandbySignal(restoreDirectory);
-    const hasOld = data.contents().kind !== "absent";
-    if (hasOld) {
-      markDataDirectory(restoreDirectory, data.requireOurs("replace"));
-      renameDurably(dataDirectory, beforeRestoreDirectory);
-    }
-    try {
-      renameDurably(restoreDirectory, dataDirectory);
-    } catch (error) {
-      if (hasOld) renameDurably(beforeRestoreDirectory, dataDirectory);
-      throw error;
-    }
   }
 }

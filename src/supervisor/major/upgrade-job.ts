@@ -1,6 +1,7 @@
 import { lstatSync, realpathSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
 import { formatLsn } from "../../base/lsn.ts";
 import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
 import { type ControlData, readControlData } from "../../postgres/control-data.ts";
@@ -27,6 +28,7 @@ export interface UpgradeJob {
   readonly data: LocalData;
   readonly inherited: InheritedWal;
   readonly clock: Clock;
+  readonly log: Log;
   readonly signal: AbortSignal;
 }
 
@@ -56,7 +58,7 @@ export function runOf(job: UpgradeJob, copy?: readonly [old: string, made: strin
     workDirectory: paths.stateDirectory,
     isCopy: copy !== undefined,
     signal,
-    onStarted: (pid) => noteProgram(programFile, pid),
+    onStarted: (pid) => noteProgram(programFile, pid, job.log),
   };
 }
 

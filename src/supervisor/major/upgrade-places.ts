@@ -1,13 +1,15 @@
 /** Where an upgrade keeps its data on this host, and how that is taken away again. */
+
 import { chmodSync, existsSync, readdirSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { renameDurably, syncDirectory } from "../../disk/durable-file.ts";
-import { allPostgresIn, directoryId, signalOwn } from "../../outside/own-processes.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { removeConfigurations } from "../../postgres/major/pg-upgrade.ts";
 import { tablespacesOf, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
+import { JOBS } from "../job-kinds.ts";
+import { killServersIn } from "../process/left-program.ts";
 import { separateWalOf } from "../replication/separate-wal.ts";
 import type { StatePaths } from "../state-directory.ts";
 
@@ -19,7 +21,6 @@ export interface UpgradePlaces {
   /** Has the copy of a rehearsal, its tablespaces, and its new data. */
   readonly rehearsalDirectory: string;
   readonly bundleFile: string;
-  readonly recordFile: string;
   /** Names the program that runs. */
   readonly programFile: string;
 }
@@ -30,8 +31,7 @@ export function upgradePlaces({ dataDirectory, stateDirectory }: StatePaths): Up
     newDirectory: `${dataDirectory}.upgrade`,
     rehearsalDirectory: `${dataDirectory}.upgrade-rehearsal`,
     bundleFile: join(stateDirectory, "upgrade-bundle"),
-    recordFile: join(stateDirectory, "upgrade.json"),
-    programFile: join(stateDirectory, "upgrade-program.json"),
+    programFile: join(stateDirectory, JOBS.upgrade.programFile),
   };
 }
 
@@ -50,14 +50,6 @@ export function presentWalOf({ dataDirectory }: StatePaths): string | null {
 /** Where the new data has its WAL until it takes the place of this directory. */
 export function upgradeWalOf(walDirectory: string): string {
   return `${walDirectory}.upgrade`;
-}
-
-/** `pg_upgrade` starts its servers in sessions of their own, so they outlive it. @returns whether there were any. */
-export function killServersIn(directories: readonly string[]): boolean {
-  const ids = directories.flatMap((each) => directoryId(each) ?? []);
-  const servers = ids.flatMap((id) => allPostgresIn(id));
-  for (const server of servers) signalOwn(server, "SIGKILL");
-  return servers.length > 0;
 }
 
 /** Resolves when none is left. */

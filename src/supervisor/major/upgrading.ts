@@ -8,22 +8,20 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { unreachable } from "../../base/assert.ts";
 import type { Epoch, TimelineId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { PiecePlace } from "../../cluster/major/calls.ts";
 import { holdsData, type UpgradeReport } from "../../cluster/major/major-upgrade.ts";
-import { removeDurably, renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
 import { moveEntries, removeLent, requireMovable } from "../../postgres/major/own-entries.ts";
 import { removeConfigurations } from "../../postgres/major/pg-upgrade.ts";
 import { type FencingStore, withNewData, withPledge, withWal } from "../failover/fencing-state.ts";
-import { readJson } from "../json-file.ts";
+import { CANCELLED, type HostJob, type HostJobs } from "../host-jobs.ts";
 import type { Postmaster } from "../postmaster.ts";
-import { endLeftProgram } from "../process/left-program.ts";
-import { putWalInPlace } from "../replication/separate-wal.ts";
+import { killServersIn } from "../process/left-program.ts";
 import type { DataDirectory } from "../socket/protocol.ts";
 import type { Question } from "../socket/questions.ts";
 import { RequestRefused } from "../socket/refused.ts";
+import { swapData } from "../swap-data.ts";
 import { check } from "./check-step.ts";
 import { complete } from "./complete-step.ts";
 import { rehearse, relinkOwn, upgrade } from "./data-steps.ts";
@@ -31,7 +29,6 @@ import { PieceExchange } from "./piece-exchange.ts";
 import type { StepResult, UpgradeJob } from "./upgrade-job.ts";
 import {
   endServersIn,
-  killServersIn,
   presentWalOf,
   rehearsedIn,
   removeNewData,
@@ -39,7 +36,6 @@ import {
   setControlAside,
   type UpgradePlaces,
   upgradePlaces,
-  upgradeWalOf,
 } from "./upgrade-places.ts";
 
 export interface UpgradingOptions extends Omit<UpgradeJob, "request" | "signal"> {
@@ -47,7 +43,7 @@ export interface UpgradingOptions extends Omit<UpgradeJob, "request" | "signal">
   readonly postmaster: Postmaster;
   /** A step has ended. */
   readonly onNews: () => void;
-  readonly log: Log;
+  readonly jobs: HostJobs;
 }
 
 interface Kept {
@@ -70,19 +66,17 @@ export class Upgrading {
   readonly #options: UpgradingOptions;
   readonly #places: UpgradePlaces;
   readonly #pieces = new PieceExchange();
-  #kept: Kept | null = null;
-  #cancel = new AbortController();
-  /** It never rejects. */
-  #work: Promise<void> = Promise.resolve();
+  readonly #job: HostJob<Kept>;
   #lent: DataDirectory | null = null;
 
   constructor(options: UpgradingOptions) {
     this.#options = options;
     this.#places = upgradePlaces(options.paths);
+    this.#job = options.jobs.add("upgrade", () => this.#recover());
   }
 
   get report(): UpgradeReport | null {
-    return this.#kept?.report ?? null;
+    return this.#job.stored?.report ?? null;
   }
 
   /** While `pg_upgrade` works on the data: what that was before. */
@@ -90,26 +84,17 @@ export class Upgrading {
     return this.#lent;
   }
 
-  /** Call it before a server is looked for. @throws {Error} if the record is damaged: the old data may not be started then. */
-  recover(): void {
-    const { recordFile, programFile } = this.#places;
-    const read = readJson(recordFile);
-    if (!read.ok)
-      throw new Error(
-        `${read.error}. It says which data is this member's during a major upgrade. Move it and the data directory away, and let the member be cloned again`,
-      );
-    const kept = read.value as Kept | null;
-    this.#kept = kept;
+  #recover(): void {
+    const kept = this.#job.stored;
     if (kept?.switching !== undefined) this.#putInPlace(kept.switching);
     if (kept?.report.state !== "working") return;
-    endLeftProgram(programFile, this.#options.log);
     // A killed process holds its files for a moment, and must not be taken for this member's server.
     while (killServersIn(this.#workedOn(kept.report))) Bun.sleepSync(1);
     if (kept.report.step === "upgrade") setControlAside(this.#options.paths.dataDirectory, false);
     // Statistics are simply made again.
-    if (kept.report.step === "complete") this.#forget();
+    if (kept.report.step === "complete") this.#job.save(null);
     else
-      this.#keep({
+      this.#job.saveResult({
         ...kept,
         report: { ...kept.report, state: "failed", problem: "its supervisor was ended" },
       });
@@ -130,7 +115,7 @@ export class Upgrading {
     const { data, fencing, postmaster } = this.#options;
     const before = await data.inspect();
     const { report } = this;
-    if (report?.operationId === operationId && report.step === step) return;
+    if (!this.#job.admit(operationId, report?.operationId === operationId && report.step === step)) return;
     this.requireFree();
     if (report?.state === "working")
       throw new RequestRefused("unavailable", `the step '${report.step}' still runs`);
@@ -140,14 +125,14 @@ export class Upgrading {
       if (fencing.current.pledgedEpoch < epoch || fencing.current.newestEpoch > epoch)
         throw new RequestRefused("stale-epoch", `epoch ${epoch} is not the one that has ended here`);
     }
-    this.#keep({ report: begun, to });
+    this.#job.save({ report: begun, to });
     if (step === "upgrade") {
       this.#lent = before;
       postmaster.isLent = true;
     }
-    this.#cancel = new AbortController();
-    const job = { ...this.#options, request, signal: this.#cancel.signal };
-    this.#work = this.#work.then(() => this.#carryOut(job, begun));
+    this.#job.start(operationId, ({ signal }) =>
+      this.#carryOut({ ...this.#options, request, signal }, begun),
+    );
   }
 
   async #carryOut(job: UpgradeJob, begun: UpgradeReport): Promise<void> {
@@ -165,11 +150,11 @@ export class Upgrading {
       if (step === "upgrade") setControlAside(paths.dataDirectory, false);
       removeConfigurations(paths.stateDirectory);
       const linked = holdsData(begun) ? { controlHash: this.#controlHash() } : {};
-      if (this.report === begun) this.#keep({ report: result, to: job.request.to, ...linked });
+      if (this.report === begun) this.#job.save({ report: result, to: job.request.to, ...linked });
     } catch (error) {
       // As on a full disk. The record there still says that it works, which the next supervisor takes for a failure too.
       result = { ...begun, state: "failed", problem: result.problem ?? messageOf(error) };
-      if (this.report === begun) this.#kept = { report: result, to: job.request.to };
+      if (this.report === begun) this.#job.stored = { report: result, to: job.request.to };
     }
     this.#lent = null;
     postmaster.isLent = false;
@@ -225,28 +210,28 @@ export class Upgrading {
 
   /** The old data stays the member's. Only a server that waits for it waits for the removal. */
   async discard({ operationId, isRollback }: Question<"discard-upgrade">): Promise<void> {
-    const kept = this.#kept;
+    const kept = this.#job.stored;
     if (kept?.report.operationId !== operationId || kept.switching !== undefined) return;
-    const { paths, log } = this.#options;
-    this.#cancel.abort(new Error("it was cancelled"));
+    const { paths } = this.#options;
+    this.#job.abort(CANCELLED);
     if (holdsData(kept.report)) {
-      await this.#work;
-      if (this.#kept?.report.operationId !== operationId) return;
+      await this.#job.ended();
+      if (this.#job.stored?.report.operationId !== operationId) return;
       if (isRollback === true) removeSlots(paths.dataDirectory);
       await removeNewData(paths, kept.to);
-      return this.#forget();
+      return this.#job.save(null);
     }
-    this.#kept = null;
-    this.#work = this.#work
-      .then(() => removeNewData(paths, null))
-      .then(() => (this.#kept === null ? this.#forget() : undefined))
-      .catch((error: unknown) => log.warn("supervisor.upgrade.not-removed", { problem: messageOf(error) }));
+    this.#job.stored = null;
+    this.#job.start(undefined, async () => {
+      await removeNewData(paths, null);
+      if (this.#job.stored === null) this.#job.save(null);
+    });
   }
 
   /** The new data is the cluster's, and begins in this epoch. */
   async switch({ operationId, epoch }: Question<"switch-upgrade">): Promise<void> {
     const { data, paths, log } = this.#options;
-    const kept = this.#kept;
+    const kept = this.#job.stored;
     if (kept?.report.operationId !== operationId) return;
     let { switching } = kept;
     if (switching === undefined) {
@@ -264,7 +249,7 @@ export class Upgrading {
       removeLent(newDirectory);
       markDataDirectory(newDirectory, data.requireOurs("replace"));
       switching = { epoch, dataId: randomUUID(), walDirectory: presentWalOf(paths) };
-      this.#keep({ ...kept, switching });
+      this.#job.save({ ...kept, switching });
     }
     this.#putInPlace(switching);
   }
@@ -274,17 +259,18 @@ export class Upgrading {
     const { paths, data, fencing, installation, inherited, log } = this.#options;
     const { dataDirectory, asideDirectory } = paths;
     const { newDirectory, bundleFile } = this.#places;
-    if (existsSync(newDirectory)) {
-      if (existsSync(dataDirectory)) {
-        inherited.forget();
-        // Its files are about to be written by another major.
-        setControlAside(dataDirectory, true);
-        renameDurably(dataDirectory, asideDirectory);
-      }
-      renameDurably(newDirectory, dataDirectory);
-    }
-    if (walDirectory !== null)
-      putWalInPlace(walDirectory, dataDirectory, asideDirectory, upgradeWalOf(walDirectory));
+    const beforeOldLeaves = () => {
+      inherited.forget();
+      // Its files are about to be written by another major.
+      setControlAside(dataDirectory, true);
+    };
+    swapData({
+      dataDirectory,
+      incoming: newDirectory,
+      keepOldAt: asideDirectory,
+      walDirectory,
+      beforeOldLeaves,
+    });
     if (existsSync(asideDirectory)) moveEntries(asideDirectory, dataDirectory);
     installation.follow(dataDirectory);
     const begun = withPledge(
@@ -295,14 +281,8 @@ export class Upgrading {
     data.forgetControl();
     data.trust();
     rmSync(bundleFile, { force: true });
-    this.#forget();
+    this.#job.save(null);
     log.info("supervisor.upgrade.in-place", { major: installation.major });
-  }
-
-  /** Ends the present step. */
-  async close(): Promise<void> {
-    this.#cancel.abort(new Error("its supervisor was ended"));
-    await this.#work;
   }
 
   #controlHash(): string {
@@ -310,15 +290,5 @@ export class Upgrading {
       readFileSync(join(this.#options.paths.dataDirectory, "global", "pg_control")),
       "hex",
     );
-  }
-
-  #keep(kept: Kept): void {
-    writeDurably(this.#places.recordFile, `${JSON.stringify(kept)}\n`);
-    this.#kept = kept;
-  }
-
-  #forget(): void {
-    removeDurably(this.#places.recordFile);
-    this.#kept = null;
   }
 }

@@ -1,15 +1,20 @@
 /** Replaces a supervisor of another release while PostgreSQL runs (`roadmap/0002-failover.md`, *Replacing a supervisor*). */
+
 import { closeSync, existsSync, readFileSync } from "node:fs";
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
+import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import { parseFencingState } from "../failover/fencing-state.ts";
 import { stopBudgetMs, stopsAtMs } from "../failover/lease.ts";
 import { LeaseFile } from "../failover/lease-file.ts";
+import { JOBS } from "../job-kinds.ts";
+import { readJson } from "../json-file.ts";
 import { connectSupervisor, type SupervisorClient } from "../socket/client.ts";
 import type { SupervisorReport } from "../socket/protocol.ts";
 import type { StateLock, StatePaths } from "../state-directory.ts";
 import type { HostTime } from "./host-time.ts";
+import { notedProgram } from "./left-program.ts";
 import { hasProcessEnded, openProcess } from "./libc.ts";
 import { findLockHolder, type LockHolder } from "./lock-holder.ts";
 import { isSameProcess, killProcess } from "./process-table.ts";
@@ -37,7 +42,15 @@ const POLL_MS = 1;
 const END_MS_MAX = 500;
 
 /** Why the supervisor with this report cannot be replaced now: its work would have to start again. Null: it can. */
-export function whyBusy({ work, postmaster, hasStandbySignal, upgrade }: SupervisorReport): string | null {
+export function whyBusy({
+  work,
+  postmaster,
+  hasStandbySignal,
+  upgrade,
+  busy,
+}: SupervisorReport): string | null {
+  if (busy != null) return `it is replaced once this is done: ${busy}`;
+  // Releases before 0.5.0 report only these two.
   if (upgrade?.state === "working") return "it is replaced once its step of the major upgrade is done";
   if (work !== null) return `it is replaced once this is done: ${work.kind}`;
   if (postmaster?.isPromoted === true && hasStandbySignal === true)
@@ -110,11 +123,23 @@ async function goodMoment(client: SupervisorClient, options: SuccessorOptions): 
     if (!seen.ok) throw new Error(seen.message);
     if (seen.look.supervisor?.release === release)
       throw new Error(`the program on disk is of its release, ${release}: restart the member`);
+    const untold = seen.look.busy === undefined ? untoldJob(options) : null;
+    // At once: a backup that has just ended is known only to the old supervisor, until the leader has asked.
+    if (untold !== null) throw new Error(`it is replaced once this is done: ${untold}`);
     const why = whyBusy(seen.look) ?? whyLeaseIsShort(options);
     if (why === null) return seen.look;
     if (clock.nowMs() > untilMs) throw new Error(why);
     await clock.sleep(LOOK_AGAIN_MS);
   }
+}
+
+/** Releases before 0.5.0 do not report a backup or a restore, but their files show it. */
+export function untoldJob({ paths, log }: Pick<SuccessorOptions, "paths" | "log">): string | null {
+  if (notedProgram(paths.backupProgramFile, log) !== null) return JOBS.backup.doing;
+  const read = readJson(paths.restoreFile);
+  const { phase, lone } = ((read.ok ? read.value : null) ?? {}) as Partial<RestoreReport>;
+  // A restore without a cluster waits in its first phase for a member that may be gone.
+  return phase === "recovering" || (phase === "copying" && lone === undefined) ? JOBS.restore.doing : null;
 }
 
 /** For a moment nobody enforces PostgreSQL's lease, and nobody renews it. The lease on disk must last much longer than that (F6). */

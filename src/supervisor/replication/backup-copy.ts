@@ -11,7 +11,6 @@ import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
-import { allPostgresIn, directoryId, signalOwn } from "../../outside/own-processes.ts";
 import { runProgram } from "../../outside/program.ts";
 import { locationsOf } from "../../postgres/backup/backup-tablespaces.ts";
 import { cutLinks } from "../../postgres/backup/cut-links.ts";
@@ -32,7 +31,7 @@ import {
   requireFit,
 } from "../backup/restore-copy.ts";
 import { removeDroppedTablespaces } from "../backup/restore-tablespaces.ts";
-import { endLeftProgram } from "../process/left-program.ts";
+import { endLeftProgram, killServersIn } from "../process/left-program.ts";
 import { Programs } from "../programs.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import { pathsForCopy, type StatePaths } from "../state-directory.ts";
@@ -69,8 +68,7 @@ function ownPaths(paths: StatePaths): StatePaths {
 async function removeBackupCopy(options: CopyOptions): Promise<void> {
   const paths = ownPaths(options.paths);
   endLeftProgram(paths.restoreProgramFile, options.log);
-  const directory = directoryId(paths.restoreDirectory);
-  for (const own of directory === null ? [] : allPostgresIn(directory)) signalOwn(own, "SIGKILL");
+  killServersIn([paths.restoreDirectory]);
   await removeCopy({ ...options, paths });
   await rm(paths.stateDirectory, { recursive: true, force: true });
 }

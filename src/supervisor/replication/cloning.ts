@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { existsSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import type { Clock } from "../../base/clock.ts";
 import type { Epoch } from "../../base/ids.ts";
@@ -8,7 +8,7 @@ import { messageOf } from "../../base/message-of.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
-import { removeDurably, renameDurably, writeDurably } from "../../disk/durable-file.ts";
+import { removeDurably, writeDurably } from "../../disk/durable-file.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
 import { initdbWorkDirectory, runInitdb } from "../../postgres/initdb.ts";
 import { askPrimary, type PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
@@ -25,16 +25,18 @@ import {
   withNewest,
   withWal,
 } from "../failover/fencing-state.ts";
+import type { HostJob, HostJobs } from "../host-jobs.ts";
 import { readJson } from "../json-file.ts";
 import type { LocalData } from "../local-data.ts";
 import type { Programs } from "../programs.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
+import { swapData } from "../swap-data.ts";
 import { BackupCopies, type BackupCopyRun, leaveEmptyAside, PrimaryAway } from "./backup-copy.ts";
 import { isReachable, removeData, whyNoRoomBeside } from "./clone-room.ts";
 import { dropCopiedLogs, logsOf, putLogsBack } from "./own-logs.ts";
-import { putWalInPlace, removeWalWork, separateWalOf, walWorkDirectory } from "./separate-wal.ts";
+import { keptWalOf, separateWalOf, walWorkDirectory } from "./separate-wal.ts";
 
 export interface CloningOptions {
   readonly paths: StatePaths;
@@ -43,6 +45,7 @@ export interface CloningOptions {
   readonly configuration: Configuration;
   readonly data: LocalData;
   readonly task: CurrentTask;
+  readonly jobs: HostJobs;
   /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary, which is never replaced. */
   readonly endStandby: () => Promise<void>;
   readonly clock: Clock;
@@ -58,19 +61,24 @@ export class Cloning {
   readonly #options: CloningOptions;
   readonly #paths: StatePaths;
   readonly #backupCopies: BackupCopies;
+  readonly #job: HostJob<CloneMark>;
 
   constructor(options: CloningOptions) {
     this.#options = options;
     this.#paths = options.paths;
     this.#backupCopies = new BackupCopies(options);
+    this.#job = options.jobs.add("clone", () => this.#recover());
   }
 
   /** Completes or undoes interrupted work of an earlier supervisor. */
-  recover(): void {
-    this.#putInPlace();
+  #recover(): void {
+    const { stored, damage } = this.#job;
+    if (stored !== null) this.#putInPlace(stored);
+    if (damage !== null) this.#distrust(damage);
     rmSync(initdbWorkDirectory(this.#paths.dataDirectory), { recursive: true, force: true });
     rmSync(this.#paths.cloneWorkDirectory, { recursive: true, force: true });
-    removeWalWork(this.#paths.dataDirectory);
+    const wal = separateWalOf(this.#paths.dataDirectory);
+    if (wal.ok && wal.value !== null) rmSync(walWorkDirectory(wal.value), { recursive: true, force: true });
     this.#removeUnfinishedCopies();
     const { task, log } = this.#options;
     task
@@ -120,21 +128,18 @@ export class Cloning {
     if (contents.kind !== "absent")
       throw data.refuseNotEmpty(contents.kind === "foreign" ? contents.detail : null);
     task.begin("initdb", "making a new PostgreSQL");
-    const controller = task.beginCancellable(null);
-    try {
+    await task.run(null, async (signal) => {
       const made = await runInitdb({
         binDirectory: installation.binDirectory,
         dataDirectory: this.#paths.dataDirectory,
         clusterId: request.clusterId,
         options: request.options,
-        signal: controller.signal,
+        signal,
         stateDirectory: this.#paths.stateDirectory,
         onStarted: (pid) => task.noteProgram(pid),
       });
       requireSuccess(made);
-    } finally {
-      task.finish();
-    }
+    });
   }
 
   /**
@@ -142,16 +147,20 @@ export class Cloning {
    * has every commit that this standby has acknowledged (F1).
    */
   async clone(request: CloneRequest): Promise<void> {
-    const { fencing, data, task, log, endStandby } = this.#options;
+    const { fencing, task, log } = this.#options;
     this.#requireReplaceable(request);
     fencing.keep(withNewest(fencing.current, request.epoch));
     log.info("supervisor.clone.started", { epoch: request.epoch, replace: request.replace });
-    const walDirectory = this.#keptWalDirectory();
-    const controller = task.beginCancellable(request.epoch);
+    await task.run(request.epoch, (signal) => this.#clone(request, signal), this.#job);
+  }
+
+  async #clone(request: CloneRequest, signal: AbortSignal): Promise<void> {
+    const { data, task, log, endStandby } = this.#options;
+    const walDirectory = keptWalOf(this.#paths.dataDirectory, log);
     // Until it is stopped, a running standby is reported as one.
     if (!data.isRunning) task.begin("clone", "asking the source");
     const requireWanted = (): void => {
-      if (controller.signal.aborted) throw new RequestRefused("unavailable", "the clone was cancelled");
+      if (signal.aborted) throw new RequestRefused("unavailable", "the clone was cancelled");
     };
     let places: readonly string[] = [];
     try {
@@ -159,8 +168,8 @@ export class Cloning {
       const { backup } = request;
       const run =
         backup === undefined
-          ? await this.#howToCopy(request, walDirectory, controller.signal)
-          : await this.#howToCopyBackup(request, backup, walDirectory, controller.signal);
+          ? await this.#howToCopy(request, walDirectory, signal)
+          : await this.#howToCopyBackup(request, backup, walDirectory, signal);
       places = "backup" in run ? [] : run.tablespaces.map(([, place]) => place);
       if (places.length > 0) writeDurably(this.#paths.clonePlacesFile, `${JSON.stringify(places)}\n`);
       const mustRemoveFirst = await this.#mustRemoveFirst(request);
@@ -190,12 +199,11 @@ export class Cloning {
         timelines,
         dataId: randomUUID(),
         formerDataId,
-        walDirectory: walDirectory ?? undefined,
+        ...(walDirectory === null ? {} : { walDirectory }),
       };
-      writeDurably(this.#paths.cloneMarkFile, `${JSON.stringify(mark)}\n`);
-      this.#putInPlace();
+      this.#job.save(mark);
+      this.#putInPlace(mark);
     } finally {
-      task.finish();
       // What appears under these names later is not this copy's.
       if (places.length > 0 && !places.some(existsSync)) removeDurably(this.#paths.clonePlacesFile);
     }
@@ -314,54 +322,44 @@ export class Cloning {
     data.forgetControl();
   }
 
-  /** The separate WAL directory for the clone. Null: there is none, or it cannot be used. */
-  #keptWalDirectory(): string | null {
-    const { log } = this.#options;
-    const wal = separateWalOf(this.#paths.dataDirectory);
-    if (wal.ok) return wal.value;
-    log.warn("supervisor.clone.wal-directory-not-kept", { message: wal.error });
-    return null;
+  /** The record is damaged, and the data directory may already contain the copy, of an unknown epoch. */
+  #distrust(damage: string): void {
+    removeDurably(this.#paths.clonePlacesFile);
+    const half = { kind: "foreign", detail: "half a clone" } as const;
+    if (existsSync(this.#paths.dataDirectory))
+      this.#options.data.giveUpOn(`${damage}: a clone was being put in its place`, half);
+    this.#job.save(null);
   }
 
   /** Puts a complete clone in its place. After a crash it continues where it stopped. */
-  #putInPlace(): void {
+  #putInPlace(reign: CloneMark): void {
     const { fencing, data, installation, log } = this.#options;
-    const read = readJson(this.#paths.cloneMarkFile);
+    const { dataDirectory, asideDirectory: keepOldAt, cloneWorkDirectory: incoming } = this.#paths;
     // The copy is complete, and its tablespaces are data from here on.
-    if (!read.ok || read.value !== null) removeDurably(this.#paths.clonePlacesFile);
-    if (!read.ok) {
-      // The data directory may already contain the copy, of an unknown epoch.
-      log.warn("supervisor.file.damaged", { message: read.error, taken: "the member must be cloned again" });
-      const { dataDirectory } = this.#paths;
-      if (existsSync(dataDirectory))
-        data.giveUpOn(`${read.error}: a clone was being put in its place`, {
-          kind: "foreign",
-          detail: "half a clone",
-        });
-      removeDurably(this.#paths.cloneMarkFile);
-      return;
+    removeDurably(this.#paths.clonePlacesFile);
+    const beforeOldLeaves = () => rmSync(keepOldAt, { recursive: true, force: true });
+    try {
+      swapData({
+        dataDirectory,
+        incoming,
+        keepOldAt,
+        walDirectory: reign.walDirectory ?? null,
+        beforeOldLeaves,
+      });
+    } catch (error) {
+      // The old data may be started again, and the next supervisor must not replace it by a copy that is older by then.
+      if (existsSync(incoming)) this.#job.save(null);
+      throw error;
     }
-    const reign = read.value as CloneMark | null;
-    if (reign === null) return;
-    const { dataDirectory, asideDirectory, cloneWorkDirectory } = this.#paths;
-    if (existsSync(cloneWorkDirectory)) {
-      const hasOld = existsSync(dataDirectory) && readdirSync(dataDirectory).length > 0;
-      if (hasOld) {
-        rmSync(asideDirectory, { recursive: true, force: true });
-        renameDurably(dataDirectory, asideDirectory);
-      }
-      renameDurably(cloneWorkDirectory, dataDirectory);
-      if (hasOld) putLogsBack(logsOf(asideDirectory), dataDirectory, log);
-      putLogsBack(this.#paths.keptLogsDirectory, dataDirectory, log);
-    }
-    if (reign.walDirectory !== undefined) putWalInPlace(reign.walDirectory, dataDirectory, asideDirectory);
+    for (const logs of [logsOf(keepOldAt), this.#paths.keptLogsDirectory])
+      putLogsBack(logs, dataDirectory, log);
     installation.follow(dataDirectory);
     const following = withWal(fencing.current, reign);
     const isNew = reign.dataId !== undefined && reign.dataId !== following.dataId;
     fencing.keep(isNew ? withNewData(following, reign.dataId, reign.formerDataId) : following);
     data.forgetControl();
     data.trust();
-    removeDurably(this.#paths.cloneMarkFile);
+    this.#job.save(null);
   }
 }
 
@@ -372,7 +370,7 @@ interface CloneMark {
   readonly timelines: readonly TimelineEpoch[];
   /** Absent: a supervisor of an older release made the copy. */
   readonly dataId?: string;
-  readonly formerDataId?: string;
+  readonly formerDataId?: string | undefined;
   /** Absent: the WAL is in the data directory. */
   readonly walDirectory?: string;
 }

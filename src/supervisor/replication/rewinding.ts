@@ -1,3 +1,4 @@
+import type { ClusterId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
@@ -14,6 +15,7 @@ import type { Installation } from "../../postgres/versions.ts";
 import type { Configuration } from "../configuration.ts";
 import { type CurrentTask, requireSuccess } from "../current-task.ts";
 import { type FencingStore, refusePledged, withNewest, withWal } from "../failover/fencing-state.ts";
+import type { HostJob, HostJobs } from "../host-jobs.ts";
 import type { LocalData } from "../local-data.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
@@ -28,6 +30,7 @@ export interface RewindingOptions {
   readonly configuration: Configuration;
   readonly data: LocalData;
   readonly task: CurrentTask;
+  readonly jobs: HostJobs;
   readonly log: Log;
 }
 
@@ -35,19 +38,21 @@ export interface RewindingOptions {
 export class Rewinding {
   readonly #options: RewindingOptions;
   readonly #paths: StatePaths;
+  readonly #job: HostJob<never>;
 
   constructor(options: RewindingOptions) {
     this.#options = options;
     this.#paths = options.paths;
+    this.#job = options.jobs.add("rewind", () => this.#recover());
   }
 
   /** What a rewind that was cut short left behind. */
-  recover(): void {
+  #recover(): void {
     for (const directory of this.#keptPlaces()) forgetCommonWal(directory);
   }
 
   async rewind(request: RewindRequest): Promise<void> {
-    const { fencing, configuration, data, task, installation, log } = this.#options;
+    const { fencing, configuration, data, task } = this.#options;
     refuseIf(refusePledged(fencing.current, request.epoch));
     data.requireStopped();
     configuration.requireCertificates();
@@ -56,7 +61,11 @@ export class Rewinding {
     data.refuseOther("not rewound");
     fencing.keep(withNewest(fencing.current, request.epoch));
     configuration.apply();
-    const signal = task.beginRewind();
+    await task.run(request.epoch, (signal) => this.#rewind(request, clusterId, signal), this.#job);
+  }
+
+  async #rewind(request: RewindRequest, clusterId: ClusterId, signal: AbortSignal): Promise<void> {
+    const { fencing, configuration, data, task, installation, log } = this.#options;
     task.begin("rewind", "keeping the WAL after the fork");
     try {
       const control = await data.readControl();
@@ -108,8 +117,7 @@ export class Rewinding {
       requireSuccess(rewound);
     } finally {
       putLogsBack(this.#paths.keptLogsDirectory, this.#paths.dataDirectory, log);
-      this.recover();
-      task.finish();
+      this.#recover();
     }
   }
 

@@ -16,6 +16,7 @@ import type { Configuration } from "../configuration.ts";
 import type { CurrentTask } from "../current-task.ts";
 import type { DataWatch } from "../failover/data-watch.ts";
 import type { AccessRules } from "../hba/access-rules.ts";
+import type { HostJobs } from "../host-jobs.ts";
 import type { LocalData } from "../local-data.ts";
 import type { Upgrading } from "../major/upgrading.ts";
 import { machineFacts } from "../parameters/machine.ts";
@@ -37,6 +38,7 @@ export interface AnsweringParts {
   readonly configuration: Configuration;
   readonly data: LocalData;
   readonly postmaster: Postmaster;
+  readonly jobs: HostJobs;
   readonly task: CurrentTask;
   readonly watch: DataWatch;
   readonly access: AccessRules;
@@ -134,10 +136,7 @@ const HANDLERS: Handlers = {
   "describe-storage": async ({ expiring }, question) => ({ storage: await expiring.describe(question) }),
   "remove-old": async ({ expiring }, question) => ({ removal: await expiring.take(question) }),
 
-  "begin-restore": async ({ restoring, rehearsing }, { restore }) => {
-    await rehearsing.stop("it has given way: a restore needs this host");
-    return { restore: await restoring.begin(restore) };
-  },
+  "begin-restore": async ({ restoring }, { restore }) => ({ restore: await restoring.begin(restore) }),
   "read-sealed-state": async ({ restoring }) => ({ sealedState: await restoring.lone.sealedState() }),
   "recover-lone": async ({ restoring }, { plan }) => {
     restoring.lone.goOn(plan);
@@ -154,8 +153,8 @@ const HANDLERS: Handlers = {
     }),
   "forget-restore": async ({ restoring }) => ({ restore: await restoring.forget() }),
 
-  "cancel-work": async ({ backups, restoring, rehearsing }, { operationId }) => {
-    for (const work of [backups, restoring, rehearsing]) work.cancel(operationId);
+  "cancel-work": async ({ jobs }, { operationId }) => {
+    jobs.cancel(operationId);
     return {};
   },
 

@@ -95,6 +95,8 @@ export interface SupervisorReport {
   readonly disks?: readonly DiskStatus[];
   readonly promises: FencingState;
   readonly work: WorkProgress | null;
+  /** The job that a new supervisor would lose, as a clause. Absent before 0.5.0. */
+  readonly busy?: string | null;
   /**
    * Hash of the managed settings that the files on disk say; null: of none, not of all that was configured last, or ALTER SYSTEM or
    * somebody's edit says otherwise.

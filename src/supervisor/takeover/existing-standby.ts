@@ -68,8 +68,7 @@ export async function takeOverStandby(
       "foreign",
       `${manager} still manages the PostgreSQL in ${dataDirectory}: stop and disable it`,
     );
-  const { signal } = task.beginCancellable(standby.epoch);
-  try {
+  await task.run(standby.epoch, async (signal) => {
     const { files } = await requireSameHistory(options, standby, signal);
     await prepareClosing(paths, configFile);
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
@@ -90,9 +89,7 @@ export async function takeOverStandby(
     data.forgetNoted();
     log.info("supervisor.standby.taken-over", { epoch: standby.epoch });
     await closeFormerWays(options);
-  } finally {
-    task.finish();
-  }
+  });
 }
 
 async function requireSameHistory(

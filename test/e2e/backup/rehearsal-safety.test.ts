@@ -196,7 +196,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     await m1.server.restore({ kind: "begin-restore", restore: { target, source, restoreCommand } });
     await expect(m1.begin()).rejects.toThrow("a restore is under way");
     await m1.server.restore({ kind: "forget-restore" });
-    expect(await m1.result()).toBe("failed: it has given way: a restore needs this host");
+    expect(await m1.result()).toBe("failed: it has given way: a restore is under way on this host");
   });
 
   test.skipIf(mountRefusal() !== null)("it never fills a disk (needs mounts)", async () => {

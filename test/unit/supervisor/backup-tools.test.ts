@@ -95,7 +95,12 @@ test("a backup that stands still is given up, also if its tool never returns", a
   } as unknown as BackupOrder;
   const begun = Promise.withResolvers<BackupJob>();
   const make = (job: BackupJob) => new Promise<string>(() => begun.resolve(job));
-  const run = new BackupRun({ place: "/b", list: async () => [], make }, order, Promise.resolve());
+  const run = new BackupRun(
+    { place: "/b", list: async () => [], make },
+    order,
+    Promise.resolve(),
+    new AbortController(),
+  );
   const job = await begun.promise;
   await clock.pass(15 * MINUTE_MS);
   job.onProgress({ doneBytes: 1, totalBytes: 2 });
@@ -104,5 +109,5 @@ test("a backup that stands still is given up, also if its tool never returns", a
   await clock.pass(6 * MINUTE_MS);
   expect(job.signal.aborted).toBe(true);
   expect(run.end?.problem).toMatch(/stood still for 20 minutes.*not removed yet/);
-  expect(run.isBusy).toBe(true);
+  expect(Bun.peek.status(run.idle)).toBe("pending");
 });

@@ -22,7 +22,7 @@ test("the child of a program that has ended is ended, too", async () => {
     detached: true,
     stdin: "pipe",
   });
-  noteProgram(file, program.pid);
+  noteProgram(file, program.pid, log);
   await program.stdin.end();
   const child = Number(await program.stdout.text());
   await program.exited;
@@ -34,7 +34,7 @@ test("the child of a program that has ended is ended, too", async () => {
 
 test("a program that works elsewhere is left alone", async () => {
   const program = Bun.spawn(["cat"], { cwd: "/", detached: true, stdin: "pipe" });
-  noteProgram(file, program.pid);
+  noteProgram(file, program.pid, log);
   endLeftProgram(file, log);
   await program.stdin.end();
   expect(await program.exited).toBe(0);
