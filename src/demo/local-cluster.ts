@@ -23,6 +23,7 @@ import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
 import { ApiClient } from "../cli/client/client.ts";
 import { Client } from "../cli/client/typed-client.ts";
+import { startDaemon } from "../outside/program.ts";
 import { freePorts } from "./free-ports.ts";
 import { type PostgresUser, postgresUser } from "./postgres-user.ts";
 import {
@@ -129,14 +130,13 @@ export class LocalCluster {
   async start(member: LocalMember): Promise<void> {
     const output = openSync(member.logPath, "a");
     const earlierBytes = fstatSync(output).size;
-    member.process = Bun.spawn(
+    member.process = startDaemon(
       [...member.host.enter, ...this.#command, "run", "--config", member.configPath],
       {
-        cwd: this.root,
-        stdin: "ignore",
-        stdout: output,
-        stderr: output,
-        env: { ...cleanEnvironment(this.#options.environment) },
+        directory: this.root,
+        output,
+        environment: cleanEnvironment(this.#options.environment),
+        isAttached: true,
       },
     );
     const { process: child } = member;

@@ -1,5 +1,7 @@
 /** Runs PostgreSQL's own pgbench. It ends when its server dies, and is started again on the new primary. */
+
 import type { Clock } from "../base/clock.ts";
+import { runProgram } from "../outside/program.ts";
 import type { LedgerServer } from "../postgres/ledger-writer.ts";
 
 export interface PgbenchOptions {
@@ -19,8 +21,7 @@ const RESTART_MS = 200;
 
 export class Pgbench {
   readonly #options: PgbenchOptions;
-  #child: Bun.Subprocess | null = null;
-  #isStopped = false;
+  readonly #stop = new AbortController();
   #starts = 0;
   #running: Promise<void> = Promise.resolve();
 
@@ -30,9 +31,8 @@ export class Pgbench {
 
   /** Creates and fills pgbench's tables. @throws with pgbench's output. */
   async prepare(): Promise<void> {
-    const child = this.#spawn(["--initialize", "--quiet", "--scale=1"], "pipe");
-    const said = await new Response(child.stderr).text();
-    if ((await child.exited) !== 0) throw new Error(`pgbench --initialize failed: ${said}`);
+    const made = await this.#run(["--initialize", "--quiet", "--scale=1"]);
+    if (!made.ok) throw new Error(`pgbench --initialize failed: ${made.error.message}`);
   }
 
   start(): void {
@@ -40,8 +40,7 @@ export class Pgbench {
   }
 
   async stop(): Promise<void> {
-    this.#isStopped = true;
-    this.#child?.kill("SIGTERM");
+    this.#stop.abort();
     await this.#running;
   }
 
@@ -51,24 +50,19 @@ export class Pgbench {
   }
 
   async #keepRunning(): Promise<void> {
-    while (!this.#isStopped) {
+    while (!this.#stop.signal.aborted) {
       this.#starts += 1;
-      this.#child = this.#spawn(
-        [`--client=${CLIENTS}`, `--rate=${RATE}`, "--time=3600", "--no-vacuum"],
-        "ignore",
-      );
-      await this.#child.exited;
-      if (!this.#isStopped) await this.#options.clock.sleep(RESTART_MS);
+      await this.#run([`--client=${CLIENTS}`, `--rate=${RATE}`, "--time=3600", "--no-vacuum"]);
+      if (!this.#stop.signal.aborted) await this.#options.clock.sleep(RESTART_MS);
     }
   }
 
-  #spawn(args: readonly string[], stderr: "pipe" | "ignore") {
+  #run(args: readonly string[]) {
     const { program, servers, username, password, database, environment } = this.#options;
-    return Bun.spawn([program, ...args], {
-      stdin: "ignore",
-      stdout: "ignore",
-      stderr,
-      env: {
+    return runProgram({
+      command: [program, ...args],
+      signal: this.#stop.signal,
+      environment: {
         ...environment,
         PGHOST: servers.map(({ host }) => host).join(","),
         PGPORT: servers.map(({ port }) => port).join(","),

@@ -1,10 +1,8 @@
 /** Which system user runs the PostgreSQL of members on this machine: PostgreSQL refuses root. */
+import { BRIEF_MS_MAX, runBlocking } from "../outside/program.ts";
+import { findUser, type SystemUser } from "../outside/system-user.ts";
 
-export interface PostgresUser {
-  readonly name: string;
-  readonly uid: number;
-  readonly gid: number;
-}
+export type PostgresUser = SystemUser;
 
 /** For root: PostgreSQL's own system user if there is one, otherwise `nobody`. */
 const INSTEAD_OF_ROOT = ["postgres", "nobody"] as const;
@@ -18,7 +16,7 @@ export function postgresUser(): PostgresUser {
   const uid = process.getuid?.() ?? 0;
   if (uid === 0) {
     for (const name of INSTEAD_OF_ROOT) {
-      const found = lookUp(name);
+      const found = findUser(name);
       if (found !== null) return found;
     }
     throw new Error(
@@ -26,8 +24,7 @@ export function postgresUser(): PostgresUser {
         "make one (useradd --system postgres), or start this as another user",
     );
   }
-  // Not `userInfo()`: Bun takes the name from $USER, which may be missing or wrong.
-  const found = lookUp(String(uid));
+  const found = findUser();
   if (found !== null) return found;
   throw new Error(
     `this host knows no user with the id ${uid}, as which this runs, and PostgreSQL needs one with a name: ` +
@@ -36,21 +33,13 @@ export function postgresUser(): PostgresUser {
 }
 
 /** Whether a command succeeds with the rights of this user only, even if this process runs as root. */
-export function succeedsAs({ uid, gid }: PostgresUser, command: readonly string[]): boolean {
-  const identity = process.getuid?.() === 0 ? { uid, gid } : {};
+export function succeedsAs(user: PostgresUser, command: readonly string[]): boolean {
+  const identity = process.getuid?.() === 0 ? { user } : {};
   try {
-    return Bun.spawnSync([...command], { ...identity, cwd: "/", stdout: "ignore", stderr: "ignore" }).success;
+    return runBlocking(command, { ...identity, deadlineMs: BRIEF_MS_MAX }).ok;
   } catch (error) {
     // The user cannot reach or execute the program. That is an answer; other errors are thrown.
     if (error instanceof Error && "code" in error && error.code === "EACCES") return false;
     throw error;
   }
-}
-
-function lookUp(nameOrId: string): PostgresUser | null {
-  const [name, uid, gid] = ["-un", "-u", "-g"].map((option) => {
-    const asked = Bun.spawnSync(["id", option, nameOrId], { stderr: "ignore" });
-    return asked.success ? asked.stdout.toString().trim() : null;
-  });
-  return name == null || uid == null || gid == null ? null : { name, uid: Number(uid), gid: Number(gid) };
 }

@@ -16,6 +16,7 @@ import {
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { messageOf } from "../base/message-of.ts";
+import { BRIEF_MS_MAX, runBlocking } from "../outside/program.ts";
 import { type PostgresUser, succeedsAs } from "./postgres-user.ts";
 
 /** The kernel's limit for the path of a Unix socket, minus the longest name that a member adds. */
@@ -118,9 +119,8 @@ export function reachablePgBouncer(user: PostgresUser, program: string, place: s
 }
 
 function openToOthers(directory: string): void {
-  const opened = Bun.spawnSync(["chmod", "-R", "u=rwX,go=rX", directory], { stderr: "pipe" });
-  if (!opened.success)
-    throw new Error(`${directory} cannot be opened to others: ${opened.stderr.toString()}`);
+  const opened = runBlocking(["chmod", "-R", "u=rwX,go=rX", directory], { deadlineMs: BRIEF_MS_MAX });
+  if (!opened.ok) throw new Error(`${directory} cannot be opened to others: ${opened.error.message}`);
 }
 
 /** Programs that this process can run itself need no copy. */

@@ -11,6 +11,7 @@ import { quoteForShell } from "../cli/status/connection-string.ts";
 import { renderStatus } from "../cli/status/render-status.ts";
 import { createLedgerDatabase, LedgerWriter } from "../postgres/ledger-writer.ts";
 import { findPgBouncer } from "../postgres/pooler/pgbouncer.ts";
+import { psqlIn } from "../postgres/psql.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { describeLogs, keepLogs } from "./failure-logs.ts";
 import { doAllStream, LocalCluster, type LocalMember } from "./local-cluster.ts";
@@ -342,7 +343,7 @@ class Demo {
       "The cluster is left running:",
       `  console    ${await this.#cluster.consoleLink(primary)} (works once, for 5 minutes)`,
       `  new link   ${command("console")}`,
-      `  psql       ${join(this.#cluster.binDirectory, "psql")} -h ${primary.socketDirectory} -p ${primary.postgresPort} -U postgres${user}`,
+      `  psql       ${psqlIn(this.#cluster.binDirectory)} -h ${primary.socketDirectory} -p ${primary.postgresPort} -U postgres${user}`,
       ...(this.#pooled === null ? [] : [`  pooler     ${this.#pooled.uri}`]),
       `  API        https://127.0.0.1:${primary.apiPort}/v1/cluster`,
       `  Swagger    https://127.0.0.1:${primary.apiPort}/swagger (the certificate is the cluster's own)`,

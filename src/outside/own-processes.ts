@@ -111,6 +111,15 @@ export function hasGroupIn(directory: DirectoryId, group: number): boolean {
   );
 }
 
+/** Changes whenever a process of the group begins, ends, computes, reads or writes. No disk is asked. */
+export function activityOfGroup(group: number): string {
+  const activities = allProcesses().flatMap((pid) => {
+    const stat = processStat(pid);
+    return Number(stat?.[2]) === group ? [pid, stat?.[11], stat?.[12], readProcess(pid, "io")] : [];
+  });
+  return activities.join();
+}
+
 /** A program that this process has just started. Null: it has ended already. */
 export function childOf(pid: number): StartedProcess | null {
   const stat = processStat(pid);
@@ -161,7 +170,7 @@ export function startTicksIn(stat: readonly string[]): number {
 /** A file of a process in `/proc`. Null: the process has ended, or cannot be inspected. */
 export function readProcess(
   pid: number,
-  file: "stat" | "comm" | "cmdline" | "environ" | `task/${number}/${"stat" | "children"}`,
+  file: "stat" | "io" | "comm" | "cmdline" | "environ" | `task/${number}/${"stat" | "children"}`,
 ): string | null {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");

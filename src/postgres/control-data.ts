@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../base/ids.ts";
 import { LSN_ZERO, type Lsn, type Position, parseLsn } from "../base/lsn.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { runProgram } from "../outside/program.ts";
+import { askProgram } from "../outside/program.ts";
 import type { StandbyLimits } from "./parameters/standby-limits.ts";
 import type { WalForm } from "./wal/wal-segments.ts";
 
@@ -39,12 +39,12 @@ export function formOf({ walSegmentBytes, walPageBytes }: ControlData): WalForm 
   return { segmentBytes: walSegmentBytes, pageBytes: walPageBytes };
 }
 
-/** Runs `pg_controldata`. The error is its message, for people. */
+/** Runs `pg_controldata`. The error is its message, for people. @throws {Error} as `askProgram`: then nothing is known of the data. */
 export async function readControlData(
   binDirectory: string,
   dataDirectory: string,
 ): Promise<Result<ControlData, string>> {
-  const run = await runProgram({ command: [join(binDirectory, "pg_controldata"), "-D", dataDirectory] });
+  const run = await askProgram([join(binDirectory, "pg_controldata"), "-D", dataDirectory]);
   if (!run.ok) return err(`pg_controldata failed: ${run.error.message}`);
   return parseControlData(run.value.stdout);
 }
@@ -52,7 +52,7 @@ export async function readControlData(
 /** When the latest checkpoint began, rounded down to a second. @throws {Error} with the message of `pg_controldata`. */
 export async function readCheckpointTime(binDirectory: string, dataDirectory: string): Promise<number> {
   const command = [join(binDirectory, "pg_controldata"), "-D", dataDirectory];
-  const run = await runProgram({ command, environment: { TZ: "UTC" } });
+  const run = await askProgram(command, { TZ: "UTC" });
   if (!run.ok) throw new Error(run.error.message);
   const atMs = Date.parse(`${/^Time of latest checkpoint: +(.*)$/m.exec(run.value.stdout)?.[1]} UTC`);
   if (Number.isNaN(atMs)) throw new Error("pg_controldata does not say when the latest checkpoint was");

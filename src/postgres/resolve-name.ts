@@ -9,9 +9,8 @@ const RESOLVE_MS_MAX = 3_000;
  * @returns why it fails. Null: it works, or this host has no `getent` to tell.
  */
 export async function whyUnresolved(host: string): Promise<string | null> {
-  const signal = AbortSignal.timeout(RESOLVE_MS_MAX);
-  const asked = await runProgram({ command: ["getent", "ahosts", host], signal });
+  const asked = await runProgram({ command: ["getent", "ahosts", host], deadlineMs: RESOLVE_MS_MAX });
   if (asked.ok) return null;
-  if (asked.error.wasCancelled) return `no answer within ${RESOLVE_MS_MAX / 1_000} s`;
-  return asked.error.message.includes("exit code 2:") ? "not found" : null;
+  if (asked.error.hasTimedOut) return `no answer within ${RESOLVE_MS_MAX / 1_000} s`;
+  return asked.error.exitCode === 2 ? "not found" : null;
 }

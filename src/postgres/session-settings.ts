@@ -81,19 +81,25 @@ export function plainSession(major: number | null): Readonly<Record<string, stri
   return { ...UNHARMED, ...(major !== null && major >= TIMED_MAJOR ? { transaction_timeout: "0" } : {}) };
 }
 
-/** The settings of `plainSession` as the environment of `psql`. */
-export const PSQL_SESSION = environmentOf(UNHARMED);
-
-/** As above for the superuser, at a server whose major is known. No event trigger fires. */
-export function programSession(major: number): Readonly<Record<string, string>> {
-  return environmentOf({ ...UNHARMED, ...(major >= TIMED_MAJOR ? SINCE_17 : {}) });
+/** For the superuser's sessions of `psql` and other programs. No event trigger fires where the major is known. */
+export function programSession(major: number | null): Readonly<Record<string, string>> {
+  return { ...UNHARMED, ...(major !== null && major >= TIMED_MAJOR ? SINCE_17 : {}) };
 }
 
-function environmentOf(settings: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
-  const options = Object.entries(settings).map(
-    ([name, value]) => `-c ${name}=${value.replaceAll(" ", "\\ ")}`,
-  );
-  return { PGOPTIONS: options.join(" ") };
+/** For reading a server's own settings. Each setting of the session hides the server's in `pg_settings`, so it has only those that it needs. */
+export const READING_SESSION: Readonly<Record<string, string>> = {
+  role: "none",
+  search_path: "pg_catalog",
+  statement_timeout: "0",
+  default_transaction_read_only: "on",
+  default_transaction_isolation: "read committed",
+};
+
+/** As the value of `PGOPTIONS`. */
+export function renderOptions(settings: Readonly<Record<string, string>>): string {
+  return Object.entries(settings)
+    .map(([name, value]) => `-c ${name}=${value.replaceAll(" ", "\\ ")}`)
+    .join(" ");
 }
 
 /**

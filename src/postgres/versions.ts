@@ -2,6 +2,7 @@ import { accessSync, constants, existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { err, ok, type Result } from "../base/result.ts";
 import { NEWEST_TESTED_MAJOR, OLDEST_MAJOR, whyUntested } from "../cluster/members/tested-majors.ts";
+import { BRIEF_MS_MAX, runBlocking } from "../outside/program.ts";
 
 /** A complete PostgreSQL installation that is new enough. */
 export interface Installation {
@@ -36,10 +37,11 @@ export function inspectInstallation(binDirectory: string): Result<Installation, 
         "install the complete server package (on Debian: postgresql-15; on Red Hat: postgresql15-server), or set postgres.bin-dir",
     );
   }
-  const output = Bun.spawnSync([join(binDirectory, "postgres"), "--version"], { env: { LC_ALL: "C" } });
-  const version = output.success ? parseServerVersion(output.stdout.toString()) : null;
+  const command = [join(binDirectory, "postgres"), "--version"];
+  const asked = runBlocking(command, { environment: { LC_ALL: "C" }, deadlineMs: BRIEF_MS_MAX });
+  const version = asked.ok ? parseServerVersion(asked.value.stdout) : null;
   if (version === null) {
-    const said = `${output.stdout.toString()}${output.stderr.toString()}`.trim();
+    const said = asked.ok ? `${asked.value.stdout}${asked.value.stderr}`.trim() : asked.error.message;
     return err(`${join(binDirectory, "postgres")} --version does not answer with a version, but: ${said}`);
   }
   if (version.major < OLDEST_MAJOR) {

@@ -17,7 +17,7 @@ import {
   signalOwn,
   workingDirectoryOf,
 } from "../outside/own-processes.ts";
-import { giveOrdinaryPriority, serverEnvironment } from "../outside/program.ts";
+import { giveOrdinaryPriority, serverEnvironment, startDaemon } from "../outside/program.ts";
 import { logWithoutKeys } from "../postgres/backup/log-without-keys.ts";
 import { hasShutDown } from "../postgres/control-data.ts";
 import {
@@ -457,20 +457,13 @@ function spawnDetached(
   onExit: (code: number | null, signal: string | null) => void,
 ): Result<number, string> {
   try {
-    const child = Bun.spawn([...command], {
-      stdin: "ignore",
-      stdout: output,
-      stderr: output,
-      // It works there later in any case; from its first moment on the next supervisor knows it by that.
-      cwd: directory,
-      env: serverEnvironment(process.env, directory),
-      detached: true,
-      onExit: (subprocess, exitCode) => {
-        const { signalCode } = subprocess;
-        onExit(exitCode, signalCode === null ? null : String(signalCode));
-      },
+    // It works there later in any case; from its first moment on the next supervisor knows it by that.
+    const child = startDaemon(command, {
+      output,
+      directory,
+      environment: serverEnvironment(process.env, directory),
     });
-    child.unref();
+    void child.exited.then(() => onExit(child.exitCode, child.signalCode?.toString() ?? null));
     giveOrdinaryPriority(child.pid);
     return ok(child.pid);
   } catch (error) {

@@ -30,6 +30,7 @@ export async function readWalEnd(dataDirectory: string, binDirectory: string): P
     let lastLine = "";
     // That WAL ends somewhere is an error to it.
     await runProgram({
+      stillMs: 60_000,
       command: [
         program,
         `--path=${walDirectory}`,

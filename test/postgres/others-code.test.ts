@@ -85,7 +85,9 @@ describePrimary(
       const server = local();
       await analyzePartitioned(server);
       const command = [join(server.binDirectory, "vacuumdb"), "--all", "--analyze-in-stages"];
-      expect((await runProgram({ command, environment: superuserAt(server) })).ok).toBe(true);
+      expect(
+        (await runProgram({ command, environment: superuserAt(server), signal: server.signal })).ok,
+      ).toBe(true);
       expect(wires.take()).toEqual([]);
       expect(primary.sqlIn("shop", "SELECT count(*) FROM pg_stats WHERE tablename = 'parted'")).toBe("1");
     });

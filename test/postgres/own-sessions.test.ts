@@ -67,7 +67,7 @@ describePrimary(
       );
       const { binDirectory, socketDirectory, port } = primary.server;
       const read = await readExistingServer(binDirectory, { directory: socketDirectory, port });
-      expect(read.ok ? read.value.settings.filter(({ name }) => name in inFiles) : read.error).toEqual(
+      expect(read.ok ? read.value.settings.filter(({ name }) => name in inFiles) : read.error.why).toEqual(
         Object.entries(inFiles).map(([name, value]) => ({ name, value, source: "alter-system" })),
       );
     });

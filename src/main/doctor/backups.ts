@@ -1,9 +1,9 @@
 import { messageOf } from "../../base/message-of.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
 import type { BackupTool, PgBackRest } from "../../cluster/backup/backup-tool.ts";
-import { serverEnvironment } from "../../outside/program.ts";
+import { runBlocking, serverEnvironment } from "../../outside/program.ts";
+import { asSystemUser } from "../../outside/system-user.ts";
 import { backupsInInfo, infoCommand } from "../../postgres/backup/pgbackrest.ts";
-import { asSystemUser } from "../../supervisor/process/spawn.ts";
 import type { PostgresConfig } from "../config/config.ts";
 import { STORAGE_MS_MAX, whyNotWritable } from "./postgres.ts";
 
@@ -32,11 +32,11 @@ function whyNoInfo(tool: PgBackRest, { user, dataDir }: PostgresConfig): string 
   const command = asSystemUser(user, infoCommand(tool));
   if (!command.ok) return command.error;
   try {
-    const env = serverEnvironment(process.env, dataDir);
-    const ran = Bun.spawnSync([...command.value], { cwd: "/", env, timeout: STORAGE_MS_MAX });
-    if (ran.exitedDueToTimeout === true) return "pgBackRest's repository does not answer";
-    if (!ran.success) return ran.stderr.toString().trim();
-    backupsInInfo(tool, ran.stdout.toString());
+    const environment = serverEnvironment(process.env, dataDir);
+    const ran = runBlocking(command.value, { environment, deadlineMs: STORAGE_MS_MAX });
+    if (!ran.ok)
+      return ran.error.hasTimedOut ? "pgBackRest's repository does not answer" : ran.error.stderr.trim();
+    backupsInInfo(tool, ran.value.stdout);
     return null;
   } catch (error) {
     return messageOf(error);

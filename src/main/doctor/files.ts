@@ -7,9 +7,10 @@ import type { Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
 import { NO_OWN_TLS } from "../../cluster/identity/own-tls.ts";
+import { BRIEF_MS_MAX, runBlocking } from "../../outside/program.ts";
+import { asSystemUser } from "../../outside/system-user.ts";
 import { readMarker, storePaths } from "../../store/marker.ts";
 import { readStoreKey, storeKeyPathOf } from "../../store/store-key.ts";
-import { asSystemUser } from "../../supervisor/process/spawn.ts";
 import type { HooksConfig, MemberConfig } from "../config/config.ts";
 import { readPair } from "../identity/own-certificate.ts";
 import { readMemberTls } from "../members/member-files.ts";
@@ -143,7 +144,7 @@ export function whyNotRun(program: string, user: string): string | null {
   if (!existsSync(program)) return `there is no ${program}`;
   const command = asSystemUser(user, ["test", "-f", program, "-a", "-x", program]);
   if (!command.ok) return command.error;
-  return Bun.spawnSync([...command.value]).success
+  return runBlocking(command.value, { deadlineMs: BRIEF_MS_MAX }).ok
     ? null
     : `${program} is not a program that ${user} can run`;
 }

@@ -6,10 +6,11 @@ import { UNTESTED_HINT, whyUntested } from "../../cluster/members/tested-majors.
 import { MAKE_ROOM } from "../../cluster/takeover/make-room.ts";
 import { mountPointsUnder } from "../../disk/mount-point.ts";
 import { allPostgresIn, directoryId } from "../../outside/own-processes.ts";
+import { runBlocking } from "../../outside/program.ts";
+import { asSystemUser } from "../../outside/system-user.ts";
 import { inspectDataDirectory } from "../../postgres/data-directory.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import { nearestExisting } from "../../supervisor/parameters/machine.ts";
-import { asSystemUser } from "../../supervisor/process/spawn.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { PostgresConfig, WatchdogConfig } from "../config/config.ts";
 
@@ -94,9 +95,9 @@ export function whyNotWritable(path: string | null, user: string): string | null
   const command = asSystemUser(user, path === null ? [] : ["test", "-w", path]);
   if (!command.ok) return command.error;
   if (path === null) return null;
-  const ran = Bun.spawnSync([...command.value], { timeout: STORAGE_MS_MAX, killSignal: "SIGKILL" });
-  if (ran.success) return null;
-  if (ran.exitedDueToTimeout === true) return `${path} does not answer`;
+  const ran = runBlocking(command.value, { deadlineMs: STORAGE_MS_MAX });
+  if (ran.ok) return null;
+  if (ran.error.hasTimedOut) return `${path} does not answer`;
   const who = process.getuid?.() === 0 ? `the system user ${user}` : "this user";
   return `${path} is not writable by ${who}`;
 }

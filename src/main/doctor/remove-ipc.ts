@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
-import { ownUser } from "../../supervisor/process/own-user.ts";
+import { findUser, ownUser } from "../../outside/system-user.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { PostgresConfig } from "../config/config.ts";
 
@@ -99,6 +99,6 @@ function textOf(file: string | undefined): string {
 }
 
 function userNamed(username: string): PostgresUser | null {
-  const asked = Bun.spawnSync(["id", "-u", "--", username], { stderr: "ignore" });
-  return asked.success ? { username, uid: Number(asked.stdout.toString()) } : null;
+  const user = findUser(username);
+  return user === null ? null : { username, uid: user.uid };
 }

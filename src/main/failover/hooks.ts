@@ -20,7 +20,7 @@ import type { PrimaryChange } from "../../decision/failover/primary-changes.ts";
 import type { ServedRole } from "../../decision/served-role.ts";
 import { writeWhole } from "../../disk/durable-file.ts";
 import { runProgram } from "../../outside/program.ts";
-import { asSystemUser } from "../../supervisor/process/spawn.ts";
+import { asSystemUser } from "../../outside/system-user.ts";
 import type { HooksConfig } from "../config/config.ts";
 
 export interface HooksOptions {
@@ -265,15 +265,9 @@ async function runLimited(
   program: string,
   stop: AbortSignal | undefined,
 ): Promise<Result<string, string>> {
-  const limit = new AbortController();
-  const timer = setTimeout(() => limit.abort(), timeoutMs);
-  const signal = stop === undefined ? limit.signal : AbortSignal.any([limit.signal, stop]);
-  const ran = await runProgram({ command, environment, signal });
-  clearTimeout(timer);
+  const ran = await runProgram({ command, environment, signal: stop, deadlineMs: timeoutMs });
   if (ran.ok) return ok(ran.value.stdout.trim().slice(-TOLD_CHARACTERS));
   if (stop?.aborted) return err(`${program} was stopped, because the member's role has changed`);
-  if (ran.error.wasCancelled)
-    return err(`${program} took longer than ${timeoutMs / 1_000} s and was stopped`);
   return err(ran.error.message.slice(0, TOLD_CHARACTERS));
 }
 

@@ -1,6 +1,6 @@
 /** Runs the hook `on-event` for a notification. */
 import { runProgram } from "../../outside/program.ts";
-import { asSystemUser } from "../../supervisor/process/spawn.ts";
+import { asSystemUser } from "../../outside/system-user.ts";
 import type { EventHookConfig } from "./notify-config.ts";
 import { type Receiver, receiverId } from "./receiver.ts";
 
@@ -27,22 +27,12 @@ export function eventHook({ program, timeoutMs }: EventHookConfig, user: string,
         GUACAMOLE_EVENT_TEXT: text,
         GUACAMOLE_EVENT_JSON: JSON.stringify(notification),
       };
-      const limit = new AbortController();
-      const timer = setTimeout(() => limit.abort(), timeoutMs);
-      const end = () => limit.abort();
-      stop.addEventListener("abort", end);
-      // A child that has left the process group is not ended, and may keep the output open for ever.
-      const ended = new Promise<null>((resolve) =>
-        limit.signal.addEventListener("abort", () => resolve(null)),
-      );
-      const ran = await Promise.race([
-        ended,
-        runProgram({ command: command.value, environment, signal: limit.signal }),
-      ]);
-      clearTimeout(timer);
-      stop.removeEventListener("abort", end);
-      if (ran === null)
-        return { isOk: false, detail: `${program} took longer than ${timeoutMs / 1_000} s and was stopped` };
+      const ran = await runProgram({
+        command: command.value,
+        environment,
+        signal: stop,
+        deadlineMs: timeoutMs,
+      });
       const said = ran.ok ? ran.value.stdout.trim() || "exit code 0" : ran.error.message;
       return {
         isOk: ran.ok,

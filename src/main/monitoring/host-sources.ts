@@ -130,10 +130,11 @@ async function readRotated(path: string, bytesMax: number): Promise<LogEnd> {
 async function readJournal(signal: AbortSignal): Promise<Content> {
   if (!existsSync("/run/systemd/system")) return { none: "this host does not run systemd" };
   const command = ["journalctl", "--unit=guacamole", `--lines=${JOURNAL_LINES}`, "--output=json", "--all"];
-  // `runProgram` keeps too little of an output.
-  const child = Bun.spawn([...command, "--output-fields=MESSAGE"], { stderr: "pipe", signal });
-  const [output, said] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
-  const lines = output.split("\n").flatMap((line) => {
+  const output: string[] = [];
+  const onOutputLine = (line: string) => output.push(line);
+  const ran = await runProgram({ command: [...command, "--output-fields=MESSAGE"], onOutputLine, signal });
+  const said = ran.ok ? ran.value.stderr : ran.error.message;
+  const lines = output.flatMap((line) => {
     if (!line.startsWith("{")) return [];
     const { MESSAGE: message, __REALTIME_TIMESTAMP: microseconds } = parseJson(line) as Record<
       string,
@@ -145,7 +146,7 @@ async function readJournal(signal: AbortSignal): Promise<Content> {
       : `${new Date(Number(microseconds) / 1000).toISOString()} ${message}`;
   });
   if (lines.length > 0) return { log: `${lines.join("\n")}\n`, note: noteOf(lines.length >= JOURNAL_LINES) };
-  if (said === "" && child.exitCode === 0) return { none: "the journal has nothing of guacamole.service" };
+  if (said === "") return { none: "the journal has nothing of guacamole.service" };
   throw new Error(
     /permission|not seeing/i.test(said)
       ? "this user may not read the journal: run 'sudo guacamole support-bundle' on that host"

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
 import { readText } from "../../cli/client/read-text.ts";
+import { runAtTerminal } from "../../outside/program.ts";
 import { lendTerminal } from "../this-process.ts";
 
 /** Lets a person edit a text, in a file that nobody else can read. Null: the editor failed. */
@@ -17,12 +18,8 @@ export async function editText(
     await writeFile(file, text, { mode: 0o600 });
     const editor = env["VISUAL"] || env["EDITOR"] || "vi";
     // It can be a command with options, as for git.
-    const editing = Bun.spawn(["sh", "-c", `${editor} "$1"`, "sh", file], {
-      stdin: "inherit",
-      stdout: "inherit",
-      stderr: "inherit",
-    });
-    if ((await lendTerminal(editing.exited)) !== 0) return null;
+    const editing = runAtTerminal(["sh", "-c", `${editor} "$1"`, "sh", file]);
+    if ((await lendTerminal(editing)) !== 0) return null;
     // The edited text is kept, although the editor used another encoding.
     isKept = true;
     const edited = await readText(file, SPEC_BYTES_MAX);

@@ -1,14 +1,15 @@
 /** `guacamole break-glass local`: superuser access on this host, without asking anybody, and never without a trace. */
 
-import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { EXIT } from "../../cli/client/exit-code.ts";
 import type { LocalAccessOptions } from "../../cli/client/ports.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
+import { runAtTerminal } from "../../outside/program.ts";
+import { ownUser } from "../../outside/system-user.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { Probe } from "../../postgres/probe.ts";
+import { psqlIn } from "../../postgres/psql.ts";
 import { installationOf } from "../../postgres/versions.ts";
-import { ownUser } from "../../supervisor/process/own-user.ts";
 import { leaveTrace } from "../../supervisor/roles/local-trace.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { MemberConfig, PostgresConfig } from "../config/config.ts";
@@ -145,22 +146,17 @@ async function runPsql(
   { who }: LocalAccess,
   parameters: readonly string[],
 ): Promise<number> {
-  const child = Bun.spawn([join(binDirectory, "psql"), ...parameters], {
-    stdin: "inherit",
-    stdout: "inherit",
-    stderr: "inherit",
-    env: {
-      ...process.env,
-      PGHOST: postgres.socketDir,
-      PGPORT: String(postgres.listen.port),
-      PGUSER: "postgres",
-      PGDATABASE: process.env["PGDATABASE"] ?? "postgres",
-      PGAPPNAME: `break-glass ${who}`.slice(0, 63),
-      // A primary that is cut off has sessions read-only.
-      PGOPTIONS: "-c log_statement=all -c default_transaction_read_only=off",
-    },
+  const exited = runAtTerminal([psqlIn(binDirectory), ...parameters], {
+    ...process.env,
+    PGHOST: postgres.socketDir,
+    PGPORT: String(postgres.listen.port),
+    PGUSER: "postgres",
+    PGDATABASE: process.env["PGDATABASE"] ?? "postgres",
+    PGAPPNAME: `break-glass ${who}`.slice(0, 63),
+    // A primary that is cut off has sessions read-only.
+    PGOPTIONS: "-c log_statement=all -c default_transaction_read_only=off",
   });
   // Ctrl-C and a terminal that goes are for psql; this process must live to leave the second line.
   process.on("SIGHUP", () => undefined);
-  return child.exited;
+  return exited;
 }

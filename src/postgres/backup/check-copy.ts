@@ -3,23 +3,19 @@
  * The errors name files and relations. What a server says may quote rows, so that goes only to a log on this host.
  * The superuser reads only catalogs: tables are read by the role of `copy-reader.ts`.
  */
-import { appendFileSync, existsSync, rmSync, writeFileSync } from "node:fs";
+
+import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
-import type { Result } from "../../base/result.ts";
 import type { RehearsalCheck } from "../../cluster/backup/backups-spec.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { SUPERUSER } from "../../cluster/roles/check-role.ts";
 import { readTail } from "../../disk/read-part.ts";
-import {
-  type ProgramFailure,
-  type ProgramOutput,
-  type ProgramRun,
-  runProgram,
-} from "../../outside/program.ts";
+import { type ProgramFailure, type ProgramOptions, runProgram } from "../../outside/program.ts";
+import { type PsqlResult, psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
 import { newReaderName, readerAdmission, readerCreation } from "./copy-reader.ts";
 import { FaultFound, hostTroubleIn, isDamage } from "./fault-found.ts";
-import { isReady, type SealedServer, startSealed } from "./recover-backup.ts";
+import { type SealedServer, startSealed } from "./recover-backup.ts";
 import { verifyFiles } from "./verify-files.ts";
 
 /** A copy, and whom its checks tell how far they are. */
@@ -33,8 +29,7 @@ export type Finding = { readonly passed: string } | { readonly skipped: string }
 
 type Settings = Readonly<Record<string, string>>;
 
-const POLL_MS = 100;
-const PORT = "5432";
+const PORT = 5432;
 const QUERY_MINUTES_MAX = 10;
 const TOLD_MAX = 3;
 const REPORT_LINES_MAX = 1_000;
@@ -45,11 +40,10 @@ const INSUFFICIENT_PRIVILEGE = "42501";
 const FROM_THE_CLUSTER =
   "The cluster's own data may have the same damage: check it on each member, repair it, and make a new backup";
 
-/** No commit waits for a standby, or for the disk. */
+/** No commit waits for the disk. */
 const SERVER = {
-  port: PORT,
+  port: String(PORT),
   unix_socket_permissions: "0700",
-  synchronous_standby_names: "",
   fsync: "off",
   log_min_error_statement: "panic",
   // `pg_amcheck` does not print the SQLSTATE of an error.
@@ -88,7 +82,7 @@ export function checksLogOf(workDirectory: string): string {
   return join(workDirectory, "checks.log");
 }
 
-function run(copy: CheckedCopy, [program = "", ...args]: readonly string[], more: Partial<ProgramRun> = {}) {
+function run(copy: CheckedCopy, [program = "", ...args]: readonly string[], more: ProgramOptions = {}) {
   const command = [join(copy.binDirectory, program), ...args];
   return runProgram({
     command,
@@ -155,32 +149,25 @@ export async function checkContents(
 ): Promise<readonly Finding[]> {
   const logFile = checksLogOf(copy.workDirectory);
   const reader = newReaderName();
-  const { server, end } = startSealed(copy, {
+  await using server = startSealed(copy, {
     hba: `local all ${SUPERUSER},${reader} trust`,
     logFile,
     settings: SERVER,
   });
-  try {
-    while (!isReady(copy.dataDirectory)) {
-      copy.signal.throwIfAborted();
-      if (server.exitCode !== null || server.signalCode !== null)
-        throw failure(
-          (await damageLogged(copy)).size > 0,
-          `PostgreSQL does not start with the recovered data; ${logFile} says why`,
-        );
-      await copy.clock.sleep(POLL_MS);
-    }
-    const databases = await listDatabases(copy);
-    for (const database of databases) await requireSql(copy, database, END_PREPARED);
-    const relations = await checkRelations(copy, databases);
-    await admitReader(copy, databases, reader);
-    if ("passed" in relations) for (const database of databases) await compareCounts(copy, database, reader);
-    if (checks.length === 0) return [relations];
-    return [relations, await checkQueries(copy, databases, checks, reader)];
-  } finally {
-    await end();
-    rmSync(scriptOf(copy), { force: true });
-  }
+  const isReady = await server.untilReady(copy.clock);
+  copy.signal.throwIfAborted();
+  if (!isReady)
+    throw failure(
+      (await damageLogged(copy)).size > 0,
+      `PostgreSQL does not start with the recovered data; ${logFile} says why`,
+    );
+  const databases = await listDatabases(copy);
+  for (const database of databases) await requireSql(copy, database, END_PREPARED);
+  const relations = await checkRelations(copy, databases);
+  await admitReader(copy, databases, reader);
+  if ("passed" in relations) for (const database of databases) await compareCounts(copy, database, reader);
+  if (checks.length === 0) return [relations];
+  return [relations, await checkQueries(copy, databases, checks, reader)];
 }
 
 function failure(isFault: boolean, message: string): Error {
@@ -194,45 +181,35 @@ async function damageLogged({ workDirectory }: CheckedCopy): Promise<ReadonlySet
   return new Set(errors.flatMap(([, code = "", words = ""]) => (isDamage(code) ? [words] : [])));
 }
 
-const scriptOf = ({ workDirectory }: CheckedCopy) => join(workDirectory, "check.sql");
-
-function connection({ workDirectory, major }: CheckedCopy, user: string): Record<string, string> {
+function sessionOf({ workDirectory: directory, major }: CheckedCopy, user: string): SuperuserSession {
   // On a database's own path its owner may have functions and operators that take the place of PostgreSQL's.
   const own = user === SUPERUSER ? { ...privilegedSettings(major), search_path: "pg_catalog" } : {};
-  const options = Object.entries({ ...plainSettings(major), ...own }).map(
-    ([name, value]) => `-c ${name}=${value}`,
-  );
-  return {
-    PGHOST: workDirectory,
-    PGPORT: PORT,
-    PGUSER: user,
-    PGCLIENTENCODING: "UTF8",
-    PGOPTIONS: options.join(" "),
-  };
+  const settings = { ...plainSettings(major), ...own };
+  return { kind: "superuser", socket: { directory, port: PORT }, user, settings };
 }
+
+const IN_UTF8 = { PGCLIENTENCODING: "UTF8" };
 
 /** Text as SQL that psql finds nothing to interpret in. */
 function literal(text: string): string {
   return `pg_catalog.convert_from(pg_catalog.decode('${Buffer.from(text).toString("hex")}', 'hex'), 'UTF8')`;
 }
 
-/** The lines that a script prints. Of an error psql tells only the code. */
-async function psql(
+/** Of an error psql tells only the code. */
+async function ask(
   copy: CheckedCopy,
   database: string,
   user: string,
   script: string,
-): Promise<Result<ProgramOutput, ProgramFailure> & { readonly lines: readonly string[] }> {
-  const lines: string[] = [];
-  writeFileSync(scriptOf(copy), script, { mode: 0o600 });
-  const variables = ["ON_ERROR_STOP=on", "VERBOSITY=sqlstate"].map((each) => `--set=${each}`);
-  const done = await run(copy, ["psql", "-XAtqw", ...variables, `--file=${scriptOf(copy)}`], {
-    // Unlike an argument, this is never taken for a connection string.
-    environment: { ...connection(copy, user), PGDATABASE: database },
-    onOutputLine: (line) => lines.push(line),
+): Promise<PsqlResult & { readonly lines: readonly string[] }> {
+  const { binDirectory, dataDirectory: directory, signal } = copy;
+  const done = await psql({
+    ...{ binDirectory, directory, signal, environment: IN_UTF8, isBackground: true },
+    session: { ...sessionOf(copy, user), database },
+    script: `\\set VERBOSITY sqlstate\n${script}`,
   });
-  copy.signal.throwIfAborted();
-  return { ...done, lines };
+  signal.throwIfAborted();
+  return { ...done, lines: (done.ok ? done.value : done.error).lines };
 }
 
 const codeOf = ({ stderr }: ProgramFailure) =>
@@ -246,7 +223,7 @@ function failureOf(copy: CheckedCopy, failure: ProgramFailure): string {
 }
 
 async function requireSql(copy: CheckedCopy, database: string, script: string): Promise<readonly string[]> {
-  const done = await psql(copy, database, SUPERUSER, script);
+  const done = await ask(copy, database, SUPERUSER, script);
   if (done.ok) return done.lines;
   throw failure(
     (await damageLogged(copy)).size > 0,
@@ -292,7 +269,7 @@ async function checkRelations(copy: CheckedCopy, databases: readonly string[]): 
   const report: string[] = [];
   const args = ["--all", "--install-missing", "--heapallindexed", "--progress", "--no-password"];
   const done = await run(copy, ["pg_amcheck", ...args], {
-    environment: connection(copy, SUPERUSER),
+    environment: { ...superuserEnvironment(sessionOf(copy, SUPERUSER)), ...IN_UTF8 },
     onOutputLine(line) {
       if (report.length < REPORT_LINES_MAX) report.push(line);
     },
@@ -344,7 +321,7 @@ const COUNT_TWICE = `
  */
 async function compareCounts(copy: CheckedCopy, database: string, reader: string): Promise<void> {
   copy.onProgress(`counting the rows of tables and indexes in database "${database}"`);
-  const done = await psql(copy, database, reader, COUNT_TWICE);
+  const done = await ask(copy, database, reader, COUNT_TWICE);
   const isDamaged = !done.ok && isDamage(codeOf(done.error));
   const short = done.lines.flatMap((line, at) => {
     const [, oid, rows] = /^(\d+)\|(\d+)$/.exec(line) ?? [];
@@ -377,7 +354,7 @@ async function filesOf(
         SELECT pg_catalog.pg_relation_filepath(c.oid)
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
         WHERE nspname || '.' || relname = ${literal(name.slice(database.length + 1))}`;
-      const { lines } = await psql(copy, database, SUPERUSER, query);
+      const { lines } = await ask(copy, database, SUPERUSER, query);
       found.push(...lines.map((file) => `"${name}" in file ${file}`));
     }
   return found;
@@ -440,7 +417,7 @@ async function whyNotTrue(
   { database, sql }: RehearsalCheck,
   reader: string,
 ): Promise<{ readonly why: string; readonly isOfData: boolean } | null> {
-  const done = await psql(copy, database, reader, judging(sql));
+  const done = await ask(copy, database, reader, judging(sql));
   if (done.ok) {
     const why = VERDICT.exec(done.lines.at(-1) ?? "")?.[0] ?? "returned nothing";
     return why === "true" ? null : { why, isOfData: /^returned (?:false|null|no row)$/.test(why) };

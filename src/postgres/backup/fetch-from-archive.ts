@@ -39,7 +39,8 @@ export async function runRestoreCommand(fetch: ArchiveFetch): Promise<Miss | nul
     command: ["/bin/sh", "-c", command],
     directory: dataDirectory,
     environment: { ...serverEnvironment(process.env, dataDirectory), ...fetch.environment },
-    signal: AbortSignal.any([AbortSignal.timeout(DEADLINE_MS), ...(fetch.signal ? [fetch.signal] : [])]),
+    signal: fetch.signal,
+    deadlineMs: DEADLINE_MS,
   });
   if (run.ok) return null;
   const { exitCode = null, message, stderr } = run.error;

@@ -2,15 +2,16 @@
  * Recovers a copy of a base backup to a target, in a server of its own. That has the cluster's configuration, and reaches nothing that lives:
  * it only reads the archive. It ends with a promotion, so that no WAL after the target is ever replayed on that data.
  */
-import { chmodSync, closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+
+import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { RestoreTarget } from "../../cluster/backup/restore.ts";
-import { inBackground, serverEnvironment } from "../../outside/program.ts";
 import { readControlData } from "../control-data.ts";
 import { cleanAutoConf } from "../parameters/auto-conf.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import { pauseInCopy } from "../replication/pause-subscriptions.ts";
+import { ScratchServer, type ScratchServerOptions, type ScratchSettings } from "../scratch-server.ts";
 import { LOG_LINE_PREFIX, resultIn, wrongSizeIn } from "./recovery-log.ts";
 import { withPath } from "./shell-path.ts";
 
@@ -42,8 +43,6 @@ export interface BackupRecovery {
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
-
-const POLL_MS = 100;
 
 /** Files of a server that ran, or was recovered, before. */
 const LEFT_OVER = ["postmaster.pid", "postmaster.opts", "standby.signal", "promote"] as const;
@@ -103,23 +102,16 @@ async function runServer(recovery: BackupRecovery): Promise<boolean> {
   // WAL names a tablespace by its path, where files may outlive their data directory. Without the link to it, recovery ends before it writes there.
   const links = join(dataDirectory, "pg_tblspc");
   if (!recovery.mayLinkTablespaces) chmodSync(links, 0o500);
-  const { server, program, settings, end } = startSealed(recovery, {
-    hba: "local all all reject",
-    logFile: recoveryLogOf(workDirectory),
-  });
   try {
-    while (existsSync(recoverySignal) || !isReady(dataDirectory)) {
-      if (signal.aborted) throw new Error("it was cancelled");
-      if (server.exitCode !== null || server.signalCode !== null) return false;
-      await clock.sleep(POLL_MS);
-    }
-    server.kill("SIGINT");
-    if ((await server.exited) !== 0) return false;
-    const paused = await pauseInCopy({ program, dataDirectory, settings, signal });
+    await using server = startSealed(recovery, { logFile: recoveryLogOf(workDirectory) });
+    const isPromoted = await server.untilReady(clock, () => !existsSync(recoverySignal));
+    const isClean = isPromoted && (await server.stop("fast"));
+    if (signal.aborted) throw new Error("it was cancelled");
+    if (!isClean) return false;
+    const paused = await pauseInCopy(server);
     if (!paused.ok) throw new Error(paused.error);
     return true;
   } finally {
-    await end();
     if (existsSync(links)) chmodSync(links, 0o700);
   }
 }
@@ -127,85 +119,31 @@ async function runServer(recovery: BackupRecovery): Promise<boolean> {
 /** What a server on a copy is started with. */
 export type SealedServer = Omit<BackupRecovery, "mayLinkTablespaces" | "acceptsShorter">;
 
-/** @param own its one rule for connections, its log, and what differs from a recovery. @returns `end`, which must be called. */
+/** @param own its rule for connections, its log, and what differs from a recovery. */
 export function startSealed(
   sealed: SealedServer,
-  own: {
-    readonly hba: string;
-    readonly logFile: string;
-    readonly settings?: Readonly<Record<string, string>>;
-  },
-) {
-  const { binDirectory, dataDirectory, workDirectory } = sealed;
-  const configFile = join(workDirectory, "restore.conf");
-  const hbaFile = join(workDirectory, "restore-hba.conf");
-  writeFileSync(hbaFile, `${own.hba}\n`, { mode: 0o600 });
-  writeFileSync(configFile, renderSettings(sealed), { mode: 0o600 });
-  const output = openSync(own.logFile, "a", 0o600);
-  const program = join(binDirectory, "postgres");
-  const settings = Object.entries({
-    ...sealedSettings(sealed, configFile, hbaFile),
-    ...own.settings,
-  }).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
-  const command = [program, "-D", dataDirectory, ...settings];
-  const server = Bun.spawn([...(sealed.isBackground === true ? inBackground(command) : command)], {
-    stdin: "ignore",
-    stdout: output,
-    stderr: output,
-    cwd: dataDirectory,
-    env: serverEnvironment(process.env, dataDirectory),
-    detached: true,
+  own: Partial<Pick<ScratchServerOptions, "hba" | "logFile" | "settings">>,
+): ScratchServer {
+  const { binDirectory, dataDirectory, workDirectory, isBackground = false, signal } = sealed;
+  return new ScratchServer({
+    ...{ binDirectory, dataDirectory, workDirectory, isBackground, signal, ...own },
+    name: "restore",
+    configuration: renderSettings(sealed),
+    settings: { ...recoverySettings(sealed), ...own.settings },
   });
-  closeSync(output);
-  const end = async (): Promise<void> => {
-    if (server.exitCode === null) {
-      server.kill("SIGQUIT");
-      await server.exited;
-    }
-    for (const file of [configFile, hbaFile]) rmSync(file, { force: true });
-  };
-  return { server, program, settings, end };
 }
 
-/** All that differs from the cluster's configuration. No file can say otherwise, but every user of the host can read it. */
-export function sealedSettings(
-  recovery: Pick<BackupRecovery, "dataDirectory" | "workDirectory" | "target" | "timeline">,
-  configFile: string,
-  hbaFile: string,
-): Readonly<Record<string, string>> {
-  const { dataDirectory, workDirectory, target, timeline } = recovery;
+/** What a recovery has beyond any scratch server. */
+export function recoverySettings({
+  target,
+  timeline,
+}: Pick<BackupRecovery, "target" | "timeline">): ScratchSettings {
   return {
-    data_directory: dataDirectory,
-    config_file: configFile,
-    external_pid_file: join(workDirectory, "restore.pid"),
-    // Nobody reaches it.
-    hba_file: hbaFile,
-    ident_file: "/dev/null",
-    listen_addresses: "",
-    unix_socket_directories: workDirectory,
-    ssl: "off",
     hot_standby: "off",
-    // It reaches nobody: subscriptions and the jobs of extensions are background workers.
-    max_worker_processes: "0",
-    autovacuum: "off",
-    primary_conninfo: "",
-    archive_mode: "off",
-    archive_cleanup_command: "",
-    recovery_end_command: "",
-    // The member's own server has the memory.
-    shared_buffers: "128MB",
-    huge_pages: "off",
-    // Its log is read.
-    logging_collector: "off",
-    log_destination: "stderr",
     log_line_prefix: LOG_LINE_PREFIX,
-    log_min_messages: "warning",
-    log_error_verbosity: "default",
-    lc_messages: "C",
     log_timezone: "UTC",
     timezone: "UTC",
     datestyle: "ISO",
-    wal_log_hints: "on",
     recovery_min_apply_delay: "0",
     recovery_target_action: "promote",
     ...(target === null ? {} : targetSettings(target, timeline)),
@@ -251,11 +189,4 @@ function renderSettings(recovery: SealedServer): string {
 export function withAbsolutePath(command: string, dataDirectory: string): string {
   const place = `${dataDirectory.replaceAll("%", "%%")}/%p`;
   return withPath(command, place, (at) => /[\s"'=>]/.test(command[at - 1] ?? ""));
-}
-
-/** Whether its server accepts connections: the eighth line of `postmaster.pid` says so. */
-export function isReady(dataDirectory: string): boolean {
-  const file = join(dataDirectory, "postmaster.pid");
-  if (!existsSync(file)) return false;
-  return readFileSync(file, "utf8").split("\n")[7]?.trim() === "ready";
 }

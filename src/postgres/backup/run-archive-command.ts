@@ -22,7 +22,7 @@ export async function runArchiveCommand(run: ArchiveRun): Promise<string | null>
     command: ["/bin/sh", "-c", command],
     directory: dataDirectory,
     environment: serverEnvironment(process.env, dataDirectory),
-    signal: AbortSignal.timeout(DEADLINE_MS),
+    deadlineMs: DEADLINE_MS,
   });
   if (ran.ok) return null;
   appendFileSync(logFile, `guacamole: archive_command for ${wal}: ${ran.error.message}\n`, { mode: 0o600 });

@@ -1,9 +1,9 @@
 /** Compares the files of a copy with the manifest of `pg_basebackup`, before recovery changes them. */
 import { join } from "node:path";
-import { type ProgramRun, runProgram } from "../../outside/program.ts";
+import { type ProgramOptions, runProgram } from "../../outside/program.ts";
 
-export interface Verification
-  extends Pick<ProgramRun, "signal" | "isBackground" | "onStarted" | "onErrorLine"> {
+export interface Verification extends Pick<ProgramOptions, "isBackground" | "onStarted" | "onErrorLine"> {
+  readonly signal: AbortSignal;
   readonly binDirectory: string;
   readonly copy: string;
   /** For `pg_verifybackup`. */

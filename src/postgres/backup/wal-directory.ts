@@ -7,7 +7,7 @@ import { positionInName } from "../../base/wal-names.ts";
 import { timelineOfWal } from "../../cluster/backup/archive.ts";
 import type { WalCut } from "../../cluster/backup/expiry.ts";
 import { readHead } from "../../disk/read-part.ts";
-import { runProgram } from "../../outside/program.ts";
+import { askProgram } from "../../outside/program.ts";
 
 /** The program that unpacks each ending. */
 const UNPACKERS: Readonly<Record<string, string>> = {
@@ -88,6 +88,6 @@ export class WalDirectory {
 /** Shorter, or null, if the file cannot be unpacked. */
 async function unpackedHead(unpacker: string, path: string): Promise<Buffer | null> {
   const script = `"$1" -dc < "$2" | od -An -v -tx1 -N${HEAD_BYTES}`;
-  const ran = await runProgram({ command: ["/bin/sh", "-c", script, "sh", unpacker, path] });
+  const ran = await askProgram(["/bin/sh", "-c", script, "sh", unpacker, path]);
   return ran.ok ? Buffer.from(ran.value.stdout.replaceAll(/\s/g, ""), "hex") : null;
 }

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn, type Position, parseLsn } from "../../base/lsn.ts";
 import type { Fork, ForkTransaction } from "../../cluster/failover/fork.ts";
-import { runProgram } from "../../outside/program.ts";
+import { BRIEF_MS_MAX, runProgram } from "../../outside/program.ts";
 import { hasPageAt, parseWalSegment, segmentName } from "../wal/wal-segments.ts";
 
 const TRANSACTIONS_TOLD_MAX = 1_000;
@@ -75,6 +75,7 @@ async function readTransactions(
         `--start=${formatLsn(start.lsn)}`,
         ...[start.lsn, start.endLsn - 1].map((lsn) => segmentName(start.timeline, lsn as Lsn, segmentBytes)),
       ],
+      stillMs: BRIEF_MS_MAX,
       onOutputLine: (line) => {
         const transaction = parseTransaction(line);
         if (transaction === null || transaction.lsn <= readLsn) return;

@@ -10,8 +10,8 @@ import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "nod
 import { join } from "node:path";
 import type { AccessFault, AccessTrial } from "../../cluster/hba/access-trial.ts";
 import type { OwnTls } from "../../cluster/identity/own-tls.ts";
-import { runProgram } from "../../outside/program.ts";
 import { layOutWithoutWal } from "../parameters/dry-start.ts";
+import { runScratch, type ScratchSettings } from "../scratch-server.ts";
 
 export interface AccessTrialOptions {
   readonly binDirectory: string;
@@ -51,9 +51,11 @@ export async function tryAccess(options: AccessTrialOptions): Promise<AccessTria
     const files = { conf: "", hba, ident };
     for (const [name, text] of Object.entries(files))
       writeFileSync(join(directory, name), text, { mode: 0o600 });
-    const run = await runProgram({
-      command: [join(options.binDirectory, "postgres"), "-D", data, ...argumentsOf(options, directory)],
-      signal: AbortSignal.timeout(TRIAL_MS_MAX),
+    const run = await runScratch({
+      binDirectory: options.binDirectory,
+      dataDirectory: data,
+      settings: settingsOf(options, directory),
+      deadlineMs: TRIAL_MS_MAX,
     });
     // It always ends with an error, because it has no data.
     return judge(run.ok ? run.value.stderr : run.error.stderr, {
@@ -116,30 +118,24 @@ export function removeLeftOverTrials(workDirectory: string): void {
   }
 }
 
-function argumentsOf(options: AccessTrialOptions, directory: string): readonly string[] {
-  const settings: readonly (readonly [string, string])[] = [
-    ["config_file", join(directory, "conf")],
-    ["hba_file", join(directory, "hba")],
-    ["ident_file", join(directory, "ident")],
-    // A server must listen somewhere. In its own directory nobody finds the socket, and the path is never too long.
-    ["listen_addresses", ""],
-    ["unix_socket_directories", "."],
-    ["ssl", "on"],
-    ["ssl_ca_file", options.caFile],
-    ["ssl_cert_file", options.certificateFile],
-    ["ssl_key_file", options.keyFile],
-    ["ssl_crl_file", options.crlFile ?? ""],
-    ["shared_buffers", "16"],
-    ["max_connections", "4"],
-    ["max_wal_senders", "0"],
-    ["wal_level", "minimal"],
-    ["huge_pages", "off"],
-    ["fsync", "off"],
-    ["log_line_prefix", ""],
-    ["log_min_messages", "log"],
-    ["lc_messages", "C"],
-  ];
-  return settings.flatMap(([name, value]) => ["-c", `${name}=${value}`]);
+function settingsOf(options: AccessTrialOptions, directory: string): ScratchSettings {
+  return {
+    config_file: join(directory, "conf"),
+    hba_file: join(directory, "hba"),
+    ident_file: join(directory, "ident"),
+    ssl: "on",
+    ssl_ca_file: options.caFile,
+    ssl_cert_file: options.certificateFile,
+    ssl_key_file: options.keyFile,
+    ssl_crl_file: options.crlFile ?? "",
+    shared_buffers: "16",
+    max_connections: "4",
+    max_wal_senders: "0",
+    wal_level: "minimal",
+    fsync: "off",
+    log_line_prefix: "",
+    log_min_messages: "log",
+  };
 }
 
 interface Tried {

@@ -1,18 +1,13 @@
-/** Runs `initdb` and `pg_upgrade`. Their servers have the cluster's settings, but reach nobody, archive nothing and start no workers. */
+/** Runs `initdb` and `pg_upgrade`. Their servers are scratch servers with the cluster's settings: a worker would write into files that standbys believe unchanged. */
 
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import type { Result } from "../../base/result.ts";
-import {
-  type ProgramFailure,
-  type ProgramOutput,
-  runProgram,
-  serverEnvironment,
-} from "../../outside/program.ts";
+import { type ProgramFailure, runProgram, serverEnvironment } from "../../outside/program.ts";
 import type { ControlData } from "../control-data.ts";
 import { saidOf } from "../parameters/try-config.ts";
-import { programSession } from "../session-settings.ts";
+import { runScratch, type ScratchSettings, scratchArguments } from "../scratch-server.ts";
+import { programSession, renderOptions } from "../session-settings.ts";
 import type { Installation } from "../versions.ts";
 import { lendEntries } from "./own-entries.ts";
 import { modesOf } from "./relation-files.ts";
@@ -40,34 +35,18 @@ const OUTPUT = "pg_upgrade_output.d";
 const JOBS_MAX = 8;
 const TOLD_CHARACTERS = 1_500;
 
-/** On the command line, where ALTER SYSTEM does not reach. A worker would write into files that standbys believe unchanged. */
-const SEALED = {
-  archive_command: "",
-  archive_library: "",
-  external_pid_file: "upgrade.pid",
-  huge_pages: "off",
-  logging_collector: "off",
-  max_logical_replication_workers: "0",
-  max_worker_processes: "0",
-  // Beside a running server there may be no memory for a second one.
-  shared_buffers: "128MB",
-  ssl: "off",
-  synchronous_standby_names: "",
-  wal_log_hints: "on",
-} as const;
-
 /** Writes the side's configuration file. Its name is relative, because `pg_upgrade` passes options through two shells. */
-function optionsOf(run: UpgradeRun, side: "old" | "made"): readonly string[] {
+function settingsOf(run: UpgradeRun, side: "old" | "made"): ScratchSettings {
   const file = `upgrade-${side}.conf`;
   // PostgreSQL 17.0 to 17.5 refuse any other value during an upgrade.
   const text = `${run[side].configuration}max_slot_wal_keep_size = -1\n`;
   writeFileSync(join(run.workDirectory, file), text, { mode: 0o600 });
   // The cluster's own WAL stays marked for the archive, in case the upgrade is undone.
-  const archiving = side === "old" && !run.isCopy ? {} : { archive_mode: "off" };
+  const archiving = side === "old" && !run.isCopy ? { archive_mode: null } : {};
   // A login trigger would write, in each session of `pg_upgrade`.
   const triggers = run[side].programs.major >= 17 ? { event_triggers: "off" } : {};
-  const settings = { config_file: file, ...SEALED, ...archiving, ...triggers };
-  return Object.entries(settings).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
+  // `pg_upgrade` names the place of the socket.
+  return { config_file: file, unix_socket_directories: null, ...archiving, ...triggers };
 }
 
 /** The configuration files have parameters that may be secret. */
@@ -75,25 +54,13 @@ export function removeConfigurations(workDirectory: string): void {
   for (const side of ["old", "made"]) rmSync(join(workDirectory, `upgrade-${side}.conf`), { force: true });
 }
 
-function runIn(run: UpgradeRun, command: readonly string[], input?: string) {
+function runIn(run: UpgradeRun, command: readonly string[]) {
   const { workDirectory: directory, signal, onStarted, made } = run;
   const environment = {
     ...serverEnvironment(process.env, made.dataDirectory),
-    ...programSession(run.old.programs.major),
+    PGOPTIONS: renderOptions(programSession(run.old.programs.major)),
   };
-  return runProgram({
-    command,
-    directory,
-    environment,
-    signal,
-    onStarted,
-    ...(input === undefined ? {} : { input }),
-  });
-}
-
-function outputOf(result: Result<ProgramOutput, ProgramFailure>): string {
-  if (result.ok) return result.value.stdout;
-  throw new Error(result.error.message);
+  return runProgram({ command, directory, environment, signal, onStarted });
 }
 
 /** With the old data's checksums and size of WAL files. `pg_upgrade` sets the encoding and the locale. */
@@ -113,16 +80,17 @@ export async function initdbLike(
     ...(walDirectory === null ? [] : [`--waldir=${walDirectory}`]),
     ...["--username=postgres", "--auth=reject", "--encoding=UTF8", "--locale=C", "--no-instructions"],
   ];
-  outputOf(await runIn(run, command));
+  const made = await runIn(run, command);
+  if (!made.ok) throw new Error(made.error.message);
   lendEntries(run.old.dataDirectory, dataDirectory);
 }
 
 /** Starts a single-user server, which ends any recovery, answers, and shuts down. @throws {Error} with PostgreSQL's message. */
 export async function askAlone(run: UpgradeRun, side: "old" | "made", statement: string): Promise<string> {
   const { programs, dataDirectory } = run[side];
-  const options = [...optionsOf(run, side), "-c", "exit_on_error=on"];
-  const command = [join(programs.binDirectory, "postgres"), "--single", "-D", dataDirectory, ...options];
-  const asked = await runIn(run, [...command, "template0"], `${statement}\n`);
+  const { workDirectory: directory, signal, onStarted } = run;
+  const scratch = { binDirectory: programs.binDirectory, dataDirectory, settings: settingsOf(run, side) };
+  const asked = await runScratch({ ...scratch, directory, signal, onStarted }, statement);
   if (asked.ok) return asked.value.stdout;
   const said = saidOf(asked.error.stderr) || asked.error.message;
   throw new Error(`PostgreSQL ${programs.major} does not start with this configuration: ${said}`);
@@ -140,8 +108,8 @@ export async function pgUpgrade(run: UpgradeRun, livePort: number | null): Promi
     ...["--link", ...how, ...port, "--username=postgres", `--socketdir=${workDirectory}`],
     ...[`--old-bindir=${old.programs.binDirectory}`, `--new-bindir=${made.programs.binDirectory}`],
     ...[`--old-datadir=${old.dataDirectory}`, `--new-datadir=${made.dataDirectory}`],
-    `--old-options=${optionsOf(run, "old").join(" ")}`,
-    `--new-options=${optionsOf(run, "made").join(" ")}`,
+    `--old-options=${scratchArguments(settingsOf(run, "old")).join(" ")}`,
+    `--new-options=${scratchArguments(settingsOf(run, "made")).join(" ")}`,
   ]);
   if (!result.ok)
     throw new Error(result.error.wasCancelled ? result.error.message : whyFailed(run, result.error));

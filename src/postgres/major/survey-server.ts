@@ -1,10 +1,9 @@
 /** What a running server has that matters for an upgrade. */
 
-import { join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
 import type { UpgradeFacts } from "../../cluster/major/major-upgrade.ts";
 import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
-import { runProgram } from "../../outside/program.ts";
+import { psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
 import { programSession } from "../session-settings.ts";
 
 export interface LocalServer {
@@ -78,9 +77,13 @@ const DATABASE_QUERY = `SELECT json_build_object(
   'bytes', (SELECT sum(pg_total_relation_size(oid)) FROM pg_class
     WHERE relnamespace = 'pg_catalog'::regnamespace AND relkind = 'r' AND relname <> 'pg_largeobject'))::jsonb`;
 
+function sessionAt({ major, socketDirectory: directory, port }: LocalServer): SuperuserSession {
+  return { kind: "superuser", socket: { directory, port }, settings: programSession(major) };
+}
+
 /** The environment with which PostgreSQL's programs reach the server as its superuser. */
-export function superuserAt({ major, socketDirectory, port }: LocalServer): Readonly<Record<string, string>> {
-  return { ...programSession(major), PGHOST: socketDirectory, PGPORT: String(port), PGUSER: "postgres" };
+export function superuserAt(server: LocalServer): Readonly<Record<string, string>> {
+  return superuserEnvironment(sessionAt(server));
 }
 
 /** @throws {Error} with the message of `psql`. */
@@ -122,14 +125,9 @@ async function ask<Answer>(server: LocalServer, database: string, query: string)
   return parseJson(await runPsql(server, database, query)) as Answer;
 }
 
-/** In the environment a database's name is never read as a connection string. */
-async function runPsql(server: LocalServer, database: string, input: string): Promise<string> {
-  const asked = await runProgram({
-    command: [join(server.binDirectory, "psql"), "-XAtqw", "-v", "ON_ERROR_STOP=1"],
-    input,
-    environment: { ...superuserAt(server), PGDATABASE: database },
-    signal: server.signal,
-  });
+async function runPsql(server: LocalServer, database: string, script: string): Promise<string> {
+  const { binDirectory, signal } = server;
+  const asked = await psql({ binDirectory, session: { ...sessionAt(server), database }, script, signal });
   if (!asked.ok) throw new Error(asked.error.message);
-  return asked.value.stdout;
+  return asked.value.lines.join("\n");
 }

@@ -7,7 +7,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { decodesOnDemand } from "../../cluster/replication/logical-slots.ts";
-import { runProgram } from "../../outside/program.ts";
+import { askProgram } from "../../outside/program.ts";
 
 /** The least value of a parameter. */
 export interface Requirement {
@@ -92,7 +92,7 @@ export async function renderRequiredCapacity(options: {
 }
 
 async function valueBy(command: readonly string[]): Promise<string | null> {
-  const asked = await runProgram({ command });
+  const asked = await askProgram(command);
   return asked.ok ? asked.value.stdout.trim() : null;
 }
 

@@ -13,7 +13,7 @@ import {
   type StandbyLimit,
   WAL_SENDERS_MIN,
 } from "../../cluster/parameters/parameter-rules.ts";
-import { runProgram } from "../../outside/program.ts";
+import { askProgram } from "../../outside/program.ts";
 import { withoutGuard } from "../takeover/start-guard.ts";
 
 /** The minimum values, by the control file. */
@@ -54,9 +54,7 @@ export async function renderRaisedLimits(options: {
   const doubtful = doubtfulLimits([...texts, wanted.join("\n")], needed);
   const raised = await Promise.all(
     doubtful.map(async (name) => {
-      const asked = await runProgram({
-        command: [join(binDirectory, "postgres"), ...commandLine, "-C", name],
-      });
+      const asked = await askProgram([join(binDirectory, "postgres"), ...commandLine, "-C", name]);
       // If the files cannot be read, the start itself reports it.
       const isLess = asked.ok && Number(asked.value.stdout.trim()) < needed[name];
       return isLess ? ["-c", `${name}=${needed[name]}`] : [];

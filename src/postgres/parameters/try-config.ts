@@ -9,6 +9,7 @@
  *
  * @see https://www.postgresql.org/docs/current/app-postgres.html (`-C`)
  */
+
 import { accessSync, constants, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { dirname, isAbsolute, join } from "node:path";
@@ -17,6 +18,7 @@ import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
 import { namesInSetting } from "../../cluster/parameters/setting-list.ts";
 import { type ProgramFailure, runProgram } from "../../outside/program.ts";
+import { runScratch, type ScratchSettings } from "../scratch-server.ts";
 import { hasReachedData, layOutWithoutWal } from "./dry-start.ts";
 import { type ConfigPlaces, renderCommandLine, renderPostgresqlConf } from "./render-config.ts";
 import { requiredCapacity } from "./required-capacity.ts";
@@ -65,16 +67,17 @@ function configFileOf({ trialDirectory }: Trial): string {
   return join(trialDirectory, "postgresql.conf");
 }
 
-function commandOf(trial: Trial, args: readonly string[]): readonly string[] {
-  const { binDirectory, settings, places, trialDirectory } = trial;
-  const own = renderCommandLine(settings, { ...places, configFile: configFileOf(trial) });
-  // What is said last counts.
-  const instead = ["-D", trialDirectory, "-c", `data_directory=${trialDirectory}`];
-  return [join(binDirectory, "postgres"), ...own, ...instead, ...args];
+function commandLineOf(trial: Trial): readonly string[] {
+  return renderCommandLine(trial.settings, { ...trial.places, configFile: configFileOf(trial) });
 }
 
+/** No server starts, so nothing is sealed off: the answer is of the configuration as it is wanted. */
 async function ask(trial: TrialUnderWay, name: string): Promise<Result<string, string>> {
-  const run = await runProgram({ command: commandOf(trial, ["-C", name]), signal: trial.signal });
+  const { binDirectory, trialDirectory, signal } = trial;
+  // What is said last counts.
+  const instead = ["-D", trialDirectory, "-c", `data_directory=${trialDirectory}`];
+  const command = [join(binDirectory, "postgres"), ...commandLineOf(trial), ...instead, "-C", name];
+  const run = await runProgram({ command, signal });
   return run.ok ? ok(run.value.stdout.trim()) : err(whyFailed(run.error));
 }
 
@@ -192,12 +195,9 @@ async function contextsOf(binDirectory: string, signal: AbortSignal): Promise<Re
   return contexts;
 }
 
-/** What is wanted, but small, heard by nobody, and leaving nothing behind. */
-const DRY: Readonly<Record<string, string>> = {
-  listen_addresses: "",
-  unix_socket_directories: ".",
-  external_pid_file: "",
-  huge_pages: "off",
+/** What is wanted, but small. The files for TLS are tried too. */
+const DRY: ScratchSettings = {
+  ssl: null,
   shared_buffers: "16",
   min_dynamic_shared_memory: "0",
   max_connections: "10",
@@ -205,11 +205,7 @@ const DRY: Readonly<Record<string, string>> = {
   max_worker_processes: "8",
   max_prepared_transactions: "0",
   max_locks_per_transaction: "10",
-  logging_collector: "off",
-  log_destination: "stderr",
   log_min_messages: "log",
-  log_error_verbosity: "default",
-  lc_messages: "C",
 };
 
 /**
@@ -217,14 +213,20 @@ const DRY: Readonly<Record<string, string>> = {
  * libraries of the server, which were loaded already, it loads those of sessions: one that is missing lets nobody in.
  */
 async function startDry(trial: TrialUnderWay): Promise<Result<null, string>> {
-  const { settings, places, trialDirectory } = trial;
+  const { binDirectory, settings, places, trialDirectory, signal } = trial;
   const dry = {
     ...DRY,
     ...(places.major < 16 ? {} : { reserved_connections: "0" }),
     shared_preload_libraries: sessionLibraries(settings.parameters ?? {}),
   };
-  const args = Object.entries(dry).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
-  const run = await runProgram({ command: commandOf(trial, args), signal: trial.signal });
+  const commandLine = commandLineOf(trial);
+  const run = await runScratch({
+    binDirectory,
+    dataDirectory: trialDirectory,
+    commandLine,
+    settings: dry,
+    signal,
+  });
   // That it ends with an error is its way to end.
   return run.ok || hasReachedData(trialDirectory) ? ok(null) : err(whyFailed(run.error));
 }

@@ -18,14 +18,9 @@ export async function findPgBouncer(named: string | null, path: string): Promise
   const needed = `PgBouncer ${OLDEST.join(".")} or later is needed: ${INSTALL}`;
   const program = Bun.which(named ?? "pgbouncer", { PATH: `${path}:/usr/sbin` });
   if (program === null) return err(`there is no program ${named ?? "pgbouncer"}. ${needed}`);
-  const lines: string[] = [];
-  const ran = await runProgram({
-    command: [program, "--version"],
-    onOutputLine: (line) => lines.push(line),
-    signal: AbortSignal.timeout(VERSION_MS_MAX),
-  });
+  const ran = await runProgram({ command: [program, "--version"], deadlineMs: VERSION_MS_MAX });
   if (!ran.ok) return err(`${program} does not run: ${ran.error.message}`);
-  const [, version, major, minor] = /^PgBouncer ((\d+)\.(\d+)\S*)/.exec(lines[0] ?? "") ?? [];
+  const [, version, major, minor] = /^PgBouncer ((\d+)\.(\d+)\S*)/.exec(ran.value.stdout) ?? [];
   if (version === undefined) return err(`${program} does not say that it is PgBouncer. ${needed}`);
   const isOld = (Number(major) - OLDEST[0] || Number(minor) - OLDEST[1]) < 0;
   return isOld

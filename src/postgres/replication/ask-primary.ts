@@ -1,12 +1,11 @@
 /** What a copy of a backup has to know of the primary that it catches up with. */
-import { join } from "node:path";
+
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { runProgram } from "../../outside/program.ts";
-import { askByPsql } from "../ask-by-psql.ts";
 import type { Locations } from "../backup/backup-tablespaces.ts";
-import { type ReplicationConnection, renderConninfo } from "../conninfo.ts";
+import type { ReplicationConnection } from "../conninfo.ts";
+import { psql } from "../psql.ts";
 
 export interface PrimaryFacts {
   readonly major: number;
@@ -30,9 +29,14 @@ export async function askPrimary(
   primary: ReplicationConnection,
   signal: AbortSignal,
 ): Promise<Result<PrimaryFacts, string>> {
-  const asked = await askByPsql(binDirectory, primary, STATEMENTS, signal);
-  if (!asked.ok) return asked;
-  const [version = "", lsn = "", oldestWal = "", ...rows] = asked.value;
+  const asked = await psql({
+    binDirectory,
+    session: { kind: "guest", server: primary },
+    script: STATEMENTS,
+    signal,
+  });
+  if (!asked.ok) return err(asked.error.message);
+  const [version = "", lsn = "", oldestWal = "", ...rows] = asked.value.lines;
   const flushed = parseLsn(lsn);
   if (!flushed.ok) return flushed;
   const tablespaces = new Map(
@@ -53,17 +57,8 @@ export async function askHistory(
   timeline: TimelineId,
   signal: AbortSignal,
 ): Promise<Result<string, string>> {
-  const conninfo = `${renderConninfo(primary)} replication=true`;
-  const asked = await runProgram({
-    command: [
-      join(binDirectory, "psql"),
-      "-XAtqw",
-      `--dbname=${conninfo}`,
-      "-c",
-      `TIMELINE_HISTORY ${timeline}`,
-    ],
-    signal,
-  });
+  const session = { kind: "replication", server: primary } as const;
+  const asked = await psql({ binDirectory, session, script: [`TIMELINE_HISTORY ${timeline}`], signal });
   if (!asked.ok) return err(asked.error.message);
   const { stdout } = asked.value;
   return ok(stdout.slice(stdout.indexOf("|") + 1, -1));

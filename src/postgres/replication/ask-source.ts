@@ -1,6 +1,6 @@
 import { err, ok, type Result } from "../../base/result.ts";
-import { askByPsql } from "../ask-by-psql.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
+import { psql } from "../psql.ts";
 
 /** What a clone has to know of its source. */
 export interface SourceFacts {
@@ -20,9 +20,14 @@ export async function askSource(
   source: ReplicationConnection,
   signal: AbortSignal,
 ): Promise<Result<SourceFacts, string>> {
-  const asked = await askByPsql(binDirectory, source, STATEMENTS, signal);
-  if (!asked.ok) return asked;
-  const [version = "", ...locations] = asked.value;
+  const asked = await psql({
+    binDirectory,
+    session: { kind: "guest", server: source },
+    script: STATEMENTS,
+    signal,
+  });
+  if (!asked.ok) return err(asked.error.message);
+  const [version = "", ...locations] = asked.value.lines;
   const major = Math.floor(Number(version) / 10_000);
   if (!(major > 0)) return err(`it says that its version is '${version}'`);
   // One in the data directory (`allow_in_place_tablespaces`) has no place of its own.

@@ -18,7 +18,7 @@ export interface RewindRun {
   readonly source: ReplicationConnection;
   /** Where the program works: nobody else does there. */
   readonly stateDirectory: string;
-  readonly signal?: AbortSignal;
+  readonly signal: AbortSignal;
   readonly onStarted: (pid: number) => void;
   readonly onProgress: (progress: CopyProgress) => void;
 }
@@ -39,7 +39,7 @@ export async function runRewind(run: RewindRun): Promise<Result<ProgramOutput, P
       `--config-file=${run.configFile}`,
       "--progress",
     ],
-    ...(run.signal === undefined ? {} : { signal: run.signal }),
+    signal: run.signal,
     directory: run.stateDirectory,
     onStarted: run.onStarted,
     onErrorLine: (line) => {

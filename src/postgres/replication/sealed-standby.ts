@@ -2,17 +2,17 @@
  * A server that replays WAL on the copy of a backup, and is never promoted. It is sealed off as that of a restore, and does not read the
  * archive: it takes the files that are put into its inbox, or streams from the primary under a name that acknowledges nothing.
  */
-import { rmSync, writeFileSync } from "node:fs";
+
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { Parameters } from "../../cluster/parameters/parameters.ts";
-import { childOf, type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
-import { runProgram, serverEnvironment } from "../../outside/program.ts";
-import { sealedSettings } from "../backup/recover-backup.ts";
+import { recoverySettings } from "../backup/recover-backup.ts";
 import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
 import { ensureStandbySignal } from "../data-directory.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
+import { ScratchServer, type ScratchSettings } from "../scratch-server.ts";
 
 export interface SealedStandbyOptions {
   readonly binDirectory: string;
@@ -25,6 +25,7 @@ export interface SealedStandbyOptions {
   readonly timeline: TimelineId;
   /** It streams from there, and ends by itself when it has replayed all before this position. Null: it has only its inbox. */
   readonly goal: { readonly primary: ReplicationConnection; readonly lsn: Lsn } | null;
+  readonly signal: AbortSignal;
 }
 
 /** In the data directory. PostgreSQL leaves directories in `pg_wal` alone. */
@@ -34,11 +35,8 @@ const MISSED = "not in the inbox:";
 const TIMELINE_DIGITS = 8;
 const ROUTINE = /waiting for WAL|restartpoint|streaming WAL from|restored log file|shut ?down|shutting down/;
 
-export class SealedStandby {
-  /** Resolves when all its processes have ended: with whether they did so cleanly. */
-  readonly ended: Promise<boolean>;
-  #process: StartedProcess | null = null;
-  #isRunning = true;
+export class SealedStandby implements AsyncDisposable {
+  readonly server: ScratchServer;
   #misses = 0;
   #wantedWal: string | null = null;
   #hasReachedGoal = false;
@@ -46,26 +44,21 @@ export class SealedStandby {
   #lastWords = "it says nothing";
 
   constructor(options: SealedStandbyOptions) {
-    const { binDirectory, dataDirectory } = options;
+    const { binDirectory, dataDirectory, workDirectory, parameters, signal } = options;
     for (const name of ["postmaster.pid", "recovery.signal", "promote"])
       rmSync(join(dataDirectory, name), { force: true });
     ensureStandbySignal(dataDirectory);
-    this.ended = runProgram({
-      command: [join(binDirectory, "postgres"), "-D", dataDirectory, ...configure(options)],
-      directory: dataDirectory,
-      environment: serverEnvironment(process.env, dataDirectory),
-      onStarted: (pid) => {
-        this.#process = childOf(pid);
-      },
+    const lines = [
+      `include_if_exists ${quoteSetting(join(dataDirectory, "postgresql.conf"))}`,
+      ...Object.entries(parameters).map(([name, value]) => `${name} = ${quoteSetting(value)}`),
+    ];
+    this.server = new ScratchServer({
+      ...{ binDirectory, dataDirectory, workDirectory, signal },
+      name: "replay",
+      configuration: `${lines.join("\n")}\n`,
+      settings: settingsOf(options),
       onErrorLine: (line) => this.#read(line),
-    }).then(({ ok }) => {
-      this.#isRunning = false;
-      return ok;
     });
-  }
-
-  get isRunning(): boolean {
-    return this.#isRunning;
   }
 
   get hasReachedGoal(): boolean {
@@ -96,10 +89,8 @@ export class SealedStandby {
     this.#misses = 0;
   }
 
-  /** @returns whether it has ended cleanly. */
-  stop(mode: "fast" | "immediate"): Promise<boolean> {
-    if (this.#process !== null) signalProcess(this.#process, mode === "fast" ? "SIGINT" : "SIGQUIT");
-    return this.ended;
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.server[Symbol.asyncDispose]();
   }
 
   #read(line: string): void {
@@ -121,21 +112,13 @@ export class SealedStandby {
   }
 }
 
-/** Writes its files. @returns its arguments. */
-function configure(options: SealedStandbyOptions): readonly string[] {
-  const { dataDirectory, workDirectory, parameters, timeline, goal } = options;
-  const [configFile, hbaFile] = [join(workDirectory, "replay.conf"), join(workDirectory, "replay-hba.conf")];
-  const lines = [
-    `include_if_exists ${quoteSetting(join(dataDirectory, "postgresql.conf"))}`,
-    ...Object.entries(parameters).map(([name, value]) => `${name} = ${quoteSetting(value)}`),
-  ];
-  writeFileSync(configFile, `${lines.join("\n")}\n`, { mode: 0o600 });
-  writeFileSync(hbaFile, "local all all reject\n", { mode: 0o600 });
+function settingsOf({ timeline, goal }: SealedStandbyOptions): ScratchSettings {
   const target =
     goal === null
       ? ({ kind: "latest", value: "" } as const)
       : ({ kind: "lsn", value: formatLsn(goal.lsn) } as const);
-  const settings = {
+  return {
+    ...recoverySettings({ target, timeline: String(timeline) }),
     restore_command: `mv ${INBOX}/%f %p 2>/dev/null || { echo '${MISSED} %f' >&2; false; }`,
     primary_conninfo: goal === null ? "" : renderStreamConninfo(goal.primary),
     primary_slot_name: "",
@@ -148,7 +131,4 @@ function configure(options: SealedStandbyOptions): readonly string[] {
     // It only names the socket, whose path must be short.
     port: "1",
   };
-  const sealed = { dataDirectory, workDirectory, target, timeline: String(timeline) };
-  const all = { ...sealedSettings(sealed, configFile, hbaFile), ...settings };
-  return Object.entries(all).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
 }

@@ -1,10 +1,8 @@
-import { join } from "node:path";
-import { runProgram } from "../../outside/program.ts";
-import { type ReplicationConnection, renderConninfo } from "../conninfo.ts";
+import type { ReplicationConnection } from "../conninfo.ts";
+import { psql } from "../psql.ts";
 
 /** libpq's own limit does not cover the time that it takes to resolve a name. */
 export const TRY_UPSTREAM_MS_MAX = 5_000;
-const TOLD_CHARACTERS = 400;
 
 /**
  * Connects as a WAL receiver does, and asks for no WAL. The receiver itself tells its errors only to PostgreSQL's log, whose place, form and
@@ -16,17 +14,14 @@ export async function tryUpstream(
   binDirectory: string,
   source: ReplicationConnection,
 ): Promise<string | null> {
-  const tried = await runProgram({
-    command: [
-      join(binDirectory, "psql"),
-      "-XAtqw",
-      `--dbname=${renderConninfo(source)} replication=true`,
-      "--command=IDENTIFY_SYSTEM",
-    ],
-    signal: AbortSignal.timeout(TRY_UPSTREAM_MS_MAX),
+  const session = { kind: "replication", server: source } as const;
+  const tried = await psql({
+    binDirectory,
+    session,
+    script: ["IDENTIFY_SYSTEM"],
+    deadlineMs: TRY_UPSTREAM_MS_MAX,
   });
   if (tried.ok) return null;
-  if (tried.error.wasCancelled) return `no connection within ${TRY_UPSTREAM_MS_MAX / 1_000} s`;
-  const said = tried.error.stderr.replace(/^psql: error: /, "").replace(/\s+/g, " ");
-  return said.trim().slice(0, TOLD_CHARACTERS) || null;
+  if (tried.error.hasTimedOut) return `no connection within ${TRY_UPSTREAM_MS_MAX / 1_000} s`;
+  return tried.error.stderr.trim() === "" ? null : tried.error.why;
 }

@@ -92,8 +92,8 @@ export async function compareWithSource(
   for (const database of MEMBER_DATABASES) {
     const asked = await askInDatabase(guest, database, script);
     if (!asked.ok && !KEPT_OUT.test(asked.error.why)) problem ??= asked.error.why;
-    if (!asked.ok || asked.value.length === 0) continue;
-    const digests = asked.value;
+    if (!asked.ok || asked.value.lines.length === 0) continue;
+    const digests = asked.value.lines;
     if (samples.some(({ digest }, at) => digests[at] !== digest && digests[at] !== "gone"))
       return ok("other");
     return ok(digests[0] === "gone" ? "unknown" : "same");

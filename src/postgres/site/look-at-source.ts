@@ -1,14 +1,16 @@
 /** Asks all hosts of a source at once which of them accepts writes, and on which timeline. */
+
 import type { TimelineId } from "../../base/ids.ts";
 import { type Lsn, type Position, parseLsn } from "../../base/lsn.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import { MARKS_MAX, type SourceHost, type SourcePrimary } from "../../cluster/site/following.ts";
 import { SOURCE_LOOK_MS_MAX, type SourceLook } from "../../cluster/site/source-facts.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
+import type { PsqlFailure } from "../psql.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";
 import { MARK_BYTES, markIn } from "../wal/timeline-mark.ts";
 import { segmentName, type WalForm } from "../wal/wal-segments.ts";
-import { askAsStandby, askBySql, type Guest, type GuestFailure } from "./guest-psql.ts";
+import { askAsStandby, askBySql, type Guest } from "./guest-psql.ts";
 
 /** Once a primary is found, the others get this long. After a failover the old one is often silent, and must not hold up the news. */
 const OTHERS_MS = 1_000;
@@ -53,7 +55,7 @@ async function lookAtHost(guest: Guest): Promise<Found> {
   const address = `${host.includes(":") ? `[${host}]` : host}:${port}`;
   const asked = await askAsStandby(guest, IDENTIFY);
   if (!asked.ok) return { host: { address, ...troubleOf(asked.error) } };
-  const [, isInRecovery, system = "", segmentSize = "", pageSize = ""] = asked.value;
+  const [, isInRecovery, system = "", segmentSize = "", pageSize = ""] = asked.value.lines;
   const [systemIdentifier = "", timelineText = "", position = ""] = system.split("|");
   const timeline = Number(timelineText) as TimelineId;
   const lsn = parseLsn(position);
@@ -63,7 +65,7 @@ async function lookAtHost(guest: Guest): Promise<Found> {
     return { host: { address, state: "standby", problem: null, position: { timeline, lsn: lsn.value } } };
   const history = timeline === 1 ? null : await askAsStandby(guest, [`TIMELINE_HISTORY ${timeline}`]);
   if (history?.ok === false) return { host: { address, ...troubleOf(history.error) } };
-  const text = history?.value.slice(1).join("\n") ?? "";
+  const text = history?.value.lines.slice(1).join("\n") ?? "";
   const ancestors = parseTimelineHistory(text.slice(text.indexOf("|") + 1));
   const segmentBytes = Number.parseInt(segmentSize, 10) * (segmentSize.endsWith("GB") ? 2 ** 30 : 2 ** 20);
   const wal = await askAboutWal(guest, { timeline, lsn: lsn.value }, ancestors, {
@@ -76,7 +78,7 @@ async function lookAtHost(guest: Guest): Promise<Found> {
   };
 }
 
-function troubleOf({ why, lines, wasCancelled }: GuestFailure): Omit<SourceHost, "address"> {
+function troubleOf({ why, lines, wasCancelled }: PsqlFailure): Omit<SourceHost, "address"> {
   if (wasCancelled) return { state: "silent", problem: "no answer in time" };
   const major = Math.floor(Number(lines[0]) / 10_000);
   if (major < MAJOR_MIN)
@@ -103,7 +105,7 @@ async function askAboutWal(
     .map(({ endLsn }, at) => ({ timeline: ancestors[at + 1]?.timeline ?? timeline, beganAt: endLsn }))
     .slice(-MARKS_MAX - 1);
   const asked = await askBySql(guest, walScript(beginnings, lsn, form, guest.server.outside?.slot));
-  const lines = asked.ok ? asked.value : asked.error.lines;
+  const { lines } = asked.ok ? asked.value : asked.error;
   const said = (name: string) => lines.find((line) => line.startsWith(`${name}|`))?.slice(name.length + 1);
   const marks = beginnings.flatMap(({ timeline, beganAt }) => {
     const bytes = Buffer.from(said(`first ${timeline}`) ?? "", "hex");

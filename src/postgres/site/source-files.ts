@@ -6,7 +6,7 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { CARRIED_SETTINGS } from "../../cluster/site/source-facts.ts";
-import { runProgram } from "../../outside/program.ts";
+import { BRIEF_MS_MAX, runProgram } from "../../outside/program.ts";
 import { writeDataFile } from "../data-files.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import type { CloneRun } from "../replication/clone.ts";
@@ -47,7 +47,7 @@ export async function replaceSourceFiles(
     });
   const lines: string[] = [];
   for (const [at, name] of CARRIED_SETTINGS.entries()) {
-    const value = asked.value[at + 1]?.slice(1) ?? "";
+    const value = asked.value.lines[at + 1]?.slice(1) ?? "";
     const command = [
       join(binDirectory, "postgres"),
       "-C",
@@ -57,7 +57,7 @@ export async function replaceSourceFiles(
       "-c",
       `${name}=${value}`,
     ];
-    const tried = await runProgram({ command });
+    const tried = await runProgram({ command, signal, deadlineMs: BRIEF_MS_MAX });
     if (tried.ok) lines.push(`${name} = ${quoteSetting(value)}\n`);
     else log.warn("supervisor.clone.settings-not-copied", { names: name, why: tried.error.message });
   }

@@ -34,8 +34,8 @@ export async function surveyPrimary(
     return err(
       `${server.host}:${server.port} cannot be asked: ${failed?.wasCancelled === true ? "no answer in time" : failed?.why}`,
     );
-  const [version, checksums, hints, ...rest] = asked.value;
-  const [replicator, superuser, rewind, tablespaces = "[]", ...settings] = bySql.ok ? bySql.value : [];
+  const [version, checksums, hints, ...rest] = asked.value.lines;
+  const [replicator, superuser, rewind, tablespaces = "[]", ...settings] = bySql.ok ? bySql.value.lines : [];
   return ok({
     major: Math.floor(Number(version) / 10_000),
     limits: Object.fromEntries(

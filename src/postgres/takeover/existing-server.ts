@@ -1,11 +1,11 @@
 /** Reads what a PostgreSQL that guacamole did not start says of itself. Changes nothing. */
 
-import { join } from "node:path";
 import { parseJson } from "../../base/nesting.ts";
-import { err, ok, type Result } from "../../base/result.ts";
+import { ok, type Result } from "../../base/result.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
 import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
-import { runProgram } from "../../outside/program.ts";
+import { type PsqlFailure, type PsqlResult, psql } from "../psql.ts";
+import { READING_SESSION } from "../session-settings.ts";
 import { PARAMETERS_QUERY, type ParameterRow, settingsInForce } from "./settings-in-force.ts";
 
 /** Where it takes connections on this host. */
@@ -15,6 +15,8 @@ export interface ExistingSocket {
 }
 
 const CONNECT_SECONDS = 5;
+/** As long as a member waits for a takeover. Sizes and checkpoints take longer with a larger database. */
+const ANSWER_MS_MAX = 3_600_000;
 
 /** Of a row of `pg_database`. -2: its DROP DATABASE was interrupted. */
 const IS_OPEN = "datallowconn AND datconnlimit <> -2";
@@ -66,15 +68,15 @@ type OfDatabase = Required<Pick<ExistingServer, "extensions" | "unlogged">>;
 /** What its host says of it. */
 type OfHost = "service" | "manager";
 
-/** The error is in PostgreSQL's words where it lets nobody in, or does not answer. */
+/** The failure is in PostgreSQL's words where it lets nobody in, or refuses a query. */
 export async function readExistingServer(
   binDirectory: string,
   socket: ExistingSocket,
-): Promise<Result<Omit<ExistingServer, OfHost>, string>> {
+): Promise<Result<Omit<ExistingServer, OfHost>, PsqlFailure>> {
   const read = await ask(binDirectory, socket, [`SELECT row_to_json(r) FROM (${EXISTING_QUERY}) AS r`]);
   if (!read.ok) return read;
   // The server's own answer to our own query: its form is known.
-  const { openDatabases, closedWithUnlogged, ...row } = parseJson(read.value[0] ?? "") as Omit<
+  const { openDatabases, closedWithUnlogged, ...row } = parseJson(read.value.lines[0] ?? "") as Omit<
     ExistingServer,
     OfHost | "extensions" | "parameters"
   > & {
@@ -87,9 +89,9 @@ export async function readExistingServer(
     `\\connect -reuse-previous=on "dbname=${quoteConninfoValue(name).replaceAll('"', '""')}"`,
     DATABASE_QUERY,
   ]);
-  const asked = await ask(binDirectory, socket, ["\\set ON_ERROR_STOP on", ...inEach]);
+  const asked = await ask(binDirectory, socket, inEach);
   if (!asked.ok) return asked;
-  const databases = asked.value.map((line) => parseJson(line) as OfDatabase);
+  const databases = asked.value.lines.map((line) => parseJson(line) as OfDatabase);
   const extensions = [...new Set(databases.flatMap((each) => each.extensions))].sort();
   const unread = closedWithUnlogged.map((name) => ({
     name: `those in ${name}, which takes no connections`,
@@ -98,32 +100,24 @@ export async function readExistingServer(
   return ok({ ...server, extensions, unlogged: [...databases.flatMap((each) => each.unlogged), ...unread] });
 }
 
-/** Runs the commands as `postgres`, read-only. @returns the lines of their output. */
-export async function ask(
+/** Runs the commands as `postgres`, read-only. */
+export function ask(
   binDirectory: string,
-  { directory, port }: ExistingSocket,
-  commands: readonly string[],
-): Promise<Result<readonly string[], string>> {
-  const lines: string[] = [];
-  const asked = await runProgram({
-    command: [
-      join(binDirectory, "psql"),
-      "-XAtq",
-      ...commands.flatMap((command) => ["-c", command]),
-      `host='${directory}' port=${port} user=postgres dbname=postgres`,
-    ],
-    environment: {
-      PGCONNECT_TIMEOUT: String(CONNECT_SECONDS),
-      PGOPTIONS: "-c default_transaction_read_only=on -c search_path=pg_catalog",
-    },
-    onOutputLine: (line) => lines.push(line),
-  });
-  return asked.ok ? ok(lines) : err(asked.error.message);
+  socket: ExistingSocket,
+  script: readonly string[],
+): Promise<PsqlResult> {
+  const session = { kind: "superuser", socket, settings: READING_SESSION } as const;
+  const environment = { PGCONNECT_TIMEOUT: String(CONNECT_SECONDS) };
+  return psql({ binDirectory, session, script, environment, deadlineMs: ANSWER_MS_MAX });
 }
 
 /**
  * Two of them: the second has only what changed during the first. One that fails changes nothing about what follows, which is only slower.
+ *
+ * @throws {Error} if the server is still writing one. It goes on with that, and must not be stopped now.
  */
 export async function writeCheckpoint(binDirectory: string, socket: ExistingSocket): Promise<void> {
-  await ask(binDirectory, socket, ["CHECKPOINT", "CHECKPOINT"]);
+  const written = await ask(binDirectory, socket, ["CHECKPOINT", "CHECKPOINT"]);
+  if (!written.ok && written.error.hasTimedOut)
+    throw new Error(`its checkpoint has not ended: ${written.error.why}`);
 }

@@ -1,14 +1,15 @@
 /** Compares the data of a standby that another manager, or nobody, has run with the cluster's primary. Changes nothing. */
+
 import { closeSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import { ok, type Result } from "../../base/result.ts";
+import { err, ok, type Result } from "../../base/result.ts";
 import type { HistoryFacts, StandbyData } from "../../cluster/takeover/existing-data.ts";
-import { askByPsql } from "../ask-by-psql.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { readControlData } from "../control-data.ts";
 import { readDataTrace } from "../failover/data-trace.ts";
+import { psql } from "../psql.ts";
 import { segmentsIn } from "../wal/wal-pages.ts";
 import { hasRecordAt } from "../wal/wal-records.ts";
 import { openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
@@ -74,17 +75,17 @@ export async function askPrimary(
   { pieces, form }: Pick<ReadStandby, "pieces" | "form">,
   signal: AbortSignal,
 ): Promise<Result<PrimaryAnswer, string>> {
-  const statements = [
+  const script = [
     ...pieces.map((piece) => pieceQuery(piece, form)),
     ...COPIED_FILES.map(
       (file) =>
         `SELECT coalesce(translate(encode(pg_read_binary_file('${file}', 0, 1000000, true), 'base64'), E'\\n', ''), '-')`,
     ),
   ];
-  const asked = await askByPsql(binDirectory, source, statements, signal);
-  if (!asked.ok) return asked;
-  const [newest, older = GONE] = asked.value.slice(0, pieces.length);
-  const files = asked.value.slice(pieces.length);
+  const asked = await psql({ binDirectory, session: { kind: "guest", server: source }, script, signal });
+  if (!asked.ok) return err(asked.error.message);
+  const [newest, older = GONE] = asked.value.lines.slice(0, pieces.length);
+  const files = asked.value.lines.slice(pieces.length);
   return ok({
     // The segment before may be removed as soon as a new one begins.
     hasWal: newest === SAME && (older === SAME || (older === GONE && pieces[0]?.isDated === true)),

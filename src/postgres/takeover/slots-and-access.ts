@@ -1,6 +1,6 @@
 /** Asks a PostgreSQL that guacamole did not start for its slots, and for where its rules are. Changes nothing. */
 import { parseJson } from "../../base/nesting.ts";
-import { ok, type Result } from "../../base/result.ts";
+import { err, ok, type Result } from "../../base/result.ts";
 import type { AccessFacts } from "../../cluster/takeover/access-facts.ts";
 import { SLOT_SETTINGS, type SlotFacts } from "../../cluster/takeover/slot-facts.ts";
 import { ask, type ExistingSocket } from "./existing-server.ts";
@@ -73,5 +73,5 @@ export async function readSlotsAndAccess(
 ): Promise<Result<SlotsAndAccess, string>> {
   const read = await ask(binDirectory, socket, [QUERY]);
   // The server's own answer to our own query: its form is known.
-  return read.ok ? ok(parseJson(read.value[0] ?? "") as SlotsAndAccess) : read;
+  return read.ok ? ok(parseJson(read.value.lines[0] ?? "") as SlotsAndAccess) : err(read.error.message);
 }

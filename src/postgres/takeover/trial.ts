@@ -2,7 +2,7 @@
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { err, type Result } from "../../base/result.ts";
-import { runProgram } from "../../outside/program.ts";
+import { BRIEF_MS_MAX, runProgram } from "../../outside/program.ts";
 import { type Trial, tryConfiguration } from "../parameters/try-config.ts";
 
 /** A trial needs a control file. Where there is no data, one is made beside the trial and removed. The error is what PostgreSQL said. */
@@ -21,6 +21,7 @@ export async function tryBeforeTakeover(trial: Trial): Promise<Result<null, stri
         "--auth=reject",
         "--wal-segsize=1",
       ],
+      stillMs: BRIEF_MS_MAX,
     });
     if (!made.ok) return err(made.error.message);
     return await tryConfiguration({ ...trial, places: { ...trial.places, dataDirectory } });

@@ -40,18 +40,17 @@ export function pgbackrestDriver(tool: PgBackRest): BackupDriver {
 
 /** @returns what the command prints. */
 async function ask(command: readonly string[], dataDirectory: string, signal?: AbortSignal): Promise<string> {
-  const lines: string[] = [];
-  const patience = AbortSignal.timeout(INFO_MS_MAX);
+  const environment = serverEnvironment(process.env, dataDirectory);
   const ran = await runProgram({
     command,
-    environment: serverEnvironment(process.env, dataDirectory),
-    signal: signal === undefined ? patience : AbortSignal.any([signal, patience]),
-    // The result has only the end of a long output.
-    onOutputLine: (line) => lines.push(line),
+    environment,
+    keepsAllOutput: true,
+    signal,
+    deadlineMs: INFO_MS_MAX,
   });
-  if (ran.ok) return lines.join("\n");
+  if (ran.ok) return ran.value.stdout.trim();
   throw new Error(
-    patience.aborted
+    ran.error.hasTimedOut
       ? `pgBackRest's repository has not answered for ${INFO_MS_MAX / SECOND_MS} seconds`
       : ran.error.message,
   );

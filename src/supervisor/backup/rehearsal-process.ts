@@ -40,8 +40,8 @@ export async function rehearseApart(
   for (;;) {
     const ending = await child.endingWithin(WATCH_MS);
     if (signal.aborted || child.silentMs() > SILENT_MS_MAX) {
-      child.signal("SIGTERM");
-      if ((await child.endingWithin(ENDED_MS_MAX)) === null) child.signal("SIGKILL");
+      child.terminate();
+      if ((await child.endingWithin(ENDED_MS_MAX)) === null) child.kill();
       return { phase: "failed", message: signal.aborted ? messageOf(signal.reason) : silence };
     }
     if (ending !== null) return ending;
@@ -70,10 +70,12 @@ function start(
   let ending: Ending | null = null;
   let heardAtMs = clock.nowMs();
   let wake = (): void => undefined;
+  const killed = new AbortController();
   void runProgram({
+    signal: killed.signal,
     command: rehearsalCommand,
     // `restore_command` needs all of it.
-    environment: process.env as Record<string, string>,
+    environment: process.env,
     directory: dirname(paths.rehearsalProgramFile),
     input: JSON.stringify(job),
     onStarted(pid) {
@@ -95,9 +97,10 @@ function start(
     });
   return {
     silentMs: () => clock.nowMs() - heardAtMs,
-    signal(name: NodeJS.Signals): void {
-      if (started !== null) signalProcess(started, name);
+    terminate(): void {
+      if (started !== null) signalProcess(started, "SIGTERM");
     },
+    kill: () => killed.abort(),
     async endingWithin(waitMs: number): Promise<Ending | null> {
       if (ending === null)
         await new Promise<void>((resolve) => {

@@ -1,9 +1,10 @@
 /** Finds the services of systemd that start PostgreSQL on a data directory, or a manager for it. Any user may ask systemd. */
+
 import { existsSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { FormerUnit } from "../../cluster/takeover/former-starts.ts";
+import { runProgram } from "../../outside/program.ts";
 import { debianClusterOf } from "./configurations.ts";
 import { managerCommandOf, mayManage, optionIn, type ProcessContext, placeOf } from "./manager-command.ts";
 import { isSamePlace, textIn } from "./others-files.ts";
@@ -38,22 +39,13 @@ export interface UnitSigns {
 /** The properties of all loaded services: systemd loads each one that runs, or that anything would start. */
 export async function showServices(): Promise<Result<string, string>> {
   if (!existsSync("/run/systemd/system")) return ok("");
-  try {
-    const asked = Bun.spawn(
-      ["systemctl", "show", "--all", `--property=${PROPERTIES.join(",")}`, "*.service"],
-      {
-        stdin: "ignore",
-        stdout: "pipe",
-        stderr: "pipe",
-        cwd: "/",
-        timeout: ANSWER_MS_MAX,
-      },
-    );
-    const [shown, said] = await Promise.all([asked.stdout.text(), asked.stderr.text()]);
-    return (await asked.exited) === 0 ? ok(shown) : err(`systemctl: ${said.trim() || "no answer"}`);
-  } catch (error) {
-    return err(messageOf(error));
-  }
+  const asked = await runProgram({
+    command: ["systemctl", "show", "--all", `--property=${PROPERTIES.join(",")}`, "*.service"],
+    environment: process.env,
+    keepsAllOutput: true,
+    deadlineMs: ANSWER_MS_MAX,
+  });
+  return asked.ok ? ok(asked.value.stdout) : err(asked.error.message);
 }
 
 /** @param shown as from `showServices`. */

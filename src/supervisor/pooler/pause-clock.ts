@@ -1,7 +1,9 @@
 /** Ends each pause of the pooler in time, whoever has asked for it, and also if this process dies or hangs. */
+
 import type { Clock } from "../../base/clock.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
 import { childOf, killGroup, type StartedProcess } from "../../outside/own-processes.ts";
+import { startDaemon } from "../../outside/program.ts";
 import { isSameProcess } from "../process/process-table.ts";
 
 const REMEMBERED_MAX = 16;
@@ -81,13 +83,12 @@ export class PauseClock {
     if (this.#guard?.shell != null && isSameProcess(this.#guard.shell.pid, this.#guard.shell.startTicks))
       return;
     this.dismiss();
-    const shell = Bun.spawn(["/bin/sh", "-c", DEAD_MAN, "guacamole-pause", `${pid}`, `${startTicks}`], {
-      stdio: ["pipe", "ignore", "ignore"],
-      cwd: "/",
-      env: { PATH: "/usr/bin:/bin" },
-      detached: true,
+    const shell = startDaemon(["/bin/sh", "-c", DEAD_MAN, "guacamole-pause", `${pid}`, `${startTicks}`], {
+      input: "pipe",
+      output: "ignore",
+      directory: "/",
+      environment: { PATH: "/usr/bin:/bin" },
     });
-    shell.unref();
     const timer = setInterval(() => {
       // A shell that has ended has ended the pause, which the next turn sees.
       if (this.wanted !== null) Promise.try(() => shell.stdin.write(".")).catch(() => clearInterval(timer));

@@ -1,13 +1,13 @@
 /** Finds out whether the pooler works, as a client would: by a query through it. */
-import { join } from "node:path";
+
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { PooledDatabase, PooledServer, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { runProgram } from "../../outside/program.ts";
 import { isRefusal, LOGIN_FUNCTION } from "../../postgres/pooler/login-function.ts";
 import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
 import { loginEnvironment, OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import { psql } from "../../postgres/psql.ts";
 import type { Logins } from "./login-watch.ts";
 
 const ANSWER_MS = 3_000;
@@ -121,13 +121,8 @@ export async function tryServer(
   server: PooledServer,
   { directory, binDirectory }: { readonly directory: string; readonly binDirectory: string },
 ): Promise<"writable" | "refuses" | "other"> {
-  const lines: string[] = [];
-  const ran = await runProgram({
-    command: [join(binDirectory, "psql"), "-XAtqw", "-c", `SELECT ${IS_WRITABLE}`],
-    environment: loginEnvironment(settings, server, directory),
-    onOutputLine: (line) => lines.push(line),
-    signal: AbortSignal.timeout(ANSWER_MS),
-  });
-  if (ran.ok) return lines[0] === "t" ? "writable" : "other";
+  const session = { kind: "pooler", login: loginEnvironment(settings, server, directory) } as const;
+  const ran = await psql({ binDirectory, session, script: [`SELECT ${IS_WRITABLE}`], deadlineMs: ANSWER_MS });
+  if (ran.ok) return ran.value.lines[0] === "t" ? "writable" : "other";
   return /authentication failed|certificate|unknown ca/.test(ran.error.message) ? "refuses" : "other";
 }

@@ -11,7 +11,7 @@ import {
   type StartedProcess,
   signalProcess,
 } from "../../outside/own-processes.ts";
-import { giveOrdinaryPriority, programEnvironment } from "../../outside/program.ts";
+import { giveOrdinaryPriority, programEnvironment, startDaemon } from "../../outside/program.ts";
 import { INI_FILE } from "../../postgres/pooler/render-pooler.ts";
 import { onProcessEnd } from "../process/process-end.ts";
 import { isSameProcess } from "../process/process-table.ts";
@@ -53,15 +53,8 @@ export class PoolerProcess {
     const output = openSync(logFile, "a", 0o600);
     try {
       const logFrom = fstatSync(output).size;
-      const child = Bun.spawn([program, `./${INI_FILE}`], {
-        stdin: "ignore",
-        stdout: output,
-        stderr: output,
-        cwd: directory,
-        env: programEnvironment(process.env),
-        detached: true,
-      });
-      child.unref();
+      const environment = programEnvironment(process.env);
+      const child = startDaemon([program, `./${INI_FILE}`], { output, directory, environment });
       giveOrdinaryPriority(child.pid);
       const started = childOf(child.pid);
       if (started === null) throw new Error(`PgBouncer has ended at once: ${this.#lastWords(logFrom)}`);

@@ -5,7 +5,8 @@ import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { IO_THREADS } from "../../disk/io-threads.ts";
 import { makeOwned, openOwned } from "../../disk/owned-file.ts";
-import { isLibpqVariable } from "../../outside/program.ts";
+import { BRIEF_MS_MAX, isLibpqVariable, runBlocking, startDaemon } from "../../outside/program.ts";
+import { type SystemUser, systemUser, withRights } from "../../outside/system-user.ts";
 import { connectSupervisor } from "../socket/client.ts";
 import { statePaths } from "../state-directory.ts";
 
@@ -85,7 +86,6 @@ function launch(options: StartSupervisorOptions): Launched {
   const log = openLog(options.dataDirectory, identity);
   const child = spawn(options, identity, log.fileDescriptor);
   closeSync(log.fileDescriptor);
-  child.unref();
   let exitCode: number | null = null;
   child.exited.then((code) => {
     exitCode = code;
@@ -146,64 +146,20 @@ export function supervisorEnvironment(
   return kept;
 }
 
-/**
- * The same command with the rights of a system user and its groups, if this process runs as root; otherwise unchanged. The error says
- * why that is impossible.
- */
-export function asSystemUser(user: string, command: readonly string[]): Result<readonly string[], string> {
-  if (process.getuid?.() !== 0) return ok(command);
-  const setpriv = Bun.which("setpriv");
-  if (setpriv === null)
-    return err("root's rights are given up with 'setpriv' (util-linux), which is not here");
-  try {
-    return ok(withRights(setpriv, systemUser(user), command));
-  } catch (error) {
-    return err(messageOf(error));
-  }
-}
-
-function withRights(
-  setpriv: string,
-  { uid, gid }: SystemUser,
-  command: readonly string[],
-): readonly string[] {
-  return [setpriv, `--reuid=${uid}`, `--regid=${gid}`, "--init-groups", "--", ...command];
-}
-
 /** PostgreSQL does not inherit the capabilities that the service has for its hooks (`AmbientCapabilities=`). */
 function withoutAmbient(command: readonly string[]): readonly string[] {
   const hasAny = /^CapAmb:\s*0*[1-9a-f]/m.test(readFileSync("/proc/self/status", "utf8"));
   return hasAny ? ["setpriv", "--inh-caps=-all", "--ambient-caps=-all", "--", ...command] : command;
 }
 
-interface SystemUser {
-  readonly name: string;
-  readonly uid: number;
-  readonly gid: number;
-}
-
-/** @throws {Error} where there is none of that name, or it is root. */
-export function systemUser(name: string): SystemUser {
-  const uid = Bun.spawnSync(["id", "-u", name]);
-  const gid = Bun.spawnSync(["id", "-g", name]);
-  if (!uid.success || !gid.success) {
-    throw new Error(`there is no system user '${name}' on this host; make one, or set postgres.user`);
-  }
-  const user = { name, uid: Number(uid.stdout.toString()), gid: Number(gid.stdout.toString()) };
-  if (user.uid === 0)
-    throw new Error("PostgreSQL does not run as root: set postgres.user to another system user");
-  return user;
-}
-
 /** The user's `HOME`, so that programs do not read root's. Empty: the user stays the same, or its home is unknown. */
 function homeOf(identity: SystemUser | null): Record<string, string> {
   if (identity === null || Bun.which("getent") === null) return {};
-  const entry = Bun.spawnSync(["getent", "passwd", identity.name]).stdout.toString().trim();
-  const home = entry.split(":")[5] ?? "";
+  const entry = runBlocking(["getent", "passwd", identity.name], { deadlineMs: BRIEF_MS_MAX });
+  const home = entry.ok ? (entry.value.stdout.split(":")[5] ?? "") : "";
   return home === "" ? {} : { HOME: home, USER: identity.name, LOGNAME: identity.name };
 }
 
-/** `setpriv` keeps the user's supplementary groups (Debian's `ssl-cert`), which a plain uid and gid drop. */
 function spawn(options: StartSupervisorOptions, identity: SystemUser | null, output: number): Bun.Subprocess {
   const command = [
     ...options.command,
@@ -217,14 +173,11 @@ function spawn(options: StartSupervisorOptions, identity: SystemUser | null, out
   const setpriv = identity === null ? null : Bun.which("setpriv");
   const withIdentity =
     identity === null || setpriv === null ? withoutAmbient(command) : withRights(setpriv, identity, command);
-  return Bun.spawn([...withIdentity], {
-    stdin: "ignore",
-    stdout: output,
-    stderr: output,
-    cwd: "/",
-    detached: true,
-    env: { ...supervisorEnvironment(options.environment), ...homeOf(identity), ...IO_THREADS },
-    ...(identity !== null && setpriv === null ? { uid: identity.uid, gid: identity.gid } : {}),
+  return startDaemon(withIdentity, {
+    output,
+    directory: "/",
+    environment: { ...supervisorEnvironment(options.environment), ...homeOf(identity), ...IO_THREADS },
+    ...(identity !== null && setpriv === null ? { user: identity } : {}),
   });
 }
 

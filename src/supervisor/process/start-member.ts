@@ -1,18 +1,11 @@
 import { closeSync, openSync } from "node:fs";
+import { startDaemon } from "../../outside/program.ts";
 import { STAND_IN_VARIABLE, type StartedMember } from "./member-guard.ts";
 
 /** Starts the next member like the previous one. It continues when this process ends. */
 export function startMember({ command, environment, directory, outputFile }: StartedMember): void {
   const output = openOutput(outputFile) ?? "inherit";
-  const child = Bun.spawn([...command], {
-    stdin: "ignore",
-    stdout: output,
-    stderr: output,
-    cwd: directory,
-    env: { ...environment, [STAND_IN_VARIABLE]: "1" },
-    detached: true,
-  });
-  child.unref();
+  startDaemon(command, { output, directory, environment: { ...environment, [STAND_IN_VARIABLE]: "1" } });
   if (typeof output === "number") closeSync(output);
 }
 

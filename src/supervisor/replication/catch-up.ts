@@ -134,7 +134,7 @@ async function replayArchive(run: CatchUp, { fromLsn, checkpointLsn }: Label, ne
   let at = nextLsn - (nextLsn % bytes);
   const inbox = join(dataDirectory, INBOX);
   let { flushedLsn } = await run.askPrimary();
-  let server: SealedStandby | null = null;
+  let standby: SealedStandby | null = null;
   let last: string | null = null;
   try {
     for (; ; at += bytes) {
@@ -150,17 +150,17 @@ async function replayArchive(run: CatchUp, { fromLsn, checkpointLsn }: Label, ne
       last = segment.name;
       // The server reads the checkpoint first, however far that is from the start.
       if (at <= checkpointLsn) continue;
-      server ??= new SealedStandby(serverOf(run, null));
-      await until(run, server, () => readdirSync(inbox).length < INBOX_FILES_MAX);
+      standby ??= new SealedStandby(serverOf(run, null));
+      await until(run, standby, () => readdirSync(inbox).length < INBOX_FILES_MAX);
     }
     // Without a server the files stay in the inbox, for the next one.
-    if (server === null || last === null) return at as Lsn;
+    if (standby === null || last === null) return at as Lsn;
     const taken = join(dataDirectory, "pg_wal", last);
-    await until(run, server, () => existsSync(taken));
-    if (!(await server.stop("fast"))) throw new Error(`its replay failed: ${server.problem}`);
+    await until(run, standby, () => existsSync(taken));
+    if (!(await standby.server.stop("fast"))) throw new Error(`its replay failed: ${standby.problem}`);
     return at as Lsn;
   } finally {
-    await server?.stop("immediate");
+    await standby?.[Symbol.asyncDispose]();
   }
 }
 
@@ -216,17 +216,13 @@ async function streamRest(run: CatchUp): Promise<Pick<SealedStandby, "wantedWal"
   run.onProgress("streaming the rest from the primary", null);
   const { flushedLsn } = await run.askPrimary();
   // Replay ends before the next record, which the primary's write test makes at the latest.
-  const server = new SealedStandby(serverOf(run, { primary: run.primary, lsn: flushedLsn }));
-  try {
-    await until(run, server, () => server.hasReachedGoal || server.misses > STREAM_MISSES_MAX);
-    const { hasReachedGoal, wantedWal, problem } = server;
-    const isClean = await (hasReachedGoal ? server.ended : server.stop("fast"));
-    if (!hasReachedGoal) return { wantedWal, problem };
-    if (!isClean) throw new Error(`its replay failed: ${server.problem}`);
-    return null;
-  } finally {
-    await server.stop("immediate");
-  }
+  await using standby = new SealedStandby(serverOf(run, { primary: run.primary, lsn: flushedLsn }));
+  await until(run, standby, () => standby.hasReachedGoal || standby.misses > STREAM_MISSES_MAX);
+  const { hasReachedGoal, wantedWal, problem } = standby;
+  const isClean = await (hasReachedGoal ? standby.server.ended : standby.server.stop("fast"));
+  if (!hasReachedGoal) return { wantedWal, problem };
+  if (!isClean) throw new Error(`its replay failed: ${standby.problem}`);
+  return null;
 }
 
 function serverOf(run: CatchUp, goal: SealedStandbyOptions["goal"]): SealedStandbyOptions {
@@ -243,12 +239,12 @@ function serverOf(run: CatchUp, goal: SealedStandbyOptions["goal"]): SealedStand
   };
 }
 
-async function until({ clock, signal }: CatchUp, server: SealedStandby, isSo: () => boolean): Promise<void> {
-  server.expectProgress();
+async function until({ clock, signal }: CatchUp, standby: SealedStandby, isSo: () => boolean): Promise<void> {
+  standby.expectProgress();
   while (!isSo()) {
     signal.throwIfAborted();
-    if (!server.isRunning) throw new Error(`its replay failed: ${server.problem}`);
-    if (server.misses > MISSES_MAX) throw new Error(`its replay does not go on: ${server.problem}`);
+    if (!standby.server.isRunning) throw new Error(`its replay failed: ${standby.problem}`);
+    if (standby.misses > MISSES_MAX) throw new Error(`its replay does not go on: ${standby.problem}`);
     await clock.sleep(POLL_MS);
   }
 }

@@ -1,10 +1,9 @@
 import { open, rename } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { dirname } from "node:path";
 import type { Log } from "../../base/log.ts";
 import type { GuardedGrant, GuardedStatus } from "../../cluster/roles/break-glass.ts";
 import { type OwnProcess, signalOwn } from "../../outside/own-processes.ts";
-import { programEnvironment } from "../../outside/program.ts";
-import { PSQL_SESSION } from "../../postgres/session-settings.ts";
+import { psql } from "../../postgres/psql.ts";
 import { readJson } from "../json-file.ts";
 import type { HostTime } from "../process/host-time.ts";
 import { processTitle } from "../process/process-table.ts";
@@ -41,6 +40,7 @@ const SWEEP_MS = 1_000;
 const SWEEPS_MS_MAX = 11 * 60_000;
 /** When the role is locked by SQL after its end, if that is possible here. */
 const CLOSE_AFTER_MS: readonly number[] = [0, 5_000, 30_000];
+const CLOSE_MS_MAX = 15_000;
 
 /**
  * Ends break-glass grants in time, even if the member is frozen or gone. The member has told it everything beforehand: the end, the
@@ -194,32 +194,24 @@ export class BreakGlassAccess {
       if (over == null || afterMs === undefined) this.#closings.delete(role);
       else if (hostMs - over.atMs >= afterMs) {
         this.#closings.set(role, count + 1);
-        this.#closeRole(role);
+        void this.#closeRole(role);
       }
     }
   }
 
-  #closeRole(role: string): void {
-    const socket = this.#options.primarySocket();
+  async #closeRole(role: string): Promise<void> {
+    const { primarySocket, binDirectory, log } = this.#options;
+    const socket = primarySocket();
     if (socket === null) return;
-    const { directory, port } = socket;
-    const conninfo = `host=${directory} port=${port} user=postgres dbname=postgres connect_timeout=5`;
-    const statements = closingStatements(role).flatMap((statement) => ["-c", statement]);
-    try {
-      Bun.spawn([join(this.#options.binDirectory(), "psql"), "-Xwq", "-d", conninfo, ...statements], {
-        stdin: "ignore",
-        stdout: "ignore",
-        stderr: "ignore",
-        env: { ...programEnvironment(process.env), ...PSQL_SESSION },
-        timeout: 15_000,
-        killSignal: "SIGKILL",
-        onExit: (_process, code) =>
-          this.#options.log.info("supervisor.break-glass.role-closed", { role, isDone: code === 0 }),
-      }).unref();
-    } catch (error) {
-      // Not every installation has psql, and no rule lets the role in any more.
-      this.#options.log.info("supervisor.break-glass.role-not-closed", { role, error: String(error) });
-    }
+    const closed = await psql({
+      binDirectory: binDirectory(),
+      session: { kind: "superuser", socket },
+      script: closingStatements(role),
+      deadlineMs: CLOSE_MS_MAX,
+    });
+    if (closed.ok) log.info("supervisor.break-glass.role-closed", { role, isDone: true });
+    // Not every installation has psql, and no rule lets the role in any more.
+    else log.info("supervisor.break-glass.role-not-closed", { role, error: closed.error.why });
   }
 
   /** The next supervisor sees by the same clock that the time is over. */

@@ -1,5 +1,5 @@
+import { systemUser } from "../../outside/system-user.ts";
 import { createAs } from "../process/libc.ts";
-import { systemUser } from "../process/spawn.ts";
 
 /**
  * How a member has to open the ports that it shares with its supervisor: the kernel lets only sockets of one system user share one, and a

@@ -2,7 +2,7 @@ import { accessSync, constants, existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Result } from "../../base/result.ts";
 import type { Equipment } from "../../cluster/takeover/host.ts";
-import { runProgram } from "../../outside/program.ts";
+import { BRIEF_MS_MAX, runProgram } from "../../outside/program.ts";
 import type { Installation } from "../../postgres/versions.ts";
 
 /** What this host has of the things that the primary's data needs. */
@@ -12,7 +12,10 @@ export async function readEquipment(
   directories: readonly string[],
 ): Promise<Equipment> {
   const asked = programs.ok
-    ? await runProgram({ command: [join(programs.value.binDirectory, "pg_config"), "--sharedir"] })
+    ? await runProgram({
+        command: [join(programs.value.binDirectory, "pg_config"), "--sharedir"],
+        deadlineMs: BRIEF_MS_MAX,
+      })
     : programs;
   const place = asked.ok ? join(asked.value.stdout.trim(), "extension") : null;
   const files = place !== null && existsSync(place) ? readdirSync(place) : null;

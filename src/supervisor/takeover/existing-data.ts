@@ -44,15 +44,17 @@ export class ExistingData {
         "the running PostgreSQL has no Unix socket (unix_socket_directories)",
       );
     const read = await readExistingServer(installation.binDirectory, file.socket);
-    if (!read.ok && /database "postgres" (does not exist|is not currently accepting)/.test(read.error))
+    if (!read.ok && /database "postgres" (does not exist|is not currently accepting)/.test(read.error.why))
       throw new RequestRefused(
         "unavailable",
         "members need the database postgres, which is missing or takes no connections. Run in another one: CREATE DATABASE postgres, or ALTER DATABASE postgres ALLOW_CONNECTIONS true",
       );
+    if (!read.ok && !/pg_hba\.conf|authentication failed|no password supplied/.test(read.error.why))
+      throw new RequestRefused("unavailable", `the running PostgreSQL cannot be read: ${read.error.why}`);
     if (!read.ok)
       throw new RequestRefused(
         "unavailable",
-        `the running PostgreSQL does not let guacamole in as 'postgres' over its Unix socket: ${read.error}. Its pg_hba.conf needs this line first: local all postgres peer${hasPatroniFile(paths.dataDirectory) ? UNDER_PATRONI : ""}`,
+        `the running PostgreSQL does not let guacamole in as 'postgres' over its Unix socket: ${read.error.why}. Its pg_hba.conf needs this line first: local all postgres peer${hasPatroniFile(paths.dataDirectory) ? UNDER_PATRONI : ""}`,
       );
     const server = read.value;
     if (Number.parseInt(server.version, 10) !== installation.major)

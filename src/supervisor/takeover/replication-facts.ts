@@ -38,6 +38,6 @@ export async function readReplicationFacts(
   if (read?.ok !== true) return null;
   const addresses = Object.values(networkInterfaces()).flatMap((all = []) => all.map((each) => each.address));
   // The server's own answer to our own query: its form is known.
-  const facts = parseJson(read.value[0] ?? "") as Omit<ReplicationFacts, "addresses">;
+  const facts = parseJson(read.value.lines[0] ?? "") as Omit<ReplicationFacts, "addresses">;
   return { ...facts, addresses: addresses.sort() };
 }

@@ -6,10 +6,10 @@ import { err, ok, type Result } from "../../base/result.ts";
 import type { RuleFile } from "../../cluster/takeover/access-facts.ts";
 import type { HostFacts } from "../../cluster/takeover/host.ts";
 import { type RuleSource, resolveRules } from "../../cluster/takeover/resolve-rules.ts";
+import { ownUser } from "../../outside/system-user.ts";
 import { readHistory } from "../../postgres/takeover/existing-standby.ts";
 import { readSlotsAndAccess, type SeenRuleFile } from "../../postgres/takeover/slots-and-access.ts";
 import { readPidFile } from "../postmaster.ts";
-import { ownUser } from "../process/own-user.ts";
 import { RequestRefused } from "../socket/refused.ts";
 
 /**

@@ -52,6 +52,7 @@ const LIGHT_UNITS = units(
   "cluster",
   "supervisor",
   "agent",
+  "outside",
   "postgres",
   "founding",
   "support",

@@ -1,0 +1,60 @@
+import { activityOfGroup } from "./own-processes.ts";
+
+interface Limits {
+  readonly signal?: AbortSignal | undefined;
+  /** Never for work that grows with the database: that gets its job's `signal`, or `stillMs`. */
+  readonly deadlineMs?: number;
+  /** For so long none of the program's processes has computed, read or written. */
+  readonly stillMs?: number;
+}
+
+/** What ends a program that does not end by itself: one of these at least. */
+export type Limit = Limits &
+  ({ readonly signal: AbortSignal } | { readonly deadlineMs: number } | { readonly stillMs: number });
+
+export interface ReachedLimit {
+  readonly isSignal: boolean;
+  /** They follow the program's name. */
+  readonly words: string;
+}
+
+/** A killed program is gone sooner, unless it hangs on a disk, or a child that has left its group keeps its pipes. */
+const KILLED_MS_MAX = 1_000;
+
+export function overdue(deadlineMs: number): ReachedLimit {
+  return { isSignal: false, words: `took longer than ${deadlineMs / 1_000} s and was stopped` };
+}
+
+/** Calls `kill` at the first limit that is reached. After `givenUp` nobody should wait for the process group any longer. */
+export function watchLimit({ signal, deadlineMs, stillMs }: Limit, group: number, kill: () => void) {
+  const { promise: givenUp, resolve: giveUp } = Promise.withResolvers<void>();
+  const timers: Timer[] = [];
+  const watch = {
+    reached: undefined as ReachedLimit | undefined,
+    givenUp,
+    [Symbol.dispose](): void {
+      signal?.removeEventListener("abort", cancel);
+      for (const timer of timers) clearTimeout(timer);
+    },
+  };
+  const reach = (limit: ReachedLimit): void => {
+    if (watch.reached !== undefined) return;
+    watch.reached = limit;
+    kill();
+    timers.push(setTimeout(giveUp, KILLED_MS_MAX));
+  };
+  const cancel = () => reach({ isSignal: true, words: "was cancelled" });
+  signal?.addEventListener("abort", cancel);
+  if (deadlineMs !== undefined) timers.push(setTimeout(() => reach(overdue(deadlineMs)), deadlineMs));
+  if (stillMs !== undefined) {
+    let before: string | null = null;
+    const look = (): void => {
+      const now = activityOfGroup(group);
+      if (now === before)
+        reach({ isSignal: false, words: `stood still for ${stillMs / 1_000} s and was stopped` });
+      before = now;
+    };
+    timers.push(setInterval(look, stillMs));
+  }
+  return watch;
+}

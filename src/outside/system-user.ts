@@ -1,0 +1,67 @@
+/** The users of this host, by the system's database. Bun's `userInfo()` uses `$USER`, which a service, a container or `setpriv` may not set, or set wrongly. */
+import { messageOf } from "../base/message-of.ts";
+import { err, ok, type Result } from "../base/result.ts";
+import { BRIEF_MS_MAX, runBlocking } from "./program.ts";
+
+export interface SystemUser {
+  readonly name: string;
+  readonly uid: number;
+  readonly gid: number;
+}
+
+/** @param name absent: this process's user. @returns null if there is none. @throws {Error} if the database does not answer. */
+export function findUser(name?: string): SystemUser | null {
+  const asked = ["-un", "-u", "-g"].map((option) => {
+    const ran = runBlocking(["id", option, ...(name === undefined ? [] : ["--", name])], {
+      deadlineMs: BRIEF_MS_MAX,
+    });
+    if (!ran.ok && ran.error.hasTimedOut) throw new Error(ran.error.message);
+    return ran.ok ? ran.value.stdout.trim() : "";
+  });
+  const [found = "", uid, gid] = asked;
+  return asked.includes("") ? null : { name: found, uid: Number(uid), gid: Number(gid) };
+}
+
+/** PostgreSQL compares the names of clients. @throws {Error} if the system does not know the user: then PostgreSQL would not run either. */
+export function ownUser(): { readonly uid: number; readonly username: string } {
+  const user = findUser();
+  if (user !== null) return { uid: user.uid, username: user.name };
+  throw new Error(
+    `this system knows no user with the id ${process.getuid?.()}, as which this process runs; PostgreSQL needs one with a name (an entry in /etc/passwd)`,
+  );
+}
+
+/** PostgreSQL's. @throws {Error} where there is none of that name, or it is root. */
+export function systemUser(name: string): SystemUser {
+  const user = findUser(name);
+  if (user === null)
+    throw new Error(`there is no system user '${name}' on this host; make one, or set postgres.user`);
+  if (user.uid === 0)
+    throw new Error("PostgreSQL does not run as root: set postgres.user to another system user");
+  return user;
+}
+
+/**
+ * The same command with the rights of a system user and its groups, if this process runs as root; otherwise unchanged. The error says
+ * why that is impossible.
+ */
+export function asSystemUser(user: string, command: readonly string[]): Result<readonly string[], string> {
+  if (process.getuid?.() !== 0) return ok(command);
+  const setpriv = Bun.which("setpriv");
+  if (setpriv === null)
+    return err("root's rights are given up with 'setpriv' (util-linux), which is not here");
+  try {
+    return ok(withRights(setpriv, systemUser(user), command));
+  } catch (error) {
+    return err(messageOf(error));
+  }
+}
+
+/** `setpriv` keeps the user's supplementary groups (Debian's `ssl-cert`), which a plain uid and gid drop. */
+export function withRights(
+  setpriv: string,
+  { uid, gid }: SystemUser,
+  command: readonly string[],
+): readonly string[] {
+  return [setpriv, `--reuid=${uid}`, `--regid=${gid}`, "--init-groups", "--", ...command];
+}

@@ -1,0 +1,36 @@
+/** Each way out of the process has one owner in `src`, so that a lesson is learnt once. Each exception has its reason. */
+
+import { describe, expect, test } from "bun:test";
+import { readTypeScript } from "../support/source-tree.ts";
+
+interface Way {
+  readonly name: string;
+  readonly pattern: RegExp;
+  readonly owner: string;
+  /** By file, why it cannot go through the owner. */
+  readonly exceptions: Readonly<Record<string, string>>;
+}
+
+const WAYS: readonly Way[] = [
+  {
+    name: "starting a program",
+    pattern: /\bBun\.(?:spawn|\$)|\bspawnSync\b|child_process|\{[^}]*(?:\bspawn\b|\$)[^}]*\} from "bun"/,
+    owner: "src/outside/program.ts",
+    exceptions: {
+      "src/supervisor/process/next-release.ts":
+        "the supervisor's front loads no module that can wait for a disk (front.test.ts)",
+      "src/api/console/bundle-console.ts": "a macro, which runs only while guacamole is compiled",
+      "src/packaging/package-tree.ts": "run by `make package`, and no part of the executable",
+    },
+  },
+  { name: "psql", pattern: /"psql"|\/psql["`]/, owner: "src/postgres/psql.ts", exceptions: {} },
+];
+
+const sources = readTypeScript("src");
+
+describe.each(WAYS.map((way) => [way.name, way] as const))("%s", (_name, { pattern, owner, exceptions }) => {
+  test(`is left to ${owner}, and each exception is needed`, () => {
+    const users = sources.filter(({ text }) => pattern.test(text)).map(({ path }) => path);
+    expect(users.toSorted()).toEqual([owner, ...Object.keys(exceptions)].toSorted());
+  });
+});
