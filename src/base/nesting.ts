@@ -85,3 +85,13 @@ function endOfString(text: string, opening: number): number {
   }
   return at;
 }
+
+/** The object in another program's answer, whose fields are not checked. Null: the text is anything else. */
+export function jsonObjectIn<Fields extends object>(text: string): Fields | null {
+  try {
+    const value = parseJson(text);
+    return typeof value === "object" && !Array.isArray(value) ? (value as Fields | null) : null;
+  } catch {
+    return null;
+  }
+}

@@ -2,9 +2,9 @@
 
 import { lookup } from "node:dns/promises";
 import { messageOf } from "../base/message-of.ts";
-import { parseJson } from "../base/nesting.ts";
+import { jsonObjectIn } from "../base/nesting.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { whyNoAnswer } from "../base/why-no-answer.ts";
+import { http } from "../outside/http.ts";
 import { type Answer, parseAnswer, parseQuestion, type Question } from "./presence.ts";
 import type { Seal } from "./sealed.ts";
 
@@ -23,22 +23,20 @@ export async function askMember(
   question: Question,
 ): Promise<Result<Answer, string>> {
   const asked = seal.close(JSON.stringify(question), QUESTION);
-  let answered: string;
-  try {
-    const response = await fetch(`https://${address}${PATH}?question=${asked}`, {
-      // The encryption proves who answers, so the certificate does not matter.
-      tls: { rejectUnauthorized: false },
-      redirect: "error",
-      keepalive: false,
-      signal: AbortSignal.timeout(DEADLINE_MS),
-    });
-    const text = await response.text();
-    if (!response.ok) return err(whyRefused(response.status, text));
-    answered = (parseJson(text) as { answer: string }).answer;
-  } catch (error) {
-    return err(`nothing answers (${whyNoAnswer(error)})`);
-  }
-  const opened = seal.open(answered, asked);
+  const answered = await http({
+    url: `https://${address}${PATH}?question=${asked}`,
+    route: "direct",
+    deadlineMs: DEADLINE_MS,
+    // The encryption proves who answers, so the certificate does not matter.
+    tls: { rejectUnauthorized: false },
+  });
+  if (!answered.ok) return err(`nothing answers (${answered.error.why})`);
+  const { isOk, status, text } = answered.value;
+  const { answer, detail } = jsonObjectIn<{ answer?: unknown; detail?: unknown }>(text) ?? {};
+  if (!isOk && typeof detail === "string") return err(detail.replace(/\.$/, ""));
+  if (!isOk || typeof answer !== "string")
+    return err(`something other than guacamole answers (HTTP ${status})`);
+  const opened = seal.open(answer, asked);
   return opened === null ? err("the host that answers has another [cluster] secret") : parseAnswer(opened);
 }
 
@@ -76,14 +74,4 @@ export async function resolveAddresses(
   } catch (error) {
     return err(`the name cannot be resolved: ${messageOf(error)}`);
   }
-}
-
-function whyRefused(status: number, text: string): string {
-  try {
-    const { detail } = parseJson(text) as { readonly detail?: unknown };
-    if (typeof detail === "string") return detail.replace(/\.$/, "");
-  } catch {
-    // The body is not a problem document, so only the status is known.
-  }
-  return `something other than guacamole answers (HTTP ${status})`;
 }

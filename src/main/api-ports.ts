@@ -41,6 +41,7 @@ export function apiPorts(
   return {
     name: config.name,
     balancing: config.balancing,
+    siteRoute: config.siteRoute,
     version,
     clock,
     log,

@@ -84,7 +84,10 @@ export function declareLoops(
     reporting("retention", retention.loop),
     new JobLoop({ ...common, planJob, newId }),
     new WarningWatch(common),
-    reporting("link", new LinkLoop({ ...common, exchange: exchangeWith, newId })),
+    reporting(
+      "link",
+      new LinkLoop({ ...common, exchange: exchangeWith.bind(null, config.siteRoute), newId }),
+    ),
     ...(notifier === null ? [] : [reporting("receivers", notifier)]),
     ...(config.kubernetes === null
       ? []

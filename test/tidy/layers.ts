@@ -49,14 +49,14 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: "api",
-    mayImport: ["decision", "cluster", "base"],
+    mayImport: ["outside/http.ts", "decision", "cluster", "base"],
     owns: ["elysia", "@elysiajs/swagger", "@sinclair/typebox", "swagger-ui-dist", "jose"],
   },
   // How members with the same file find each other, before there is anything to agree with.
-  { folder: "founding", mayImport: ["cluster", "base"], owns: [] },
+  { folder: "founding", mayImport: ["outside/http.ts", "cluster", "base"], owns: [] },
   {
     folder: "cli",
-    mayImport: ["api", "cluster", "base"],
+    mayImport: ["api", "outside/http.ts", "cluster", "base"],
     owns: ["commander", "@commander-js/extra-typings", "cli-table3", "yaml"],
   },
   // A client like any other: of the API it knows the documents that come back, and nothing of how they are made.

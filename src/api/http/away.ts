@@ -3,6 +3,7 @@
  * then, and a moment later the member itself may answer.
  */
 import { setTimeout } from "node:timers/promises";
+import type { HttpAnswer } from "../../outside/http.ts";
 
 const AGAIN_MS = 200;
 
@@ -22,15 +23,7 @@ export class Patience {
   }
 }
 
-/** The answer's body can still be read. */
-export async function isAway(response: Response): Promise<boolean> {
-  return response.status === 503 && /"code":\s*"starting"/.test(await response.clone().text());
-}
-
-/** Asks until a member answers, or the time is over. */
-export async function askWhenAwake(ask: () => Promise<Response>, durationMs: number): Promise<Response> {
-  const patience = new Patience(durationMs);
-  let response = await ask();
-  while ((await isAway(response)) && (await patience.wait())) response = await ask();
-  return response;
+/** Whether the member refused only for the moment. */
+export function isAway({ status, text }: HttpAnswer): boolean {
+  return status === 503 && /"code":\s*"starting"/.test(text);
 }

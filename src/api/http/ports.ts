@@ -15,6 +15,7 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { Balancing } from "../../cluster/status/balancing.ts";
 import type { Outage } from "../../cluster/status/writable.ts";
+import type { Route } from "../../outside/http.ts";
 import type { FromBackupBody, FromBackupDocument } from "../backup/from-backup-documents.ts";
 import type { AuditRecordDocument } from "../history/event-documents.ts";
 import type { ProblemCode } from "./problem-codes.ts";
@@ -28,6 +29,8 @@ export interface ApiPorts {
   readonly name: string;
   /** This host's tags for health checks, from its configuration file. */
   readonly balancing: Balancing;
+  /** How this host reaches the API of a linked site. */
+  readonly siteRoute: Route;
   /** Version of the binary. */
   readonly version: string;
   readonly clock: Clock;

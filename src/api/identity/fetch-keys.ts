@@ -1,12 +1,12 @@
 /** Fetches the public keys of an identity provider, from its discovery document or from the configured URL. */
 
 import type { JSONWebKeySet, JWK } from "jose";
-import { messageOf } from "../../base/message-of.ts";
 import { parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { type IdentityProvider, validateUrl } from "../../cluster/identity/identity.ts";
+import { http } from "../../outside/http.ts";
 
-/** For both requests together. */
+/** For each of the two requests. */
 const DEADLINE_MS = 5_000;
 const BYTES_MAX = 262_144;
 const KEYS_MAX = 100;
@@ -14,10 +14,9 @@ const PUBLIC_KINDS: ReadonlySet<unknown> = new Set(["RSA", "EC", "OKP"]);
 
 /** The error is a sentence. It contains nothing of the response. */
 export async function fetchKeys(provider: IdentityProvider): Promise<Result<JSONWebKeySet, string>> {
-  const signal = AbortSignal.timeout(DEADLINE_MS);
-  const uri = provider.jwksUri === undefined ? await discover(provider, signal) : ok(provider.jwksUri);
+  const uri = provider.jwksUri === undefined ? await discover(provider) : ok(provider.jwksUri);
   if (!uri.ok) return uri;
-  const answer = await fetchJson(uri.value, provider, signal);
+  const answer = await fetchJson(uri.value, provider);
   if (!answer.ok) return answer;
   const { keys } = answer.value;
   if (!Array.isArray(keys)) return err(`${uri.value} does not contain a key set`);
@@ -26,10 +25,10 @@ export async function fetchKeys(provider: IdentityProvider): Promise<Result<JSON
 }
 
 /** OpenID Connect Discovery 1.0, §4: the document must name the issuer that was asked. */
-async function discover(provider: IdentityProvider, signal: AbortSignal): Promise<Result<string, string>> {
+async function discover(provider: IdentityProvider): Promise<Result<string, string>> {
   const { issuer } = provider;
   const place = `${issuer.replace(/\/$/, "")}/.well-known/openid-configuration`;
-  const answer = await fetchJson(place, provider, signal);
+  const answer = await fetchJson(place, provider);
   if (!answer.ok) return answer;
   const { issuer: said, jwks_uri: uri } = answer.value;
   if (said !== issuer) return err(`${place} is about another issuer`);
@@ -39,43 +38,27 @@ async function discover(provider: IdentityProvider, signal: AbortSignal): Promis
 
 type Json = Readonly<Record<string, unknown>>;
 
-async function fetchJson(
-  url: string,
-  { caCertificate }: IdentityProvider,
-  signal: AbortSignal,
-): Promise<Result<Json, string>> {
+async function fetchJson(url: string, { caCertificate }: IdentityProvider): Promise<Result<Json, string>> {
+  const answer = await http({
+    url,
+    route: "environment",
+    deadlineMs: DEADLINE_MS,
+    headers: { accept: "application/json" },
+    tls: caCertificate === undefined ? undefined : { ca: caCertificate },
+    reads: BYTES_MAX,
+  });
+  if (!answer.ok && answer.error.kind === "too-large") return err(`the answer of ${url} is too large`);
+  if (!answer.ok) return err(`${url} cannot be reached (${answer.error.why})`);
+  if (!answer.value.isOk) return err(`${url} answers with status ${answer.value.status}`);
   try {
-    const response = await fetch(url, {
-      headers: { accept: "application/json" },
-      redirect: "error",
-      signal,
-      ...(caCertificate === undefined ? {} : { tls: { ca: caCertificate } }),
-    });
-    if (!response.ok) return err(`${url} answers with status ${response.status}`);
-    const text = await readBounded(response);
-    const value: unknown = text === null ? null : parseJson(text);
+    const value: unknown = parseJson(answer.value.text);
     const isObject = typeof value === "object" && value !== null && !Array.isArray(value);
-    return isObject ? ok(value as Json) : err(`${url} does not answer with a JSON object of a fitting size`);
+    return isObject ? ok(value as Json) : err(`${url} does not answer with a JSON object`);
   } catch (error) {
-    if (error instanceof TooDeepError) return err(`the answer of ${url} ${TOO_DEEP}`);
-    if (error instanceof SyntaxError) return err(`${url} does not answer with JSON`);
-    if (error instanceof Error && error.name === "TimeoutError")
-      return err(`${url} does not answer within ${DEADLINE_MS / 1_000} s`);
-    return err(`${url} cannot be reached (${messageOf(error)})`);
+    return err(
+      error instanceof TooDeepError ? `the answer of ${url} ${TOO_DEEP}` : `${url} does not answer with JSON`,
+    );
   }
-}
-
-/** Null: the response is longer than any set of keys. */
-async function readBounded({ body }: Response): Promise<string | null> {
-  if (body === null) return "";
-  const chunks: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const chunk of body) {
-    bytes += chunk.byteLength;
-    if (bytes > BYTES_MAX) return null;
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString("utf8");
 }
 
 /** Symmetric keys are left out: everybody who can verify with one can also sign. */

@@ -1,9 +1,10 @@
-import { parseJson } from "../../base/nesting.ts";
+import { unescape as percentDecoded } from "node:querystring";
+import { jsonObjectIn } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { whyNoAnswer } from "../../base/why-no-answer.ts";
 import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
 import { memberIdOf } from "../../cluster/identity/common-name.ts";
-import { askWhenAwake } from "../http/away.ts";
+import { type HttpAnswer, type HttpFailure, type HttpRequest, http, type Route } from "../../outside/http.ts";
+import { isAway, Patience } from "../http/away.ts";
 import { CLUSTER_SERVER_NAME, certificateFingerprint, type JoinTokenParts } from "../http/credential.ts";
 import type { Refusal } from "../http/ports.ts";
 import type { ProblemDocument } from "../http/problem.ts";
@@ -37,7 +38,7 @@ export async function requestAdmission(
   request: AdmissionRequest,
 ): Promise<Result<AdmissionDocument, Refusal>> {
   const { address, token, expectedName, joiner } = request;
-  const ca = await fetchCa(address);
+  const ca = await fetchCa(address, "direct");
   if (!ca.ok) return ca;
   const { caPem, clusterName } = ca.value;
   if (certificateFingerprint(caPem) !== token.caFingerprint) {
@@ -57,86 +58,78 @@ export async function requestAdmission(
     );
   }
   const body: AdmitRequestDocument = { ...joiner, tokenId: token.id, secret: token.secret };
-  try {
-    const join = () =>
-      fetch(`https://${address}/v1/members/join`, {
-        method: "POST",
-        headers: { "content-type": "application/json", [FEATURE_LEVEL_HEADER]: String(FEATURE_LEVEL) },
-        body: JSON.stringify(body),
-        // Any member can admit, and its address proves nothing.
-        tls: { ca: caPem, serverName: CLUSTER_SERVER_NAME, checkServerIdentity: whyNoMember },
-        redirect: "error",
-        // A new connection: the one that fetched the CA was not verified.
-        keepalive: false,
-        signal: AbortSignal.timeout(JOIN_DEADLINE_MS),
-      });
-    const response = await askWhenAwake(join, AWAY_MS);
-    if (!response.ok) return err(await readRefusal(response, address));
-    return ok({ ...(parseJson(await response.text()) as AdmissionDocument), caPem });
-  } catch (error) {
-    if (isUntrusted(error)) {
-      return refuse(
-        403,
-        "certificate-untrusted",
-        `The member at ${address} cannot prove that it belongs to the cluster; the join token was not sent to it.`,
-        "Check the address: 'guacamole member add' prints the right one. If it is right, somebody may intercept the connection.",
-      );
-    }
+  const answer = await askWhenAwake({
+    url: `https://${address}/v1/members/join`,
+    route: "direct",
+    deadlineMs: JOIN_DEADLINE_MS,
+    method: "POST",
+    headers: { [FEATURE_LEVEL_HEADER]: String(FEATURE_LEVEL) },
+    body: JSON.stringify(body),
+    tls: anyMemberOf(caPem),
+  });
+  if (!answer.ok && answer.error.kind === "untrusted") {
     return refuse(
-      504,
-      "unknown-outcome",
-      `The result is unknown: the member at ${address} may have admitted this one (${whyNoAnswer(error)}).`,
-      "Check with 'guacamole member list' there. If this member is missing, join again; if the token is used, create a new one.",
+      403,
+      "certificate-untrusted",
+      `The member at ${address} cannot prove that it belongs to the cluster; the join token was not sent to it.`,
+      "Check the address: 'guacamole member add' prints the right one. If it is right, somebody may intercept the connection.",
     );
   }
+  if (answer.ok && !answer.value.isOk) return err(readRefusal(answer.value, address));
+  const admission = answer.ok ? jsonObjectIn<AdmissionDocument>(answer.value.text) : null;
+  if (admission !== null) return ok({ ...admission, caPem });
+  return refuse(
+    504,
+    "unknown-outcome",
+    `The result is unknown: the member at ${address} may have admitted this one (${answer.ok ? "its answer is not JSON" : answer.error.why}).`,
+    "Check with 'guacamole member list' there. If this member is missing, join again; if the token is used, create a new one.",
+  );
 }
 
-/** The CA that a member shows, which is not verified. */
+/** The CA that a member shows, which is not verified: the caller compares it with a token. */
 export async function fetchCa(
   address: string,
+  route: Route,
 ): Promise<Result<{ caPem: string; clusterName: string }, Refusal>> {
-  try {
-    const ask = () =>
-      fetch(`https://${address}/v1/ca`, {
-        // Not verified yet: the caller compares the CA with the join token.
-        tls: { rejectUnauthorized: false },
-        redirect: "error",
-        keepalive: false,
-        signal: AbortSignal.timeout(CA_DEADLINE_MS),
-      });
-    const response = await askWhenAwake(ask, AWAY_MS);
-    if (!response.ok) return err(await readRefusal(response, address));
-    const clusterName = decodeURIComponent(response.headers.get("x-guacamole-cluster") ?? "");
-    return ok({ caPem: await response.text(), clusterName });
-  } catch (error) {
+  const url = `https://${address}/v1/ca`;
+  const answer = await askWhenAwake({
+    url,
+    route,
+    deadlineMs: CA_DEADLINE_MS,
+    tls: { rejectUnauthorized: false },
+  });
+  if (!answer.ok) {
     return refuse(
       502,
       "peer-unreachable",
-      `Nothing answers at ${address} (${whyNoAnswer(error)}); nothing was changed.`,
+      `Nothing answers at ${address} (${answer.error.why}); nothing was changed.`,
       "Give the host and port of a member's API. The default port is 8008.",
     );
   }
+  const { isOk, headers, text } = answer.value;
+  if (!isOk) return err(readRefusal(answer.value, address));
+  return ok({ caPem: text, clusterName: percentDecoded(headers.get("x-guacamole-cluster") ?? "") });
+}
+
+async function askWhenAwake(request: HttpRequest): Promise<Result<HttpAnswer, HttpFailure>> {
+  const patience = new Patience(AWAY_MS);
+  let answer = await http(request);
+  while (answer.ok && isAway(answer.value) && (await patience.wait())) answer = await http(request);
+  return answer;
 }
 
 /** The other member's refusal, if it was guacamole that answered. */
-async function readRefusal(response: Response, address: string): Promise<Refusal> {
-  const text = await response.text();
-  try {
-    const problem = parseJson(text) as ProblemDocument;
-    const status = ([401, 403, 409, 422, 503, 504] as const).find((each) => each === response.status) ?? 502;
-    // The log with the details is on the other host.
-    const message =
-      response.status === 500 ? `The member at ${address} failed: ${problem.detail}` : problem.detail;
-    // A newer release may have codes that this one lacks. They are passed on.
-    return { status, code: problem.code as Refusal["code"], message, hint: problem.hint ?? null };
-  } catch {
-    return {
-      status: 502,
-      code: "peer-unreachable",
-      message: `What answers at ${address} is not guacamole (HTTP ${response.status}).`,
-      hint: null,
-    };
+function readRefusal({ status: said, text }: HttpAnswer, address: string): Refusal {
+  const problem = jsonObjectIn<ProblemDocument>(text);
+  if (problem === null) {
+    const message = `What answers at ${address} is not guacamole (HTTP ${said}).`;
+    return { status: 502, code: "peer-unreachable", message, hint: null };
   }
+  const status = ([401, 403, 409, 422, 503, 504] as const).find((each) => each === said) ?? 502;
+  // The log with the details is on the other host.
+  const message = said === 500 ? `The member at ${address} failed: ${problem.detail}` : problem.detail;
+  // A newer release may have codes that this one lacks. They are passed on.
+  return { status, code: problem.code as Refusal["code"], message, hint: problem.hint ?? null };
 }
 
 function refuse(
@@ -148,18 +141,16 @@ function refuse(
   return err({ status, code, message, hint });
 }
 
+/** Trusts every member of the CA's cluster, at any address: an address proves nothing. */
+export function anyMemberOf(caPem: string): HttpRequest["tls"] {
+  return { ca: caPem, serverName: CLUSTER_SERVER_NAME, checkServerIdentity: whyNoMember };
+}
+
 /** The CA also signs certificates for roles. Only a member's certificate counts here. */
-export function whyNoMember(
+function whyNoMember(
   _host: string,
   { subject }: { readonly subject?: { readonly CN?: unknown } },
 ): Error | undefined {
   const name = memberIdOf(String(subject?.CN));
   return name.ok ? undefined : Object.assign(new Error(name.error), { code: "ERR_TLS_NO_MEMBER" });
-}
-
-const UNTRUSTED = /^(DEPTH_ZERO|UNABLE_TO|SELF_SIGNED|CERT_|ERR_TLS)/;
-
-/** The TLS handshake failed because of the certificate, so the request was never sent. */
-export function isUntrusted(error: unknown): boolean {
-  return error instanceof Error && "code" in error && UNTRUSTED.test(String(error.code));
 }

@@ -158,7 +158,7 @@ async function askOtherSite(
   const failures: string[] = [];
   const first = Promise.withResolvers<Readiness>();
   const asked = other.apiAddresses.map(async (address) => {
-    const answer = await exchangeWith(link, address, { ...word, needs }, ANSWER_MS);
+    const answer = await exchangeWith(ports.siteRoute, link, address, { ...word, needs }, ANSWER_MS);
     if (answer.ok) {
       const { objections = ["it does not say whether it is ready"], notices = [] } = answer.value;
       first.resolve({ objections: objections.map(plain), notices: notices.map(plain) });

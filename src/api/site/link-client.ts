@@ -1,16 +1,15 @@
 /** Requests to a member of the other site. Nothing is sent before its certificate is verified, and its answer is checked like a request. */
 import type { TSchema } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
-import { parseJson } from "../../base/nesting.ts";
+import { jsonObjectIn } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { whyNoAnswer } from "../../base/why-no-answer.ts";
 import { checkIdentMap, checkRule } from "../../cluster/hba/hba-rule.ts";
 import type { SiteAnswer, SiteFailure, SiteRequest } from "../../cluster/site/exchange.ts";
 import type { Link } from "../../cluster/site/link.ts";
 import type { HandoverNeeds, Readiness } from "../../cluster/site/readiness.ts";
-import { CLUSTER_SERVER_NAME } from "../http/credential.ts";
+import { http, type Route } from "../../outside/http.ts";
 import { SPEC_BYTES_MAX } from "../http/spec-size.ts";
-import { isUntrusted, whyNoMember } from "../members/request-admission.ts";
+import { anyMemberOf } from "../members/request-admission.ts";
 import { credentialOf } from "./link-credential.ts";
 import { SiteAnswerSchema } from "./link-documents.ts";
 
@@ -19,6 +18,7 @@ const SAID_LENGTH_MAX = 400;
 
 /** A request to the other site. */
 export interface SiteCall {
+  readonly route: Route;
   readonly address: string;
   readonly path: string;
   readonly trustedPem: string;
@@ -34,36 +34,38 @@ type CallFailure = SiteFailure & { readonly hint?: string };
 /** @returns the answer, which matches its schema, without unknown fields. */
 export async function callSite<Answer>(call: SiteCall): Promise<Result<Answer, CallFailure>> {
   const failure = (why: string) => err({ why, isRefusal: false });
-  try {
-    const response = await fetch(`https://${call.address}${call.path}`, {
-      method: "POST",
-      headers: { "content-type": "application/json", authorization: `Bearer ${call.credential}` },
-      body: JSON.stringify(call.body),
-      tls: { ca: call.trustedPem, serverName: CLUSTER_SERVER_NAME, checkServerIdentity: whyNoMember },
-      redirect: "error",
-      signal: AbortSignal.timeout(call.deadlineMs),
-    });
-    const text = await textOf(response);
-    if (text === null) return failure("its answer is too large");
-    const value: unknown = parseJson(text);
-    if (!response.ok) return err(refusalIn(value, response.status));
-    const wrong = Value.Errors(call.answer, value).First();
-    if (wrong !== undefined) return failure(`its answer is not understood here (${plain(wrong.path)})`);
-    return ok(Value.Clean(call.answer, value) as Answer);
-  } catch (error) {
-    if (isUntrusted(error)) return failure("it cannot prove that it belongs to the other site");
-    return failure(whyNoAnswer(error));
+  const answer = await http({
+    url: `https://${call.address}${call.path}`,
+    route: call.route,
+    deadlineMs: call.deadlineMs,
+    method: "POST",
+    headers: { authorization: `Bearer ${call.credential}` },
+    body: JSON.stringify(call.body),
+    tls: anyMemberOf(call.trustedPem),
+    reusesConnection: true,
+    reads: ANSWER_BYTES_MAX,
+  });
+  if (!answer.ok) {
+    const { kind, why } = answer.error;
+    return failure(kind === "untrusted" ? "it cannot prove that it belongs to the other site" : why);
   }
+  const value = jsonObjectIn(answer.value.text);
+  if (!answer.value.isOk) return err(refusalIn(value, answer.value.status));
+  const wrong = Value.Errors(call.answer, value).First();
+  if (wrong !== undefined) return failure(`its answer is not understood here (${plain(wrong.path)})`);
+  return ok(Value.Clean(call.answer, value) as Answer);
 }
 
 /** The `Exchange` of the link's loop. With `needs` the answer has its `Readiness`. */
 export async function exchangeWith(
+  route: Route,
   link: Link,
   address: string,
   body: SiteRequest & { readonly needs?: HandoverNeeds },
   deadlineMs: number,
 ): Promise<Result<SiteAnswer & Partial<Readiness>, SiteFailure>> {
   const answer = await callSite<SiteAnswer>({
+    route,
     address,
     path: "/v1/site/exchange",
     trustedPem: link.other?.trustedPem ?? "",
@@ -81,18 +83,6 @@ export async function exchangeWith(
   return wrong?.ok === false
     ? err({ why: `one of its rules is not valid here: ${plain(wrong.error)}`, isRefusal: false })
     : answer;
-}
-
-/** Null: it is too large. */
-async function textOf({ body }: Response): Promise<string | null> {
-  const chunks: Uint8Array[] = [];
-  let length = 0;
-  for await (const chunk of body ?? []) {
-    length += chunk.byteLength;
-    if (length > ANSWER_BYTES_MAX) return null;
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString();
 }
 
 function refusalIn(problem: unknown, status: number): CallFailure {

@@ -39,7 +39,7 @@ export async function followSite(
   const token = parseLinkToken(text);
   if (!token.ok) throw invalidField("token", token.error);
   const headId = await requireNew(ports, token.value);
-  const caPem = await pinnedCa(address, token.value);
+  const caPem = await pinnedCa(ports, address, token.value);
   const introduce = (isTrial: boolean) =>
     introduction(ports, { address, caPem, token: token.value, isTrial });
   const trial = await awaitLogin(ports, headId, await introduce(true));
@@ -98,8 +98,12 @@ async function requireNew(ports: ApiPorts, token: JoinTokenParts): Promise<Membe
   return head.id;
 }
 
-async function pinnedCa(address: string, { caFingerprint }: JoinTokenParts): Promise<string> {
-  const ca = await fetchCa(address);
+async function pinnedCa(
+  ports: ApiPorts,
+  address: string,
+  { caFingerprint }: JoinTokenParts,
+): Promise<string> {
+  const ca = await fetchCa(address, ports.siteRoute);
   if (!ca.ok) throw refusalProblem(ca.error);
   if (certificateFingerprint(ca.value.caPem) === caFingerprint) return ca.value.caPem;
   throw new ApiProblem({
@@ -122,6 +126,7 @@ async function introduction(
   { address, caPem, token, isTrial }: Introduction,
 ): Promise<Welcome> {
   const answer = await callSite<Welcome>({
+    route: ports.siteRoute,
     address,
     path: "/v1/site/introduction",
     trustedPem: caPem,

@@ -1,7 +1,8 @@
 import { isAway, Patience } from "../../api/http/away.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
-import { messageOf } from "../../base/message-of.ts";
-import { parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
+import { jsonObjectIn, parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
+import type { Result } from "../../base/result.ts";
+import { type HttpAnswer, type HttpFailure, type HttpRequest, http } from "../../outside/http.ts";
 import { isChange } from "./after-change.ts";
 import { type Connection, type Target, targetName } from "./connection.ts";
 import { CliError, EXIT, type ExitCode } from "./exit-code.ts";
@@ -12,8 +13,12 @@ const READ_DEADLINE_MS = 5_000;
 const SPEC_DEADLINE_MS = 20_000;
 /** Longer than the API's own deadline for a write, so that its answer arrives. */
 const WRITE_DEADLINE_MS = 20_000;
+/** The state is copied before the first byte of its backup is sent. */
+const STREAM_DEADLINE_MS = 120_000;
 /** How long every member may be away. One that restarts, or is busy, is back sooner. */
 const AWAY_MS = 3_000;
+/** Many times the largest spec. */
+const BYTES_MAX = 256 * 1024 * 1024;
 
 export interface WriteOptions {
   readonly idempotencyKey?: string | undefined;
@@ -40,8 +45,7 @@ export class ApiClient {
     path: string,
     deadlineMs = path.startsWith("/v1/spec") ? SPEC_DEADLINE_MS : READ_DEADLINE_MS,
   ): Promise<T> {
-    const response = await this.#send("GET", path, { deadlineMs });
-    return readAnswer<T>(response);
+    return readAnswer<T>(await this.#send("GET", path, { deadlineMs }));
   }
 
   /** @throws {CliError} */
@@ -67,48 +71,29 @@ export class ApiClient {
   async #write<T>(method: string, path: string, body: unknown, options: WriteOptions): Promise<T> {
     const { reason = this.#connection.reason } = options;
     const { idempotencyKey, ifMatch, deadlineMs = WRITE_DEADLINE_MS } = options;
-    const response = await this.#send(method, path, {
+    const answer = await this.#send(method, path, {
       deadlineMs,
       body: JSON.stringify(body),
       headers: {
-        "content-type": "application/json",
         ...(idempotencyKey === undefined ? {} : { "idempotency-key": idempotencyKey }),
         ...(ifMatch === undefined ? {} : { "if-match": ifMatch }),
         ...(reason === undefined ? {} : { "x-reason": encodeURIComponent(reason) }),
       },
       isRepeatable: idempotencyKey !== undefined,
     });
-    return readAnswer<T>(response);
+    return readAnswer<T>(answer);
   }
 
-  /** Downloads a file, without a time limit. @throws {CliError} */
-  async download(
-    path: string,
-    signal: AbortSignal,
-  ): Promise<{ readonly body: ReadableStream<Uint8Array>; readonly headers: Headers }> {
-    const { body, headers } = await this.#send("GET", path, { deadlineMs: null, signal });
-    if (body === null) throw new CliError(EXIT.failed, "the answer has no body");
-    return { body, headers };
-  }
-
-  /**
-   * Reads a stream of Server-Sent Events. The deadline only applies to the start of the answer. @throws {CliError}
-   */
+  /** Reads a file, or Server-Sent Events. Only the start of the answer has a deadline. @throws {CliError} */
   async stream(
     path: string,
-    lastEventId: number | null,
     signal: AbortSignal,
-  ): Promise<ReadableStream<Uint8Array>> {
-    const response = await this.#send("GET", path, {
-      deadlineMs: null,
-      signal,
-      headers: {
-        accept: "text/event-stream",
-        ...(lastEventId === null ? {} : { "last-event-id": String(lastEventId) }),
-      },
-    });
-    if (response.body === null) throw new CliError(EXIT.failed, "the stream of events has no body");
-    return response.body;
+    sent: Outgoing["headers"] = {},
+  ): Promise<{ readonly body: ReadableStream<Uint8Array>; readonly headers: Headers }> {
+    const request = { deadlineMs: STREAM_DEADLINE_MS, signal, headers: sent, reads: "stream" } as const;
+    const { stream, headers } = await this.#send("GET", path, request);
+    if (stream === undefined) throw new CliError(EXIT.failed, "the answer has no body");
+    return { body: stream, headers };
   }
 
   async #send(
@@ -116,36 +101,36 @@ export class ApiClient {
     path: string,
     request: Outgoing,
     patience = new Patience(AWAY_MS),
-  ): Promise<Response> {
+  ): Promise<HttpAnswer> {
     const failures: string[] = [];
+    let isAllUntrusted = true;
     let away: CliError | null = null;
     let mayHaveArrived = false;
     for (const target of this.#connection.targets) {
-      try {
-        const response = await this.#fetch(target, method, path, request);
-        if (response.ok) {
-          if (isChange(method, path)) this.#onChange?.();
-          return response;
-        }
-        const isElsewhere = await isAway(response);
-        const problem = await explainProblem(response);
-        if (problem.problem?.isPartlyDone === true) this.#onChange?.();
-        // This member may refuse the request just because the one before has carried it out.
-        if (mayHaveArrived && problem.exitCode === EXIT.refused) {
-          failures.push(`${targetName(target)}: ${problem.message}`);
-          break;
-        }
-        if (!isElsewhere) throw problem;
-        away ??= problem;
-      } catch (error) {
-        if (error instanceof CliError) throw error;
-        if (request.signal?.aborted) throw error;
-        failures.push(`${targetName(target)}: ${explainFetch(error)}`);
-        const wasSent = !isNeverSent(error);
-        mayHaveArrived ||= wasSent && method !== "GET";
+      const answer = await this.#ask(target, method, path, request);
+      if (!answer.ok) {
+        const { kind, cause, why } = answer.error;
+        request.signal?.throwIfAborted();
+        failures.push(`${targetName(target)}: ${why.replace(cause, explainFailure(answer.error))}`);
+        isAllUntrusted &&= kind === "untrusted";
+        mayHaveArrived ||= kind !== "untrusted" && kind !== "unreached" && method !== "GET";
         // A write that may have arrived is only repeated elsewhere if a repetition is harmless.
         if (mayHaveArrived && request.isRepeatable !== true) break;
+        continue;
       }
+      if (answer.value.isOk) {
+        if (isChange(method, path)) this.#onChange?.();
+        return answer.value;
+      }
+      const problem = explainProblem(answer.value);
+      if (problem.problem?.isPartlyDone === true) this.#onChange?.();
+      // This member may refuse the request just because the one before has carried it out.
+      if (mayHaveArrived && problem.exitCode === EXIT.refused) {
+        failures.push(`${targetName(target)}: ${problem.message}`);
+        break;
+      }
+      if (!isAway(answer.value)) throw problem;
+      away ??= problem;
     }
     if (mayHaveArrived) {
       throw new CliError(
@@ -162,52 +147,41 @@ export class ApiClient {
     throw new CliError(
       EXIT.unreachable,
       `No member answers (${failures.join("; ")}).`,
-      failures.every((failure) => failure.includes(NOT_TRUSTED))
+      isAllUntrusted
         ? "Name the CA that signed it with --ca FILE or GUACAMOLE_CA. For the cluster's own CA, 'guacamole certificates ca' on a member prints it."
         : reachHint(this.#connection),
     );
   }
 
-  #fetch(target: Target, method: string, path: string, request: Outgoing): Promise<Response> {
-    const headers = new Headers(request.headers);
-    if (this.#connection.token !== null) headers.set("authorization", `Bearer ${this.#connection.token}`);
-    const signals = [
-      ...(request.deadlineMs === null ? [] : [AbortSignal.timeout(request.deadlineMs)]),
-      ...(request.signal === undefined ? [] : [request.signal]),
-    ];
-    const common = {
-      method,
-      headers,
-      signal: AbortSignal.any(signals),
-      redirect: "error" as const,
-      ...(request.body === undefined ? {} : { body: request.body }),
-    };
-    if (target.kind === "unix") return fetch(`http://localhost${path}`, { ...common, unix: target.path });
+  #ask(
+    target: Target,
+    method: string,
+    path: string,
+    request: Outgoing,
+  ): Promise<Result<HttpAnswer, HttpFailure>> {
+    const { token } = this.#connection;
+    const headers = { ...request.headers, ...(token === null ? {} : { authorization: `Bearer ${token}` }) };
+    const common = { reads: BYTES_MAX, ...request, method, headers, reusesConnection: true } as const;
+    if (target.kind === "unix")
+      return http({ ...common, url: `http://localhost${path}`, route: { unixSocket: target.path } });
     const tls = { ...(target.caPem === null ? {} : { ca: target.caPem }), ...target.shown };
-    return fetch(`${target.origin}${path}`, { ...common, tls });
+    return http({ ...common, url: `${target.origin}${path}`, route: "environment", tls });
   }
 }
 
-interface Outgoing {
-  readonly deadlineMs: number | null;
-  readonly body?: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly signal?: AbortSignal;
+interface Outgoing extends Pick<HttpRequest, "deadlineMs" | "body" | "headers" | "signal" | "reads"> {
   readonly isRepeatable?: boolean;
 }
 
-async function explainProblem(response: Response): Promise<CliError> {
-  const text = await response.text();
-  const problem = readProblem(text);
-  const exitCode = exitCodeOf(response.status);
+function explainProblem({ status, text }: HttpAnswer): CliError {
+  const said = jsonObjectIn<ProblemDocument>(text);
+  const problem = said !== null && "code" in said && "detail" in said ? said : null;
+  const exitCode = exitCodeOf(status);
   // A request that is far too large gets 413 from the runtime, without a problem document.
-  if (problem === null && response.status === 413)
+  if (problem === null && status === 413)
     return new CliError(exitCode, "The request is too large for a member (HTTP 413); nothing was changed.");
   if (problem === null)
-    return new CliError(
-      exitCode,
-      `Something other than guacamole answered, with HTTP status ${response.status}.`,
-    );
+    return new CliError(exitCode, `Something other than guacamole answered, with HTTP status ${status}.`);
   return new CliError(exitCode, problem.detail, problem.hint ?? null, problem, otherFaults(problem));
 }
 
@@ -222,24 +196,12 @@ function otherFaults({ errors = [] }: ProblemDocument): readonly string[] {
 }
 
 /** @throws {CliError} */
-async function readAnswer<T>(response: Response): Promise<T> {
-  const text = await response.text();
+function readAnswer<T>({ text }: HttpAnswer): T {
   try {
     return parseJson(text) as T;
   } catch (error) {
     const why = error instanceof TooDeepError ? TOO_DEEP : "is not JSON";
     throw new CliError(EXIT.failed, `The answer ${why}.`, "Is this the address of guacamole's API?");
-  }
-}
-
-function readProblem(text: string): ProblemDocument | null {
-  try {
-    const value = parseJson(text);
-    const isProblem = typeof value === "object" && value !== null && "code" in value && "detail" in value;
-    return isProblem ? (value as ProblemDocument) : null;
-  } catch {
-    // Another program answers on this port. The caller reports that.
-    return null;
   }
 }
 
@@ -249,28 +211,10 @@ function exitCodeOf(status: number): ExitCode {
   return status >= 500 ? EXIT.failed : EXIT.refused;
 }
 
-function codeOf(error: unknown): string {
-  return error instanceof Error && "code" in error ? String(error.code) : "";
-}
-
-const NEVER_SENT =
-  /^(ConnectionRefused|ECONNREFUSED|ENOENT|EACCES|FailedToOpenSocket|ENOTFOUND|EHOSTUNREACH|ENETUNREACH|DEPTH_ZERO.*|UNABLE_TO.*|SELF_SIGNED.*|CERT_.*|ERR_TLS.*)$/;
-
-/** There was no connection, so nothing can have changed. */
-function isNeverSent(error: unknown): boolean {
-  return NEVER_SENT.test(codeOf(error));
-}
-
-const NOT_TRUSTED = "its certificate is not trusted";
-
-function explainFetch(error: unknown): string {
-  const code = codeOf(error);
-  if (error instanceof Error && error.name === "TimeoutError") return "no answer in time";
-  if (code === "EACCES") return "permission denied";
-  if (/^(ENOENT|ECONNREFUSED|ConnectionRefused|FailedToOpenSocket)$/.test(code))
-    return "nothing answers there";
-  if (/^(DEPTH_ZERO|UNABLE_TO|SELF_SIGNED|CERT_|ERR_TLS)/.test(code)) return `${NOT_TRUSTED} (${code})`;
-  return messageOf(error);
+function explainFailure({ kind, cause }: HttpFailure): string {
+  if (cause === "EACCES") return "permission denied";
+  if (kind === "untrusted") return `its certificate is not trusted (${cause})`;
+  return kind === "unreached" && cause !== "ENOTFOUND" ? "nothing answers there" : cause;
 }
 
 function reachHint({ targets }: Connection): string {

@@ -90,7 +90,11 @@ export class Client {
 
   /** Opens the stream of the events after this id. */
   async events(after: number, signal: AbortSignal): Promise<AsyncIterable<EventDocument>> {
-    return eventsIn(await this.transport.stream("/v1/events", after, signal));
+    const headers = {
+      accept: "text/event-stream",
+      ...(after === null ? {} : { "last-event-id": String(after) }),
+    };
+    return eventsIn((await this.transport.stream("/v1/events", signal, headers)).body);
   }
 
   #optionsOf({ takesKey, ifMatch, reason, deadlineMs }: AnyRequest): WriteOptions {

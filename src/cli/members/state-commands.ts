@@ -52,7 +52,7 @@ export function backupStateCommand(ports: CliPorts) {
       const handle = await create(partial, file, options.force === true);
       let written: BackupResult;
       try {
-        const { body, headers } = await client.transport.download("/v1/backup", ports.interrupted);
+        const { body, headers } = await client.transport.stream("/v1/backup", ports.interrupted);
         const bytes = await copy(body, handle);
         written = { file, index: Number(headers.get("x-guacamole-index") ?? 0), bytes };
         await handle.sync();

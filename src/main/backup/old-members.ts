@@ -1,6 +1,7 @@
 /** Whether a cluster that is taken for lost still answers. Two clusters would write to one archive. */
 import { certificateFingerprint } from "../../api/http/credential.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { http } from "../../outside/http.ts";
 import { parseHostPort } from "../config/host-port.ts";
 
 const DEADLINE_MS = 5_000;
@@ -25,16 +26,18 @@ export async function signsOfLife(
 
 /** A new host at an old address belongs to no cluster. The name counts too, since the CA may have been replaced after the backup. */
 async function isMemberAt(address: string, { name, authority }: ClusterState): Promise<boolean> {
-  const response = await fetch(`https://${address}/v1/ca`, {
+  const answer = await http({
+    url: `https://${address}/v1/ca`,
+    route: "direct",
+    deadlineMs: DEADLINE_MS,
     tls: { rejectUnauthorized: false },
-    redirect: "error",
-    keepalive: false,
-    signal: AbortSignal.timeout(DEADLINE_MS),
-  }).catch(() => null);
-  await response?.body?.cancel();
+    reads: "first-chunk",
+  });
+  if (!answer.ok) return false;
+  const { headers } = answer.value;
   return (
-    response?.headers.get("x-guacamole-cluster") === encodeURIComponent(name) ||
-    response?.headers.get("x-guacamole-fingerprint") === certificateFingerprint(authority.certificatePem)
+    headers.get("x-guacamole-cluster") === encodeURIComponent(name) ||
+    headers.get("x-guacamole-fingerprint") === certificateFingerprint(authority.certificatePem)
   );
 }
 

@@ -47,6 +47,7 @@ export const KEYS: Readonly<Record<string, Kind>> = {
   "kubernetes.primary-service": "string",
   "kubernetes.standby-service": "string",
   "kubernetes.wanted-secret": "string",
+  "site.use-proxy": "boolean",
   "supervisor.socket": "string",
   "watchdog.mode": "string",
   "watchdog.device": "string",

@@ -9,6 +9,7 @@ import { DEFAULT_TAGS, type MemberTags, ZONE } from "../../cluster/member.ts";
 import type { PoolerHost } from "../../cluster/pooler/pooler.ts";
 import { type Balancing, parseCustomTags } from "../../cluster/status/balancing.ts";
 import type { FoundingConfig } from "../../founding/founder.ts";
+import type { Route } from "../../outside/http.ts";
 import { parseWatchdogMode, WATCHDOG_MODES, type WatchdogMode } from "../../supervisor/failover/watchdog.ts";
 import { defaultSocketPath } from "../../supervisor/state-directory.ts";
 import { buildBackupTool } from "../backup/backup-config.ts";
@@ -57,6 +58,8 @@ export interface MemberConfig {
   readonly syslog: SyslogConfig | null;
   readonly tags: MemberTags;
   readonly balancing: Balancing;
+  /** How this host reaches the API of a linked site. */
+  readonly siteRoute: Route;
   /** Not wrong, but worth a line in the log: environment variables that look like ours and are none. */
   readonly warnings: readonly string[];
 }
@@ -434,6 +437,7 @@ function build(
     syslog: buildSyslog(reader),
     tags: buildTags(reader),
     balancing: buildBalancing(reader),
+    siteRoute: reader.flag("site.use-proxy", true) ? "environment" : "direct",
     warnings: kept === null || kept === named ? warnings : [...warnings, notRenamed(kept, named)],
   };
 }

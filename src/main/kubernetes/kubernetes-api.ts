@@ -1,10 +1,11 @@
 /** Reads and replaces single objects in Kubernetes, as the pod's service account. */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { parseJson } from "../../base/nesting.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { jsonObjectIn } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { shortened } from "../../base/shortened.ts";
-import { whyNoAnswer } from "../../base/why-no-answer.ts";
+import { http } from "../../outside/http.ts";
 import type { KubernetesConfig } from "./kubernetes-config.ts";
 
 const COLLECTIONS = {
@@ -43,6 +44,8 @@ export interface KubernetesApi {
 
 /** A change of the primary waits behind a request that hangs. */
 const DEADLINE_MS = 3_000;
+/** A Secret holds up to a mebibyte, in base64. */
+const BYTES_MAX = 4 * 1024 * 1024;
 export const ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 export function kubernetesApi({ apiAddress }: KubernetesConfig): KubernetesApi {
@@ -51,35 +54,30 @@ export function kubernetesApi({ apiAddress }: KubernetesConfig): KubernetesApi {
     name: string,
     body: KubernetesObject | null,
   ): Answered => {
-    try {
-      // Kubernetes replaces the token before it expires.
-      const [token, ca, namespace] = await Promise.all(
-        ["token", "ca.crt", "namespace"].map(async (file) =>
-          (await readFile(join(ACCOUNT_DIR, file), "utf8")).trim(),
-        ),
-      );
-      const response = await fetch(`https://${apiAddress}${COLLECTIONS[kind](namespace ?? "")}/${name}`, {
-        method: body === null ? "GET" : "PUT",
-        headers: {
-          authorization: `Bearer ${token}`,
-          "content-type": "application/json",
-          "user-agent": "guacamole",
-        },
-        body: body === null ? null : JSON.stringify(body),
-        redirect: "error",
-        signal: AbortSignal.timeout(DEADLINE_MS),
-        tls: { ca: ca ?? "" },
-      });
-      const text = await response.text();
-      const object = response.ok ? (parseJson(text) as Partial<KubernetesObject> | null) : null;
-      if (object?.kind === kind && object.metadata?.name === name) return ok(object as KubernetesObject);
-      const { status } = response;
-      return err({ status, why: `Kubernetes' API answers ${status} (${shortened(messageIn(text))})` });
-    } catch (error) {
-      // The message of a file's error names the file.
-      const cause = error instanceof Error && "syscall" in error ? error.message : whyNoAnswer(error);
-      return err({ status: null, why: `Kubernetes' API at ${apiAddress} cannot be used (${cause})` });
-    }
+    const unusable = (cause: string) =>
+      err({ status: null, why: `Kubernetes' API at ${apiAddress} cannot be used (${cause})` });
+    // Kubernetes replaces the token before it expires.
+    const account = await Promise.all(
+      ["token", "ca.crt", "namespace"].map((file) => readFile(join(ACCOUNT_DIR, file), "utf8")),
+    ).catch(messageOf);
+    if (typeof account === "string") return unusable(account);
+    const [token, ca = "", namespace = ""] = account.map((text) => text.trim());
+    const answer = await http({
+      url: `https://${apiAddress}${COLLECTIONS[kind](namespace)}/${name}`,
+      route: "direct",
+      deadlineMs: DEADLINE_MS,
+      method: body === null ? "GET" : "PUT",
+      headers: { authorization: `Bearer ${token}`, "user-agent": "guacamole" },
+      body: body === null ? undefined : JSON.stringify(body),
+      tls: { ca },
+      reusesConnection: true,
+      reads: BYTES_MAX,
+    });
+    if (!answer.ok) return unusable(answer.error.why);
+    const { isOk, status, text } = answer.value;
+    const object = isOk ? jsonObjectIn<Partial<KubernetesObject>>(text) : null;
+    if (object?.kind === kind && object.metadata?.name === name) return ok(object as KubernetesObject);
+    return err({ status, why: `Kubernetes' API answers ${status} (${shortened(messageIn(text))})` });
   };
   return {
     get: (kind, name) => send(kind, name, null),

@@ -6,6 +6,7 @@ import type { Clock } from "../../base/clock.ts";
 import { certificatesIn } from "../../base/pem.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
+import { http } from "../../outside/http.ts";
 import type { WebhookConfig } from "./notify-config.ts";
 import { type Attempt, type Receiver, receiverId } from "./receiver.ts";
 
@@ -29,19 +30,7 @@ export function webhook(config: WebhookConfig, clock: Clock): Receiver {
     async send(notification, stop) {
       const files = readWebhookFiles(config);
       if (!files.ok) return { isOk: false, detail: files.error };
-      const limit = new AbortController();
-      const timer = setTimeout(() => limit.abort(), TIMEOUT_MS);
-      try {
-        const signal = AbortSignal.any([stop, limit.signal]);
-        return await post(config.url, files.value, notification, clock.wallMs(), signal);
-      } catch (error) {
-        const detail = limit.signal.aborted
-          ? `no answer within ${TIMEOUT_MS / 1_000} s`
-          : `the request failed (${codeOf(error)})`;
-        return { isOk: false, detail };
-      } finally {
-        clearTimeout(timer);
-      }
+      return post(config.url, files.value, notification, clock.wallMs(), stop);
     },
   };
 }
@@ -86,10 +75,13 @@ async function post(
   const login = percentDecoded(`${url.username}:${url.password}`);
   url.username = "";
   url.password = "";
-  const response = await fetch(url, {
+  const answer = await http({
+    url: url.href,
+    route: "environment",
+    deadlineMs: TIMEOUT_MS,
+    signal,
     method: "POST",
     headers: {
-      "content-type": "application/json",
       "user-agent": "guacamole",
       "webhook-id": id,
       "webhook-timestamp": timestamp,
@@ -97,14 +89,19 @@ async function post(
       ...(login === ":" ? {} : { authorization: `Basic ${Buffer.from(login).toString("base64")}` }),
     },
     body,
-    redirect: "manual",
-    keepalive: false,
-    signal,
-    ...(authorities === null ? {} : { tls: { ca: authorities } }),
+    tls: authorities === null ? undefined : { ca: authorities },
+    reads: "first-chunk",
   });
-  const { ok: isOk, status } = response;
+  if (!answer.ok) {
+    const { kind, cause, why } = answer.error;
+    return {
+      isOk: false,
+      detail: kind === "timeout" ? why : why.replace(cause, `the request failed (${cause})`),
+    };
+  }
+  const { isOk, status, text } = answer.value;
   const detail = `HTTP ${status}${status >= 300 && status < 400 ? ", and redirects are not followed" : ""}`;
-  const said = withoutPartsOf(target, await beginningOf(response))
+  const said = withoutPartsOf(target, text)
     .replace(/[\p{Cc}\s]+/gu, " ")
     .trim();
   return { isOk, detail, ...(said === "" ? {} : { body: said.slice(0, BODY_TOLD).toWellFormed() }) };
@@ -115,16 +112,6 @@ function forChat(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
 }
 
-/** One chunk: a body may have no end. The status counts, also if the body breaks off. */
-async function beginningOf({ body }: Response): Promise<string> {
-  try {
-    for await (const chunk of body ?? []) return new TextDecoder().decode(chunk.subarray(0, 4_096));
-    return "";
-  } catch (error) {
-    return `(the body broke off: ${codeOf(error)})`;
-  }
-}
-
 /** Servers quote the path that they do not know. */
 function withoutPartsOf(url: string, text: string): string {
   const parts = url.split(/[/?&=:@#]/).filter((part) => part.length >= 6);
@@ -132,10 +119,4 @@ function withoutPartsOf(url: string, text: string): string {
     (rest, part) => rest.replaceAll(part, "…"),
     text,
   );
-}
-
-/** The runtime's own messages may quote the URL. */
-function codeOf(error: unknown): string {
-  if (!(error instanceof Error)) return "unknown";
-  return "code" in error && typeof error.code === "string" ? error.code : error.name;
 }

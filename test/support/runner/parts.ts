@@ -60,6 +60,7 @@ const LIGHT_UNITS = units(
   "console",
   "demo",
   "disk",
+  "outside",
   "faults",
   "packaging",
   "soak",

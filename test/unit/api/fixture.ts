@@ -296,6 +296,7 @@ export function createFake(over: Partial<ApiPorts> = {}): Fake {
     ports: {
       name: "m1",
       balancing: { isExcluded: false, tags: {} },
+      siteRoute: "direct",
       version: "0.1.0",
       clock,
       log,

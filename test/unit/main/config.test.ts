@@ -155,6 +155,7 @@ describe("a valid configuration", () => {
         isCloneSource: true,
         zone: "rack-1",
       },
+      siteRoute: "environment",
       balancing: { isExcluded: true, tags: { dc: "ams", disk: "ssd" } },
       warnings: [],
     });

@@ -445,10 +445,10 @@ describe("the keys of an identity provider", () => {
       () => Response.json({ issuer: issuer.url, jwks_uri: "http://keys.example/" }),
       "must begin with https://",
     ],
-    ["a redirection", "/keys", () => Response.redirect(`${issuer.url}/elsewhere`), "cannot be reached"],
+    ["a redirection", "/keys", () => Response.redirect(`${issuer.url}/elsewhere`), "status 302"],
     ["no JSON", "/keys", () => new Response("<html>"), "does not answer with JSON"],
     ["JSON that is too deep", "/keys", () => new Response("[".repeat(65)), "deeper than 64 levels"],
-    ["more than keys can be", "/keys", () => new Response("x".repeat(300_000)), "fitting size"],
+    ["more than keys can be", "/keys", () => new Response("x".repeat(300_000)), "too large"],
     ["no keys", "/keys", () => Response.json({}), "a key set"],
     [
       "only secrets",
