@@ -1,7 +1,7 @@
 /**
  * Decides what the leader does next. A pure function of the view, whose `nowMs` is the only time.
  *
- * The order is the priority: first an epoch that is ending, then the health of the primary, then everything else.
+ * The order is the priority: first the decision of the cluster's mode (`modeOf`), then the planned work.
  */
 
 import { unreachable } from "../base/assert.ts";
@@ -62,7 +62,7 @@ import { awaitReplay } from "./replication/held-replay.ts";
 import { isReceivingWal } from "./replication/receives-wal.ts";
 import { decideEnd } from "./roles/decide-break-glass.ts";
 import { decideFollowing } from "./site/decide-following.ts";
-import { decideCeding, unrecordedMark } from "./site/decide-handover.ts";
+import { decideCeding, isCeding, unrecordedMark } from "./site/decide-handover.ts";
 import { decideTakeoverEnd } from "./takeover/takeover-end.ts";
 
 const LACK_OF_STANDBYS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
@@ -117,25 +117,64 @@ function decideBreakGlassEnd({ state, observations, nowWallMs }: ClusterView): C
   return change === null ? null : propose(change, "break-glass-over");
 }
 
+type Mode =
+  | { readonly kind: "following"; readonly following: Following }
+  | { readonly kind: "ceding" | "upgrading" | "changing-primary" | "serving"; readonly reign: Reign }
+  | { readonly kind: "initializing"; readonly memberId: Member["id"] }
+  | { readonly kind: "uninitialized" };
+
+/** The first that fits. A handover and an upgrade fence the epoch on purpose, so they come before the choice of a successor. */
+function modeOf(state: ClusterState): Mode {
+  const { following, reign, initialization } = state;
+  if (following != null) return { kind: "following", following };
+  if (reign === null)
+    return initialization === null
+      ? { kind: "uninitialized" }
+      : { kind: "initializing", memberId: initialization.memberId };
+  if (reign.fence === null && !reign.isAbandoned) return { kind: "serving", reign };
+  if (reign.fence !== null && isCeding(state)) return { kind: "ceding", reign };
+  return { kind: reign.fence !== null && state.upgrade != null ? "upgrading" : "changing-primary", reign };
+}
+
 function decideUrgent(view: ClusterView): ClusterDecision {
-  const { reign, initialization, following } = view.state;
-  if (following != null) return withLeaderMove(view, following, decideFollowing(view, following));
-  const held = reign?.fence ? (decideCeding(view, reign) ?? decidePausedUpgrade(view, reign)) : null;
-  if (held !== null) return held;
-  if (reign?.isAbandoned) return hold("reign-abandoned", memberName(view.state, reign.primaryId));
-  if (reign?.fence) return decideAfterRecovery(view, reign) ?? decideSuccession(view, reign);
-  const failover = reign === null ? null : decideEndOfReign(view, reign);
-  if (failover !== null) return reign === null ? failover : besides(view, reign, failover);
-  if (initialization === null) return hold("not-initialized");
-  if (reign === null) return decideFirstReign(view, initialization.memberId);
-  return decideReign(view, reign);
+  const mode = modeOf(view.state);
+  switch (mode.kind) {
+    case "serving":
+      return decideServing(view, mode.reign);
+    case "changing-primary":
+      return decideChange(view, mode.reign);
+    // A handover or an upgrade that cannot go on leaves an ordinary failover.
+    case "ceding":
+      return (
+        decideCeding(view, mode.reign) ??
+        decidePausedUpgrade(view, mode.reign) ??
+        decideChange(view, mode.reign)
+      );
+    case "upgrading":
+      return decidePausedUpgrade(view, mode.reign) ?? decideChange(view, mode.reign);
+    case "following":
+      return withLeaderMove(view, mode.following, decideFollowing(view, mode.following));
+    case "initializing":
+      return decideFirstReign(view, mode.memberId);
+    case "uninitialized":
+      return hold("not-initialized");
+    default:
+      return unreachable(mode);
+  }
+}
+
+function decideChange(view: ClusterView, reign: Reign): ClusterDecision {
+  if (reign.isAbandoned) return hold("reign-abandoned", memberName(view.state, reign.primaryId));
+  return decideAfterRecovery(view, reign) ?? decideSuccession(view, reign);
 }
 
 /**
- * The primary has a problem but still works. Other due changes continue, because one of them may solve the problem,
+ * While the primary has a problem but still works, other due changes continue, because one of them may solve the problem,
  * for example a standby that becomes synchronous.
  */
-function besides(view: ClusterView, reign: Reign, failover: ClusterDecision): ClusterDecision {
+function decideServing(view: ClusterView, reign: Reign): ClusterDecision {
+  const failover = decideEndOfReign(view, reign);
+  if (failover === null) return decideReign(view, reign);
   const isServing =
     isHeard(view, reign.primaryId) &&
     view.observations.get(reign.primaryId)?.status.postgres.kind === "primary";

@@ -29,12 +29,19 @@ export function unrecordedMark(
   return isWanted ? (timelineMark ?? null) : null;
 }
 
-/** For an epoch that is fenced. Null: its successor is appointed as usual. */
+/** This site has offered the primary's role to the other one, or is stopping for that. */
+export function isCeding(state: ClusterState): boolean {
+  const { link, switchover } = state;
+  return (
+    link?.own.offer != null || (switchover?.toSite !== undefined && isRunning(state, switchover.operationId))
+  );
+}
+
+/** For a fenced epoch of a site that `isCeding`. Null: its successor is appointed as usual. */
 export function decideCeding(view: ClusterView, reign: Reign): ClusterDecision | null {
   const { state, nowMs, fenceSinceMs } = view;
-  const { link, switchover } = state;
+  const { link } = state;
   if (link?.own.offer != null) return hold("site-ceded", link.other?.name ?? null);
-  if (switchover?.toSite === undefined || !isRunning(state, switchover.operationId)) return null;
   const end = cleanEnd(view, reign);
   if (end !== null) return propose({ kind: "cede", epoch: reign.epoch, lsn: end.lsn }, "site-ceded");
   const untilMs = (fenceSinceMs ?? nowMs) + STOP_MS_MAX;
