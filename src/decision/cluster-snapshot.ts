@@ -56,7 +56,10 @@ export function statusOf(snapshot: ClusterSnapshot, id: MemberId): MemberStatus 
 }
 
 /** Whether the last status of a member may be outdated, because the member cannot be reached. */
-export function isUnreachable(snapshot: ClusterSnapshot, id: MemberId): boolean {
+export function isUnreachable(
+  snapshot: Pick<ClusterSnapshot, "selfId" | "observations">,
+  id: MemberId,
+): boolean {
   if (id === snapshot.selfId) return false;
   const observation = snapshot.observations.get(id);
   return observation !== undefined && (!observation.isConnected || observation.isPast === true);

@@ -3,24 +3,11 @@ import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import type { Change } from "../../cluster/command.ts";
 import { basisOf } from "../../cluster/failover/patience.ts";
-import { downForMs, pauseOf } from "../../cluster/failover/write-pause.ts";
+import { pauseOf } from "../../cluster/failover/write-pause.ts";
 import type { Member } from "../../cluster/member.ts";
-import { isReceivingFrom } from "../../cluster/observation.ts";
-import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
-import {
-  type ClusterState,
-  type FailoverRecord,
-  memberById,
-  memberName,
-  type Reign,
-} from "../../cluster/state.ts";
-import { whyUseless } from "../../cluster/status/fitness.ts";
-import {
-  type ClusterSnapshot,
-  isUnreachable,
-  statusOf,
-  writability,
-} from "../../decision/cluster-snapshot.ts";
+import { type ClusterState, type FailoverRecord, memberName } from "../../cluster/state.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import { manualFailover } from "../../decision/failover/manual-failover.ts";
 import { isReason, REASONS } from "../../decision/reasons.ts";
 import { describeAuthor } from "../http/describe-operation.ts";
 import { command, read } from "../http/endpoint.ts";
@@ -112,19 +99,11 @@ function endEpoch(
     return { kind: "accept-loss", ...taken };
   }
   if (reign.fence !== null) throw alreadyEnding(snapshot);
-  if (preferred !== null) refuseUnsuitable(snapshot, reign, preferred);
-  refuseUnendable(snapshot, reign);
-  return {
-    kind: "fence",
-    epoch: reign.epoch,
-    reason: "operator",
-    preferredId: preferred?.id ?? null,
-    evidence: [],
-    // A primary that works takes writes until the fence.
-    detectionMs: writability(snapshot).isWritable
-      ? 0
-      : downForMs(snapshot.observations.get(reign.primaryId), snapshot.nowMs),
-  };
+  const decided = manualFailover(snapshot, reign, preferred);
+  if (decided.ok) return decided.value;
+  throw decided.error.kind === "unsuitable"
+    ? unsuitable(decided.error.why)
+    : stillRuns(memberName(snapshot.state, reign.primaryId), decided.error.streaming);
 }
 
 /** Adds to a refusal the loss that a person could accept to get the failover all the same. */
@@ -194,66 +173,23 @@ function otherOffer(): ApiProblem {
   });
 }
 
-/**
- * The primary is not replaced for a member that could not be promoted. The member need not stream now: the failing
- * primary may be the cause.
- *
- * @throws {ApiProblem} 409 `member-unsuitable`
- */
-function refuseUnsuitable(snapshot: ClusterSnapshot, reign: Reign, member: Member): void {
-  const objection = objectionTo(snapshot, reign, member);
-  if (objection === null) return;
-  throw new ApiProblem({
+function unsuitable(why: string): ApiProblem {
+  return new ApiProblem({
     status: 409,
     code: "member-unsuitable",
-    detail: `${member.name} ${objection}, so it cannot take over. Nothing was changed.`,
+    detail: `${why}, so it cannot take over. Nothing was changed.`,
     hint: "If you name no member, the best standby is chosen. 'guacamole status' shows the roles.",
   });
 }
 
-/**
- * A primary that acknowledges commits alone stops when its member learns of the failover, or when its lease ends. If
- * standbys still stream from it although it is silent, neither happens. A failover would end these streams, and with
- * them the only sign that there are two primaries.
- *
- * @throws {ApiProblem} 409 `primary-still-runs`
- */
-function refuseUnendable(snapshot: ClusterSnapshot, { primaryId, cohort, pendingCohort }: Reign): void {
-  const isAlone = cohort.isLeased === true || pendingCohort?.isLeased === true;
-  if (!isAlone || !isSilent(snapshot, primaryId)) return;
-  const upstream = memberById(snapshot.state, primaryId)?.postgresAddress;
-  const streaming = snapshot.state.members.filter(({ id }) => {
-    const postgres = statusOf(snapshot, id)?.postgres;
-    const isStandby = postgres?.kind === "standby" && !isSilent(snapshot, id);
-    return isStandby && upstream != null && isReceivingFrom(postgres, upstream);
-  });
-  if (streaming.length === 0) return;
-  const name = memberName(snapshot.state, primaryId);
+function stillRuns(name: string, streaming: readonly Member[]): ApiProblem {
   const names = streaming.map((member) => member.name).join(", ");
-  throw new ApiProblem({
+  return new ApiProblem({
     status: 409,
     code: "primary-still-runs",
     detail: `PostgreSQL on ${name} still runs (${names} received WAL from it just now), and acknowledges commits alone. Its member would not learn of a failover, so there would be two primaries. Nothing was changed.`,
     hint: `If its supervisor runs, it stops PostgreSQL within seconds, when the lease ends. Otherwise stop PostgreSQL on its host: start guacamole there, run 'pg_ctl -m immediate stop', or switch the host off. Then another member takes over automatically.`,
   });
-}
-
-function isSilent(snapshot: ClusterSnapshot, id: MemberId): boolean {
-  if (id === snapshot.selfId) return false;
-  const heardAtMs = snapshot.observations.get(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY;
-  return isUnreachable(snapshot, id) || snapshot.nowMs - heardAtMs >= snapshot.state.spec.timing.suspectMs;
-}
-
-/** The end of a sentence that starts with the member's name. */
-function objectionTo(snapshot: ClusterSnapshot, { primaryId }: Reign, member: Member): string | null {
-  const { id, kind, isLeaving, stopped } = member;
-  if (id === primaryId) return "is the primary";
-  if (kind === "witness") return "has no PostgreSQL";
-  const never = whyNeverPrimary(snapshot.state.spec, member) ?? whyUseless(snapshot, statusOf(snapshot, id));
-  if (never !== null) return never;
-  if (isLeaving) return "is being removed";
-  if (stopped !== undefined) return "was stopped by an operator";
-  return isUnreachable(snapshot, id) ? "cannot be reached" : null;
 }
 
 function alreadyEnding(snapshot: ClusterSnapshot): ApiProblem {

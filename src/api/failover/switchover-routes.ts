@@ -2,9 +2,9 @@ import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
 import { BEFORE_SWITCHOVER } from "../../cluster/failover/calls.ts";
 import { isSpare } from "../../cluster/failover/spare.ts";
-import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { memberName, type Reign } from "../../cluster/state.ts";
-import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf, viewOf } from "../../decision/cluster-snapshot.ts";
+import { chooseTarget } from "../../decision/failover/choose-target.ts";
 import { acceptedOperation, command, read } from "../http/endpoint.ts";
 import { parseInstant } from "../http/instant.ts";
 import { OperationSchema } from "../http/operation-document.ts";
@@ -20,7 +20,7 @@ import {
   SwitchoverRequestSchema,
 } from "../status/cluster-documents.ts";
 import { describeScheduled } from "../status/describe-cluster.ts";
-import { awaitTarget, neverTarget, unsuitable } from "./switchover-target.ts";
+import { awaitTarget, unsuitable } from "./switchover-target.ts";
 
 /** Switchovers, now or scheduled. */
 export const switchoverRoutes = [
@@ -105,10 +105,10 @@ function schedule(
   const dueAtMs = requireInstant(at);
   if (dueAtMs <= ports.clock.wallMs()) throw timePassed();
   const target = to === undefined ? null : namedMember(snapshot.state, to);
-  const never = target === null ? null : neverTarget(target, reign);
-  if (never !== null) throw never;
-  const whyNever = target === null ? null : whyNeverPrimary(snapshot.state.spec, target);
-  if (target !== null && whyNever !== null) throw unsuitable(target, whyNever);
+  if (target !== null) {
+    const choice = chooseTarget(viewOf(snapshot), reign, { occasion: "later", among: [target] });
+    if (choice.target === null) throw unsuitable(target, reign, choice.why);
+  }
   return {
     kind: "schedule-switchover",
     scheduleId,
@@ -148,7 +148,7 @@ async function beginNow(
   { to, zone }: { readonly to: string | undefined; readonly zone: string | undefined },
   interrupt: boolean,
 ): Promise<Change> {
-  const { snapshot, reign, targetId } = await awaitTarget(ports, to, zone);
+  const { snapshot, reign, targetId } = await awaitTarget(ports, "optional", { to, zone });
   if (snapshot.state.switchover === null && targetId !== reign.primaryId)
     await askHook(ports, snapshot, reign, memberName(snapshot.state, targetId));
   // Below that level no pooler runs.

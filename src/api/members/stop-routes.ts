@@ -67,7 +67,7 @@ async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
       detail: `${name} has no PostgreSQL. Its host can be switched off while most members run.`,
     });
   const reign = requireFollowedReign(readSnapshot(ports), "to stop");
-  if (reign.primaryId === id && stopped === undefined) await awaitTarget(ports, undefined);
+  if (reign.primaryId === id && stopped === undefined) await awaitTarget(ports, "needed");
   const untilMs = ports.clock.nowMs() + PATIENCE_MS;
   let lack = lackWithout(readSnapshot(ports), id);
   while (lack?.mayPass === true && ports.clock.nowMs() < untilMs) {

@@ -7,16 +7,14 @@ import { formatDuration } from "../../base/duration.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { ReturnWait } from "../../cluster/failover/placement.ts";
 import { pausedUntilMs } from "../../cluster/failover/placement.ts";
-import { preferenceOf } from "../../cluster/failover/preference.ts";
 import type { Member } from "../../cluster/member.ts";
 import { nextStart, openStart } from "../../cluster/members/window.ts";
 import { type ClusterState, memberById, type Reign } from "../../cluster/state.ts";
-import { whyUnfit } from "../../cluster/status/fitness.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type AbleSeen, type ClusterView, stayingDataMembers } from "../cluster-view.ts";
 import { whyNotNow } from "../members/decide-restart.ts";
 import { whyNotUnattended, wouldStrandConsumers } from "../members/unattended.ts";
-import { bestOf, objectionTo } from "./hand-over.ts";
+import { chooseTarget, objectionTo } from "./choose-target.ts";
 
 interface WantedReturn {
   readonly reign: Reign;
@@ -35,19 +33,12 @@ function wantedReturn(state: ClusterState): WantedReturn | null {
   return { reign, afterMs, members };
 }
 
-function whyUnable(view: ClusterView, member: Member): string | null {
-  const { sortsOtherwise, lacksSocket } = preferenceOf(view, member);
-  if (sortsOtherwise) return "has another version of a collation";
-  if (lacksSocket) return "has lost its Unix socket";
-  return whyUnfit(view, view.observations.get(member.id)?.status) ?? objectionTo(view, member);
-}
-
 /** Updates the record. Any gap, a restart and a new primary begin a member's time again. */
 export function seeAble(view: ClusterView): readonly AbleSeen[] {
   const wanted = wantedReturn(view.state);
   if (wanted === null) return [];
   return wanted.members
-    .filter((member) => whyUnable(view, member) === null)
+    .filter((member) => objectionTo(view, wanted.reign, member, "return") === null)
     .map(({ id: memberId }) => {
       const stage = stageOf(view, memberId);
       return seenOf(view, memberId) ?? { memberId, stage, sinceMs: view.nowMs, sinceWallMs: view.nowWallMs };
@@ -101,13 +92,14 @@ function judge(
   const { state, nowMs, nowWallMs } = view;
   const unattended = whyNotUnattended(view, null);
   if (unattended !== null) return { why: unattended };
+  const whyUnable = (member: Member) => objectionTo(view, reign, member, "return")?.why ?? null;
   const able = members.flatMap((member) => {
     const seen = seenOf(view, member.id);
-    return seen === undefined || whyUnable(view, member) !== null ? [] : [{ ...seen, member }];
+    return seen === undefined || whyUnable(member) !== null ? [] : [{ ...seen, member }];
   });
   const [longest] = able.toSorted((one, other) => one.sinceMs - other.sinceMs);
   if (longest === undefined) {
-    const whys = members.map((member) => `${member.name} ${whyUnable(view, member) ?? "was not seen yet"}`);
+    const whys = members.map((member) => `${member.name} ${whyUnable(member) ?? "was not seen yet"}`);
     return { why: whys.join("; ") || "no member with PostgreSQL is there" };
   }
   if (wouldStrandConsumers(view, reign))
@@ -115,8 +107,8 @@ function judge(
   const pauseEndMs = pausedUntilMs(state.zoneReturn, afterMs, nowWallMs);
   if (pauseEndMs !== null) return { why: "the last return is too recent", untilMs: pauseEndMs };
   const proven = able.filter(({ sinceMs }) => nowMs - sinceMs >= afterMs).map(({ member }) => member);
-  const target = bestOf(view, proven);
-  if (target === undefined)
+  const { target } = chooseTarget(view, reign, { occasion: "return", among: proven });
+  if (target === null)
     return {
       why: `${longest.member.name} must stay healthy for ${formatDuration(afterMs)}`,
       untilMs: longest.sinceWallMs + afterMs,

@@ -5,15 +5,23 @@
  * Its time is compared with the leader's wall clock, because people set it by such a clock. If that clock is wrong, the switchover is
  * early or late by as much. The command that starts it also removes the schedule, so two leaders cannot start it twice.
  */
+
 import type { MemberId } from "../../base/ids.ts";
 import { BY_PREFERRED_ZONE } from "../../cluster/failover/placement.ts";
 import { isSpare } from "../../cluster/failover/spare.ts";
-import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../../cluster/state.ts";
+import {
+  type ClusterState,
+  memberById,
+  memberName,
+  type Reign,
+  type ScheduledSwitchover,
+} from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { REASONS } from "../reasons.ts";
-import { agreedObjection, askFirst, chooseTarget } from "./hand-over.ts";
+import { chooseTarget, type Wish, whyExcluded } from "./choose-target.ts";
+import { askFirst } from "./hand-over.ts";
 
 /** After this delay it is cancelled: a switchover that was planned for the night must not happen when everybody works. */
 export const LATE_MS_MAX = 5 * 60_000;
@@ -34,16 +42,24 @@ export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): C
   const notNow = whyNoSwitchover(view, otherwise);
   if (notNow !== null && !isPatient) return giveUp(scheduled, notNow);
   if (notNow !== null) return otherwise.reason === "steady" ? hold("switchover-due", notNow) : null;
-  const isNamed = scheduled.targetId !== null && scheduled.by !== BY_PREFERRED_ZONE;
-  const chosen = chooseTarget(view, scheduled, true, isNamed);
-  if ("why" in chosen) return isPatient ? hold("switchover-due", chosen.why) : giveUp(scheduled, chosen.why);
-  const asking = askFirst(view, scheduled, chosen.id, (why) => giveUp(scheduled, why));
-  return asking ?? begin(view, scheduled, chosen.id);
+  const { target, why } = chooseTarget(view, reign, wishOf(view.state, scheduled));
+  if (target === null) return isPatient ? hold("switchover-due", why) : giveUp(scheduled, why);
+  const asking = askFirst(view, scheduled, target.id, (refusal) => giveUp(scheduled, refusal));
+  return asking ?? begin(view, reign, scheduled, target.id);
 }
 
-function begin(view: ClusterView, { id }: ScheduledSwitchover, targetId: MemberId): ClusterDecision | null {
-  const { reign } = view.state;
-  if (reign === null) return null;
+function wishOf({ members }: ClusterState, { id, targetId, by }: ScheduledSwitchover): Wish {
+  if (targetId === null) return { id, occasion: "optional" };
+  const among = members.filter((member) => member.id === targetId);
+  return { id, occasion: by === BY_PREFERRED_ZONE ? "return" : "named", among };
+}
+
+function begin(
+  view: ClusterView,
+  reign: Reign,
+  { id }: ScheduledSwitchover,
+  targetId: MemberId,
+): ClusterDecision {
   const outside = isSpare(view, reign, targetId) ? ({ isOutside: true } as const) : {};
   return propose(
     { kind: "begin-switchover", targetId, operationId: id, epoch: reign.epoch, scheduleId: id, ...outside },
@@ -71,7 +87,7 @@ function whyNever(
   if (targetId === null) return null;
   const target = memberById(state, targetId);
   if (target === undefined) return `${memberName(state, targetId)} is no longer a member`;
-  const objection = agreedObjection(state, target);
+  const objection = whyExcluded(state, target, "named");
   return objection === null ? null : `${target.name} ${objection}`;
 }
 

@@ -22,7 +22,8 @@ import { inPlaceStep, memberById, memberName, type Reign, standbyNameOf } from "
 import { isWritable, streamingOf } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../cluster-view.ts";
-import { askFirst, chooseTarget } from "../failover/hand-over.ts";
+import { chooseTarget } from "../failover/choose-target.ts";
+import { askFirst } from "../failover/hand-over.ts";
 import { judgePrimary } from "../failover/suspicion.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
@@ -521,15 +522,18 @@ function restartPrimary(view: ClusterView, reign: Reign, restart: PlannedRestart
       "failed",
       `the switchover did not succeed: ${before.log.at(-1)?.message ?? before.phase}`,
     );
-  const chosen = chooseTarget(view, { id, targetId: null }, strategy === "auto");
-  if ("why" in chosen)
+  const { target, why } = chooseTarget(view, reign, {
+    id,
+    occasion: strategy === "auto" ? "optional" : "needed",
+  });
+  if (target === null)
     return strategy === "auto"
       ? begin(view, restart, primaryId, "in-place", reign)
-      : end(restart, "failed", `no standby can take over: ${chosen.why}`);
-  const asking = askFirst(view, { id, primaryId }, chosen.id, (why) => end(restart, "failed", why));
+      : end(restart, "failed", `no standby can take over: ${why}`);
+  const asking = askFirst(view, { id, primaryId }, target.id, (refusal) => end(restart, "failed", refusal));
   if (asking !== null) return asking;
   return propose(
-    { kind: "begin-switchover", targetId: chosen.id, operationId: id, epoch },
+    { kind: "begin-switchover", targetId: target.id, operationId: id, epoch },
     "restart-by-switchover",
   );
 }

@@ -9,8 +9,9 @@ import { isNamedByReign, memberById, memberName, type Operation, type Reign } fr
 import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, isHeard, isHostAway, silentMs } from "../cluster-view.ts";
+import { chooseTarget } from "../failover/choose-target.ts";
 import { PATIENCE_MS, whyNoSwitchover } from "../failover/decide-schedule.ts";
-import { askFirst, chooseTarget } from "../failover/hand-over.ts";
+import { askFirst } from "../failover/hand-over.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { whyNotFollowing } from "../site/back-in-service.ts";
@@ -68,11 +69,8 @@ function hasOtherVoter(view: ClusterView): boolean {
 }
 
 /** The primary stops only after another member has taken over. That is tried once in an epoch. */
-function handOver(
-  view: ClusterView,
-  { primaryId, epoch }: Reign,
-  { operation, otherwise }: Stop,
-): ClusterDecision | null {
+function handOver(view: ClusterView, reign: Reign, { operation, otherwise }: Stop): ClusterDecision | null {
+  const { primaryId, epoch } = reign;
   if (view.state.switchover !== null) return null;
   const giveUp = (why: string) =>
     end(operation, "failed", `${memberName(view.state, primaryId)} stays primary: ${why}`);
@@ -86,12 +84,12 @@ function handOver(
   const trouble = whyNoSwitchover(view, otherwise);
   if (trouble !== null && !isPatient) return giveUp(trouble);
   if (trouble !== null) return otherwise.reason === "steady" ? hold("stop-waiting", trouble) : null;
-  const chosen = chooseTarget(view, { id, targetId: null });
-  if ("why" in chosen) return isPatient ? hold("stop-waiting", chosen.why) : giveUp(chosen.why);
-  const asking = askFirst(view, { id, primaryId }, chosen.id, giveUp);
+  const { target, why } = chooseTarget(view, reign, { id, occasion: "needed" });
+  if (target === null) return isPatient ? hold("stop-waiting", why) : giveUp(why);
+  const asking = askFirst(view, { id, primaryId }, target.id, giveUp);
   if (asking !== null) return asking;
   return propose(
-    { kind: "begin-switchover", targetId: chosen.id, operationId: id, epoch },
+    { kind: "begin-switchover", targetId: target.id, operationId: id, epoch },
     "stop-by-switchover",
   );
 }

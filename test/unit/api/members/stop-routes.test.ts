@@ -77,6 +77,19 @@ describe("POST /v1/members/{name}/stop and start", () => {
     expect((await post(ready(), "m1/stop")).status).toBe(202);
   });
 
+  test("stop a primary also if each standby lacks one database, which only a switchover without a name refuses", async () => {
+    const fake = ready();
+    const troubles = [{ database: "shop", kind: "library", name: "postgis", why: "no such file" }] as const;
+    for (const id of [M2, M3])
+      fake.observations.set(id, observed({ ...statusOf(id, STANDBY), databases: { troubles } }));
+    fake.observations.set(M1, observed({ ...statusOf(M1, PRIMARY), databases: { troubles: [] } }));
+    const refused = await read<ProblemDocument>(await request(fake, "POST", "/v1/switchover", {}));
+    expect(refused.hint).toContain(
+      "m2 cannot use the database shop (no such file), and takes over only if you name it",
+    );
+    expect((await post(fake, "m1/stop")).status).toBe(202);
+  });
+
   test("refuse a stop that would make commits wait, unless the settings allow fewer copies", async () => {
     const cohort = { standbyIds: [M2, M3], k: 2 };
     expect(await problem(ready({ reign: reignOf({ cohort }) }), "m2/stop")).toEqual([

@@ -236,6 +236,16 @@ describe("bad requests", () => {
   });
 });
 
+/** Heartbeats go on while a route waits. */
+function heardWhilePolling(): Fake {
+  const clock = pollingClock(() => {
+    for (const [id, seen] of fake.observations)
+      fake.observations.set(id, { ...seen, heardAtMs: clock.nowMs() });
+  });
+  const fake: Fake = createFake({ clock });
+  return fake;
+}
+
 describe("write requests", () => {
   test("initialize proposes the named member and returns the operation", async () => {
     const fake = createFake();
@@ -393,11 +403,11 @@ describe("write requests", () => {
     fake.observations.clear();
     const problem = await problemOf(await ask(fake, "/v1/switchover", { body: "{}" }));
     expect(problem.code).toBe("member-unsuitable");
-    expect(problem.hint).toContain("m2 does not stream");
+    expect(problem.hint).toContain("m2 does not answer as a standby");
   });
 
   test("a switchover to an unsuitable standby is refused with the reason; a repeated request is not", async () => {
-    const fake = createFake({ clock: pollingClock() });
+    const fake = heardWhilePolling();
     fake.onCommand = (command) => beginOperation(fake, command);
     const headers = { "idempotency-key": "retry-2" };
     const post = () => ask(fake, "/v1/switchover", { body: '{"to":"m3"}', headers });
@@ -460,7 +470,7 @@ describe("write requests", () => {
 
     test("takes another if that one stays outside the cohort, or is leaving it", async () => {
       for (const reign of [reignOf({ cohort: without }), reignOf({ pendingCohort: without })]) {
-        const fake = createFake({ clock: pollingClock() });
+        const fake = heardWhilePolling();
         fake.state = stateOf({ members, reign });
         expect(await targetOf(fake)).toBe(M2);
       }

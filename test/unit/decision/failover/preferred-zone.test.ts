@@ -10,9 +10,9 @@ import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
+import { chooseTarget } from "../../../../src/decision/failover/choose-target.ts";
 import { seeAble, whyNoReturn } from "../../../../src/decision/failover/decide-return.ts";
 import { explainLoss } from "../../../../src/decision/failover/explain.ts";
-import { chooseTarget } from "../../../../src/decision/failover/hand-over.ts";
 import {
   clusterState,
   clusterView,
@@ -101,9 +101,10 @@ describe("a failover", () => {
 });
 
 test("a planned handover goes to the zone if it can", () => {
-  const target = (seen: Servers) => chooseTarget(clusterView(stateOf(), seen), { id: "s", targetId: null });
-  expect(target(HEALTHY)).toEqual({ id: id("m3") });
-  expect(target({ ...HEALTHY, m3: running(standby({ walReceiver: null })) })).toEqual({ id: id("m2") });
+  const target = (seen: Servers) =>
+    chooseTarget(clusterView(stateOf(), seen), reign(), { occasion: "needed" }).target?.name;
+  expect(target(HEALTHY)).toBe("m3");
+  expect(target({ ...HEALTHY, m3: running(standby({ walReceiver: null })) })).toBe("m2");
 });
 
 describe("the return", () => {

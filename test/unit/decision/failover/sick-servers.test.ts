@@ -9,8 +9,8 @@ import type { RefusalCause } from "../../../../src/cluster/status/refusal.ts";
 import { hold } from "../../../../src/decision/cluster-decision.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { FIT_MS_MAX, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
+import { chooseTarget, type Wish } from "../../../../src/decision/failover/choose-target.ts";
 import { decideSchedule } from "../../../../src/decision/failover/decide-schedule.ts";
-import { chooseTarget } from "../../../../src/decision/failover/hand-over.ts";
 import {
   clusterState,
   clusterView,
@@ -206,11 +206,11 @@ describe("a standby whose host lacks something", () => {
       m2: { postgres: standby(), more: having("library") },
       m3: { postgres: standby(), more: refusing("fault") },
     });
-    const target = (name: string | null, mayStay: boolean) =>
-      chooseTarget(view, { id: "s", targetId: name === null ? null : id(name) }, mayStay);
-    expect([target(null, false), target("m2", true)]).toEqual([{ id: id("m2") }, { id: id("m2") }]);
-    expect(target(null, true)).toHaveProperty("why");
-    expect(target("m3", false)).toHaveProperty("why");
+    const target = (wish: Wish) => chooseTarget(view, reign(), wish).target?.name ?? null;
+    const named = (name: string) =>
+      target({ occasion: "named", among: view.state.members.filter((each) => each.name === name) });
+    expect([target({ occasion: "needed" }), named("m2")]).toEqual(["m2", "m2"]);
+    expect([target({ occasion: "optional" }), named("m3")]).toEqual([null, null]);
   });
 
   test.each([
