@@ -9,11 +9,13 @@ const SETTLE_MS = 500;
 
 /** A loop has no work, and takes no turn before it has. */
 export interface Idle {
-  /** Whether it has. Asked at each change in consensus, the member's own status included, of a loop that was started with that. */
+  /** Whether it has. Asked at each change in consensus, the member's own status included, of a loop that listens. */
   readonly until: () => boolean;
   /** Absent: no timer is set. */
   readonly atMostMs?: number;
 }
+
+export const FOR_EVER: Idle = { until: () => false };
 
 /** What a turn asks for: the milliseconds until the next one, or none for now. */
 export type Pause = number | Idle;
@@ -21,7 +23,8 @@ export type Pause = number | Idle;
 /**
  * A loop whose turn starts after an event, and at the latest after the time that the last turn asked for.
  *
- * Turns never overlap. All wake-ups during a turn lead to one more.
+ * Turns never overlap. All wake-ups during a turn lead to one more. An error ends the process, as it must in the member's loop and the
+ * leader's: all others run in `side-loops.ts`.
  */
 export class WakeableLoop {
   readonly #clock: Clock;
@@ -42,8 +45,8 @@ export class WakeableLoop {
     this.#ended = this.#run();
   }
 
-  /** The same, and each change in consensus after which `describe` gives another text starts a turn. */
-  startWith(consensus: Pick<Consensus, "onChange">, describe = () => ""): void {
+  /** Each change in consensus after which `describe` gives another text starts a turn. */
+  listen(consensus: Pick<Consensus, "onChange">, describe: () => string): void {
     let before = "";
     this.#unsubscribe = consensus.onChange(() => {
       if (this.#idle?.until() === true) this.#idle.over.abort(WOKEN);
@@ -52,7 +55,6 @@ export class WakeableLoop {
       before = now;
       this.wake();
     });
-    this.start();
   }
 
   /** Starts another turn as soon as the present one has ended. */

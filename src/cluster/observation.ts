@@ -8,6 +8,7 @@ import type { FoundRestore } from "./backup/restore.ts";
 import type { HooksStatus } from "./failover/hooks-status.ts";
 import type { ReturnWait } from "./failover/placement.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
+import type { SyslogStatus } from "./history/syslog-status.ts";
 import type { AuthorityStep } from "./identity/authority-change.ts";
 import type { OwnTlsInUse } from "./identity/own-tls.ts";
 import type { PodStatus } from "./kubernetes/pod.ts";
@@ -142,6 +143,8 @@ export interface MemberStatus extends FormersReport {
   readonly obstacles?: Obstacles;
   /** Only from a primary. Absent: members have enough WAL senders and connections, or an older release. */
   readonly crowding?: Crowding;
+  /** Side loops that have been failing for a while. Absent: there are none, or an older release. */
+  readonly failingLoops?: readonly { readonly name: string; readonly problem: string }[];
   /** The state of the audit trail's copy in syslog. Absent: syslog is not configured. */
   readonly syslog?: SyslogStatus;
   /** The receivers of notifications that this host names. Absent: none. */
@@ -213,20 +216,6 @@ export interface SupervisorStatus {
    * replaced.
    */
   readonly whyKept?: string;
-}
-
-export interface SyslogStatus {
-  /** The address of the daemon, as configured. */
-  readonly target: string;
-  /** Why nothing can be sent now. Null: it works. */
-  readonly problem: string | null;
-  /** Refusals that wait to be sent. Changes are read from the trail when it is their turn. */
-  readonly waiting: number;
-  /**
-   * The maximum number of entries that were never sent since the process started: the queue was full, or the trail
-   * had dropped them.
-   */
-  readonly lost: number;
 }
 
 /** A version of the settings. */

@@ -1,12 +1,12 @@
 /** What the API asks of its member. */
 
 import { randomBytes } from "node:crypto";
+import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
 import type { ApiPorts } from "../api/http/ports.ts";
 import { err } from "../base/result.ts";
 import { createAuthority } from "../peer/certificates.ts";
 import { signRole } from "../peer/role-certificate.ts";
 import type { ControlPlane } from "./control-plane.ts";
-import type { SyslogForwarder } from "./history/syslog-forwarder.ts";
 import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
 import { readWantedPods } from "./kubernetes/wanted-secret.ts";
 import type { MemberProcessOptions } from "./member-options.ts";

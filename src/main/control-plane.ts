@@ -6,10 +6,14 @@ import { readlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { PlanJob } from "../agent/backup/job-loop.ts";
 import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/failover/lease-grants.ts";
+import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
+import { OwnTlsKeeper } from "../agent/identity/own-tls-keeper.ts";
 import { LeaderLoop } from "../agent/leader-loop.ts";
 import { feedUpgrade } from "../agent/major/feed-upgrade.ts";
 import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
 import { type Drain, drainPoolers } from "../agent/pooler/drain-poolers.ts";
+import type { SideLoop, SideLoops } from "../agent/side-loops.ts";
+import { RoomWatch } from "../agent/status/room-watch.ts";
 import type { ApiListener } from "../api/server/listen-api.ts";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
@@ -32,13 +36,12 @@ import { statePaths } from "../supervisor/state-directory.ts";
 import { sealForBackup } from "./backup/seal-for-backup.ts";
 import { formatHostPort } from "./config/host-port.ts";
 import { Hooks } from "./failover/hooks.ts";
-import type { SyslogForwarder } from "./history/syslog-forwarder.ts";
 import { apiTls } from "./identity/api-certificate.ts";
 import { CertificateKeeper } from "./identity/certificate-keeper.ts";
 import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
 import type { OwnCertificateFiles } from "./identity/own-certificate.ts";
 import { linkSupervisor, ownPostgres, ownSettingsHere, supervisorStart } from "./local-postgres.ts";
-import { declareLoops, type Loop, type LoopParts } from "./loops.ts";
+import { declareLoops, type LoopParts } from "./loops.ts";
 import { answerMember, askFrom, type CalledMember } from "./member-calls.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { beginIncarnation } from "./members/incarnation.ts";
@@ -50,10 +53,9 @@ import { REPORT_METHOD, reportAddresses, reportFor } from "./members/report-addr
 import { noteUpgrade } from "./members/upgraded-at.ts";
 import { hostGauges } from "./monitoring/host-gauges.ts";
 import { memberFile } from "./monitoring/member-sources.ts";
-import { OwnTlsKeeper } from "./own-tls/keeper.ts";
+import { readersOf } from "./own-tls/files.ts";
 import { newId, systemRandom } from "./process/system-random.ts";
 import type { OutageWatch } from "./status/outage-watch.ts";
-import { RoomWatch } from "./status/room-watch.ts";
 import { surveyHost } from "./status/survey-host.ts";
 import type { SupervisorLink } from "./supervisor-link.ts";
 
@@ -62,15 +64,13 @@ const UP_TO_DATE_DEADLINE_MS = 2_000;
 const PASSWORD_DEADLINE_MS = 5_000;
 
 export interface ControlPlane extends CalledMember {
-  readonly ownTls: OwnTlsKeeper | null;
   readonly roomWatch: RoomWatch;
   readonly outageWatch: OutageWatch;
   readonly certificates: CertificateKeeper;
   readonly consensus: MemberConsensus;
   readonly memberLoop: MemberLoop;
   readonly leaderLoop: LeaderLoop;
-  /** In the order in which they stop. */
-  readonly loops: readonly Loop[];
+  readonly loops: readonly SideLoop[];
   readonly ask: Ask;
   /** Before this process ends, since its host may be going down: poolers send their readers to another server. */
   readonly sendReadersAway: () => Promise<void>;
@@ -82,6 +82,7 @@ export interface Dependencies {
   readonly memberId: MemberId;
   readonly readyFromIndex: LogIndex;
   readonly listener: ApiListener;
+  readonly sideLoops: SideLoops;
   /** Reads this member's own API, as `Api.view` does. */
   readonly view: (path: string) => Promise<Response>;
   readonly planJob: PlanJob;
@@ -123,14 +124,17 @@ async function startLoops(
   supervisor: SupervisorLink | null,
 ): Promise<ControlPlane> {
   const { config, clock, log, version } = options;
-  const { memberId, listener, certificateListener, own, syslogForwarder } = dependencies;
+  const { memberId, listener, certificateListener, own, syslogForwarder, sideLoops } = dependencies;
   const certificates = keepCertificates(options, dependencies, consensus, supervisor);
   // First: after a long absence the certificate may have ended.
   await certificates.look();
   const material = apiTls(readMemberTls(config.dataDir), own?.present ?? null);
   const shown = await listener.renewTls(material);
   if (!shown.ok) throw new CannotStart(shown.error);
-  if (certificateListener !== null) openClientCertificateListener(certificateListener, consensus, material);
+  const trusting =
+    certificateListener === null
+      ? []
+      : [openClientCertificateListener(certificateListener, consensus, material)];
   const memberVerifier = () => ownTls?.verifier ?? null;
   const tellReplayFreed = (freed: FreedReplay): void => {
     log.warn("member.replay-freed", { how: freed.how, sessions: freed.sessions.join(", ") });
@@ -164,7 +168,7 @@ async function startLoops(
   });
   let isEnding = false;
   const hooks = makeHooks(options, consensus, memberId);
-  const roomWatch = watchRoom(options);
+  const roomWatch = watchRoom(options, consensus);
   const leaderLoop = new LeaderLoop({
     selfId: memberId,
     consensus,
@@ -190,12 +194,9 @@ async function startLoops(
     hooks,
     release: options.release,
     reports: () => [
-      ...loops.map((loop) => loop.reports?.() ?? {}),
-      roomWatch.status,
+      ...sideLoops.reports(memberLoop.status),
       {
-        certificates: ownTls?.addTo(certificates.status) ?? certificates.status,
         formerMembers: consensus.formerMembers.length === 0 ? null : consensus.formerMembers,
-        syslog: syslogForwarder?.status,
         supervisor: supervisor?.status,
         isNoLoadBalance: config.balancing.isExcluded || isEnding || undefined,
       },
@@ -208,7 +209,7 @@ async function startLoops(
       ? null
       : new OwnTlsKeeper({
           selfId: memberId,
-          config: config.postgres?.ownTls ?? null,
+          files: config.postgres?.ownTls == null ? null : readersOf(config.postgres.ownTls),
           consensus,
           supervisor: local.supervisor,
           postgres: () => memberLoop.status?.postgres ?? null,
@@ -218,7 +219,14 @@ async function startLoops(
           log,
         });
   await ownTls?.prepare();
-  const { loops, catalogLoop, notifier, pooler, retention, outageWatch } = declareLoops(options, {
+  const {
+    loops: declared,
+    catalogLoop,
+    notifier,
+    pooler,
+    retention,
+    outageWatch,
+  } = declareLoops(options, {
     selfId: memberId,
     consensus,
     memberLoop,
@@ -261,7 +269,7 @@ async function startLoops(
     survey: (pingMs) => surveyHost({ memberId, consensus, roomWatch }, pingMs),
   };
   const ask: Ask = askFrom(consensus, called);
-  const measureHost = hostGauges({ memberId, consensus, roomWatch, probe: called.probe, ask, clock, log });
+  const gauges = hostGauges({ memberId, consensus, roomWatch, probe: called.probe, ask, clock, log });
   consensus.onCall(async (from, method, payload) => {
     if (method === REPORT_METHOD) return reportFor({ consensus, clock, newId }, from, payload);
     if (method !== LEASE_METHOD) return answerMember(called, method, payload);
@@ -269,13 +277,22 @@ async function startLoops(
     return {};
   });
   keepName(config.dataDir, memberById(consensus.state, memberId)?.name ?? config.name, log);
-  certificates.start();
-  ownTls?.start();
   reportAddresses({ consensus, memberId, named: namedAddressesOf(config), clock, log, newId });
   syslogForwarder?.attach(consensus, memberId);
-  roomWatch.start(consensus);
+  const reports = () => ({ certificates: ownTls?.addTo(certificates.status) ?? certificates.status });
+  const loops = [
+    ...declared,
+    ...trusting,
+    certificates,
+    { name: "certificate-status", reports },
+    roomWatch,
+    gauges,
+    ...(ownTls === null ? [] : [ownTls]),
+  ];
+  sideLoops.add(...loops);
+  // First, so that it hears first of each step of a failover.
   memberLoop.start();
-  for (const loop of loops) if (loop !== memberLoop) loop.start();
+  sideLoops.start(consensus);
   leaderLoop.start();
   return {
     ...called,
@@ -290,10 +307,9 @@ async function startLoops(
         isQuiet: true,
       });
     },
-    measureHost,
+    measureHost: gauges.measure,
     consensus,
     certificates,
-    ownTls,
     roomWatch,
     outageWatch,
     memberLoop,
@@ -303,9 +319,13 @@ async function startLoops(
 }
 
 /** Nothing is decided or done any more; consensus and PostgreSQL go on. */
-export async function stopLoops({ leaderLoop, roomWatch, loops, ownTls }: ControlPlane): Promise<void> {
-  for (const loop of [leaderLoop, roomWatch, ...loops]) await loop.stop();
-  await ownTls?.stop();
+export async function stopLoops(
+  { leaderLoop, memberLoop, loops }: ControlPlane,
+  sideLoops: SideLoops,
+): Promise<void> {
+  await leaderLoop.stop();
+  await sideLoops.stop(...loops);
+  await memberLoop.stop();
 }
 
 async function openConsensus(
@@ -338,12 +358,12 @@ function openClientCertificateListener(
   certificateListener: ClientCertificateListener,
   consensus: MemberConsensus,
   { cert, key }: ReturnType<typeof apiTls>,
-): void {
+): SideLoop {
   certificateListener.show(cert, key);
   const trust = () =>
     certificateListener.trust(consensus.state.spec.identity?.clientCertificates?.authorities ?? null);
-  consensus.onChange(trust);
   trust();
+  return { name: "client-certificates", onChange: trust };
 }
 
 function keepCertificates(
@@ -393,10 +413,13 @@ function keepCertificates(
   });
 }
 
-function watchRoom({ config: { dataDir, postgres }, clock, log }: MemberProcessOptions): RoomWatch {
+function watchRoom(
+  { config: { dataDir, postgres }, clock, log }: MemberProcessOptions,
+  consensus: MemberConsensus,
+): RoomWatch {
   const paths = postgres === null ? null : statePaths(postgres.dataDir);
   const backups = postgres?.backupTool?.kind === "pg_basebackup" ? postgres.backupTool.directory : null;
-  return new RoomWatch({ own: dataDir, postgres: paths, backups }, clock, log);
+  return new RoomWatch({ own: dataDir, postgres: paths, backups }, consensus, clock, log);
 }
 
 function makeHooks(

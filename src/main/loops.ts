@@ -6,20 +6,25 @@ import { JobLoop, type PlanJob } from "../agent/backup/job-loop.ts";
 import { RetentionHost } from "../agent/backup/retention-host.ts";
 import { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import { FormerMembers } from "../agent/former-members.ts";
-import type { MemberLoop, Reports } from "../agent/member-loop.ts";
+import type { MemberLoop } from "../agent/member-loop.ts";
+import { WarningWatch } from "../agent/monitoring/warning-watch.ts";
 import { endLeftPooler } from "../agent/pooler/left-pooler.ts";
 import { PoolerLoop, type Route } from "../agent/pooler/pooler-loop.ts";
+import { PoolerRoleLoop } from "../agent/pooler/pooler-role-loop.ts";
 import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../agent/replication/slot-loop.ts";
 import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";
 import { BreakGlassLoop } from "../agent/roles/break-glass-loop.ts";
 import { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import { PowerfulRolesLoop } from "../agent/roles/powerful-roles-loop.ts";
+import type { SideLoop } from "../agent/side-loops.ts";
 import { LinkLoop } from "../agent/site/link-loop.ts";
+import { LinkRoleLoop } from "../agent/site/link-role-loop.ts";
 import { SourceWatch } from "../agent/site/source-watch.ts";
 import { CrowdWatch } from "../agent/status/crowd-watch.ts";
 import { DatabaseWatch } from "../agent/status/database-watch.ts";
 import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
+import { canTell, watchedWarnings } from "../api/monitoring/watched-warnings.ts";
 import { exchangeWith } from "../api/site/link-client.ts";
 import type { MemberId } from "../base/ids.ts";
 import type { Change } from "../cluster/command.ts";
@@ -28,25 +33,15 @@ import type { Ask } from "../cluster/host-calls.ts";
 import type { FounderOptions } from "../founding/founder.ts";
 import { whyUnresolved } from "../postgres/resolve-name.ts";
 import { checkedWalFile } from "./backup/checked-wal-file.ts";
-import { KubernetesLoops } from "./kubernetes/kubernetes-loops.ts";
+import { kubernetesLoops } from "./kubernetes/kubernetes-loops.ts";
 import type { OwnPostgres } from "./local-postgres.ts";
 import type { CalledMember } from "./member-calls.ts";
 import type { MemberProcessOptions } from "./member-options.ts";
 import { proposeFound } from "./members/note-for-record.ts";
 import { Notifier } from "./monitoring/notifier.ts";
-import { WarningWatch } from "./monitoring/warning-watch.ts";
 import { AccessKeeper } from "./pooler/access-keeper.ts";
-import { PoolerRoleLoop } from "./pooler/role-loop.ts";
 import { newId } from "./process/system-random.ts";
-import { LinkRoleLoop } from "./site/link-role-loop.ts";
 import { OutageWatch } from "./status/outage-watch.ts";
-
-export interface Loop {
-  start(): void;
-  stop(): Promise<void> | void;
-  /** Its part of the member's status. */
-  reports?(): Reports;
-}
 
 export interface LoopParts {
   readonly selfId: MemberId;
@@ -60,43 +55,38 @@ export interface LoopParts {
   readonly asOwner: FounderOptions["asOwner"];
 }
 
-/** The loops stop in this order. They start in it too, except that `memberLoop` starts first. */
+/** Those of a witness, or of a member with data. `SideLoops` runs them. */
 export function declareLoops(
   { config, clock, log }: MemberProcessOptions,
   { selfId, consensus, memberLoop, planJob, local, ask, asOwner }: LoopParts,
 ): {
-  readonly loops: readonly Loop[];
+  readonly loops: readonly SideLoop[];
   readonly catalogLoop: CatalogLoop | null;
   readonly notifier: Notifier | null;
   readonly pooler: PoolerLoop | null;
   readonly retention: CalledMember["retention"];
   readonly outageWatch: OutageWatch;
 } {
-  const common = { selfId, consensus, status: () => memberLoop.status, clock, log };
+  const common = { selfId, consensus, status: () => memberLoop.status, newId, clock, log };
   const notifier = config.notify === null ? null : new Notifier(common, config.notify, config);
   const retention = {
-    loop: new RetentionLoop({ ...common, ask, newId }),
+    loop: new RetentionLoop({ ...common, ask }),
     host: local === null ? null : new RetentionHost({ ...local, consensus, clock }),
   };
   const outageWatch = new OutageWatch(common);
   const ofEveryMember = [
     outageWatch,
-    reporting("retention", retention.loop),
-    new JobLoop({ ...common, planJob, newId }),
-    new WarningWatch(common),
-    reporting(
-      "link",
-      new LinkLoop({ ...common, exchange: exchangeWith.bind(null, config.siteRoute), newId }),
-    ),
-    ...(notifier === null ? [] : [reporting("receivers", notifier)]),
-    ...(config.kubernetes === null
-      ? []
-      : [reporting("pod", new KubernetesLoops(common, config.kubernetes, asOwner))]),
+    retention.loop,
+    new JobLoop({ ...common, planJob }),
+    new WarningWatch(common, { watchedWarnings, canTell }),
+    new LinkLoop({ ...common, exchange: exchangeWith.bind(null, config.siteRoute) }),
+    ...(notifier?.loops ?? []),
+    ...(config.kubernetes === null ? [] : kubernetesLoops(common, config.kubernetes, asOwner)),
   ];
   if (local === null) {
-    const obstacles = reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local: null }));
+    const obstacles = new ObstacleWatch({ ...common, whyUnresolved, local: null });
     return {
-      loops: [...ofEveryMember, obstacles, memberLoop],
+      loops: [...ofEveryMember, ...obstacles.loops],
       catalogLoop: null,
       notifier,
       pooler: null,
@@ -121,29 +111,27 @@ export function declareLoops(
   const access = new AccessKeeper({ ...common, supervisor, dataDirectory: config.dataDir });
   const accessFor = (route: Route) => access.accessFor(route);
   const pooler = host === null ? null : new PoolerLoop({ ...common, supervisor, host, accessFor });
+  const archive = new ArchiveLoop({
+    ...common,
+    supervisor,
+    archiver: (deadlineMs) => probe.archiver(deadlineMs),
+    backupTool,
+    checkedStore: checkedWalFile(config.dataDir, log),
+  });
   const loops = [
     ...ofEveryMember,
-    pooler === null ? endLeftPooler(supervisor, clock) : reporting("pooler", pooler),
+    pooler ?? endLeftPooler(supervisor),
     new PoolerRoleLoop({ ...common, hasPooler: host !== null, role: local.poolerRole, isPrimary, propose }),
     new LinkRoleLoop({ ...common, role: local.linkRole, isPrimary }),
-    reporting("source", new SourceWatch({ ...common, supervisor, onNews: () => memberLoop.wake() })),
-    reporting("breakGlass", new BreakGlassLoop({ ...common, supervisor, roles: local.breakGlassRoles })),
-    reporting(
-      "archive",
-      new ArchiveLoop({
-        ...common,
-        supervisor,
-        archiver: (deadlineMs) => probe.archiver(deadlineMs),
-        backupTool,
-        checkedStore: checkedWalFile(config.dataDir, log),
-      }),
-    ),
-    reporting("backupTool", new HostOperationsLoop({ ...common, supervisor, backupTool, newId })),
-    reporting("slots", new SlotLoop({ ...common, server: probe })),
-    reporting("logical", new LogicalSlotLoop({ ...common, server: probe })),
-    reporting("obstacles", new ObstacleWatch({ ...common, whyUnresolved, local })),
-    memberLoop,
-    reporting("declared", catalogLoop),
+    new SourceWatch({ ...common, supervisor, onNews: () => memberLoop.wake() }),
+    new BreakGlassLoop({ ...common, supervisor, roles: local.breakGlassRoles }),
+    archive,
+    archive.check,
+    new HostOperationsLoop({ ...common, supervisor, backupTool }),
+    new SlotLoop({ ...common, server: probe }),
+    new LogicalSlotLoop({ ...common, server: probe }),
+    ...new ObstacleWatch({ ...common, whyUnresolved, local }).loops,
+    catalogLoop,
     new PowerfulRolesLoop({
       ...common,
       catalog: newCatalog(),
@@ -155,16 +143,8 @@ export function declareLoops(
       ...common,
       endSessions: (names, deadlineMs) => probe.endSessionsOf(names, deadlineMs),
     }),
-    reporting("crowding", new CrowdWatch({ ...common, server: probe })),
-    reporting("databases", new DatabaseWatch({ ...common, server: probe })),
+    new CrowdWatch({ ...common, server: probe }),
+    new DatabaseWatch({ ...common, server: probe }),
   ];
   return { loops, catalogLoop, notifier, pooler, retention, outageWatch };
-}
-
-/** A loop whose `status` is this field of the member's status. */
-function reporting<Field extends keyof Reports>(
-  field: Field,
-  loop: Loop & { readonly status: Reports[Field] },
-): Loop {
-  return { start: () => loop.start(), stop: () => loop.stop(), reports: () => ({ [field]: loop.status }) };
 }

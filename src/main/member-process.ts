@@ -6,9 +6,14 @@
  *                  └── form / join over the Unix socket ──────^
  * ```
  */
+
 import { closeSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import type { PlanJob } from "../agent/backup/job-loop.ts";
+import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
+import { SideLoops } from "../agent/side-loops.ts";
+import { HealthRelay } from "../agent/status/health-relay.ts";
+import { StrandedWatch } from "../agent/status/stranded-watch.ts";
 import type { Formed, FormRequest, Joined, JoinRequest, Refusal } from "../api/http/ports.ts";
 import { type Api, createApi } from "../api/server/create-api.ts";
 import { type ApiListener, listenApi } from "../api/server/listen-api.ts";
@@ -31,7 +36,7 @@ import { jobPlanner } from "./backup/plan-job.ts";
 import { apiSocketPath } from "./config/config.ts";
 import { formatHostPort } from "./config/host-port.ts";
 import { type ControlPlane, startControlPlane, stopLoops } from "./control-plane.ts";
-import { type SyslogForwarder, syslogForwarderOf } from "./history/syslog-forwarder.ts";
+import { syslogForwarderOf } from "./history/syslog-forwarder-of.ts";
 import { firstTls, readOwnCertificate } from "./identity/api-certificate.ts";
 import { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
 import type { OwnCertificateFiles } from "./identity/own-certificate.ts";
@@ -43,8 +48,7 @@ import { founderOf, ownerOf } from "./members/founder-of.ts";
 import { admitMember, formCluster, joinCluster, refusal } from "./members/membership.ts";
 import { peerPortProblem } from "./members/peer-port.ts";
 import { lockDataDirectory } from "./process/data-lock.ts";
-import { freePorts, HealthRelay, sharedPorts } from "./status/health-relay.ts";
-import { StrandedWatch } from "./status/stranded-watch.ts";
+import { freePorts, sharedPorts } from "./status/shared-ports.ts";
 import { awaitsHealthPort, claimOfPatroni } from "./takeover/patronis-port.ts";
 
 /** A turn of the member's loop that takes longer than this means that the process hangs. */
@@ -54,6 +58,7 @@ const PEER_PORT_HINT =
 
 export class MemberProcess {
   readonly #options: MemberProcessOptions;
+  readonly #sideLoops: SideLoops;
   #lock: number | null = null;
   #api: Api | null = null;
   #planJob: PlanJob | null = null;
@@ -80,7 +85,9 @@ export class MemberProcess {
 
   constructor(options: MemberProcessOptions) {
     this.#options = options;
+    this.#sideLoops = new SideLoops(options);
     this.#syslogForwarder = syslogForwarderOf(options);
+    if (this.#syslogForwarder !== null) this.#sideLoops.add(this.#syslogForwarder);
     this.#enrolment = new Enrolment({
       isMember: () => this.#memberId !== null,
       obstacle: () => {
@@ -118,7 +125,7 @@ export class MemberProcess {
     // A member of no cluster has nothing to wait for: it answers at once.
     if (identity === null && ports.length > 0) await freePorts(config.supervisorSocket, clock);
     await this.#listen(identity !== null, identity === null ? [] : ports);
-    this.#syslogForwarder?.start();
+    this.#sideLoops.start(null);
     log.info("member.started", {
       name: config.name,
       version,
@@ -150,16 +157,16 @@ export class MemberProcess {
     if (this.#healthRelay !== null) await next.look(process.execPath);
     await plane?.sendReadersAway();
     // Before the listener: it would have the API listen again.
-    await plane?.certificates.stop();
+    await this.#sideLoops.stop(plane?.certificates);
     this.#certificateListener?.stop();
     await this.#listener?.stop();
     this.#connectionLimit?.stop();
-    this.#healthRelay?.stop();
+    await this.#sideLoops.stop(this.#healthRelay);
     // The supervisor finds that out too, but perhaps only after the next member has tried to listen.
     if (!next.sharesPorts) await freePorts(this.#options.config.supervisorSocket, this.#options.clock);
-    await this.#syslogForwarder?.stop();
+    await this.#sideLoops.stop(this.#syslogForwarder, this.#stranded);
     if (plane !== null) {
-      await stopLoops(plane);
+      await stopLoops(plane, this.#sideLoops);
       await plane.consensus.close();
       plane.supervisor?.close();
       await plane.probe?.close();
@@ -288,6 +295,7 @@ export class MemberProcess {
       memberId,
       readyFromIndex,
       listener: defined(this.#listener, "the API listens before the control plane starts"),
+      sideLoops: this.#sideLoops,
       view: (path) => api.view(path),
       planJob: defined(this.#planJob, "the API listens before the control plane starts"),
       asOwner: ownerOf(api, "as the chart asks"),
@@ -301,15 +309,13 @@ export class MemberProcess {
     const { supervisor, consensus, memberLoop } = this.#plane;
     if (supervisor === null || this.#startingPlane.signal.aborted) return;
     const { clock, log } = this.#options;
-    const stranded = new StrandedWatch({
+    this.#stranded = new StrandedWatch({
       consensus,
       status: () => memberLoop.status,
       supervisor,
       clock,
       log,
     });
-    this.#stranded = stranded;
-    consensus.onChange(() => stranded.consider());
     this.#healthRelay = new HealthRelay({
       supervisor,
       listener: defined(this.#listener, "the API listens before the control plane starts"),
@@ -317,6 +323,8 @@ export class MemberProcess {
       sources: () => [consensus.state, memberLoop.status],
       clock,
     });
+    this.#sideLoops.add(this.#stranded, this.#healthRelay);
+    this.#sideLoops.start(consensus);
   }
 
   #onFatal(exitCode: number, message: string): void {
@@ -335,10 +343,9 @@ export class MemberProcess {
     await Promise.allSettled([this.#planeStart]);
     const { postgres } = this.#options.config;
     const plane = this.#plane;
-    await plane?.certificates.stop();
-    if (plane !== null) await stopLoops(plane);
+    if (plane !== null) await stopLoops(plane, this.#sideLoops);
     if (postgres !== null) {
-      this.#healthRelay?.stop();
+      await this.#sideLoops.stop(this.#healthRelay);
       await freePorts(this.#options.config.supervisorSocket, this.#options.clock);
       await stopForGood(this.#options, plane?.supervisor ?? linkSupervisor(this.#options, postgres, null));
     }

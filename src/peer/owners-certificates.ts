@@ -1,4 +1,5 @@
 /** Reads certificates and revocation lists of the owner's CAs: whether PostgreSQL and its members can work with them. */
+import type { ListsCover } from "../cluster/identity/own-files.ts";
 import "reflect-metadata";
 import { constants, type KeyObject, X509Certificate as NodeCertificate, verify } from "node:crypto";
 import { X509Certificate, X509Crl } from "@peculiar/x509";
@@ -56,16 +57,6 @@ export function namesFitHandshake(authorities: readonly string[]): boolean {
 /** OpenSSL trusts a chain only if it ends at a root. */
 export function hasRoot(authorities: readonly string[]): boolean {
   return authorities.map((pem) => new NodeCertificate(pem)).some(({ subject, issuer }) => subject === issuer);
-}
-
-/** What revocation lists cover. */
-export interface ListsCover {
-  /** The names of the CAs without a list. */
-  readonly unlisted: readonly string[];
-  /** For each CA that has lists, when each of them is valid. */
-  readonly spans: readonly (readonly { readonly startsAtMs: number; readonly endsAtMs: number }[])[];
-  /** When the first CA's last list expires. Null: none does. */
-  readonly endsAtMs: number | null;
 }
 
 /** @throws if one of them cannot be read. */

@@ -1,9 +1,11 @@
 /**
- * A clock that only moves when it is told to, and counts what is done meanwhile, by the source file that began it. It also stands in for
+ * A clock that only moves when it is told to, and counts what is done meanwhile, by the side loop or the source file that began it. It also stands in for
  * the runtime's timers, so that nothing in `src` wakes up without being counted.
  */
+
 import { spyOn } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
+import { LoopDriver } from "../../src/agent/side-loops.ts";
 import { WakeableLoop } from "../../src/agent/wakeable-loop.ts";
 import type { Clock } from "../../src/base/clock.ts";
 
@@ -29,12 +31,16 @@ export class CountingClock implements Clock, Disposable {
   constructor(nowMs: number) {
     this.#nowMs = nowMs;
     const { start } = WakeableLoop.prototype;
+    const { start: drive } = LoopDriver.prototype;
     const set = (isRepeated: boolean) => (ring: () => void, delayMs: number) =>
       this.#set(ring, delayMs, isRepeated);
     const clear = (timer?: { readonly clear?: () => void } | null) => timer?.clear?.();
     this.#spies = [
       spyOn(WakeableLoop.prototype, "start").mockImplementation(function (this: WakeableLoop) {
-        loopName.run(callerName(), () => start.call(this));
+        loopName.run(loopName.getStore() ?? callerName(), () => start.call(this));
+      }),
+      spyOn(LoopDriver.prototype, "start").mockImplementation(function (this: LoopDriver, consensus) {
+        loopName.run(this.loop.name, () => drive.call(this, consensus));
       }),
       spyOn(globalThis, "setTimeout").mockImplementation(set(false) as never),
       spyOn(globalThis, "setInterval").mockImplementation(set(true) as never),

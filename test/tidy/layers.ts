@@ -44,7 +44,7 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: "agent",
-    mayImport: ["decision", "raft", "postgres", "supervisor", "outside", "cluster", "base"],
+    mayImport: ["decision", "raft", "postgres", "supervisor", "outside", "disk", "cluster", "base"],
     owns: [],
   },
   {

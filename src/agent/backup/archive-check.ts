@@ -2,6 +2,7 @@
  * Finds out what can be restored: one member fetches the WAL that its backups need, file by file, beside all other work. The others keep
  * its record, and go on from there if it falls to them. The decisions are in `decision/backup/check-archive.ts`.
  */
+
 import type { Clock } from "../../base/clock.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Log } from "../../base/log.ts";
@@ -40,7 +41,8 @@ import {
 } from "../../decision/backup/check-archive.ts";
 import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 
 /** Keeps the record through a restart of all members. */
 export interface CheckedWalStore {
@@ -82,9 +84,10 @@ const UNABLE_MS = 60_000;
 const NO_LOOKS: Looks = { first: null, other: null, failedAtMs: null };
 
 /** Runs on every member with data. No turn waits for the archive or for the storage of backups: both may hang. */
-export class ArchiveCheck {
+export class ArchiveCheck implements SideLoop {
+  readonly name = "archive-check";
+  driver = UNDRIVEN;
   readonly #options: ArchiveCheckOptions;
-  readonly #loop: WakeableLoop;
   #checked: CheckedWal | null;
   #stored: CheckedWal | null;
   #looks = NO_LOOKS;
@@ -105,11 +108,6 @@ export class ArchiveCheck {
 
   constructor(options: ArchiveCheckOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, async () => {
-      const delayMs = this.turn();
-      const hasArchive = () => options.segmentBytes() !== null;
-      return hasArchive() ? delayMs : { until: hasArchive };
-    });
     this.#checked = options.checkedStore.read();
     this.#stored = this.#checked;
     this.#backups = options.backupTool === null ? [] : null;
@@ -120,21 +118,14 @@ export class ArchiveCheck {
     return this.#status;
   }
 
-  start(): void {
-    this.#loop.start();
-  }
-
-  /** Call it when `segmentBytes` has changed. */
-  wake(): void {
-    this.#loop.wake();
-  }
-
-  async stop(): Promise<void> {
-    await this.#loop.stop();
+  turn(): Pause {
+    const delayMs = this.look();
+    const hasArchive = () => this.#options.segmentBytes() !== null;
+    return hasArchive() ? delayMs : { until: hasArchive };
   }
 
   /** @returns milliseconds until the next turn. */
-  turn(): number {
+  look(): number {
     const { consensus, clock, backupTool } = this.#options;
     const segmentBytes = this.#options.segmentBytes();
     const own = this.#options.status();
@@ -153,7 +144,7 @@ export class ArchiveCheck {
     this.#madeId = made?.id;
     const isOld = this.#isListOld || this.#options.tablespaceMark() !== this.#listedMark;
     const isListDue = nowMs >= this.#listAtMs || (isOld && Number.isFinite(this.#listAtMs));
-    if (backupTool !== null && isListDue) void this.#list(backupTool);
+    if (backupTool !== null && isListDue) void this.driver.guard(this.#list(backupTool));
     const others = [...consensus.observations.values()].filter(
       ({ status }) => status.memberId !== own.memberId,
     );
@@ -205,7 +196,7 @@ export class ArchiveCheck {
     if (restoreCommand === "") return null;
     const step = decideCheck(view, this.#looks, nowMs);
     if (step !== null && nowMs >= this.#fetchAtMs)
-      void this.#fetch(step, view, restoreCommand, memberName(state, own.memberId));
+      void this.driver.guard(this.#fetch(step, view, restoreCommand, memberName(state, own.memberId)));
     if (step?.why === "first" && this.#looks === NO_LOOKS) return null;
     return verdictOf(view, archive?.fromWal ?? null);
   }
@@ -243,7 +234,7 @@ export class ArchiveCheck {
     } finally {
       const tookMs = clock.nowMs() - beganAtMs;
       this.#fetchAtMs = clock.nowMs() + Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, tookMs));
-      this.#loop.wake();
+      this.driver.wake();
     }
   }
 

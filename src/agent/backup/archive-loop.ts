@@ -6,7 +6,6 @@
 import type { Clock } from "../../base/clock.ts";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
-import { messageOf } from "../../base/message-of.ts";
 import {
   type ArchiverReport,
   type ArchiveStatus,
@@ -30,7 +29,8 @@ import {
 import { decideUnarchived } from "../../decision/backup/decide-unarchived.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 import { ArchiveCheck, type CheckedWalStore } from "./archive-check.ts";
 import { ForeignTimelineWatch } from "./foreign-timeline-watch.ts";
 import { skippedHistories, TimelineGaps } from "./timeline-gaps.ts";
@@ -60,10 +60,14 @@ const SLOW: ReadonlySet<SupervisorRequest["kind"]> = new Set([
 ]);
 const CONFLICTS_TOLD = 5;
 
-export class ArchiveLoop {
+export class ArchiveLoop implements SideLoop {
+  readonly name = "archive";
+  readonly needsPostgres = true;
+  readonly retryMs = [TURN_MS, TURN_MS] as const;
+  readonly reports = () => ({ archive: this.status });
   readonly #options: ArchiveLoopOptions;
-  readonly #loop: WakeableLoop;
-  readonly #check: ArchiveCheck;
+  /** A loop of its own. */
+  readonly check: ArchiveCheck;
   #foreign: ForeignTimelineWatch;
   /** The identifier of the data whose archive all below is about. Null: no server was seen yet. */
   #system: string | null = null;
@@ -91,14 +95,12 @@ export class ArchiveLoop {
   /** As in `ArchiveStatus`. */
   #filled: Pick<ArchiveStatus, "fromWal" | "filledBefore"> | null = null;
   #kind: string | null = null;
-  #complaint: string | null = null;
 
   constructor(options: ArchiveLoopOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
     this.#foreign = this.#watchForeign();
     this.#gaps = this.#watchGaps();
-    this.#check = new ArchiveCheck({
+    this.check = new ArchiveCheck({
       ...options,
       ask: (request) => this.#ask(request),
       segmentBytes: () => this.#segmentBytes,
@@ -109,22 +111,12 @@ export class ArchiveLoop {
   /** Null: there is no archive, or nothing is known yet. */
   get status(): ArchiveStatus | null {
     if (this.#isLeft(this.#system)) return null;
-    const check = this.#check.status;
+    const check = this.check.status;
     return this.#status === null || check === null ? this.#status : { ...this.#status, check };
   }
 
-  start(): void {
-    this.#loop.startWith(this.#options.consensus);
-    this.#check.start();
-  }
-
-  async stop(): Promise<void> {
-    await this.#check.stop();
-    await this.#loop.stop();
-  }
-
-  async #turn(): Promise<Pause> {
-    const { status, log } = this.#options;
+  async turn(): Promise<Pause> {
+    const { status } = this.#options;
     const { postgres, instance } = status() ?? {};
     const isOtherServer = () => status()?.postgres.kind !== postgres?.kind || status()?.instance !== instance;
     if (postgres?.kind !== "primary" && postgres?.kind !== "standby") return { until: isOtherServer };
@@ -134,27 +126,18 @@ export class ArchiveLoop {
     // Only a start as another than before leaves some behind.
     this.#hasUnarchived ||= postgres.kind !== this.#kind;
     this.#kind = postgres.kind;
-    try {
-      const archiver = await this.#options.archiver(DEADLINE_MS);
-      const before = this.#segmentBytes;
-      this.#segmentBytes = archiver?.segmentBytes ?? null;
-      this.#tablespaceMark = archiver?.tablespaceMark ?? "";
-      if (this.#segmentBytes !== before) this.#check.wake();
-      if (archiver === null) {
-        this.#forget();
-        await this.#tell(null);
-      } else if (postgres.kind === "primary") await this.#lookAsPrimary(archiver, postgres.timeline);
-      else await this.#lookAsStandby(archiver);
-      this.#complaint = null;
-      // Only a start changes `archive_mode`.
-      if (archiver === null) return { until: isOtherServer };
-    } catch (error) {
-      // PostgreSQL or its supervisor does not answer: that is others' to say.
-      const complaint = messageOf(error);
-      if (complaint !== this.#complaint) log.info("archive.look-failed", { error: complaint });
-      this.#complaint = complaint;
-    }
-    return TURN_MS;
+    const archiver = await this.#options.archiver(DEADLINE_MS);
+    const before = this.#segmentBytes;
+    this.#segmentBytes = archiver?.segmentBytes ?? null;
+    this.#tablespaceMark = archiver?.tablespaceMark ?? "";
+    if (this.#segmentBytes !== before) this.check.driver.wake();
+    if (archiver === null) {
+      this.#forget();
+      await this.#tell(null);
+    } else if (postgres.kind === "primary") await this.#lookAsPrimary(archiver, postgres.timeline);
+    else await this.#lookAsStandby(archiver);
+    // Only a start changes `archive_mode`.
+    return archiver === null ? { until: isOtherServer } : TURN_MS;
   }
 
   /** An upgrade or its rollback has replaced that data. */

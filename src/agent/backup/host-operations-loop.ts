@@ -1,15 +1,14 @@
 /** Records the progress and the end of this host's backups and restores, and passes cancellations on. It sleeps while none runs. */
+
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
-import { messageOf } from "../../base/message-of.ts";
 import { type BackupTool, toolFields } from "../../cluster/backup/backup-tool.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import { memberName, type Operation } from "../../cluster/state.ts";
 import { followHostOperation, type HostOperationView } from "../../decision/backup/follow-host-operation.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
 
 export interface HostOperationsLoopOptions {
   readonly selfId: MemberId;
@@ -19,38 +18,33 @@ export interface HostOperationsLoopOptions {
   readonly backupTool: BackupTool | null;
   readonly newId: () => string;
   readonly clock: Clock;
-  readonly log: Log;
 }
 
 const TURN_MS = 500;
 const IDLE_MS = 3_600_000;
 const DEADLINE_MS = 5_000;
 
-export class HostOperationsLoop {
+export class HostOperationsLoop implements SideLoop {
+  readonly name = "host-operations";
+  readonly needsPostgres = true;
+  readonly reports = () => ({ backupTool: this.status });
+  driver = UNDRIVEN;
   readonly #options: HostOperationsLoopOptions;
-  readonly #loop: WakeableLoop;
   /** By the id of a running operation. */
   readonly #times = new Map<string, { readonly seenAtMs: number; toldAtMs: number }>();
   /** Cancelled operations that have ended, and whose work the supervisor was told to stop. */
   readonly #stopped = new Set<string>();
-  #complaint: string | null = null;
 
   constructor(options: HostOperationsLoopOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   get status(): BackupTool["kind"] | "none" {
     return this.#options.backupTool?.kind ?? "none";
   }
 
-  start(): void {
-    const newest = () => `${this.#running().at(-1)?.id} ${this.#cancelled().at(-1)?.id}`;
-    this.#loop.startWith(this.#options.consensus, newest);
-  }
-
-  async stop(): Promise<void> {
-    await this.#loop.stop();
+  wakesOn(): string {
+    return `${this.#running().at(-1)?.id} ${this.#cancelled().at(-1)?.id}`;
   }
 
   #running(): readonly Operation[] {
@@ -79,23 +73,12 @@ export class HostOperationsLoop {
     if (!answer.ok) throw new Error(answer.message);
   }
 
-  async #turn(): Promise<number> {
-    for (const operation of this.#cancelled()) await this.#complaining(this.#cancel(operation));
+  async turn(): Promise<number> {
+    for (const operation of this.#cancelled()) await this.driver.guard(this.#cancel(operation));
     const running = this.#running();
     for (const id of this.#times.keys()) if (!running.some((each) => each.id === id)) this.#times.delete(id);
-    for (const operation of running) await this.#complaining(this.#follow(operation));
+    for (const operation of running) await this.driver.guard(this.#follow(operation));
     return running.length + this.#cancelled().length === 0 ? IDLE_MS : TURN_MS;
-  }
-
-  async #complaining(step: Promise<void>): Promise<void> {
-    try {
-      await step;
-    } catch (error) {
-      const complaint = messageOf(error);
-      if (complaint !== this.#complaint)
-        this.#options.log.warn("operation.not-followed", { error: complaint });
-      this.#complaint = complaint;
-    }
   }
 
   async #follow(operation: Operation): Promise<void> {

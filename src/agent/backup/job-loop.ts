@@ -1,8 +1,8 @@
 /** On the leader: begins backups and rehearsals when they are due. It sleeps while the spec has no schedule, and no backup is owed. */
+
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
-import { messageOf } from "../../base/message-of.ts";
 import type { Result } from "../../base/result.ts";
 import type { BackupType } from "../../cluster/backup/backup-tool.ts";
 import { schedulesOf } from "../../cluster/backup/backups-spec.ts";
@@ -13,7 +13,8 @@ import { heardStatus } from "../../cluster/monitoring/hearing.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName } from "../../cluster/state.ts";
 import { decideJob, gapOf } from "../../decision/backup/decide-job.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 
 /** Which member is to do it. */
 export interface JobRequest {
@@ -51,9 +52,10 @@ const LOOK_MS_MAX = 10_000;
 const GAP_MS = 25_000;
 const DEADLINE_MS = 5_000;
 
-export class JobLoop {
+export class JobLoop implements SideLoop {
+  readonly name = "schedule";
+  driver = UNDRIVEN;
   readonly #options: JobLoopOptions;
-  readonly #loop: WakeableLoop;
   #gap: { readonly wal: string; readonly sinceMs: number } | null = null;
   /** By job: the last operation that this process has passed to its member. */
   readonly #passed = new Map<Job, string>();
@@ -62,16 +64,10 @@ export class JobLoop {
 
   constructor(options: JobLoopOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, async () => this.#turn());
   }
 
-  start(): void {
-    const { consensus } = this.#options;
-    this.#loop.startWith(consensus, () => (this.#isInCharge() ? `${consensus.appliedIndex}` : ""));
-  }
-
-  stop(): Promise<void> {
-    return this.#loop.stop();
+  wakesOn(): string {
+    return this.#isInCharge() ? `${this.#options.consensus.appliedIndex}` : "";
   }
 
   #isInCharge(): boolean {
@@ -82,7 +78,7 @@ export class JobLoop {
     return isWanted && state.following == null && raft.role === "leader" && raft.isReady;
   }
 
-  #turn(): Pause {
+  turn(): Pause {
     if (!this.#isInCharge()) return { until: () => this.#isInCharge() };
     const { consensus, selfId, clock } = this.#options;
     const { state, observations } = consensus;
@@ -111,11 +107,7 @@ export class JobLoop {
 
   #beside(job: Job, work: () => Promise<void>): void {
     this.#busy.add(job);
-    void work()
-      .catch((error: unknown) =>
-        this.#options.log.warn("schedule.not-begun", { job, problem: messageOf(error) }),
-      )
-      .finally(() => this.#busy.delete(job));
+    void this.driver.guard(work()).finally(() => this.#busy.delete(job));
   }
 
   /** If no member can do it, that is an operation that has failed: so it has its event and its warning, and is tried again. */

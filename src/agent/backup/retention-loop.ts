@@ -1,11 +1,13 @@
 /** The leader removes what the retention lets go, for all hosts. Without a retention, and on the other members, it takes no turn. */
+
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import type { ExpiryReport, Hindrance, RetentionTrouble } from "../../cluster/backup/expiry.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 import { hasWork, Removal, type RemovalOptions } from "./removal.ts";
 import { type Survey, surveyStorage } from "./survey-storage.ts";
 
@@ -22,10 +24,14 @@ const HELD_MS_TOLD = 6 * 3_600_000;
 /** A request waits so long for its removal, which then goes on. */
 const ANSWER_MS = 20_000;
 
-export class RetentionLoop {
+export class RetentionLoop implements SideLoop {
+  readonly name = "retention";
+  readonly retryMs = [LATE_MS, LATE_MS] as const;
+  /** A removal that runs is left to the supervisors, and to the next leader. */
+  readonly atStop = "leave";
+  readonly reports = () => ({ retention: this.status });
+  driver = UNDRIVEN;
   readonly #options: RetentionLoopOptions;
-  readonly #loop: WakeableLoop;
-  readonly #stopped = Promise.withResolvers<null>();
   #isStopped = false;
   #round: Promise<Pause> | null = null;
   #failures: readonly Hindrance[] = [];
@@ -37,7 +43,6 @@ export class RetentionLoop {
 
   constructor(options: RetentionLoopOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** Null: nothing is wrong, or another member leads. */
@@ -45,15 +50,8 @@ export class RetentionLoop {
     return this.#status.length > 0 && this.#isActive() ? this.#status : null;
   }
 
-  start(): void {
-    this.#loop.startWith(this.#options.consensus, () => this.#describe());
-  }
-
-  /** A removal that runs is left to the supervisors, and to the next leader. */
-  async stop(): Promise<void> {
+  close(): void {
     this.#isStopped = true;
-    this.#stopped.resolve(null);
-    await this.#loop.stop();
   }
 
   /** What stays and what goes, after a removal unless `isDryRun`. `tried` stands in for the spec's retention in the report. @throws {Error} if this member does not lead. */
@@ -66,7 +64,7 @@ export class RetentionLoop {
       const fresh = Promise.resolve(this.#round).then(() => this.#once());
       await Promise.race([fresh, clock.sleep(ANSWER_MS, answered.signal)]);
       answered.abort();
-      this.#loop.wake();
+      this.driver.wake();
     }
     const wasRunning = consensus.state.expiry?.backups != null;
     const survey = await surveyStorage(this.#options, tried);
@@ -93,15 +91,15 @@ export class RetentionLoop {
   }
 
   /** Changes with the settings, with the primary, and at the end of each operation. */
-  #describe(): string {
+  wakesOn(): string {
     if (!this.#isActive()) return "";
     const { generation, reign, operations } = this.#options.consensus.state;
     const running = operations.filter(({ status }) => status === "running").map(({ id }) => id);
     return `${generation} ${reign?.lineage?.timeline} ${operations.at(-1)?.id} ${running}`;
   }
 
-  async #turn(): Promise<Pause> {
-    if (this.#isActive()) return (await Promise.race([this.#once(), this.#stopped.promise])) ?? 0;
+  async turn(): Promise<Pause> {
+    if (this.#isActive()) return this.#once();
     [this.#status, this.#failures, this.#doubts] = [[], [], []];
     this.#heldSince.clear();
     return { until: () => this.#isActive() };
@@ -122,7 +120,7 @@ export class RetentionLoop {
 
   async #look(): Promise<Pause> {
     const { consensus, clock, log } = this.#options;
-    const text = this.#describe();
+    const text = this.wakesOn();
     if (text !== this.#news.text) this.#news = { text, atMs: clock.nowMs() };
     const survey = await surveyStorage(this.#options);
     const removal = new Removal(this.#options);

@@ -1,4 +1,5 @@
 /** Tells the supervisor where this host's pooler leads, and when it pauses. It is a loop of its own, so that no failover waits for it. */
+
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { hashJson } from "../../base/json-hash.ts";
@@ -26,7 +27,7 @@ import { upstreamOf } from "../../decision/desired-settings.ts";
 import { decidePooler, type PoolerDecision } from "../../decision/pooler/decide-pooler.ts";
 import type { Question } from "../../supervisor/socket/questions.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
 
 export interface PoolerLoopOptions {
   readonly selfId: MemberId;
@@ -49,26 +50,22 @@ const STARTING_MS = 100;
 /** A report counts for at least so long. A supervisor is replaced in less, and PgBouncer serves meanwhile. */
 const REPORT_MS_MIN = 5_000;
 
-export class PoolerLoop {
+export class PoolerLoop implements SideLoop {
+  readonly name = "pooler";
+  readonly failureEvent = "pooler.not-kept";
+  readonly retryMs = [TELL_MS, TELL_MS] as const;
+  readonly reports = () => ({ pooler: this.status });
+  driver = UNDRIVEN;
   readonly #options: PoolerLoopOptions;
-  readonly #loop: WakeableLoop;
   #asked: PauseRequest | null = null;
   #decided: PoolerDecision | null = null;
   #report: PoolerReport | null = null;
   #reportedAtMs = 0;
-  /** Why the supervisor is not told, or does not answer. */
-  #problem: string | null = null;
   /** This process has had all of the log once. Before that, its supervisor may know a later primary. */
   #isInformed = false;
 
   constructor(options: PoolerLoopOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, async () => {
-      const told = this.#report?.settingsId;
-      await this.#turn();
-      const isChanging = this.#report?.state === "starting" || this.#report?.settingsId !== told;
-      return isChanging && this.#problem === null ? STARTING_MS : TELL_MS;
-    });
   }
 
   /** Null: the supervisor has not answered lately. */
@@ -88,26 +85,21 @@ export class PoolerLoop {
 
   get status(): PoolerStatus {
     const { settingsId, pools, counts, ...seen } = this.report ?? UNSEEN;
-    const problem = this.#problem === null ? {} : { problem: this.#problem };
+    const { failure } = this.driver;
+    const problem = failure === null ? {} : { problem: failure.problem };
     return { ...seen, address: this.#options.host.advertise, ...problem };
   }
 
-  start(): void {
-    this.#loop.startWith(this.#options.consensus, () => {
-      const { generation, authority, removed } = this.#options.consensus.state;
-      // The last two change how the pooler logs in.
-      return JSON.stringify([generation, this.#decide(), authority.certificatePem, removed?.at(-1)?.id]);
-    });
-  }
-
-  stop(): Promise<void> {
-    return this.#loop.stop();
+  wakesOn(): string {
+    const { generation, authority, removed } = this.#options.consensus.state;
+    // The last two change how the pooler logs in.
+    return JSON.stringify([generation, this.#decide(), authority.certificatePem, removed?.at(-1)?.id]);
   }
 
   /** Answers `DRAIN_POOLER`. */
   async drain({ memberId, withinMs, pause }: DrainRequest): Promise<readonly PooledTransaction[]> {
     if (pause !== undefined) this.#asked = pause;
-    this.#loop.wake();
+    this.driver.wake();
     const paused = pause === undefined ? {} : { pauseId: pause.id };
     const question = { kind: "drain-pooler", server: this.#serverOf(memberId), withinMs, ...paused } as const;
     return (await this.#ask(question, Math.max(withinMs, LEAVE_MS_MIN) + DEADLINE_MS)).running ?? [];
@@ -116,7 +108,7 @@ export class PoolerLoop {
   /** Answers `RESUME_POOLER`. */
   resume(id: string): void {
     if (this.#asked?.id === id) this.#asked = null;
-    this.#loop.wake();
+    this.driver.wake();
   }
 
   #decide(): PoolerDecision | null {
@@ -127,15 +119,13 @@ export class PoolerLoop {
     return decidePooler({ state, appliedIndex, selfId, observations, asked: this.#asked, standbyId, nowMs });
   }
 
-  async #turn(): Promise<void> {
-    const before = this.#problem;
-    try {
-      this.#problem = await this.#tell();
-    } catch (error) {
-      this.#problem = `the supervisor does not say how it is: ${messageOf(error)}`;
-    }
-    if (this.#problem !== null && this.#problem !== before)
-      this.#options.log.warn("pooler.not-kept", { why: this.#problem });
+  async turn(): Promise<number> {
+    const told = this.#report?.settingsId;
+    const problem = await this.#tell().catch(
+      (error: unknown) => `the supervisor does not say how it is: ${messageOf(error)}`,
+    );
+    if (problem !== null) throw new Error(problem);
+    return this.#report?.state === "starting" || this.#report?.settingsId !== told ? STARTING_MS : TELL_MS;
   }
 
   /** @returns why the pooler is not told what it should be. Null: it is. */

@@ -19,27 +19,29 @@ import {
   planLogicalSlots,
 } from "../../decision/replication/plan-logical-slots.ts";
 import type { LogicalSlotsPort } from "../ports.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 import type { SlotLoopOptions } from "./slot-loop.ts";
 
-export interface LogicalSlotLoopOptions extends Omit<SlotLoopOptions, "server"> {
+export interface LogicalSlotLoopOptions extends Omit<SlotLoopOptions, "server" | "log"> {
   readonly server: LogicalSlotsPort;
 }
 
 const TURN_MS = 2_000;
 const DEADLINE_MS = 2_000;
 
-export class LogicalSlotLoop {
+export class LogicalSlotLoop implements SideLoop {
+  readonly name = "logical-slots";
+  readonly needsPostgres = true;
+  readonly retryMs = [TURN_MS, TURN_MS] as const;
+  readonly reports = () => ({ logical: this.status });
   readonly #options: LogicalSlotLoopOptions;
-  readonly #loop: WakeableLoop;
   #status: LogicalStatus | null = null;
   /** Without logical replication, what is left of it is dropped once. */
   #mayHaveSlots = true;
-  #complaint = "";
 
   constructor(options: LogicalSlotLoopOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** Null: there is no logical replication, or nothing is known of its slots yet. */
@@ -47,37 +49,22 @@ export class LogicalSlotLoop {
     return this.#status;
   }
 
-  start(): void {
-    const { consensus } = this.#options;
-    this.#loop.startWith(consensus, () => {
-      const { reign, generation } = consensus.state;
-      return `${generation} ${reign?.epoch} ${reign?.fence === null} ${reign?.lineage?.timeline}`;
-    });
+  wakesOn(): string {
+    const { reign, generation } = this.#options.consensus.state;
+    return `${generation} ${reign?.epoch} ${reign?.fence === null} ${reign?.lineage?.timeline}`;
   }
 
-  async stop(): Promise<void> {
-    await this.#loop.stop();
-  }
-
-  async #turn(): Promise<Pause> {
+  async turn(): Promise<Pause> {
     const isWanted = wantsLogicalSlots(this.#options.consensus.state);
     const primary = this.#primary();
     const isWatched = this.#isWatched();
     if ((!isWanted && !isWatched) || this.#follows()) this.#status = null;
     if (!this.#hasWork()) return { until: () => this.#hasWork() };
-    try {
-      if (primary === undefined) await this.#dropAll();
-      else {
-        const seen = await this.#tend(isWanted, primary);
-        if (!isWanted && isWatched) this.#status = describeUncopiedSlots(seen);
-        this.#mayHaveSlots = isWanted || seen.members.length > 0;
-      }
-      this.#complaint = "";
-    } catch (error) {
-      // PostgreSQL ends or hangs, which the member's own look says; or a slot is in use just now.
-      const why = messageOf(error);
-      if (why !== this.#complaint) this.#options.log.info("logical-slots.failed", { why });
-      this.#complaint = why;
+    if (primary === undefined) await this.#dropAll();
+    else {
+      const seen = await this.#tend(isWanted, primary);
+      if (!isWanted && isWatched) this.#status = describeUncopiedSlots(seen);
+      this.#mayHaveSlots = isWanted || seen.members.length > 0;
     }
     return TURN_MS;
   }

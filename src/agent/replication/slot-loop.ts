@@ -2,7 +2,7 @@
  * Keeps the declared replication slots, and those that keep WAL for members, on the local PostgreSQL as `planSlots` says. Nothing waits for
  * it: a failover goes on without slots, and they follow.
  */
-import type { Clock } from "../../base/clock.ts";
+
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import type { Lsn } from "../../base/lsn.ts";
@@ -27,14 +27,14 @@ import {
 } from "../../decision/replication/plan-slots.ts";
 import { retentionView } from "../../decision/replication/retention-view.ts";
 import type { SlotsPort } from "../ports.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 
 export interface SlotLoopOptions {
   readonly selfId: MemberId;
   readonly consensus: Consensus;
   readonly server: SlotsPort;
   readonly status: () => MemberStatus | null;
-  readonly clock: Clock;
   readonly log: Log;
 }
 
@@ -49,9 +49,12 @@ function hasSlots(state: ClusterState): boolean {
   return slotNames(state).length + retainingMembers(state).length > 0;
 }
 
-export class SlotLoop {
+export class SlotLoop implements SideLoop {
+  readonly name = "slots";
+  readonly needsPostgres = true;
+  readonly retryMs = [TURN_MS, TURN_MS] as const;
+  readonly reports = () => ({ slots: this.status });
   readonly #options: SlotLoopOptions;
-  readonly #loop: WakeableLoop;
   #status: SlotsStatus | null = null;
   /** Slots for members may be left from before this member started, so it looks for them once even if none is wanted. */
   #mayRetain = true;
@@ -62,7 +65,6 @@ export class SlotLoop {
 
   constructor(options: SlotLoopOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** Null: there is no such slot, or nothing is known yet. */
@@ -70,16 +72,11 @@ export class SlotLoop {
     return this.#status;
   }
 
-  start(): void {
-    const { consensus } = this.#options;
-    this.#loop.startWith(consensus, () => String(consensus.state.generation));
+  wakesOn(): string {
+    return String(this.#options.consensus.state.generation);
   }
 
-  async stop(): Promise<void> {
-    await this.#loop.stop();
-  }
-
-  async #turn(): Promise<Pause> {
+  async turn(): Promise<Pause> {
     const { state } = this.#options.consensus;
     const names = slotNames(state);
     if (retainingMembers(state).length > 0) this.#mayRetain = true;
@@ -89,23 +86,18 @@ export class SlotLoop {
     }
     const primary = this.#primary();
     if (primary === undefined) return { until: () => this.#primary() !== undefined };
-    try {
-      const look = async () =>
-        this.#views(state, primary, await this.#options.server.slots(names, DEADLINE_MS));
-      const before = await look();
-      const [declared] = before;
-      this.#lost = primary === null && declared !== undefined ? lostSlots(this.#lost, declared) : [];
-      const steps = before.flatMap(planSlots);
-      for (const step of steps) await this.#carryOut(step);
-      const slots = (steps.length === 0 ? before : await look())
-        .flatMap((view) => describeSlots(view, this.#failures))
-        .map((slot) => (this.#lost.includes(slot.name) ? { ...slot, wasLost: true as const } : slot));
-      this.#mayRetain = slots.some(({ name }) => isRetentionSlot(name));
-      this.#status = names.length + slots.length === 0 ? null : { generation: state.generation, slots };
-    } catch (error) {
-      // PostgreSQL ends or hangs: the member's own look says so.
-      this.#options.log.info("slots.look-failed", { error: messageOf(error) });
-    }
+    const look = async () =>
+      this.#views(state, primary, await this.#options.server.slots(names, DEADLINE_MS));
+    const before = await look();
+    const [declared] = before;
+    this.#lost = primary === null && declared !== undefined ? lostSlots(this.#lost, declared) : [];
+    const steps = before.flatMap(planSlots);
+    for (const step of steps) await this.#carryOut(step);
+    const slots = (steps.length === 0 ? before : await look())
+      .flatMap((view) => describeSlots(view, this.#failures))
+      .map((slot) => (this.#lost.includes(slot.name) ? { ...slot, wasLost: true as const } : slot));
+    this.#mayRetain = slots.some(({ name }) => isRetentionSlot(name));
+    this.#status = names.length + slots.length === 0 ? null : { generation: state.generation, slots };
     return TURN_MS;
   }
 

@@ -1,7 +1,6 @@
 /** Watches all subscriptions on the primary, also those that were made with SQL, for the warnings in `status`. */
+
 import type { Clock } from "../../base/clock.ts";
-import type { Log } from "../../base/log.ts";
-import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { declaredSubscriptions } from "../../cluster/replication/paused-subscriptions.ts";
 import type {
@@ -13,7 +12,8 @@ import type {
 import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { errorIn, type Progress, progressAfter } from "../../decision/replication/subscription-progress.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 
 export interface SubscriptionWatchOptions {
   readonly consensus: Consensus;
@@ -28,7 +28,6 @@ export interface SubscriptionWatchOptions {
   };
   readonly isPrimary: () => boolean;
   readonly clock: Clock;
-  readonly log: Log;
 }
 
 const LOOK_MS = 5_000;
@@ -36,20 +35,20 @@ const LOOK_MS = 5_000;
 const CALM_MS = 60_000;
 const ERROR_MAX = 300;
 
-export class SubscriptionWatch {
+export class SubscriptionWatch implements SideLoop {
+  readonly name = "subscriptions";
+  readonly needsPostgres = true;
+  readonly retryMs = [LOOK_MS, LOOK_MS] as const;
   readonly #options: SubscriptionWatchOptions;
-  readonly #loop: WakeableLoop;
   #progress = new Map<number, Progress>();
   /** By the last thorough look. */
   #exposed = new Map<number, ExposedTables | undefined>();
   #troubles: readonly SubscriptionTrouble[] = [];
   #lookedAtMs = Number.NEGATIVE_INFINITY;
   #thoroughAtMs = 0;
-  #complaint: string | null = null;
 
   constructor(options: SubscriptionWatchOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   get troubles(): readonly SubscriptionTrouble[] {
@@ -61,17 +60,12 @@ export class SubscriptionWatch {
     return [...this.#progress.values()].some(({ unwellSinceMs }) => unwellSinceMs !== null);
   }
 
-  start(): void {
-    this.#loop.startWith(this.#options.consensus);
+  close(): Promise<void> {
+    return this.#options.catalog.close();
   }
 
-  async stop(): Promise<void> {
-    await this.#loop.stop();
-    await this.#options.catalog.close();
-  }
-
-  async #turn(): Promise<Pause> {
-    const { consensus, isPrimary, clock, log } = this.#options;
+  async turn(): Promise<Pause> {
+    const { consensus, isPrimary, clock } = this.#options;
     if (!isPrimary()) {
       this.#progress.clear();
       this.#troubles = [];
@@ -82,14 +76,7 @@ export class SubscriptionWatch {
       this.#progress.size + declaredSubscriptions(consensus.state.spec.declared).length > 0;
     const atMostMs = this.#lookedAtMs + CALM_MS - clock.nowMs();
     if (!hasAny() && atMostMs > 0) return { until: () => hasAny() || !isPrimary(), atMostMs };
-    try {
-      await this.#look(clock.nowMs());
-      this.#complaint = null;
-    } catch (error) {
-      const complaint = messageOf(error);
-      if (complaint !== this.#complaint) log.warn("subscriptions.look-failed", { error: complaint });
-      this.#complaint = complaint;
-    }
+    await this.#look(clock.nowMs());
     return LOOK_MS;
   }
 

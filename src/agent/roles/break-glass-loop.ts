@@ -26,7 +26,7 @@ import {
   decideLocalAccess,
 } from "../../decision/roles/decide-break-glass.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
 
 /** The break-glass roles on the local primary. Each method rejects on failure. */
 export interface BreakGlassRolesPort {
@@ -55,9 +55,13 @@ const AGAIN_MS = 3_000;
 const SUPERVISOR_DEADLINE_MS = 5_000;
 const NOTE_DEADLINE_MS = 10_000;
 
-export class BreakGlassLoop {
+export class BreakGlassLoop implements SideLoop {
+  readonly name = "break-glass";
+  readonly needsPostgres = true;
+  readonly retryMs = [AGAIN_MS, AGAIN_MS] as const;
+  readonly reports = () => ({ breakGlass: this.status });
+  driver = UNDRIVEN;
   readonly #options: BreakGlassLoopOptions;
-  readonly #loop: WakeableLoop;
   /** When this member first knew each grant to be open, by the monotonic clock. */
   readonly #knownSinceMs = new Map<string, number>();
   #status: BreakGlassStatus | null = null;
@@ -65,12 +69,9 @@ export class BreakGlassLoop {
   #isLookOwed = false;
   /** Roles that gained superuser power, by the break-glass role of that time. They must be reported. */
   readonly #leftBehind = new Map<string, readonly string[]>();
-  /** The error of the last turn. */
-  #failure: string | null = null;
 
   constructor(options: BreakGlassLoopOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** This member's report. Null: there is nothing to report. */
@@ -78,20 +79,13 @@ export class BreakGlassLoop {
     return this.#status;
   }
 
-  start(): void {
-    const { consensus } = this.#options;
-    this.#loop.startWith(consensus, () => {
-      // A grant's time begins when it becomes known, also during a long turn.
-      this.#noteOpen();
-      const { breakGlass, reign } = consensus.state;
-      // Only a promoted member has roles to look at. The others leave their supervisors to the failover.
-      const isPromoted = reign?.primaryId === this.#options.selfId && reign.lineage !== null;
-      return JSON.stringify([breakGlass, isPromoted && reign.epoch]);
-    });
-  }
-
-  stop(): Promise<void> {
-    return this.#loop.stop();
+  wakesOn(): string {
+    // A grant's time begins when it becomes known, also during a long turn.
+    this.#noteOpen();
+    const { breakGlass, reign } = this.#options.consensus.state;
+    // Only a promoted member has roles to look at. The others leave their supervisors to the failover.
+    const isPromoted = reign?.primaryId === this.#options.selfId && reign.lineage !== null;
+    return JSON.stringify([breakGlass, isPromoted && reign.epoch]);
   }
 
   #noteOpen(): void {
@@ -103,12 +97,9 @@ export class BreakGlassLoop {
       if (!breakGlass.some((grant) => grant.id === id)) this.#knownSinceMs.delete(id);
   }
 
-  async #turn(): Promise<number> {
-    const { consensus, log } = this.#options;
+  async turn(): Promise<number> {
     this.#noteOpen();
-    const { breakGlass = [] } = consensus.state;
-    const before = this.#failure;
-    this.#failure = null;
+    const { breakGlass = [] } = this.#options.consensus.state;
     try {
       const guarded = await this.#guarded();
       // A supervisor that does not know grants does not know records of local access either.
@@ -120,15 +111,11 @@ export class BreakGlassLoop {
       this.#note(after ?? [], guarded === null && breakGlass.length > 0 ? OLD_SUPERVISOR : null);
       if (failures.length > 0) throw new Error(failures.join("; "));
     } catch (error) {
-      // The next turn sees the real state.
-      const problem = messageOf(error);
-      this.#failure = problem;
-      if (problem !== before) log.warn("break-glass.failed", { problem });
-      this.#note(this.#status?.grants ?? [], breakGlass.length > 0 ? problem : null);
+      this.#note(this.#status?.grants ?? [], breakGlass.length > 0 ? messageOf(error) : null);
+      throw error;
     }
     const isStanding = breakGlass.some(({ ended }) => ended === null);
     const isCalm = !isStanding && !this.#isLookOwed && this.#status?.problem == null;
-    if (this.#failure !== null) return AGAIN_MS;
     return isCalm ? CALM_MS : ATTENTIVE_MS;
   }
 
@@ -174,7 +161,7 @@ export class BreakGlassLoop {
     const asked = { address: null, request: `LOCAL break-glass ${what}` };
     const command = { id: `local-access-${id}`, atMs: clock.wallMs(), by: "local", change, asked };
     const noted = await consensus.propose(command, NOTE_DEADLINE_MS);
-    if (noted.kind === "applied") this.#loop.wake();
+    if (noted.kind === "applied") this.driver.wake();
     else log.info("break-glass.local-not-noted", { why: noted.reason });
   }
 

@@ -6,7 +6,6 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Epoch, Generation, MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
-import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { DeclaredStatus, PostgresStatus } from "../../cluster/observation.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
@@ -30,7 +29,8 @@ import { withoutRemovedSlots } from "../../decision/replication/plan-declared-sl
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
 import type { CatalogPort } from "../ports.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 
 export interface CatalogLoopOptions {
   readonly selfId: MemberId;
@@ -90,9 +90,12 @@ const IN_VAIN: CatalogFailure = {
 
 const NOTHING: DeclaredReport = { revision: null, problems: [], corrected: [] };
 
-export class CatalogLoop {
+export class CatalogLoop implements SideLoop {
+  readonly name = "declared-roles";
+  readonly needsPostgres = true;
+  readonly retryMs = [PASSING_RETRY_MS, PASSING_RETRY_MS] as const;
+  readonly reports = () => ({ declared: this.status });
   readonly #options: CatalogLoopOptions;
-  readonly #loop: WakeableLoop;
   /** What was found when there was nothing to do any more: until one of the two changes, there is nothing again. */
   #settled: Settled | null = null;
   /** Everything that was said up to here was in force once: what differs now, somebody changed. */
@@ -105,11 +108,9 @@ export class CatalogLoop {
   /** Subscriptions that a restore has paused, by the marks in the data. Null: not read yet. */
   #paused: { readonly epoch: Epoch | undefined; readonly marked: readonly SubscriptionPlace[] } | null = null;
   #report = NOTHING;
-  #complaint: string | null = null;
 
   constructor(options: CatalogLoopOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** What was found last; only while this member's PostgreSQL is primary. */
@@ -154,17 +155,13 @@ export class CatalogLoop {
     return catalog.replication(consensus.state.spec.declared?.databases ?? {});
   }
 
-  start(): void {
-    const { consensus } = this.#options;
-    this.#loop.startWith(consensus, () => {
-      const { spec, reign } = consensus.state;
-      return `${spec.declared?.revision} ${reign?.epoch} ${reign?.fence === null}`;
-    });
+  wakesOn(): string {
+    const { spec, reign } = this.#options.consensus.state;
+    return `${spec.declared?.revision} ${reign?.epoch} ${reign?.fence === null}`;
   }
 
-  async stop(): Promise<void> {
-    await this.#loop.stop();
-    await this.#options.catalog.close();
+  close(): Promise<void> {
+    return this.#options.catalog.close();
   }
 
   /** This member reigns, and its PostgreSQL takes writes. */
@@ -174,8 +171,8 @@ export class CatalogLoop {
     return reign?.primaryId === selfId && reign.fence === null && postgres()?.kind === "primary";
   }
 
-  async #turn(): Promise<Pause> {
-    const { consensus, selfId, log } = this.#options;
+  async turn(): Promise<Pause> {
+    const { consensus, selfId } = this.#options;
     if (!this.isPrimary) {
       this.#paused = null;
       const isRestoredHere = () => {
@@ -185,20 +182,12 @@ export class CatalogLoop {
       await this.#rest();
       return isRestoredHere() ? PROMOTION_MS : { until: () => this.isPrimary || isRestoredHere() };
     }
-    try {
-      await this.#keepPaused();
-      const { declared } = consensus.state.spec;
-      if (declared === undefined) await this.#rest();
-      const pauseMs = declared === undefined ? LOOK_MS : await this.#look(declared);
-      this.#complaint = null;
-      const isIdle = declared === undefined && this.#paused?.marked.length === 0;
-      return isIdle ? { until: () => !this.isPrimary } : pauseMs;
-    } catch (error) {
-      const complaint = messageOf(error);
-      if (complaint !== this.#complaint) log.warn("declared.look-failed", { error: complaint });
-      this.#complaint = complaint;
-      return PASSING_RETRY_MS;
-    }
+    await this.#keepPaused();
+    const { declared } = consensus.state.spec;
+    if (declared === undefined) await this.#rest();
+    const pauseMs = declared === undefined ? LOOK_MS : await this.#look(declared);
+    const isIdle = declared === undefined && this.#paused?.marked.length === 0;
+    return isIdle ? { until: () => !this.isPrimary } : pauseMs;
   }
 
   /** Only a restore adds marks, and it begins a reign: where none is left, PostgreSQL is not asked again. */

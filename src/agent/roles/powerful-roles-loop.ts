@@ -3,16 +3,14 @@
  * let those in by a password only. On the primary's member, from feature level 5 on.
  */
 
-import type { Clock } from "../../base/clock.ts";
 import { hashJson } from "../../base/json-hash.ts";
-import type { Log } from "../../base/log.ts";
-import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { PowerfulRoles } from "../../cluster/roles/declared.ts";
 import { powerfulWithGroups } from "../../decision/roles/powerful-roles.ts";
 import type { CatalogPort } from "../ports.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 
 export interface PowerfulRolesLoopOptions {
   readonly consensus: Consensus;
@@ -21,42 +19,36 @@ export interface PowerfulRolesLoopOptions {
   readonly isPrimary: () => boolean;
   /** Has it agreed. Never rejects. */
   readonly record: (roles: PowerfulRoles) => Promise<void>;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** While a rule depends on it. */
 const ATTENTIVE_MS = 1_000;
 const CALM_MS = 60_000;
 
-export class PowerfulRolesLoop {
+export class PowerfulRolesLoop implements SideLoop {
+  readonly name = "powerful-roles";
+  readonly needsPostgres = true;
+  readonly retryMs = [ATTENTIVE_MS, ATTENTIVE_MS] as const;
   readonly #options: PowerfulRolesLoopOptions;
-  readonly #loop: WakeableLoop;
   /** Of the catalogs, and of what is declared, when what is agreed was seen to be right. */
   #settled: string | null = null;
   #isOpen = false;
-  #complaint: string | null = null;
 
   constructor(options: PowerfulRolesLoopOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
-  start(): void {
-    const { consensus } = this.#options;
-    this.#loop.startWith(consensus, () => {
-      const { spec, reign, featureLevel } = consensus.state;
-      return [spec.access?.revision, spec.declared?.revision, reign?.epoch, featureLevel].join(" ");
-    });
+  wakesOn(): string {
+    const { spec, reign, featureLevel } = this.#options.consensus.state;
+    return [spec.access?.revision, spec.declared?.revision, reign?.epoch, featureLevel].join(" ");
   }
 
-  async stop(): Promise<void> {
-    await this.#loop.stop();
-    await this.#options.catalog.close();
+  close(): Promise<void> {
+    return this.#options.catalog.close();
   }
 
-  async #turn(): Promise<Pause> {
-    const { consensus, catalog, log, isPrimary } = this.#options;
+  async turn(): Promise<Pause> {
+    const { consensus, catalog, isPrimary } = this.#options;
     const isWanted = () =>
       isPrimary() && isUnderstoodByAll(consensus.state, { kind: "record-powerful-roles", roles: null });
     if (!isWanted()) {
@@ -65,16 +57,8 @@ export class PowerfulRolesLoop {
       this.#isOpen = false;
       return { until: isWanted };
     }
-    try {
-      this.#isOpen = true;
-      await this.#look();
-      this.#complaint = null;
-    } catch (error) {
-      const complaint = messageOf(error);
-      if (complaint !== this.#complaint) log.warn("powerful-roles.look-failed", { error: complaint });
-      this.#complaint = complaint;
-      return ATTENTIVE_MS;
-    }
+    this.#isOpen = true;
+    await this.#look();
     return consensus.state.spec.access?.untrusted === undefined ? CALM_MS : ATTENTIVE_MS;
   }
 

@@ -2,6 +2,7 @@
  * The leader's side of the exchange with the other site: it says what this site has committed, commits what the other has, and copies the
  * writing site's roles and rules. Without a link it sets no timer.
  */
+
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -22,7 +23,8 @@ import {
 import { reportOf } from "../../cluster/site/followed-reign.ts";
 import type { Link, LinkStatus } from "../../cluster/site/link.ts";
 import { mirrorHashOf, nextMirrorStep } from "../../cluster/site/mirror.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 
 /** Asks the member of the other site at this address, and gives up after the deadline. */
 export type Exchange = (
@@ -33,7 +35,7 @@ export type Exchange = (
 ) => Promise<Result<SiteAnswer, SiteFailure>>;
 
 export interface LinkLoopOptions {
-  readonly consensus: Pick<Consensus, "state" | "raft" | "observations" | "onChange" | "propose">;
+  readonly consensus: Pick<Consensus, "state" | "raft" | "observations" | "propose">;
   readonly exchange: Exchange;
   readonly newId: () => string;
   readonly clock: Clock;
@@ -67,37 +69,36 @@ interface Contact {
   untoldSinceMs: number | null;
   isMirroring: boolean;
   whyNotMirrored: string | null;
-  complaint: string | null;
+  /** The status's problem that the log has last. */
+  logged: string | null;
 }
 
-export class LinkLoop {
+export class LinkLoop implements SideLoop {
+  readonly name = "site-link";
+  /** Requests that are under way end by their deadlines, and their answers are dropped. */
+  readonly atStop = "leave";
+  readonly reports = () => ({ link: this.status });
+  driver = UNDRIVEN;
   readonly #options: LinkLoopOptions;
-  readonly #loop: WakeableLoop;
   /** Null: this member does not lead, or no site is linked. */
   #contact: Contact | null = null;
   #isStopped = false;
 
   constructor(options: LinkLoopOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
-  start(): void {
-    const { consensus } = this.#options;
-    // The text changes when this member begins to lead. A loop that rests would wait for half a second first.
-    this.#loop.startWith(consensus, () => {
-      const link = this.#link;
-      if (link === null) return "";
-      const { state } = consensus;
-      return JSON.stringify([link.id, link.other?.clusterId, reportOf(state), state.generation]);
-    });
+  /** The text changes when this member begins to lead. A loop that rests would wait for half a second first. */
+  wakesOn(): string {
+    const link = this.#link;
+    if (link === null) return "";
+    const { state } = this.#options.consensus;
+    return JSON.stringify([link.id, link.other?.clusterId, reportOf(state), state.generation]);
   }
 
-  /** Requests that are under way end by their deadlines, and their answers are dropped. */
-  stop(): Promise<void> {
+  close(): void {
     this.#isStopped = true;
     this.#contact = null;
-    return this.#loop.stop();
   }
 
   /** Null: this member does not lead, or no site is linked. */
@@ -133,7 +134,7 @@ export class LinkLoop {
     return raft.role === "leader" && raft.isReady && !this.#isStopped ? (state.link ?? null) : null;
   }
 
-  async #turn(): Promise<Pause> {
+  async turn(): Promise<Pause> {
     const { consensus, clock } = this.#options;
     const link = this.#link;
     const word = link === null ? null : wordOf(consensus);
@@ -157,8 +158,9 @@ export class LinkLoop {
       apiAddresses.includes(favourite) &&
       nowMs - (asking.get(favourite) ?? nowMs) < ALONE_MS;
     for (const address of isUsual ? [favourite] : apiAddresses)
-      if (!asking.has(address)) void this.#ask(contact, link, address, word);
-    this.#complain(contact);
+      if (!asking.has(address))
+        void this.driver.guard(this.#ask(contact, link, address, word)).then(() => asking.delete(address));
+    this.#logChange(contact);
     if (
       apiAddresses.every((address) => contact.failures.get(address)?.isRefusal === true) &&
       nowMs - contact.sinceMs > REFUSED_MS
@@ -175,7 +177,6 @@ export class LinkLoop {
     return Math.min(REFUSED_MS, Math.max(CALM_MS, leftMs));
   }
 
-  /** Never rejects. */
   async #ask(contact: Contact, link: Link, address: string, word: SiteWord): Promise<void> {
     const { clock } = this.#options;
     contact.asking.set(address, clock.nowMs());
@@ -185,7 +186,7 @@ export class LinkLoop {
     if (isLeader) contact.favourite = address;
     else if (contact.favourite === address) {
       contact.favourite = null;
-      this.#loop.wake();
+      this.driver.wake();
     }
     if (answer.ok) {
       contact.failures.delete(address);
@@ -193,17 +194,19 @@ export class LinkLoop {
       if (isLeader || contact.favourite === null) contact.last = { word: answer.value, atMs: clock.nowMs() };
       for (const change of newsIn(this.#link ?? link, answer.value))
         await this.#commit(authorOf(link), change);
-      if (isLeader) void this.#mirror(contact, address, answer.value.mirrorHash);
+      if (!isLeader || contact.isMirroring) return;
+      contact.isMirroring = true;
+      void this.driver.guard(this.#mirror(contact, address, answer.value.mirrorHash)).then(() => {
+        contact.isMirroring = false;
+      });
     } else contact.failures.set(address, answer.error);
-    contact.asking.delete(address);
   }
 
-  /** Never rejects. */
   async #mirror(contact: Contact, address: string, hash: string | null): Promise<void> {
     const { consensus } = this.#options;
     const link = this.#link;
     const word = wordOf(consensus);
-    if (contact.isMirroring || link === null || word === null) return;
+    if (link === null || word === null) return;
     if (
       hash === null ||
       consensus.state.following?.ending !== null ||
@@ -212,7 +215,6 @@ export class LinkLoop {
       contact.whyNotMirrored = null;
       return;
     }
-    contact.isMirroring = true;
     const answer = await this.#exchange(link, address, { ...word, wantsMirror: true }, MIRROR_MS);
     const mirror = answer.ok ? answer.value.mirror : undefined;
     let why = answer.ok ? null : answer.error.why;
@@ -229,7 +231,6 @@ export class LinkLoop {
     }
     contact.whyNotMirrored =
       why === null ? null : `roles and rules are not copied from the writing site: ${why}`;
-    contact.isMirroring = false;
   }
 
   #exchange(...asked: Parameters<Exchange>): ReturnType<Exchange> {
@@ -251,13 +252,13 @@ export class LinkLoop {
     }
   }
 
-  #complain(contact: Contact): void {
+  #logChange(contact: Contact): void {
     const { log } = this.#options;
     const problem = this.status?.problem ?? null;
-    if (problem === contact.complaint) return;
+    if (problem === contact.logged) return;
     if (problem === null) log.info("link.well", {});
     else log.warn("link.troubled", { problem });
-    contact.complaint = problem;
+    contact.logged = problem;
   }
 }
 
@@ -272,6 +273,6 @@ function newContact(linkId: string, sinceMs: number): Contact {
     untoldSinceMs: null,
     isMirroring: false,
     whyNotMirrored: null,
-    complaint: null,
+    logged: null,
   };
 }

@@ -1,4 +1,5 @@
 /** Looks at the source of a cluster that follows, for the member's status. The head always does, the others only while a stream is missing. */
+
 import type { Clock } from "../../base/clock.ts";
 import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
@@ -21,11 +22,12 @@ import { streamingHead } from "../../decision/site/follow-source.ts";
 import { isHeadOfStranger, positionToCompare } from "../../decision/site/same-history.ts";
 import type { Question } from "../../supervisor/socket/questions.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 
 export interface SourceWatchOptions {
   readonly selfId: MemberId;
-  readonly consensus: Pick<Consensus, "state" | "observations" | "onChange">;
+  readonly consensus: Pick<Consensus, "state" | "observations">;
   readonly status: () => MemberStatus | null;
   readonly supervisor: Pick<SupervisorPort, "request">;
   /** The result has changed in more than positions. */
@@ -48,16 +50,18 @@ export function sourceQuestion(
   };
 }
 
-export class SourceWatch {
+export class SourceWatch implements SideLoop {
+  readonly name = "source";
+  /** A look changes nothing, and a silent host takes seconds. */
+  readonly atStop = "leave";
+  readonly reports = () => ({ source: this.status });
   readonly #options: SourceWatchOptions;
-  readonly #loop: WakeableLoop;
   #status: SourceStatus | null = null;
   #lastFound: SourceStatus["lastFound"];
   #remembered: { readonly epoch: Epoch; readonly sightings: Sightings } | null = null;
 
   constructor(options: SourceWatchOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** Null: this member does not look now. */
@@ -65,19 +69,11 @@ export class SourceWatch {
     return this.#options.consensus.state.following == null ? null : this.#status;
   }
 
-  start(): void {
-    const { consensus } = this.#options;
-    this.#loop.startWith(consensus, () => {
-      const { state } = consensus;
-      return state.following == null
-        ? ""
-        : JSON.stringify([state.following.epoch, this.#duty(), sourceOf(state)]);
-    });
-  }
-
-  /** Does not wait for a look that is under way: it changes nothing, and a silent host takes seconds. */
-  stop(): void {
-    void this.#loop.stop();
+  wakesOn(): string {
+    const { state } = this.#options.consensus;
+    return state.following == null
+      ? ""
+      : JSON.stringify([state.following.epoch, this.#duty(), sourceOf(state)]);
   }
 
   /** Null: it need not look. */
@@ -100,7 +96,7 @@ export class SourceWatch {
     return canWait || isHeadCopying ? "calm" : "helping";
   }
 
-  async #turn(): Promise<Pause> {
+  async turn(): Promise<Pause> {
     const { state } = this.#options.consensus;
     const source = sourceOf(state);
     if (state.following == null || source === null || this.#duty() === null) {

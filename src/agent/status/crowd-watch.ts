@@ -1,17 +1,18 @@
 /** On the primary: tells when others leave members too few WAL senders or connections, and makes room for one that is kept out. */
+
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
-import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { type Crowd, type Crowding, crowdingOf } from "../../cluster/status/crowding.ts";
 import { type Claim, claimsOn, decideEvictions } from "../../decision/replication/make-room.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 
 export interface CrowdWatchOptions {
   readonly selfId: MemberId;
-  readonly consensus: Pick<Consensus, "state" | "observations" | "onChange">;
+  readonly consensus: Pick<Consensus, "state" | "observations">;
   readonly status: () => MemberStatus | null;
   /** Each rejects if the server does not answer. */
   readonly server: {
@@ -32,15 +33,17 @@ const SESSIONS_MS = 1_000;
 const REMEMBERED_MS = 1_500;
 const DEADLINE_MS = 1_000;
 
-export class CrowdWatch {
+export class CrowdWatch implements SideLoop {
+  readonly name = "crowding";
+  readonly needsPostgres = true;
+  readonly retryMs = [SESSIONS_MS, SESSIONS_MS] as const;
+  readonly reports = () => ({ crowding: this.status });
   readonly #options: CrowdWatchOptions;
-  readonly #loop: WakeableLoop;
   #crowding: Crowding | null = null;
   #rewind: { readonly claim: Claim; readonly atMs: number } | null = null;
 
   constructor(options: CrowdWatchOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** Null: there is room, or this is no primary. */
@@ -48,15 +51,8 @@ export class CrowdWatch {
     return this.#crowding;
   }
 
-  start(): void {
-    this.#loop.startWith(this.#options.consensus, () => {
-      this.#claims();
-      return "";
-    });
-  }
-
-  stop(): Promise<void> {
-    return this.#loop.stop();
+  onChange(): void {
+    this.#claims();
   }
 
   /** Asked at each change in consensus, so that none is missed. */
@@ -69,7 +65,7 @@ export class CrowdWatch {
     return clock.nowMs() - this.#rewind.atMs < REMEMBERED_MS ? [...claims, this.#rewind.claim] : claims;
   }
 
-  async #turn(): Promise<Pause> {
+  async turn(): Promise<Pause> {
     const { selfId, consensus, status, server, log } = this.#options;
     const isPrimary = () => status()?.postgres.kind === "primary";
     const claims = () => this.#claims();
@@ -77,18 +73,12 @@ export class CrowdWatch {
       this.#crowding = null;
       return { until: isPrimary };
     }
-    try {
-      const crowd = await server.crowd(DEADLINE_MS);
-      const standbys = consensus.state.members.filter(({ id, kind }) => kind === "data" && id !== selfId);
-      this.#crowding = crowdingOf(crowd, standbys.length);
-      for (const { of, member, pid, role, application } of decideEvictions(claims(), crowd)) {
-        if (await server.evict(pid, DEADLINE_MS))
-          log.warn("member.room-made", { of, for: member, pid, role, application });
-      }
-    } catch (error) {
-      // What was seen last stands. Why the server does not answer, the member's own look says.
-      log.info("member.crowd-not-read", { why: messageOf(error) });
-      return SESSIONS_MS;
+    const crowd = await server.crowd(DEADLINE_MS);
+    const standbys = consensus.state.members.filter(({ id, kind }) => kind === "data" && id !== selfId);
+    this.#crowding = crowdingOf(crowd, standbys.length);
+    for (const { of, member, pid, role, application } of decideEvictions(claims(), crowd)) {
+      if (await server.evict(pid, DEADLINE_MS))
+        log.warn("member.room-made", { of, for: member, pid, role, application });
     }
     const waiting = claims();
     if (waiting.length > 0) return waiting.some(({ of }) => of === "sender") ? CLAIMED_MS : SESSIONS_MS;

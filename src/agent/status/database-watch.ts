@@ -1,7 +1,6 @@
 /** Tries each database of the local PostgreSQL now and then, so that a host's lack is known before a failover or a reader meets it. */
+
 import type { Clock } from "../../base/clock.ts";
-import type { Log } from "../../base/log.ts";
-import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isOpen, type MemberStatus } from "../../cluster/observation.ts";
 import {
@@ -10,10 +9,10 @@ import {
   type DatabaseTrouble,
   TROUBLES_MAX,
 } from "../../cluster/status/database-troubles.ts";
-import { WakeableLoop } from "../wakeable-loop.ts";
+import type { SideLoop } from "../side-loops.ts";
 
 export interface DatabaseWatchOptions {
-  readonly consensus: Pick<Consensus, "observations" | "onChange">;
+  readonly consensus: Pick<Consensus, "observations">;
   /** Both reject if they learn nothing. */
   readonly server: {
     databases(deadlineMs: number): Promise<readonly string[]>;
@@ -21,7 +20,6 @@ export interface DatabaseWatchOptions {
   };
   readonly status: () => MemberStatus | null;
   readonly clock: Clock;
-  readonly log: Log;
 }
 
 const TURN_MS = 1_000;
@@ -45,18 +43,19 @@ interface Due {
   readonly dueMs: number;
 }
 
-export class DatabaseWatch {
+export class DatabaseWatch implements SideLoop {
+  readonly name = "databases";
+  readonly needsPostgres = true;
+  readonly retryMs = [TURN_MS, TURN_MS] as const;
+  readonly reports = () => ({ databases: this.status });
   readonly #options: DatabaseWatchOptions;
-  readonly #loop: WakeableLoop;
   /** What was found holds for the host, and outlives a restart of PostgreSQL. */
   #tried = new Map<string, Tried>();
   #listedAtMs = Number.NEGATIVE_INFINITY;
   #status: DatabasesStatus | null = null;
-  #complaint: string | null = null;
 
   constructor(options: DatabaseWatchOptions) {
     this.#options = options;
-    this.#loop = new WakeableLoop(options.clock, () => this.#turn());
   }
 
   /** Null: nothing is known yet. */
@@ -64,32 +63,21 @@ export class DatabaseWatch {
     return this.#status;
   }
 
-  start(): void {
-    this.#loop.startWith(this.#options.consensus, () => this.#troubled().join("\n"));
+  wakesOn(): string {
+    return this.#troubled().join("\n");
   }
 
-  stop(): Promise<void> {
-    return this.#loop.stop();
-  }
-
-  async #turn(): Promise<number> {
-    const { server, clock, status, log } = this.#options;
+  async turn(): Promise<number> {
+    const { server, clock, status } = this.#options;
     if (!isOpen(status()?.postgres)) return TURN_MS;
-    try {
-      if (clock.nowMs() - this.#listedAtMs >= LIST_MS) await this.#list();
-      const { name, dueMs } = this.#next();
-      if (name === undefined || dueMs > clock.nowMs()) return Math.max(PAUSE_MS, dueMs - clock.nowMs());
-      // First: a database that tells nothing must not keep the others waiting.
-      this.#tried.set(name, { atMs: clock.nowMs(), troubles: this.#tried.get(name)?.troubles ?? null });
-      this.#tried.set(name, { atMs: clock.nowMs(), troubles: await server.tryDatabase(name, DEADLINE_MS) });
-      this.#sumUp();
-      return PAUSE_MS;
-    } catch (error) {
-      const complaint = messageOf(error);
-      if (complaint !== this.#complaint) log.info("databases.not-tried", { error: complaint });
-      this.#complaint = complaint;
-      return TURN_MS;
-    }
+    if (clock.nowMs() - this.#listedAtMs >= LIST_MS) await this.#list();
+    const { name, dueMs } = this.#next();
+    if (name === undefined || dueMs > clock.nowMs()) return Math.max(PAUSE_MS, dueMs - clock.nowMs());
+    // First: a database that tells nothing must not keep the others waiting.
+    this.#tried.set(name, { atMs: clock.nowMs(), troubles: this.#tried.get(name)?.troubles ?? null });
+    this.#tried.set(name, { atMs: clock.nowMs(), troubles: await server.tryDatabase(name, DEADLINE_MS) });
+    this.#sumUp();
+    return PAUSE_MS;
   }
 
   async #list(): Promise<void> {

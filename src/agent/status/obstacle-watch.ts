@@ -1,5 +1,5 @@
 /** Looks for what stands in the way of applications while every server runs (`cluster/status/obstacles.ts`). Nothing waits for it. */
-import type { Clock } from "../../base/clock.ts";
+
 import type { MemberId } from "../../base/ids.ts";
 import { parseIpAddress } from "../../base/ip-network.ts";
 import type { Log } from "../../base/log.ts";
@@ -18,11 +18,12 @@ import {
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { TRY_UPSTREAM_MS_MAX } from "../../postgres/replication/try-upstream.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { type Pause, WakeableLoop } from "../wakeable-loop.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
 
 export interface ObstacleWatchOptions {
   readonly selfId: MemberId;
-  readonly consensus: Pick<Consensus, "state" | "onChange">;
+  readonly consensus: Pick<Consensus, "state">;
   readonly status: () => MemberStatus | null;
   /** Null: this host resolves the name. Never rejects. */
   readonly whyUnresolved: (host: string) => Promise<string | null>;
@@ -31,7 +32,6 @@ export interface ObstacleWatchOptions {
     readonly supervisor: Pick<SupervisorPort, "request">;
     readonly idAges: () => Promise<IdAges>;
   } | null;
-  readonly clock: Clock;
   readonly log: Log;
 }
 
@@ -43,8 +43,19 @@ const AGES_MS = 60_000;
 
 export class ObstacleWatch {
   readonly #options: ObstacleWatchOptions;
-  /** One for each question, because each can take seconds. */
-  readonly #loops: readonly WakeableLoop[];
+  /** One for each question, because each can take seconds. The member's end waits for none, and so for no name server. */
+  readonly loops: readonly SideLoop[] = [
+    { name: "host-names", atStop: "leave", turn: () => this.#resolveNames() },
+    { name: "upstream-trial", atStop: "leave", turn: () => this.#tryUpstream() },
+    {
+      name: "wraparound",
+      atStop: "leave",
+      needsPostgres: true,
+      retryMs: [TURN_MS, AGES_MS],
+      turn: () => this.#readAges(),
+    },
+    { name: "obstacles", reports: () => ({ obstacles: this.status }) },
+  ];
   #names: readonly UnresolvedName[] = [];
   /** The primary that this standby did not stream from at the last turn. */
   #missed: string | null = null;
@@ -53,8 +64,6 @@ export class ObstacleWatch {
 
   constructor(options: ObstacleWatchOptions) {
     this.#options = options;
-    const turns = [() => this.#resolveNames(), () => this.#tryUpstream(), () => this.#readAges()];
-    this.#loops = turns.map((turn) => new WakeableLoop(options.clock, turn));
   }
 
   /** Null: there are none. */
@@ -66,15 +75,6 @@ export class ObstacleWatch {
       ...(this.#wraparound === null ? {} : { wraparound: this.#wraparound }),
     };
     return Object.keys(found).length === 0 ? null : found;
-  }
-
-  start(): void {
-    for (const loop of this.#loops) loop.startWith(this.#options.consensus);
-  }
-
-  /** Does not wait for a question that is under way: its answer changes nothing, and the member's end would wait for a name server. */
-  stop(): void {
-    for (const loop of this.#loops) void loop.stop();
   }
 
   /** Open connections need no name, so nothing else shows this before a failover or a restart needs new ones. */
@@ -134,18 +134,13 @@ export class ObstacleWatch {
   }
 
   async #readAges(): Promise<Pause> {
-    const { local, status, log } = this.#options;
+    const { local, status } = this.#options;
     const isPrimary = () => status()?.postgres.kind === "primary";
     if (local === null || !isPrimary()) {
       this.#wraparound = null;
       return { until: () => local !== null && isPrimary() };
     }
-    try {
-      this.#wraparound = wraparoundOf(await local.idAges());
-    } catch (error) {
-      // What was seen last stands. Why the server does not answer, the member's own look says.
-      log.info("obstacles.ages-not-read", { why: messageOf(error) });
-    }
+    this.#wraparound = wraparoundOf(await local.idAges());
     return this.#wraparound === null ? { until: () => !isPrimary(), atMostMs: AGES_MS } : TURN_MS;
   }
 }

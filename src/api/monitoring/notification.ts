@@ -2,26 +2,11 @@
 
 import type { ClusterEvent } from "../../cluster/command.ts";
 import type { EventName } from "../../cluster/history/event-fields.ts";
+import type { Notification } from "../../cluster/monitoring/notification.ts";
 import { memberById } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { describeEvent } from "../history/describe-event.ts";
 import { remedyLink, SEVERITIES, type Severity, WARNINGS, type WarningCode } from "./warning-codes.ts";
-
-/** It has no `type` and no `fields`: chat services give those a meaning of their own. */
-export interface Notification {
-  /** The same in every attempt, from every host. */
-  readonly id: string;
-  readonly name: string;
-  readonly at: string;
-  readonly cluster: string;
-  readonly severity: Severity;
-  readonly message: string;
-  readonly hint: string | null;
-  readonly link: string | null;
-  readonly details: ClusterEvent["fields"];
-  /** All of it for a person. */
-  readonly text: string;
-}
 
 export interface Choice {
   /** Names of events; `*` at the end stands for any rest. Empty: those that a person wants to hear of. */

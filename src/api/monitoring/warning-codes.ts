@@ -253,6 +253,10 @@ export const STATUS_WARNINGS = {
     "A certificate ends soon or cannot be used, or hosts differ in the certificates that they show or trust.",
     "`guacamole status` names the host and the file; `guacamole certificates show` has the dates.",
   ),
+  "loop-failing": warning(
+    "A background task of a member fails again and again, so its work is not done. The member runs on, and takes part in failovers.",
+    "`guacamole status` names the task and its error. It is tried again by itself. If the error names no cause that you can repair, report it with `guacamole support-bundle`.",
+  ),
   "audit-syslog": warning(
     "The audit trail does not reach syslog.",
     "Start the daemon: sending goes on by itself. `guacamole audit` has all changes.",

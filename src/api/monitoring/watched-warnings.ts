@@ -23,7 +23,7 @@ export function watchedWarnings(snapshot: ClusterSnapshot): readonly BegunWarnin
 
 /** A member finds these without its PostgreSQL. */
 const OF_HOST: ReadonlySet<string> = new Set<WarningCode>([
-  ...(["disk-full", "disk-low", "name-unresolved", "certificate", "audit-syslog"] as const),
+  ...(["disk-full", "disk-low", "name-unresolved", "certificate", "audit-syslog", "loop-failing"] as const),
   ...(["notifications-failing", "releases-differ", "postgres-untested", "member-unreachable"] as const),
 ]);
 

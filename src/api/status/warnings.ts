@@ -7,7 +7,7 @@ import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
 import { loginName, previousState } from "../../cluster/roles/login-pair.ts";
 import { type ClusterState, memberName, standbyNameOf } from "../../cluster/state.ts";
 import { ENDS_AT_START } from "../../cluster/status/start-failure.ts";
-import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { describeForeignTimeline } from "../backup/describe-archive.ts";
 import { describeDamagedPages } from "../backup/describe-damaged-pages.ts";
 import { describeJobTroubles } from "../backup/describe-jobs.ts";
@@ -91,6 +91,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] 
     ...describeCertificateProblems(snapshot),
     ...describeDifferentTls(snapshot),
     ...describeSyslogProblems(snapshot),
+    ...describeFailingLoops(snapshot),
     ...describeFailingReceivers(snapshot),
     ...describeUntestedMajors(snapshot),
     ...describeReleases(snapshot),
@@ -426,6 +427,19 @@ function describeCertificateProblems(snapshot: ClusterSnapshot): Warning[] {
       member: name,
       text: `${name}: ${problem}`,
       hint: `'guacamole member list' shows when certificates expire; the log of ${name} has the details.`,
+    })),
+  );
+}
+
+function describeFailingLoops(snapshot: ClusterSnapshot): Warning[] {
+  const heard = snapshot.state.members.filter(({ id }) => !isUnreachable(snapshot, id));
+  return heard.flatMap(({ id, name: member }) =>
+    (statusOf(snapshot, id)?.failingLoops ?? []).map(({ name, problem }) => ({
+      code: "loop-failing",
+      member,
+      about: name,
+      text: `The background task ${name} keeps failing on ${member}: ${problem}`,
+      hint: `It is tried again by itself. The log of ${member} has it as loop.failed.`,
     })),
   );
 }

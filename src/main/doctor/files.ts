@@ -1,6 +1,8 @@
 /** Checks the files and programs in a member's configuration: whether `run` will be able to use them. */
 
 import { existsSync } from "node:fs";
+import { listProblems } from "../../agent/identity/own-tls-problems.ts";
+import { whyClientsWait, whyShownWaits } from "../../agent/identity/own-tls-validity.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { certificatesIn } from "../../base/pem.ts";
 import type { Result } from "../../base/result.ts";
@@ -18,8 +20,7 @@ import { hookUserOf } from "../monitoring/event-hook.ts";
 import type { WebhookConfig } from "../monitoring/notify-config.ts";
 import { readWebhookFiles } from "../monitoring/webhook.ts";
 import type { CertificateFiles, OwnTlsConfig } from "../own-tls/config.ts";
-import { listProblems, readClients, readShown } from "../own-tls/files.ts";
-import { whyClientsWait, whyShownWaits } from "../own-tls/validity.ts";
+import { readClients, readShown } from "../own-tls/files.ts";
 
 const DAY_MS = 86_400_000;
 /** How long before its expiry a certificate is mentioned. */

@@ -6,7 +6,7 @@ import { apiSocketPath, type MemberConfig } from "../config/config.ts";
 import { formatHostPort, type HostPort, parseHostPort } from "../config/host-port.ts";
 import { systemClock } from "../process/system-clock.ts";
 import { tryPort } from "../process/try-port.ts";
-import { sharedPorts } from "../status/health-relay.ts";
+import { sharedPorts } from "../status/shared-ports.ts";
 import { awaitsHealthPort, isPatronisHost } from "../takeover/patronis-port.ts";
 
 /** Whether the member and its PostgreSQL could listen where they are told to. */

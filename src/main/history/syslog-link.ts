@@ -1,21 +1,17 @@
 /**
  * The connection to a syslog daemon. A message that cannot be handed over rejects. Nothing is kept here, and every wait has a limit.
  */
+
 import { createSocket } from "node:dgram";
 import { closeSync } from "node:fs";
+import type { SyslogLink } from "../../agent/history/syslog-forwarder.ts";
+import { framed } from "../../agent/history/syslog-message.ts";
 import type { Clock } from "../../base/clock.ts";
 import { certificatesIn } from "../../base/pem.ts";
 import { within } from "../../base/within.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
 import { openDatagram, sendDatagram } from "../../supervisor/process/libc.ts";
-import { framed } from "./syslog-message.ts";
 import type { SyslogConfig, SyslogTarget } from "./syslog-target.ts";
-
-export interface SyslogLink {
-  /** Resolves once the message has left this process. The protocol has no acknowledgements. */
-  send(message: string): Promise<void>;
-  close(): void;
-}
 
 const CONNECT_MS = 5_000;
 const SEND_MS = 5_000;

@@ -3,6 +3,7 @@
  * of the cluster state, and passes new certificates to everything that uses them, without a restart.
  */
 
+import type { SideLoop } from "../../agent/side-loops.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { ClusterId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
@@ -82,9 +83,9 @@ const LOOK_EVERY_MS = 5_000;
 /** While the CA is being replaced, other members wait for this one. */
 const CHANGING_LOOK_EVERY_MS = 500;
 
-export class CertificateKeeper {
+export class CertificateKeeper implements SideLoop {
+  readonly name = "certificates";
   readonly #options: CertificateKeeperOptions;
-  readonly #end = new AbortController();
   readonly #waiting = new Set<CertificateTaker>();
   #tls: MemberTls;
   /** The certificates that all parts have taken. Null: unknown yet. */
@@ -99,7 +100,6 @@ export class CertificateKeeper {
   #status: CertificatesStatus | null = null;
   /** The names come from the configuration, which does not change while the process runs. */
   #areNamesChecked = false;
-  #running: Promise<void> = Promise.resolve();
   readonly #read = remembering(readCertificate);
   readonly #signerOf = remembering(signerOf);
   readonly #describeTaken = remembering(describeTaken);
@@ -114,24 +114,10 @@ export class CertificateKeeper {
     return this.#status;
   }
 
-  start(): void {
-    this.#running = this.#run();
-  }
-
-  async stop(): Promise<void> {
-    this.#end.abort();
-    await this.#running;
-  }
-
-  async #run(): Promise<void> {
-    const { clock } = this.#options;
-    const { signal } = this.#end;
-    while (!signal.aborted) {
-      const isChanging = this.#options.cluster().authorityChange != null;
-      const sleepMs = isChanging ? CHANGING_LOOK_EVERY_MS : LOOK_EVERY_MS;
-      await clock.sleep(sleepMs, signal).catch(() => undefined);
-      if (!signal.aborted) await this.look();
-    }
+  /** @returns milliseconds until the next one. */
+  async turn(): Promise<number> {
+    await this.look();
+    return this.#options.cluster().authorityChange == null ? LOOK_EVERY_MS : CHANGING_LOOK_EVERY_MS;
   }
 
   /** Does everything that is due. Never rejects: failures are tried again at the next look. */

@@ -1,7 +1,8 @@
 /** Empty pods form no cluster behind a Service that has had one: its data may be in a pod that starts later. */
+
+import { forgetCommand, readSlice } from "../../agent/kubernetes/slice-object.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 import type { KubernetesConfig } from "./kubernetes-config.ts";
-import { forgetCommand, readSlice } from "./slice-object.ts";
 
 /** A clause with the way out. Null: the primary's Service has had no cluster. */
 export async function formerCluster(config: KubernetesConfig): Promise<string | null> {

@@ -1,9 +1,11 @@
 /** Reads and replaces single objects in Kubernetes, as the pod's service account. */
+
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
+import type { Answered, KubernetesApi, KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { jsonObjectIn } from "../../base/nesting.ts";
-import { err, ok, type Result } from "../../base/result.ts";
+import { err, ok } from "../../base/result.ts";
 import { shortened } from "../../base/shortened.ts";
 import { http } from "../../outside/http.ts";
 import type { KubernetesConfig } from "./kubernetes-config.ts";
@@ -12,35 +14,6 @@ const COLLECTIONS = {
   EndpointSlice: (namespace: string) => `/apis/discovery.k8s.io/v1/namespaces/${namespace}/endpointslices`,
   Secret: (namespace: string) => `/api/v1/namespaces/${namespace}/secrets`,
 };
-
-export interface KubernetesObject {
-  readonly kind: keyof typeof COLLECTIONS;
-  readonly metadata: {
-    readonly name: string;
-    readonly namespace: string;
-    readonly resourceVersion: string;
-    readonly annotations?: Readonly<Record<string, string | undefined>>;
-  };
-  readonly data?: Readonly<Record<string, string | undefined>>;
-  readonly endpoints?:
-    | readonly { readonly addresses: readonly string[]; readonly targetRef?: { readonly name?: string } }[]
-    | null;
-}
-
-export interface KubernetesFailure {
-  /** Null: there was no answer. */
-  readonly status: number | null;
-  /** A clause. */
-  readonly why: string;
-}
-
-export type Answered = Promise<Result<KubernetesObject, KubernetesFailure>>;
-
-export interface KubernetesApi {
-  get(kind: KubernetesObject["kind"], name: string): Answered;
-  /** Fails with 409 if the object has changed since it was read. */
-  replace(object: KubernetesObject): Answered;
-}
 
 /** A change of the primary waits behind a request that hangs. */
 const DEADLINE_MS = 3_000;
@@ -88,13 +61,4 @@ export function kubernetesApi({ apiAddress }: KubernetesConfig): KubernetesApi {
 /** Only the message: anything else may be the contents of a Secret. */
 function messageIn(text: string): string {
   return /"message":\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1]?.replaceAll('\\"', "'") ?? "no message";
-}
-
-/** What a person can do about it. */
-export function hintOn({ status }: KubernetesFailure): string {
-  if (status === 404)
-    return "'helm upgrade' makes it again. A tool that deploys the chart must not leave out EndpointSlices.";
-  if (status === 401 || status === 403)
-    return "The pod's service account needs 'get' and 'update' on it: 'helm upgrade' makes the Role again.";
-  return "It is tried again by itself. Commits are safe meanwhile, and failover works.";
 }

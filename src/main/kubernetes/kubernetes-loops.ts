@@ -1,38 +1,44 @@
-/** All that a member does in Kubernetes, as one loop. */
-import type { PodStatus } from "../../cluster/kubernetes/pod.ts";
-import type { FounderOptions } from "../../founding/founder.ts";
-import type { Watcher } from "../monitoring/watcher.ts";
+import { ServiceLoop } from "../../agent/kubernetes/service-loop.ts";
+import { WantedLoop, type WantedLoopOptions } from "../../agent/kubernetes/wanted-loop.ts";
+import type { Watcher } from "../../agent/monitoring/watcher.ts";
+import type { SideLoop } from "../../agent/side-loops.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { CliError } from "../../cli/client/exit-code.ts";
+import { parseSpecFile } from "../../cli/spec/read-spec.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 import type { KubernetesConfig } from "./kubernetes-config.ts";
-import { ServiceLoop } from "./service-loop.ts";
-import { WantedLoop } from "./wanted-loop.ts";
 
-export class KubernetesLoops {
-  readonly #ip: string;
-  readonly #loops: readonly (ServiceLoop | WantedLoop)[];
+/** All that a member does in Kubernetes. */
+export function kubernetesLoops(
+  watcher: Watcher,
+  config: KubernetesConfig,
+  asOwner: WantedLoopOptions["asOwner"],
+): readonly SideLoop[] {
+  const { podIp: ip, primaryService, standbyService, wantedSecret } = config;
+  const options = {
+    ...watcher,
+    api: kubernetesApi(config),
+    services: config,
+    asOwner,
+    parseSpec,
+  };
+  const loops = [
+    ...(primaryService === null ? [] : [new ServiceLoop(options, "primary", primaryService)]),
+    ...(standbyService === null ? [] : [new ServiceLoop(options, "standbys", standbyService)]),
+    ...(wantedSecret === null ? [] : [new WantedLoop(options, wantedSecret)]),
+  ];
+  const reports = () => {
+    const troubles = loops.flatMap((loop) => loop.troubles);
+    return { pod: troubles.length === 0 ? { ip } : { ip, troubles } };
+  };
+  return [...loops, { name: "pod", reports }];
+}
 
-  constructor(watcher: Watcher, config: KubernetesConfig, asOwner: FounderOptions["asOwner"]) {
-    const { podIp, primaryService, standbyService, wantedSecret } = config;
-    this.#ip = podIp;
-    this.#loops = [
-      ...(primaryService === null ? [] : [new ServiceLoop(watcher, config, "primary", primaryService)]),
-      ...(standbyService === null ? [] : [new ServiceLoop(watcher, config, "standbys", standbyService)]),
-      ...(wantedSecret === null
-        ? []
-        : [new WantedLoop(watcher, kubernetesApi(config), wantedSecret, asOwner)]),
-    ];
-  }
-
-  start(): void {
-    for (const loop of this.#loops) loop.start();
-  }
-
-  async stop(): Promise<void> {
-    await Promise.all(this.#loops.map((loop) => loop.stop()));
-  }
-
-  get status(): PodStatus {
-    const troubles = this.#loops.flatMap((loop) => loop.troubles);
-    return troubles.length === 0 ? { ip: this.#ip } : { ip: this.#ip, troubles };
+function parseSpec(text: string): Result<object, string> {
+  try {
+    return ok(parseSpecFile(text, "spec.yaml"));
+  } catch (error) {
+    if (error instanceof CliError) return err(error.message);
+    throw error;
   }
 }

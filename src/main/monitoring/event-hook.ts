@@ -1,8 +1,9 @@
 /** Runs the hook `on-event` for a notification. */
+
+import { type Receiver, receiverId } from "../../agent/monitoring/receiver.ts";
 import { runProgram } from "../../outside/program.ts";
 import { asSystemUser } from "../../outside/system-user.ts";
 import type { EventHookConfig } from "./notify-config.ts";
-import { type Receiver, receiverId } from "./receiver.ts";
 
 const TOLD_CHARACTERS = 300;
 

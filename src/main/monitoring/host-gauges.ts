@@ -1,4 +1,6 @@
 /** Measures this host when metrics are asked for. Nothing is asked of PostgreSQL or of a disk otherwise. */
+import type { SideLoop } from "../../agent/side-loops.ts";
+import type { RoomWatch } from "../../agent/status/room-watch.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
@@ -9,7 +11,6 @@ import type { Ask } from "../../cluster/host-calls.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
 import { WalTimes } from "../../cluster/monitoring/wal-times.ts";
 import type { Probe } from "../../postgres/probe.ts";
-import type { RoomWatch } from "../status/room-watch.ts";
 
 export interface HostGaugesOptions {
   readonly memberId: MemberId;
@@ -28,7 +29,8 @@ const SLOTS_DEADLINE_MS = 2_000;
 const SLOTS_KEPT_MS = 5_000;
 const BACKUPS_KEPT_MS = 30_000;
 
-export function hostGauges(options: HostGaugesOptions): () => Promise<HostMeasures> {
+/** Its loop notes when the primary wrote which WAL. */
+export function hostGauges(options: HostGaugesOptions): SideLoop & { measure(): Promise<HostMeasures> } {
   const { memberId, consensus, roomWatch, probe, ask, clock, log } = options;
   const times = new WalTimes();
   const noteWal = () => {
@@ -37,7 +39,6 @@ export function hostGauges(options: HostGaugesOptions): () => Promise<HostMeasur
       reign === null ? undefined : consensus.observations.get(reign.primaryId)?.status.postgres;
     if (postgres?.kind === "primary") times.note(postgres.writtenLsn, clock.nowMs());
   };
-  consensus.onChange(noteWal);
 
   const slots = remembered<HostMeasures["slots"]>(clock, SLOTS_KEPT_MS, async () => {
     try {
@@ -60,7 +61,7 @@ export function hostGauges(options: HostGaugesOptions): () => Promise<HostMeasur
     return own.at(-1)?.endedAtMs ?? 0;
   });
 
-  return async () => {
+  const measure = async (): Promise<HostMeasures> => {
     const [seenSlots, lastBackupAtMs] = await Promise.all([slots(), lastBackup()]);
     noteWal();
     return {
@@ -70,6 +71,7 @@ export function hostGauges(options: HostGaugesOptions): () => Promise<HostMeasur
       ageBeyondMs: (lsn) => times.ageBeyondMs(lsn, clock.nowMs()),
     };
   };
+  return { name: "metrics", onChange: noteWal, measure };
 }
 
 /**

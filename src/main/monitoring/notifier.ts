@@ -1,25 +1,27 @@
 /** All that a host with receivers of notifications runs (`roadmap/0021-notifications.md`). */
+
 import { join } from "node:path";
+import { DeliveryLoop } from "../../agent/monitoring/delivery-loop.ts";
+import { EventQueue } from "../../agent/monitoring/event-queue.ts";
+import { MajorityWatch } from "../../agent/monitoring/majority-watch.ts";
+import type { Receiver } from "../../agent/monitoring/receiver.ts";
+import { snapshotOf, type Watcher } from "../../agent/monitoring/watcher.ts";
+import type { SideLoop } from "../../agent/side-loops.ts";
 import { isChosen, notificationOf } from "../../api/monitoring/notification.ts";
+import { leaderlessWarning } from "../../api/monitoring/watched-warnings.ts";
 import type { ClusterEvent } from "../../cluster/command.ts";
-import type { ReceiverStatus, ReceiverTrial } from "../../cluster/monitoring/receivers.ts";
+import type { ReceiverTrial } from "../../cluster/monitoring/receivers.ts";
 import type { MemberConfig } from "../config/config.ts";
 import { newId } from "../process/system-random.ts";
-import { DeliveryLoop } from "./delivery-loop.ts";
 import { eventHook, hookUserOf } from "./event-hook.ts";
-import { EventQueue } from "./event-queue.ts";
-import { MajorityWatch } from "./majority-watch.ts";
 import type { NotifyConfig } from "./notify-config.ts";
-import type { Receiver } from "./receiver.ts";
-import { snapshotOf, type Watcher } from "./watcher.ts";
 import { webhook } from "./webhook.ts";
 
 export class Notifier {
+  readonly loops: readonly SideLoop[];
   readonly #watcher: Watcher;
   readonly #member: string;
   readonly #receivers: readonly Receiver[];
-  readonly #majority: MajorityWatch;
-  readonly #deliveries: readonly DeliveryLoop[];
   readonly #stop = new AbortController();
 
   constructor(
@@ -33,29 +35,22 @@ export class Notifier {
       ...(config.webhook === null ? [] : [webhook(config.webhook, watcher.clock)]),
       ...(config.hook === null ? [] : [eventHook(config.hook, hookUserOf(host.postgres), host.name)]),
     ];
-    const chooses = (event: ClusterEvent) => isChosen(config, event);
-    this.#majority = new MajorityWatch(watcher, {
+    const wording = {
+      isChosen: (event: ClusterEvent) => isChosen(config, event),
+      notificationOf,
+      leaderlessWarning,
+    };
+    const majority = new MajorityWatch(watcher, {
       file: join(host.dataDir, "notifications.json"),
       receiverIds: this.#receivers.map(({ id }) => id),
-      isChosen: chooses,
+      wording,
     });
-    this.#deliveries = this.#receivers.map(
+    const deliveries = this.#receivers.map(
       (receiver) =>
-        new DeliveryLoop(watcher, receiver, new EventQueue(watcher, receiver.id, chooses), this.#majority),
+        new DeliveryLoop(watcher, receiver, new EventQueue(watcher, receiver.id, wording), majority),
     );
-  }
-
-  get status(): readonly ReceiverStatus[] {
-    return this.#deliveries.map(({ status }) => status);
-  }
-
-  start(): void {
-    for (const loop of [this.#majority, ...this.#deliveries]) loop.start();
-  }
-
-  async stop(): Promise<void> {
-    this.#stop.abort();
-    await Promise.all([this.#majority, ...this.#deliveries].map((loop) => loop.stop()));
+    const reports = () => ({ receivers: deliveries.map(({ status }) => status) });
+    this.loops = [majority, ...deliveries, { name: "receivers", reports, close: () => this.#stop.abort() }];
   }
 
   /** One attempt for each receiver, past whatever waits. */

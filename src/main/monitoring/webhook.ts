@@ -1,14 +1,14 @@
 /** Posts notifications, signed as Standard Webhooks specifies. No message from here has the URL or the secret. */
 import { createHmac } from "node:crypto";
 import { unescape as percentDecoded } from "node:querystring";
-import type { Notification } from "../../api/monitoring/notification.ts";
+import { type Attempt, type Receiver, receiverId } from "../../agent/monitoring/receiver.ts";
 import type { Clock } from "../../base/clock.ts";
 import { certificatesIn } from "../../base/pem.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
+import type { Notification } from "../../cluster/monitoring/notification.ts";
 import { http } from "../../outside/http.ts";
 import type { WebhookConfig } from "./notify-config.ts";
-import { type Attempt, type Receiver, receiverId } from "./receiver.ts";
 
 const TIMEOUT_MS = 10_000;
 /** 24 to 64 bytes. */

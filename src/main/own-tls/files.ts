@@ -3,19 +3,13 @@
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
-import type { CertificatePath, OwnTls } from "../../cluster/identity/own-tls.ts";
+import type { Clients, Shown } from "../../cluster/identity/own-files.ts";
 import { certificatesIn } from "../../peer/certificates.ts";
-import {
-  coverOf,
-  hasRoot,
-  type ListsCover,
-  namesFitHandshake,
-  whyNotShown,
-} from "../../peer/owners-certificates.ts";
+import { coverOf, hasRoot, namesFitHandshake, whyNotShown } from "../../peer/owners-certificates.ts";
 import { revocationListsIn } from "../../peer/revocation-list.ts";
 import { pathOf } from "../../postgres/certificate-path.ts";
 import { readChain, readPair } from "../identity/own-certificate.ts";
-import type { CertificateFiles, ClientAuthorityFiles } from "./config.ts";
+import type { CertificateFiles, ClientAuthorityFiles, OwnTlsConfig } from "./config.ts";
 
 const SHOWN_KEYS = "[postgres] certificate-file and key-file in guacamole.toml";
 const CA_KEY = "[postgres] client-ca-file in guacamole.toml";
@@ -24,10 +18,10 @@ const LISTS_KEY = "[postgres] client-crl-file in guacamole.toml";
 /** With the certificates they fit into one request to the supervisor. */
 const CLIENTS_CHARACTERS_MAX = 900 * 1024;
 
-export type Shown = NonNullable<OwnTls["shown"]> & {
-  readonly endsAtMs: number;
-  readonly path: CertificatePath;
-};
+/** For the loop that brings them to PostgreSQL. */
+export function readersOf({ shown, clients }: OwnTlsConfig) {
+  return { shown: shown && (() => readShown(shown)), clients: clients && (() => readClients(clients)) };
+}
 
 export function readShown(files: CertificateFiles): Result<Shown, string> {
   const pair = readPair(files, SHOWN_KEYS);
@@ -40,8 +34,6 @@ export function readShown(files: CertificateFiles): Result<Shown, string> {
   if (!path.ok) return err(`${files.certificateFile} ${path.error} (${SHOWN_KEYS})`);
   return ok({ certificatePem: cert, privateKeyPem: key, endsAtMs, path: path.value });
 }
-
-export type Clients = NonNullable<OwnTls["clients"]> & { readonly cover: ListsCover | null };
 
 export function readClients({ caFile, crlFile }: ClientAuthorityFiles): Result<Clients, string> {
   const chain = readChain(caFile, CA_KEY);
@@ -82,21 +74,4 @@ function attempt<T>(read: () => T): Result<T, string> {
   } catch (error) {
     return err(`cannot be read: ${messageOf(error)}`);
   }
-}
-
-/** Why PostgreSQL refuses clients of the owner's CAs although nobody has revoked their certificates. */
-export function listProblems({ cover }: Clients, wallMs: number): readonly string[] {
-  if (cover === null) return [];
-  const { unlisted, endsAtMs } = cover;
-  return [
-    ...unlisted.map(
-      (name) =>
-        `client-crl-file has no list of ${name}, so PostgreSQL refuses the certificates below that CA: add it`,
-    ),
-    ...(endsAtMs === null || endsAtMs > wallMs
-      ? []
-      : [
-          `a list in client-crl-file expired at ${new Date(endsAtMs).toISOString()}, so PostgreSQL refuses the certificates of its CA: replace it`,
-        ]),
-  ];
 }

@@ -1,11 +1,12 @@
 /** Answers `SURVEY_HOST`. An open connection may outlive its host by seconds, so each other member is asked. */
+
+import type { RoomWatch } from "../../agent/status/room-watch.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isFull } from "../../cluster/status/disk-room.ts";
 import type { HostSurvey, SurveyedDisk } from "../../cluster/status/host-survey.ts";
 import { ALIVE_METHOD } from "../../peer/other-disk.ts";
-import type { RoomWatch } from "./room-watch.ts";
 
 export interface SurveyedHost {
   readonly memberId: MemberId;

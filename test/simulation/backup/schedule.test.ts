@@ -1,4 +1,5 @@
 /** The real loop and the real `apply` through a week of a schedule, under leaders that overlap, die between two steps, and lose proposals (M1, M2). */
+
 import { expect, test } from "bun:test";
 import { JobLoop } from "../../../src/agent/backup/job-loop.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
@@ -8,6 +9,7 @@ import type { Change, Command } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { commandOf } from "../../support/applied-commands.ts";
+import { drive } from "../../support/drive.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
 import { clusterState, id, observation, primary, standby } from "../../support/situation.ts";
 
@@ -81,7 +83,7 @@ class Week {
           if (!this.#is(30)) return { kind: "applied", outcome };
           // The process ends before it hears the answer.
           life.isOver = true;
-          void loop.stop();
+          void driver.stop();
           this.#start(name);
           return new Promise(() => {});
         },
@@ -98,16 +100,17 @@ class Week {
         observations: { get: () => this.#observations() },
       },
     ) as unknown as Consensus;
-    const loop: JobLoop = new JobLoop({
+    const clock = { nowMs: () => this.nowMs, wallMs: () => this.nowMs + skewMs, sleep: this.#sleep };
+    const loop = new JobLoop({
       selfId: id(name),
       consensus,
       planJob: async (job, { type }) =>
         ok({ memberId: id("m3"), pass: async (each) => this.#work(each, type ?? job) }),
       newId: () => `${this.#random.integer(0, 2 ** 30)}`,
-      clock: { nowMs: () => this.nowMs, wallMs: () => this.nowMs + skewMs, sleep: this.#sleep },
+      clock,
       log: QUIET,
     });
-    loop.start();
+    const driver: { stop(): Promise<void> } = drive(loop, { consensus, clock, log: QUIET });
   }
 
   #observations(): ReadonlyMap<MemberId, unknown> {

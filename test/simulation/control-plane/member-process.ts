@@ -4,12 +4,14 @@
  * Whatever reaches it comes in here: a message, an answer, the end of a sleep. While it is frozen that waits; once it is dead
  * it is lost. After each nothing is left to do before the next comes in, so that one seed gives one history.
  */
+
 import { drainMicrotasks } from "bun:jsc";
 import type { LeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
 import { LeaderLoop } from "../../../src/agent/leader-loop.ts";
 import { MemberLoop } from "../../../src/agent/member-loop.ts";
 import { LogicalSlotLoop } from "../../../src/agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../../../src/agent/replication/slot-loop.ts";
+import { type SideLoop, SideLoops } from "../../../src/agent/side-loops.ts";
 import { SourceWatch } from "../../../src/agent/site/source-watch.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Epoch, MemberId } from "../../../src/base/ids.ts";
@@ -35,6 +37,11 @@ import type { World } from "./world.ts";
 const REFUSED_HAND_OVERS = 0.1;
 
 export class MemberProcess {
+  /** For a test that gives each process more side loops. */
+  static moreLoops(): readonly SideLoop[] {
+    return [];
+  }
+
   readonly bootId: string;
   readonly board: ObservationBoard;
   readonly consensus: ModelConsensus;
@@ -78,6 +85,7 @@ export class MemberProcess {
     const pooling = host.pooler === undefined ? null : new MemberPooling(world, host, this, parts);
     this.pooling = pooling;
     const probe = new ModelProbePort(world, invariants, host, this);
+    const sideLoops = new SideLoops({ clock, log });
     this.#member = new MemberLoop({
       selfId: host.id,
       bootId: this.bootId,
@@ -100,13 +108,8 @@ export class MemberProcess {
             },
       hooks: null,
       reports: () => [
-        {
-          slots: this.#slots?.status,
-          logical: this.#logicalSlots?.status,
-          certificates: certificates.status,
-          pooler: pooling?.loop.status,
-          source: this.#source?.status,
-        },
+        ...sideLoops.reports(this.#member.status),
+        { certificates: certificates.status },
         {
           databases: {
             troubles: host.postgres.lacksLocale
@@ -125,7 +128,6 @@ export class MemberProcess {
             consensus: this.consensus,
             server: new ModelSlotsPort(world, host, this),
             status: () => this.#member.status,
-            clock,
             log,
           })
         : null;
@@ -136,22 +138,22 @@ export class MemberProcess {
             consensus: this.consensus,
             server: new ModelLogicalSlotsPort(world, host, this),
             status: () => this.#member.status,
-            clock,
-            log,
           })
         : null;
     this.#source =
       world.theme === "sites"
         ? new SourceWatch({ ...parts, status: () => this.#member.status, onNews: () => this.#member.wake() })
         : null;
+    const run = (...loops: readonly (SideLoop | null)[]) => {
+      sideLoops.add(...loops.filter((loop) => loop !== null));
+      sideLoops.start(this.consensus);
+    };
     this.enter(() => {
-      this.#source?.start();
-      this.#slots?.start();
-      this.#logicalSlots?.start();
+      run(this.#source, this.#slots, this.#logicalSlots, ...MemberProcess.moreLoops());
       certificates.start();
       this.#leader.start();
       this.#member.start();
-      pooling?.loop.start();
+      run(pooling?.loop ?? null);
       if (world.sabotage === "report-no-new-address") return;
       const named = addressesOf(host);
       const newId = () => world.newCommandId();

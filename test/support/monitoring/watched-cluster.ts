@@ -1,8 +1,9 @@
-/** Three members' views of one cluster state with the real rules, for the loops of `src/main/monitoring`. m1 is primary. */
+/** Three members' views of one cluster state with the real rules, for the loops of `src/agent/monitoring`. m1 is primary. */
+
+import type { Watcher } from "../../../src/agent/monitoring/watcher.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../src/cluster/command.ts";
 import type { Consensus, StoredEvent } from "../../../src/cluster/consensus.ts";
-import type { Watcher } from "../../../src/main/monitoring/watcher.ts";
 import type { CountingClock } from "../counting-clock.ts";
 import { clusterState, clusterView, id, primary, type Seen, standby } from "../situation.ts";
 
@@ -87,6 +88,7 @@ export class WatchedCluster {
       selfId: id(name),
       consensus: consensus as unknown as Consensus,
       status: () => null,
+      newId: () => crypto.randomUUID(),
       clock,
       log: QUIET,
     };

@@ -1,6 +1,6 @@
 /** A web server on loopback that takes notifications, and verifies each with the library of Standard Webhooks. */
 import { Webhook } from "standardwebhooks";
-import type { Notification } from "../../../src/api/monitoring/notification.ts";
+import type { Notification } from "../../../src/cluster/monitoring/notification.ts";
 
 export const SECRET = `whsec_${Buffer.from("thirty-two bytes of test secret!").toString("base64")}`;
 export const SECRET_PATH = "T0KEN-in-the-path";

@@ -119,7 +119,7 @@ class World {
   async after(seconds: number) {
     for (let second = 0; second < seconds; second += 1) {
       for (const [name, each] of this.#checks) {
-        each.turn();
+        each.look();
         const archive = { ...this.archive, ...(each.status === null ? {} : { check: each.status }) };
         const postgres = name === "m1" ? primary(1, []) : standby();
         this.observations.set(id(name), observation(name, { postgres, more: { archive } }));

@@ -1,5 +1,6 @@
 import { afterEach, expect, test } from "bun:test";
 import { BreakGlassLoop } from "../../../src/agent/roles/break-glass-loop.ts";
+import { LoopDriver } from "../../../src/agent/side-loops.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type {
   BreakGlassGrant,
@@ -39,6 +40,7 @@ class Host {
   failing: string | null = null;
   leftBehind: readonly string[] = [];
   readonly loop: BreakGlassLoop;
+  readonly driver: LoopDriver;
   #nowMs = 0;
   #wake: (() => void) | null = null;
 
@@ -75,13 +77,14 @@ class Host {
       clock,
       log: this.fake.ports.log,
     });
+    this.driver = new LoopDriver(this.loop, { clock, log: this.fake.ports.log });
   }
 
   /** Turns once more, as after the time that the loop asked for. */
   async turn(): Promise<void> {
     const wake = this.#wake;
     this.#wake = null;
-    if (wake === null) this.loop.start();
+    if (wake === null) this.driver.start(this.fake.ports.consensus());
     else wake();
     while (this.#wake === null) await Bun.sleep(0);
   }
@@ -105,7 +108,7 @@ class Host {
 
 let host = new Host();
 afterEach(async () => {
-  await host.loop.stop();
+  await host.driver.stop();
   host = new Host();
 });
 

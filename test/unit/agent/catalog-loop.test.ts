@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from "bun:test";
 import type { CatalogPort } from "../../../src/agent/ports.ts";
 import { CatalogLoop } from "../../../src/agent/roles/catalog-loop.ts";
+import { LoopDriver } from "../../../src/agent/side-loops.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { PostgresStatus } from "../../../src/cluster/observation.ts";
@@ -32,6 +33,7 @@ class Life {
   /** By kind of statement: why it fails. */
   failures: Record<string, CatalogFailure> = {};
   readonly loop: CatalogLoop;
+  readonly driver: LoopDriver;
   #nowMs = 0;
   #wake: (() => void) | null = null;
   #version = 0;
@@ -80,6 +82,7 @@ class Life {
       clock,
       log: this.fake.ports.log,
     });
+    this.driver = new LoopDriver(this.loop, { clock, log: this.fake.ports.log });
   }
 
   declare(changes: DeclaredChanges): void {
@@ -125,12 +128,12 @@ let life: Life;
 async function begin(changes?: DeclaredChanges): Promise<void> {
   life = new Life();
   if (changes !== undefined) life.declare(changes);
-  life.loop.start();
+  life.driver.start(life.fake.ports.consensus());
   await life.pass();
 }
 
 afterEach(async () => {
-  await life.loop.stop();
+  await life.driver.stop();
 });
 
 const APP = { roles: { app: { login: true, memberOf: { readers: "member" } } } } as const;
@@ -279,7 +282,7 @@ test.each([
   life.postgres = postgres;
   life.fake.state = state;
   life.declare(APP);
-  life.loop.start();
+  life.driver.start(life.fake.ports.consensus());
   await life.pass();
   expect(life.asked).toEqual([]);
   expect(life.loop.status).toBeNull();

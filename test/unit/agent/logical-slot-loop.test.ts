@@ -3,6 +3,7 @@ import {
   LogicalSlotLoop,
   type LogicalSlotLoopOptions,
 } from "../../../src/agent/replication/logical-slot-loop.ts";
+import { drive } from "../../support/drive.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../../support/until.ts";
 import { M1, PRIMARY, stateOf, statusOf } from "../api/fixture.ts";
@@ -11,7 +12,7 @@ import { M1, PRIMARY, stateOf, statusOf } from "../api/fixture.ts";
 async function reported(postgresMajor: number) {
   const slot = { name: "etl", database: "app", isActive: true, isKept: true, isLost: false, isCopy: false };
   let [looks, turns] = [0, 0];
-  const loop = new LogicalSlotLoop({
+  const parts = {
     selfId: M1,
     consensus: { state: stateOf(), observations: new Map(), onChange: () => () => {} },
     server: {
@@ -27,10 +28,11 @@ async function reported(postgresMajor: number) {
         return realClock.sleep(1, signal);
       },
     },
-  } as unknown as LogicalSlotLoopOptions);
-  loop.start();
+  } as unknown as LogicalSlotLoopOptions & Parameters<typeof drive>[1];
+  const loop = new LogicalSlotLoop(parts);
+  const driver = drive(loop, parts);
   await untilTrue("it has turned", () => turns >= (postgresMajor < 19 ? 1 : 3));
-  await loop.stop();
+  await driver.stop();
   return { status: loop.status, looks };
 }
 

@@ -4,6 +4,7 @@ import type { Clock } from "../../../src/base/clock.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { ObservedCatalog, ObservedRole } from "../../../src/cluster/roles/catalog.ts";
 import type { PowerfulRoles } from "../../../src/cluster/roles/declared.ts";
+import { drive } from "../../support/drive.ts";
 import { BLANK } from "../../support/roles/catalog-model.ts";
 import { createFake, stateOf } from "../api/fixture.ts";
 
@@ -63,10 +64,8 @@ test("privileged roles are recorded once, and again when they change", async () 
       const applied = apply(fake.state, { id: crypto.randomUUID(), atMs: 1, by: "m1", change });
       if (isHeard) fake.state = applied.state;
     },
-    clock,
-    log: fake.ports.log,
   });
-  loop.start();
+  const driver = drive(loop, { consensus, clock, log: fake.ports.log });
   await pass();
   // Members of release 0.2.0 would not know what to do with it.
   expect(recorded).toEqual([]);
@@ -91,5 +90,5 @@ test("privileged roles are recorded once, and again when they change", async () 
   roles.set("app", BOSS);
   await pass();
   expect(recorded).toHaveLength(4);
-  await loop.stop();
+  await driver.stop();
 });

@@ -1,6 +1,8 @@
 /** The leader's removals, with the real log and hosts in memory. */
+
 import { expect, test } from "bun:test";
 import { RetentionLoop } from "../../../src/agent/backup/retention-loop.ts";
+import { LoopDriver } from "../../../src/agent/side-loops.ts";
 import { requireNotExpiring } from "../../../src/api/backup/expiry-routes.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import { apply } from "../../../src/cluster/apply.ts";
@@ -61,6 +63,7 @@ class World implements AsyncDisposable {
     clock: this.clock,
     log: QUIET,
   });
+  readonly #driver = new LoopDriver(this.loop, { clock: this.clock, log: QUIET });
 
   onChange(listener: () => void) {
     this.#listeners.add(listener);
@@ -95,7 +98,7 @@ class World implements AsyncDisposable {
   }
 
   async run(durationMs = MINUTE): Promise<void> {
-    if (this.#listeners.size === 0) this.loop.start();
+    if (this.#listeners.size === 0) this.#driver.start(this);
     await this.clock.pass(durationMs);
   }
 
@@ -115,7 +118,7 @@ class World implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose]() {
-    await this.loop.stop();
+    await this.#driver.stop();
     this.clock[Symbol.dispose]();
   }
 }

@@ -1,9 +1,11 @@
 /** Code that a subscription may run as the superuser is a warning for as long as it is there. */
+
 import { expect, test } from "bun:test";
 import { SubscriptionWatch } from "../../../src/agent/replication/subscription-watch.ts";
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { ExposedTables, SubscriptionTrouble } from "../../../src/cluster/replication/subscriptions.ts";
+import { drive } from "../../support/drive.ts";
 import { living, M1, PRIMARY, read, request, statusOf } from "../api/fixture.ts";
 
 const SAMPLE = {
@@ -47,11 +49,10 @@ async function troublesAfter(featureLevel: number, looks: readonly (ExposedTable
     },
     isPrimary: () => true,
     clock,
-    log: ports.log,
   });
-  watch.start();
+  const driver = drive(watch, { consensus, clock, log: ports.log });
   await done.promise;
-  await watch.stop();
+  await driver.stop();
   return seen.slice(1, looks.length + 1);
 }
 

@@ -76,12 +76,16 @@ test("an idle loop takes no turn until it has work, it is woken, or its longest 
     hasWork = false;
     return { until: () => hasWork, ...(turns === 3 ? { atMostMs: 5_000 } : {}) };
   });
-  loop.startWith({
-    onChange: (listener) => {
-      changed = listener;
-      return () => {};
+  loop.listen(
+    {
+      onChange: (listener) => {
+        changed = listener;
+        return () => {};
+      },
     },
-  });
+    () => "",
+  );
+  loop.start();
   changed();
   await clock.pass(60_000);
   expect(turns).toBe(1);

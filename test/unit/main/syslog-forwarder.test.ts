@@ -4,12 +4,18 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { SyslogForwarder } from "../../../src/agent/history/syslog-forwarder.ts";
+import { LoopDriver } from "../../../src/agent/side-loops.ts";
+import { describeChange } from "../../../src/api/history/describe-audit.ts";
 import type { AuditRecordDocument } from "../../../src/api/history/event-documents.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
-import { SyslogForwarder } from "../../../src/main/history/syslog-forwarder.ts";
 import { openSyslog } from "../../../src/main/history/syslog-link.ts";
-import { parseSyslogTarget, type SyslogConfig } from "../../../src/main/history/syslog-target.ts";
+import {
+  parseSyslogTarget,
+  type SyslogConfig,
+  syslogTargetName,
+} from "../../../src/main/history/syslog-target.ts";
 import {
   parseLocalSyslog,
   parseSyslog,
@@ -25,7 +31,7 @@ import { ADMIN, checkedApi, createFake, type Fake, M1, M2, OPERATOR, stateOf } f
 
 let directory: string;
 let fake: Fake;
-const forwarders: SyslogForwarder[] = [];
+const drivers = new Map<SyslogForwarder, LoopDriver>();
 const receivers: SyslogReceiver[] = [];
 
 beforeEach(() => {
@@ -33,7 +39,8 @@ beforeEach(() => {
   fake = living();
 });
 afterEach(async () => {
-  for (const forwarder of forwarders.splice(0)) await forwarder.stop();
+  for (const driver of drivers.values()) await driver.stop();
+  drivers.clear();
   for (const receiver of receivers.splice(0)) receiver.close();
   rmSync(directory, { recursive: true, force: true });
 });
@@ -60,7 +67,9 @@ function configFor(target: string, caFile: string | null = null): SyslogConfig {
 
 function forwarderTo(config: SyslogConfig, isAttached = true): SyslogForwarder {
   const forwarder = new SyslogForwarder({
-    config,
+    target: syslogTargetName(config.target),
+    facility: config.facility,
+    describeChange,
     open: () => openSyslog(config, realClock),
     sentFile: join(directory, "audit-sent"),
     hostName: "db1",
@@ -69,8 +78,9 @@ function forwarderTo(config: SyslogConfig, isAttached = true): SyslogForwarder {
     clock: realClock,
     log: fake.ports.log,
   });
-  forwarders.push(forwarder);
-  forwarder.start();
+  const driver = new LoopDriver(forwarder, { clock: realClock, log: fake.ports.log });
+  drivers.set(forwarder, driver);
+  driver.start(fake.ports.consensus());
   if (isAttached) forwarder.attach(fake.ports.consensus() as Consensus, M1);
   return forwarder;
 }
@@ -147,7 +157,7 @@ const ways: readonly [string, () => Promise<{ receiver: SyslogReceiver; config: 
 /** What a daemon shows, and the file with the authority that vouches for it. */
 async function certified(address: string) {
   const tls = await selfSigned("log", address);
-  const caFile = join(directory, `ca-${forwarders.length}.pem`);
+  const caFile = join(directory, `ca-${drivers.size}.pem`);
   writeFileSync(caFile, tls.cert);
   return { tls, caFile };
 }
@@ -201,7 +211,7 @@ describe("changes and refusals", () => {
     const before = forwarderTo(config);
     await ask("POST", "/v1/pause", pause("a"));
     await gets(receiver, 1);
-    await before.stop();
+    await drivers.get(before)?.stop();
     await ask("POST", "/v1/pause", pause("b"));
     forwarderTo(config);
     await gets(receiver, 2);
@@ -220,7 +230,7 @@ describe("changes and refusals", () => {
     if (first === undefined || second === undefined) throw new Error("a change makes events");
     const forwarder = forwarderTo(config);
     await gets(receiver, 1);
-    await forwarder.stop();
+    await drivers.get(forwarder)?.stop();
     expect(readFileSync(join(directory, "audit-sent"), "utf8")).toBe(`${M1} ${second.id}\n`);
     fake.events.splice(0, fake.events.length, { ...second, id: second.id + 10 });
     const back = forwarderTo(config);
@@ -231,7 +241,7 @@ describe("changes and refusals", () => {
       "audit.change POST /v1/pause",
     ]);
     expect(back.status.lost).toBe(9);
-    await back.stop();
+    await drivers.get(back)?.stop();
     writeFileSync(join(directory, "audit-sent"), `${M2} ${second.id + 10}\n`);
     forwarderTo(config);
     await gets(receiver, 4);
@@ -252,9 +262,9 @@ describe("a syslog daemon that does not answer", () => {
     await gets(receiver, 2);
     await when("all is well", () => forwarder.status.problem === null);
     expect(told(receiver)).toEqual(["audit.refused scope-insufficient", "audit.change POST /v1/pause"]);
-    expect(fake.logged.filter((event) => event.startsWith("audit.syslog"))).toEqual([
+    expect(fake.logged.filter((event) => /^(audit.syslog|loop)/.test(event))).toEqual([
       "audit.syslog-away",
-      "audit.syslog-back",
+      "loop.recovered",
     ]);
   });
 
@@ -294,7 +304,7 @@ describe("a syslog daemon that does not answer", () => {
     const record = { at: "2026-01-01T00:00:00.000Z", outcome: "refused", values: [], untold: 0 };
     for (let at = 0; at < 900; at += 1) forwarder.tell({ ...record, id: `attempt-${at}` } as never);
     await when("it is full", () => forwarder.status.waiting > 0);
-    await forwarder.stop();
+    await drivers.get(forwarder)?.stop();
     expect(forwarder.status.waiting).toBeGreaterThan(0);
   });
 });
@@ -308,7 +318,7 @@ describe("over TLS nothing is sent", () => {
     await ask("POST", "/v1/pause", pause("a"));
     await when("it is refused", () => strange.status.problem !== null);
     expect(strange.status.problem).toContain("its certificate is not trusted");
-    await strange.stop();
+    await drivers.get(strange)?.stop();
     const named = await certified("127.0.0.2");
     const misnamed = kept(receiveStream(named.tls));
     const wrong = forwarderTo(configFor(misnamed.target, named.caFile));

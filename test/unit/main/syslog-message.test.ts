@@ -6,7 +6,7 @@ import {
   framed,
   type SyslogMessage,
   withinLength,
-} from "../../../src/main/history/syslog-message.ts";
+} from "../../../src/agent/history/syslog-message.ts";
 import { parseSyslogTarget, syslogTargetName } from "../../../src/main/history/syslog-target.ts";
 import { parseLocalSyslog, parseSyslog } from "../../support/history/syslog-receivers.ts";
 

@@ -1,7 +1,9 @@
 /** What a member says of its pooler while the supervisor is silent, or new. */
+
 import { afterEach, expect, test } from "bun:test";
 import { PoolerLoop } from "../../../../src/agent/pooler/pooler-loop.ts";
 import type { SupervisorPort } from "../../../../src/agent/ports.ts";
+import { LoopDriver } from "../../../../src/agent/side-loops.ts";
 import { defined } from "../../../../src/base/assert.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { err } from "../../../../src/base/result.ts";
@@ -10,7 +12,8 @@ import { createFake, M1 } from "../../api/fixture.ts";
 import { REPORT } from "../../api/pooler/pooled.ts";
 
 let loop: PoolerLoop;
-afterEach(() => loop.stop());
+let driver: LoopDriver;
+afterEach(() => driver.stop());
 
 /** @returns takes one turn, a second later, in which the supervisor says this (null: nothing), and gives the member's word. */
 function startLoop(): (said: PoolerState | null) => Promise<PoolerState> {
@@ -41,7 +44,8 @@ function startLoop(): (said: PoolerState | null) => Promise<PoolerState> {
     clock,
     log: fake.ports.log,
   });
-  loop.start();
+  driver = new LoopDriver(loop, { clock, log: fake.ports.log });
+  driver.start(fake.ports.consensus());
   return async (said) => {
     const goOn = await slept.promise;
     [state, nowMs, slept] = [said, nowMs + 1_000, Promise.withResolvers()];

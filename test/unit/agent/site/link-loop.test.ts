@@ -1,4 +1,5 @@
 /** The leader's exchange with the other site, whose members are played here. */
+
 import { expect, test } from "bun:test";
 import { LinkLoop } from "../../../../src/agent/site/link-loop.ts";
 import { defined } from "../../../../src/base/assert.ts";
@@ -13,6 +14,7 @@ import { mirrorOf } from "../../../../src/cluster/site/mirror.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { commandOf } from "../../../support/applied-commands.ts";
 import { CountingClock } from "../../../support/counting-clock.ts";
+import { drive } from "../../../support/drive.ts";
 import { after, LINK_ID, linkedStates } from "../../../support/site/linked-states.ts";
 import { stateOf } from "../../api/fixture.ts";
 
@@ -40,6 +42,7 @@ function linked(own: ClusterState, theirs: ClusterState) {
       return { kind: "applied", outcome } as const;
     },
   };
+  const log = { debug: quiet, info: quiet, warn: quiet, error: quiet };
   const loop = new LinkLoop({
     consensus,
     async exchange(_link, address, request, deadlineMs) {
@@ -54,9 +57,9 @@ function linked(own: ClusterState, theirs: ClusterState) {
     },
     newId: () => `id-${committed.length}`,
     clock,
-    log: { debug: quiet, info: quiet, warn: quiet, error: quiet },
+    log,
   });
-  loop.start();
+  const driver = drive(loop, { consensus, clock, log });
   return {
     clock,
     other,
@@ -67,7 +70,7 @@ function linked(own: ClusterState, theirs: ClusterState) {
       for (const change of changes) await consensus.propose(commandOf(change));
     },
     async [Symbol.asyncDispose]() {
-      await loop.stop();
+      await driver.stop();
       clock[Symbol.dispose]();
     },
   };

@@ -8,9 +8,9 @@ const state = clusterState();
 const never = () => new Promise<never>(() => {});
 
 function gaugesOf(clock: CountingClock, ask: () => Promise<unknown>, allSlots = async () => []) {
-  const measure = hostGauges({
+  const { measure } = hostGauges({
     memberId: id("m1"),
-    consensus: { state, observations: new Map(), onChange: () => () => {} } as never,
+    consensus: { state, observations: new Map() } as never,
     roomWatch: { disks: [] },
     probe: { allSlots },
     ask: ask as never,

@@ -1,0 +1,242 @@
+/**
+ * Brings the owner's certificate and CAs to this host's PostgreSQL, and keeps the members' password, which they need from then on.
+ *
+ * The cluster state says which servers ask for the password. Each of them and all who connect to it follow that one fact, and the
+ * supervisor uses the owner's files only together with it.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { err, type Result } from "../../base/result.ts";
+import type { Change } from "../../cluster/command.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
+import type { Clients, Shown } from "../../cluster/identity/own-files.ts";
+import {
+  isPasswordAsked,
+  NO_OWN_TLS,
+  type OwnTls,
+  type OwnTlsInUse,
+} from "../../cluster/identity/own-tls.ts";
+import type { CertificatesStatus, PostgresStatus } from "../../cluster/observation.ts";
+import { memberById } from "../../cluster/state.ts";
+import { memberPasswordOf, memberVerifierOf } from "../../postgres/member-password.ts";
+import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import { listProblems, ownTlsProblems } from "./own-tls-problems.ts";
+import { whyClientsWait, whyShownWaits } from "./own-tls-validity.ts";
+
+export interface OwnTlsKeeperOptions {
+  readonly selfId: MemberId;
+  /** Null: this host's file names nothing. Each function reads its files, and is null where none are named. */
+  readonly files: {
+    readonly shown: (() => Result<Shown, string>) | null;
+    readonly clients: (() => Result<Clients, string>) | null;
+  } | null;
+  readonly consensus: Pick<Consensus, "state">;
+  readonly supervisor: {
+    /** If there is no supervisor now, the next one gets it. */
+    offerOwnTls(own: OwnTls): Promise<Result<void, string>>;
+    /** Null: PostgreSQL takes them, as far as can be tried. Rejects if no supervisor answers. */
+    whyRefused(own: OwnTls): Promise<string | null>;
+    /** Null: none has answered yet. Undefined: it is of an older release. */
+    readonly ownTls: OwnTlsInUse | null | undefined;
+  };
+  readonly postgres: () => PostgresStatus | null;
+  /** Gives the members' role this verifier, unless it has it. Rejects if it cannot. */
+  readonly keepPassword: (verifier: string) => Promise<void>;
+  /** Never rejects. */
+  readonly propose: (change: Change) => Promise<void>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** How soon a changed file is noticed. */
+const LOOK_EVERY_MS = 5_000;
+/** Standbys may be waiting for the password. */
+const SOON_MS = 100;
+/** While the role has a wrong one, no standby can connect. */
+const PASSWORD_EVERY_MS = 1_000;
+const IDLE_MS = 3_600_000;
+const OUTDATED = "PostgreSQL's certificates or the members' password are not up to date";
+
+export class OwnTlsKeeper implements SideLoop {
+  readonly name = "postgres-tls";
+  readonly failureEvent = "certificate.not-taken";
+  readonly retryMs = [PASSWORD_EVERY_MS, PASSWORD_EVERY_MS] as const;
+  driver = UNDRIVEN;
+  readonly #options: OwnTlsKeeperOptions;
+  /** The last usable contents. Null: there were none in this process. */
+  #shown: Shown | null = null;
+  #clients: Clients | null = null;
+  #readAtMs = Number.NEGATIVE_INFINITY;
+  #unusable: readonly string[] = [];
+  readonly #trials = new Map<string, { readonly text: string; readonly refusal: string | null }>();
+  #known: { readonly password: string; readonly verifier: string } | null = null;
+
+  constructor(options: OwnTlsKeeperOptions) {
+    this.#options = options;
+  }
+
+  /** What the members' role must have. Null: nobody asks for a password. */
+  get verifier(): string | null {
+    return this.#isNeeded ? (this.#known?.verifier ?? null) : null;
+  }
+
+  /** The status of the member's other certificates, with that of these. */
+  addTo(status: CertificatesStatus | null): CertificatesStatus | null {
+    if (status === null || (!this.#isNeeded && this.#options.files === null)) return status;
+    const { files, consensus, supervisor, clock } = this.#options;
+    const inUse = supervisor.ownTls;
+    const wallMs = clock.wallMs();
+    const { failure } = this.driver;
+    const problems = [
+      ...status.problems,
+      ...this.#unusable,
+      ...(failure === null ? [] : [`${OUTDATED}: ${failure.problem}`]),
+      ...(this.#clients === null ? [] : listProblems(this.#clients, wallMs)),
+      ...ownTlsProblems({ state: consensus.state, isConfigured: files !== null, inUse }, wallMs),
+    ];
+    return { ...status, problems, ...(inUse == null ? {} : { postgres: inUse }) };
+  }
+
+  /** Before the member's loop starts PostgreSQL, so that its first client sees the owner's certificate. */
+  async prepare(): Promise<void> {
+    // The first turn tries again.
+    await this.#offer().catch((error: unknown) =>
+      this.#options.log.warn(this.failureEvent, { problem: messageOf(error) }),
+    );
+  }
+
+  wakesOn(): string {
+    const { consensus, selfId } = this.#options;
+    const { state } = consensus;
+    const { featureLevel, clusterId, removed, authority, reign } = state;
+    const self = memberById(state, selfId);
+    const asking = [self?.id, self?.asksPassword, isPasswordAsked(state)];
+    return [
+      featureLevel,
+      clusterId,
+      removed?.at(-1)?.id,
+      reign?.epoch,
+      ...asking,
+      authority.certificatePem,
+    ].join();
+  }
+
+  get #change() {
+    const { selfId, files } = this.#options;
+    return { kind: "ask-password", memberId: selfId, isAsked: files !== null } as const;
+  }
+
+  /** Members of older releases know no password. */
+  get #isPossible(): boolean {
+    const { consensus, selfId } = this.#options;
+    return (
+      isUnderstoodByAll(consensus.state, this.#change) && memberById(consensus.state, selfId) !== undefined
+    );
+  }
+
+  get #isNeeded(): boolean {
+    const { files, consensus } = this.#options;
+    return isPasswordAsked(consensus.state) || (files !== null && this.#isPossible);
+  }
+
+  get #isPrimary(): boolean {
+    const { reign } = this.#options.consensus.state;
+    return reign?.primaryId === this.#options.selfId && reign.fence === null;
+  }
+
+  async turn(): Promise<number> {
+    await this.#offer();
+    // First: the standbys connect again as soon as it is agreed.
+    const isKept = await this.#keepPassword();
+    if (!(await this.#agree()) || !isKept) return SOON_MS;
+    if (this.#isNeeded && this.#isPrimary) return PASSWORD_EVERY_MS;
+    return this.#isNeeded || this.#options.files !== null ? LOOK_EVERY_MS : IDLE_MS;
+  }
+
+  /** Every supervisor has the password at all times, so that it is there when a server begins to ask for it. */
+  async #offer(): Promise<void> {
+    const { files, consensus, supervisor } = this.#options;
+    await this.#read();
+    if (!this.#isPossible) return;
+    const password = memberPasswordOf(consensus.state);
+    if (this.#isNeeded && password !== this.#known?.password)
+      this.#known = { password, verifier: await memberVerifierOf(password) };
+    const [shown, clients] = [this.#shown, this.#clients];
+    // Where the files were unusable from the start of this process, the supervisor keeps what it had.
+    const own: OwnTls = {
+      memberPassword: password,
+      ...(shown === null && files?.shown != null ? {} : { shown }),
+      ...(clients === null && files?.clients != null ? {} : { clients }),
+    };
+    const taken = await supervisor.offerOwnTls(own);
+    if (!taken.ok) throw new Error(taken.error);
+  }
+
+  async #read(): Promise<void> {
+    const { files, clock, log } = this.#options;
+    if (files === null || clock.nowMs() < this.#readAtMs + LOOK_EVERY_MS - SOON_MS) return;
+    const shown = files.shown === null ? null : await this.#tried("shown", files.shown(), whyShownWaits);
+    const clients =
+      files.clients === null ? null : await this.#tried("clients", files.clients(), whyClientsWait);
+    this.#readAtMs = clock.nowMs();
+    if (shown?.ok === true) {
+      if (shown.value.certificatePem !== this.#shown?.certificatePem)
+        log.info("certificate.own-changed", {
+          of: "PostgreSQL",
+          until: new Date(shown.value.endsAtMs).toISOString(),
+        });
+      this.#shown = shown.value;
+    }
+    if (clients?.ok === true) this.#clients = clients.value;
+    const unusable = [
+      ...(shown?.ok === false ? [`PostgreSQL keeps the certificate that it has: ${shown.error}`] : []),
+      ...(clients?.ok === false ? [`PostgreSQL keeps the CAs that it has: ${clients.error}`] : []),
+    ];
+    for (const why of unusable)
+      if (!this.#unusable.includes(why)) log.warn("certificate.own-unusable", { why });
+    this.#unusable = unusable;
+  }
+
+  /** PostgreSQL tries each new content once. Its dates are judged at each look. */
+  async #tried<T>(
+    part: "shown" | "clients",
+    read: Result<T, string>,
+    whyWaits: (next: T, inUse: OwnTlsInUse, wallMs: number) => string | null,
+  ): Promise<Result<T, string>> {
+    if (!read.ok) return read;
+    const own = { [part]: read.value };
+    const text = JSON.stringify(own);
+    const known = this.#trials.get(part);
+    const refusal = known?.text === text ? known.refusal : await this.#options.supervisor.whyRefused(own);
+    this.#trials.set(part, { text, refusal });
+    if (refusal !== null) return err(`it would not start with the new files: ${refusal}`);
+    // After the trial: with its answer the supervisor has said what is in use.
+    const { supervisor, clock } = this.#options;
+    const why = whyWaits(read.value, supervisor.ownTls ?? NO_OWN_TLS, clock.wallMs());
+    return why === null ? read : err(why);
+  }
+
+  /** At each look: a restore brings an older password back, and so may a person. @returns false while this member is about to be primary. */
+  async #keepPassword(): Promise<boolean> {
+    const { postgres, keepPassword } = this.#options;
+    const { verifier } = this;
+    if (verifier === null || !this.#isPrimary) return true;
+    if (postgres()?.kind !== "primary") return false;
+    await keepPassword(verifier);
+    return true;
+  }
+
+  /** @returns whether the cluster state says what this host needs, or cannot say it. */
+  async #agree(): Promise<boolean> {
+    const { consensus, selfId, supervisor, propose } = this.#options;
+    const change = this.#change;
+    const isAgreed = (memberById(consensus.state, selfId)?.asksPassword === true) === change.isAsked;
+    if (isAgreed || !this.#isPossible) return true;
+    if (supervisor.ownTls != null) await propose(change);
+    return false;
+  }
+}

@@ -1,0 +1,33 @@
+/** Whether usable files are to be taken now. PostgreSQL loads them whatever their dates are, and handshakes then fail. */
+import type { Clients, Shown } from "../../cluster/identity/own-files.ts";
+import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
+
+const instant = (ms: number) => new Date(ms).toISOString();
+const onlyFrom = (ms: number) => `is valid only from ${instant(ms)} by this host's clock, and is taken then`;
+
+function endOf({ endsAtMs, path }: Pick<NonNullable<OwnTlsInUse["shown"]>, "endsAtMs" | "path">): number {
+  return Math.min(endsAtMs, path?.intermediatesEndAtMs ?? endsAtMs);
+}
+
+/** Null: it is to be taken. An expired one is, unless that in use is still valid. */
+export function whyShownWaits(next: Shown, { shown }: OwnTlsInUse, wallMs: number): string | null {
+  const subject = "a certificate in certificate-file";
+  if (next.path.startsAtMs > wallMs) return `${subject} ${onlyFrom(next.path.startsAtMs)}`;
+  const isWorse = endOf(next) <= wallMs && shown !== null && endOf(shown) > wallMs;
+  return isWorse ? `${subject} expired at ${instant(endOf(next))}: replace it` : null;
+}
+
+/** The same for revocation lists. OpenSSL needs one valid list of each CA. */
+export function whyClientsWait({ cover }: Clients, inUse: OwnTlsInUse, wallMs: number): string | null {
+  if (cover === null) return null;
+  const subject = "a list in client-crl-file";
+  const starts = cover.spans
+    .map((group) => group.filter(({ endsAtMs }) => endsAtMs > wallMs).map(({ startsAtMs }) => startsAtMs))
+    .flatMap((group) => (group.length === 0 ? [] : [Math.min(...group)]));
+  const startsAtMs = Math.max(...starts);
+  if (startsAtMs > wallMs) return `${subject} ${onlyFrom(startsAtMs)}`;
+  const areValid = inUse.hasClientRevocations && (inUse.listsEndAtMs ?? Number.POSITIVE_INFINITY) > wallMs;
+  return areValid && cover.endsAtMs !== null && cover.endsAtMs <= wallMs
+    ? `${subject} expired at ${instant(cover.endsAtMs)}: replace it`
+    : null;
+}

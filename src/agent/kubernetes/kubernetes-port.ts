@@ -1,0 +1,40 @@
+/** Single objects in Kubernetes, as the loops read and replace them. */
+import type { Result } from "../../base/result.ts";
+
+export interface KubernetesObject {
+  readonly kind: "EndpointSlice" | "Secret";
+  readonly metadata: {
+    readonly name: string;
+    readonly namespace: string;
+    readonly resourceVersion: string;
+    readonly annotations?: Readonly<Record<string, string | undefined>>;
+  };
+  readonly data?: Readonly<Record<string, string | undefined>>;
+  readonly endpoints?:
+    | readonly { readonly addresses: readonly string[]; readonly targetRef?: { readonly name?: string } }[]
+    | null;
+}
+
+export interface KubernetesFailure {
+  /** Null: there was no answer. */
+  readonly status: number | null;
+  /** A clause. */
+  readonly why: string;
+}
+
+export type Answered = Promise<Result<KubernetesObject, KubernetesFailure>>;
+
+export interface KubernetesApi {
+  get(kind: KubernetesObject["kind"], name: string): Answered;
+  /** Fails with 409 if the object has changed since it was read. */
+  replace(object: KubernetesObject): Answered;
+}
+
+/** What a person can do about it. */
+export function hintOn({ status }: KubernetesFailure): string {
+  if (status === 404)
+    return "'helm upgrade' makes it again. A tool that deploys the chart must not leave out EndpointSlices.";
+  if (status === 401 || status === 403)
+    return "The pod's service account needs 'get' and 'update' on it: 'helm upgrade' makes the Role again.";
+  return "It is tried again by itself. Commits are safe meanwhile, and failover works.";
+}

@@ -1,0 +1,133 @@
+/** On the leader: keeps the EndpointSlice of one Service. It writes at once when its members change, and looks now and then. */
+
+import type { KubernetesTrouble } from "../../cluster/kubernetes/pod.ts";
+import { memberName } from "../../cluster/state.ts";
+import { writability } from "../../decision/cluster-snapshot.ts";
+import {
+  decideSlice,
+  type ServiceRole,
+  type Slice,
+  type SliceView,
+} from "../../decision/kubernetes/decide-slice.ts";
+import { snapshotOf, type Watcher } from "../monitoring/watcher.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
+import { hintOn, type KubernetesApi, type KubernetesFailure } from "./kubernetes-port.ts";
+import { forgetCommand, readSlice, type Services, withSlice } from "./slice-object.ts";
+
+export interface ServiceLoopOptions extends Watcher {
+  readonly api: KubernetesApi;
+  readonly services: Services;
+}
+
+/** Somebody else may change the slice. */
+const LOOK_MS = 5_000;
+const RETRY_MS = 1_000;
+/** An API server restarts, or a request is lost. */
+const FAILURES_UNTOLD = 2;
+const UNSEEN: Slice = { stamp: null, endpoints: [] };
+
+export class ServiceLoop implements SideLoop {
+  readonly name: string;
+  readonly #options: ServiceLoopOptions;
+  readonly #role: ServiceRole;
+  readonly #name: string;
+  /** As Kubernetes last showed it to this leader. Null: it has not. */
+  #seen: Slice | null = null;
+  #failures = 0;
+  #problem: { readonly why: string; readonly hint: string } | null = null;
+
+  constructor(options: ServiceLoopOptions, role: ServiceRole, name: string) {
+    this.name = `service-${name}`;
+    this.#options = options;
+    this.#role = role;
+    this.#name = name;
+  }
+
+  wakesOn(): string {
+    return this.#leads() ? JSON.stringify(decideSlice(this.#view(), this.#role, this.#seen ?? UNSEEN)) : "";
+  }
+
+  get troubles(): readonly KubernetesTrouble[] {
+    if (this.#problem === null || !this.#leads()) return [];
+    const { why, hint } = this.#problem;
+    const about = this.#name;
+    const primary = this.#missedPrimary();
+    return primary === null
+      ? [{ about, text: `The Service ${about} would not follow a change of the cluster: ${why}.`, hint }]
+      : [
+          {
+            about,
+            isAstray: true,
+            text: `The Service ${about} may not lead to the primary ${primary}: ${why}.`,
+            hint,
+          },
+        ];
+  }
+
+  /** Its name, unless this is the standbys' Service, or the slice was last seen with its address. */
+  #missedPrimary(): string | null {
+    const { state, observations } = this.#view();
+    if (this.#role !== "primary" || state.reign === null) return null;
+    const name = memberName(state, state.reign.primaryId);
+    const ip = observations.get(state.reign.primaryId)?.status.pod?.ip;
+    const isNamed = this.#seen?.endpoints.some((each) => each.name === name && each.ip === (ip ?? each.ip));
+    return isNamed === true ? null : name;
+  }
+
+  #leads(): boolean {
+    const { role, isReady } = this.#options.consensus.raft;
+    return role === "leader" && isReady;
+  }
+
+  #view(): SliceView {
+    const snapshot = snapshotOf(this.#options);
+    return { ...snapshot, term: snapshot.raft.term, isWritable: writability(snapshot).isWritable };
+  }
+
+  async turn(): Promise<Pause> {
+    if (!this.#leads()) {
+      [this.#seen, this.#failures, this.#problem] = [null, 0, null];
+      return { until: () => this.#leads() };
+    }
+    const found = await this.#options.api.get("EndpointSlice", this.#name);
+    if (!found.ok) return this.#refused(found.error);
+    this.#seen = readSlice(found.value);
+    // Decided after the read, so that the view is at least as new as the slice's, or the term shows that it is not.
+    if (!this.#leads()) return 0;
+    const decision = decideSlice(this.#view(), this.#role, this.#seen);
+    if (decision.reason === "other-cluster" || decision.reason === "newer-leader") {
+      const forget = forgetCommand(this.#options.services, found.value);
+      const why =
+        decision.reason === "other-cluster"
+          ? `it belongs to another cluster, whose member ${decision.writer} wrote it`
+          : "a later leader has written it";
+      // A leader that was replaced learns of it within this time.
+      return this.#failed(why, `Each cluster needs its own Services. If only this one is left: '${forget}'.`);
+    }
+    if (decision.reason === "differs") {
+      const written = await this.#options.api.replace(withSlice(found.value, decision.slice));
+      if (!written.ok) return this.#refused(written.error);
+      this.#seen = readSlice(written.value);
+      const pods = this.#seen.endpoints.map(({ name }) => name);
+      this.#options.log.info("kubernetes.service-written", { service: this.#name, pods });
+    }
+    [this.#failures, this.#problem] = [0, null];
+    return LOOK_MS;
+  }
+
+  #refused(failure: KubernetesFailure): number {
+    if (failure.status === 404) this.#seen = null;
+    const pauseMs = this.#failed(failure.why, hintOn(failure));
+    return failure.status === 409 && this.#problem === null ? 0 : pauseMs;
+  }
+
+  #failed(why: string, hint: string): number {
+    this.#failures += 1;
+    if (this.#failures <= FAILURES_UNTOLD) return RETRY_MS;
+    if (why !== this.#problem?.why)
+      this.#options.log.warn("kubernetes.service-not-kept", { service: this.#name, why });
+    this.#problem = { why, hint };
+    return RETRY_MS;
+  }
+}

@@ -1,0 +1,53 @@
+/** An EndpointSlice as Kubernetes has it, and as the decision sees it. */
+
+import type { Slice } from "../../decision/kubernetes/decide-slice.ts";
+import type { KubernetesObject } from "./kubernetes-port.ts";
+
+/** Without it a slice counts as not written yet. */
+const CLUSTER_ANNOTATION = "guacamole/cluster";
+
+/** Their names. Null: there is none. */
+export type Services = { readonly primaryService: string | null; readonly standbyService: string | null };
+
+/** Frees the Services for another cluster. */
+export function forgetCommand(
+  { primaryService, standbyService }: Services,
+  { metadata }: KubernetesObject,
+): string {
+  const names = [primaryService, standbyService].filter((name) => name !== null).join(" ");
+  return `kubectl -n ${metadata.namespace} annotate endpointslice ${names} ${CLUSTER_ANNOTATION}-`;
+}
+
+export function readSlice({ metadata: { annotations = {} }, endpoints }: KubernetesObject): Slice {
+  const clusterId = annotations[CLUSTER_ANNOTATION];
+  const count = (name: string) => Number(annotations[`guacamole/${name}`]) || 0;
+  const writer = annotations["guacamole/writer"] ?? "";
+  return {
+    stamp: clusterId === undefined ? null : { clusterId, writer, epoch: count("epoch"), term: count("term") },
+    endpoints: (endpoints ?? []).map(({ addresses, targetRef }) => ({
+      name: targetRef?.name ?? "",
+      ip: addresses.join(),
+    })),
+  };
+}
+
+/** The ports, the labels and all else stay the chart's. */
+export function withSlice(object: KubernetesObject, { stamp, endpoints }: Slice): KubernetesObject {
+  const { metadata } = object;
+  const annotations = {
+    ...metadata.annotations,
+    [CLUSTER_ANNOTATION]: stamp?.clusterId,
+    "guacamole/writer": stamp?.writer,
+    "guacamole/epoch": stamp?.epoch.toString(),
+    "guacamole/term": stamp?.term.toString(),
+  };
+  return {
+    ...object,
+    metadata: { ...metadata, annotations },
+    endpoints: endpoints.map(({ name, ip }) => ({
+      addresses: [ip],
+      conditions: { ready: true, serving: true, terminating: false },
+      targetRef: { kind: "Pod", namespace: metadata.namespace, name },
+    })),
+  };
+}

@@ -1,0 +1,207 @@
+/** On the leader: applies the chart's spec once for each change of it, and removes the members that the chart no longer wants. */
+
+import { err, ok, type Result } from "../../base/result.ts";
+import { type KubernetesTrouble, namesOf, type WantedPods } from "../../cluster/kubernetes/pod.ts";
+import { type ClusterSpec, DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { decideShrink } from "../../decision/kubernetes/decide-shrink.ts";
+import { snapshotOf, type Watcher } from "../monitoring/watcher.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
+import { hintOn, type KubernetesApi, type KubernetesObject } from "./kubernetes-port.ts";
+import { textIn, wantedPodsIn } from "./wanted-secret.ts";
+
+export interface WantedLoopOptions extends Watcher {
+  readonly api: KubernetesApi;
+  /** Sends a request to this member's own API. */
+  readonly asOwner: (
+    method: "POST" | "PUT" | "DELETE",
+    path: string,
+    body: object,
+  ) => Promise<Result<unknown, Refusal>>;
+  /** The sections of a spec file. The error says what is wrong with it. */
+  readonly parseSpec: (text: string) => Result<object, string>;
+}
+
+type Refusal = { readonly status: number; readonly why: string };
+type Trouble = Omit<KubernetesTrouble, "about">;
+
+const LOOK_MS = 5_000;
+/** Pods that are to go wait for it. */
+const SHRINKING_MS = 500;
+/** A refused spec may have started PostgreSQL for a trial, and has an entry in the audit trail. */
+const SPEC_RETRY_MS = 60_000;
+const APPLIED_ANNOTATION = "guacamole/applied";
+const SECTIONS_ANNOTATION = "guacamole/sections";
+
+export class WantedLoop implements SideLoop {
+  readonly name = "helm-chart";
+  readonly retryMs = [LOOK_MS, LOOK_MS] as const;
+  readonly #options: WantedLoopOptions;
+  readonly #name: string;
+  #troubles: readonly Trouble[] = [];
+  #wasUnread = false;
+  /** Sections that were applied, and that the Secret may not name yet. */
+  #unnoted: readonly string[] = [];
+  #refused: { readonly attempt: string; readonly untilMs: number; readonly trouble: Trouble } | null = null;
+
+  constructor(options: WantedLoopOptions, name: string) {
+    this.#options = options;
+    this.#name = name;
+  }
+
+  get troubles(): readonly KubernetesTrouble[] {
+    return this.#leads() ? this.#troubles.map((each) => ({ ...each, about: this.#name })) : [];
+  }
+
+  #leads(): boolean {
+    const { role, isReady } = this.#options.consensus.raft;
+    return role === "leader" && isReady;
+  }
+
+  async turn(): Promise<Pause> {
+    if (!this.#leads()) {
+      [this.#troubles, this.#refused, this.#unnoted] = [[], null, []];
+      return { until: () => this.#leads() };
+    }
+    const found = await this.#options.api.get("Secret", this.#name);
+    const wasUnread = this.#wasUnread;
+    this.#wasUnread = !found.ok;
+    if (!found.ok) {
+      const text = `A change of the chart's spec or members would not be seen: ${found.error.why}.`;
+      if (wasUnread) this.#tell([{ text, hint: hintOn(found.error) }]);
+      return LOOK_MS;
+    }
+    const pods = wantedPodsIn(found.value);
+    const ofPods = pods.ok
+      ? await this.#keepPods(pods.value, found.value.metadata.namespace)
+      : {
+          isBusy: false,
+          troubles: [
+            {
+              text: `In the Secret ${this.#name}, ${pods.error}.`,
+              hint: "Correct it: no member is removed until then.",
+            },
+          ],
+        };
+    const ofSpec = await this.#applySpec(found.value);
+    this.#tell([...ofPods.troubles, ...(ofSpec === null ? [] : [ofSpec])]);
+    return ofPods.isBusy ? SHRINKING_MS : LOOK_MS;
+  }
+
+  async #keepPods(
+    wanted: WantedPods | null,
+    namespace: string,
+  ): Promise<{ readonly isBusy: boolean; readonly troubles: readonly Trouble[] }> {
+    if (wanted === null) return { isBusy: false, troubles: [] };
+    const snapshot = snapshotOf(this.#options);
+    const step = decideShrink(snapshot, wanted);
+    const stuck = (why: string) => ({
+      isBusy: false,
+      troubles: [
+        {
+          text: `The chart asks for ${wanted.count} members, and the others are not removed: ${why}`,
+          hint: "It is tried again by itself. Their volumes stay, so the former number of members brings them back.",
+        },
+      ],
+    });
+    switch (step.reason) {
+      case "as-wanted":
+        return { isBusy: false, troubles: describeRemoved(snapshot.state, wanted, namespace) };
+      case "under-way":
+        return { isBusy: true, troubles: [] };
+      case "too-few-left":
+        return stuck(`${step.lacking.join(", ")} must be a member with data first.`);
+      case "primary-surplus": {
+        const refusals: string[] = [];
+        for (const to of step.successors) {
+          const begun = await this.#options.asOwner("POST", "/v1/switchover", { to });
+          if (begun.ok) return { isBusy: true, troubles: [] };
+          refusals.push(begun.error.why);
+        }
+        return stuck(`one of them is the primary. ${refusals[0]}`);
+      }
+      case "surplus": {
+        const begun = await this.#options.asOwner("DELETE", `/v1/members/${step.name}`, {});
+        return begun.ok ? { isBusy: true, troubles: [] } : stuck(begun.error.why);
+      }
+    }
+  }
+
+  /** The note on the Secret is conditional, so it never covers a spec that came meanwhile. */
+  async #applySpec(secret: KubernetesObject): Promise<Trouble | null> {
+    const { consensus, clock, log } = this.#options;
+    const text = textIn(secret, "spec.yaml");
+    const { metadata } = secret;
+    const former = [...(metadata.annotations?.[SECTIONS_ANNOTATION]?.match(/\w+/g) ?? []), ...this.#unnoted];
+    if (text === null && former.length === 0) return null;
+    const mark = new Bun.CryptoHasher("sha256").update(`${consensus.state.clusterId}\n${text}`).digest("hex");
+    if (metadata.annotations?.[APPLIED_ANNOTATION] === mark && this.#unnoted.length === 0) return null;
+    // Some specs need a primary.
+    const attempt = `${mark} ${consensus.state.reign?.lineage?.timeline}`;
+    if (this.#refused?.attempt === attempt && clock.nowMs() < this.#refused.untilMs)
+      return this.#refused.trouble;
+    const waitWith = (pauseMs: number, trouble: Trouble) => {
+      this.#refused = { attempt, untilMs: clock.nowMs() + pauseMs, trouble };
+      return trouble;
+    };
+    const applied = await this.#put(text, former);
+    if (!applied.ok)
+      return applied.error.status >= 500
+        ? waitWith(LOOK_MS, {
+            text: `The chart's spec is not known to be applied yet: ${applied.error.why}`,
+            hint: "It is tried again by itself.",
+          })
+        : waitWith(SPEC_RETRY_MS, {
+            text: `The chart's spec is refused: ${applied.error.why}`,
+            hint: "Nothing of it was applied, and it is tried again each minute. If it is wrong, correct the value 'spec', and run 'helm upgrade'.",
+          });
+    log.info("kubernetes.spec-applied", { secret: this.#name });
+    const annotations = {
+      ...metadata.annotations,
+      [APPLIED_ANNOTATION]: mark,
+      [SECTIONS_ANNOTATION]: applied.value.join(),
+    };
+    const noted = await this.#options.api.replace({ ...secret, metadata: { ...metadata, annotations } });
+    this.#unnoted = noted.ok ? [] : applied.value;
+    if (noted.ok || noted.error.status === 409) return null;
+    return waitWith(SPEC_RETRY_MS, {
+      text: `The chart's spec is applied again and again, because that cannot be noted: ${noted.error.why}.`,
+      hint: hintOn(noted.error),
+    });
+  }
+
+  /** @param former sections of the spec before; those that have left get their defaults. @returns the sections of this one. */
+  async #put(text: string | null, former: readonly string[]): Promise<Result<readonly string[], Refusal>> {
+    const sections = text === null ? ok({}) : this.#options.parseSpec(text);
+    if (!sections.ok) return err({ status: 400, why: sections.error });
+    const plain = this.#options.consensus.state.featureLevel >= 7 ? NEW_CLUSTER_SPEC : DEFAULT_SPEC;
+    const defaults = former.map((key) => [key, plain[key as keyof ClusterSpec] ?? null]);
+    const body = { ...Object.fromEntries(defaults), ...sections.value };
+    const applied = await this.#options.asOwner("PUT", "/v1/spec?declare=true&keepArchive=true", body);
+    return applied.ok ? ok(Object.keys(sections.value)) : applied;
+  }
+
+  #tell(troubles: readonly Trouble[]): void {
+    for (const { text } of troubles)
+      if (!this.#troubles.some((told) => told.text === text))
+        this.#options.log.warn("kubernetes.not-as-wanted", { why: text });
+    this.#troubles = troubles;
+  }
+}
+
+/** A pod that comes back with the volume of a removed member ends at once, so it cannot say that itself. */
+function describeRemoved(
+  { members, removed = [] }: ClusterState,
+  wanted: WantedPods,
+  namespace: string,
+): Trouble[] {
+  const isIn = (list: readonly { readonly name: string }[], name: string) =>
+    list.some((each) => each.name === name);
+  return namesOf(wanted)
+    .filter((name) => isIn(removed, name) && !isIn(members, name))
+    .map((name) => ({
+      text: `The chart asks for ${name}, which was removed from the cluster. It joins again only with an empty volume.`,
+      hint: `If its pod still has the old one, this deletes that copy of the data: 'kubectl -n ${namespace} delete pvc/data-${name} pod/${name}'.`,
+    }));
+}

@@ -1,0 +1,110 @@
+/** A lost majority is in no log, so each member notices it by itself. A file keeps what it has still to send through a restart. */
+
+import { existsSync, readFileSync } from "node:fs";
+import { parseJson } from "../../base/nesting.ts";
+import type { ClusterEvent } from "../../cluster/command.ts";
+import type { Notification } from "../../cluster/monitoring/notification.ts";
+import type { OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
+import { decideWarnings } from "../../decision/monitoring/decide-warnings.ts";
+import { writeWhole } from "../../disk/durable-file.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
+import type { Wording } from "./receiver.ts";
+import { snapshotOf, type Watcher } from "./watcher.ts";
+
+interface Kept {
+  readonly open: readonly OpenWarning[];
+  readonly waiting: readonly { readonly receiverId: string; readonly notification: Notification }[];
+}
+
+export interface MajorityWatchOptions {
+  readonly file: string;
+  readonly receiverIds: readonly string[];
+  readonly wording: Wording;
+}
+
+const LOOK_MS = 1_000;
+/** With more, the oldest are dropped: the newest say how things are. */
+const WAITING_MAX = 100;
+
+export class MajorityWatch implements SideLoop {
+  readonly name = "majority";
+  readonly #watcher: Watcher;
+  readonly #options: MajorityWatchOptions;
+  #kept: Kept;
+  #differsSinceMs: ReadonlyMap<string, number> = new Map();
+
+  constructor(watcher: Watcher, options: MajorityWatchOptions) {
+    this.#watcher = watcher;
+    this.#options = options;
+    this.#kept = this.#read();
+  }
+
+  /** The oldest that this receiver lacks. Null: none. */
+  waitingFor(id: string): Notification | null {
+    return this.#kept.waiting.find(({ receiverId }) => receiverId === id)?.notification ?? null;
+  }
+
+  noteSent(id: string, sent: Notification): void {
+    const waiting = this.#kept.waiting.filter(
+      (each) => each.receiverId !== id || each.notification.id !== sent.id,
+    );
+    this.#keep({ ...this.#kept, waiting });
+  }
+
+  turn(): Pause {
+    const { consensus, clock } = this.#watcher;
+    const isLeaderless = () => consensus.raft.leaderId === null;
+    const { begun, ended, differsSinceMs } = decideWarnings({
+      open: this.#kept.open,
+      found: isLeaderless() ? [this.#options.wording.leaderlessWarning(snapshotOf(this.#watcher))] : [],
+      canTell: () => true,
+      differsSinceMs: this.#differsSinceMs,
+      nowMs: clock.nowMs(),
+    });
+    this.#differsSinceMs = differsSinceMs;
+    const atMs = clock.wallMs();
+    for (const { reporters, hint, ...fields } of begun)
+      this.#tell({ name: "warning.begun", atMs, fields: { ...fields, hint } }, [
+        { ...fields, reporters, begunAtMs: atMs },
+      ]);
+    for (const { reporters: _reporters, ...fields } of ended)
+      this.#tell({ name: "warning.ended", atMs, fields }, []);
+    return isLeaderless() || this.#kept.open.length > 0 ? LOOK_MS : { until: isLeaderless };
+  }
+
+  #tell(event: ClusterEvent, open: Kept["open"]): void {
+    const { receiverIds, wording } = this.#options;
+    const notification = wording.notificationOf(this.#watcher.newId(), snapshotOf(this.#watcher), event);
+    const added = wording.isChosen(event)
+      ? receiverIds.map((receiverId) => ({ receiverId, notification }))
+      : [];
+    this.#keep({ open, waiting: [...this.#kept.waiting, ...added].slice(-WAITING_MAX) });
+  }
+
+  #keep(kept: Kept): void {
+    this.#kept = kept;
+    try {
+      writeWhole(this.#options.file, JSON.stringify(kept), 0o600);
+    } catch (error) {
+      // It is sent all the same, unless the member restarts first.
+      this.#watcher.log.warn("notify.not-kept", { error: String(error) });
+    }
+  }
+
+  #read(): Kept {
+    const { file, receiverIds } = this.#options;
+    try {
+      if (existsSync(file)) {
+        const { open, waiting } = parseJson(readFileSync(file, "utf8")) as Kept;
+        return {
+          open: [...open],
+          waiting: waiting.filter(({ receiverId }) => receiverIds.includes(receiverId)),
+        };
+      }
+    } catch (error) {
+      this.#watcher.log.warn("notify.not-read", { file, error: String(error) });
+    }
+    return { open: [], waiting: [] };
+  }
+}

@@ -1,0 +1,194 @@
+/** Notices disks of this host that are full, or nearly so. Nothing waits for it, and it waits for no disk. */
+
+import { realpath, stat, statfs } from "node:fs/promises";
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import {
+  type LowDisk,
+  lackOf,
+  type Room,
+  type SeenDisk,
+  type Taken,
+} from "../../cluster/status/disk-room.ts";
+import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import { ifVisible, localPlaces, type MemberPaths, measureTakers, type Place } from "./disk-places.ts";
+
+const CALM_MS = 5_000;
+const LOW_MS = 1_000;
+/** What takes the room is measured again after this time, or when a twentieth of it has changed. */
+const MEASURED_MS_MAX = 300_000;
+const CHANGED_SHARE = 1 / 20;
+/** Measuring pauses for so many times as long as it took. */
+const REST_FACTOR = 10;
+
+interface Seen {
+  readonly place: Place[0];
+  readonly path: string;
+  readonly device: number;
+  readonly room: Room;
+}
+
+/** Places that are looked at one after the other, so that a disk that hangs holds one thread at most. */
+interface Lane {
+  readonly places: () => Promise<readonly Place[]>;
+  seen: readonly Seen[];
+  isBusy: boolean;
+}
+
+interface Measured {
+  readonly disk: LowDisk;
+  /** Absent: it failed. */
+  readonly takers?: readonly Taken[];
+  readonly atMs: number;
+}
+
+export class RoomWatch implements SideLoop {
+  readonly name = "disk-room";
+  readonly reports = () => this.status;
+  driver = UNDRIVEN;
+  readonly #paths: MemberPaths;
+  readonly #consensus: Pick<Consensus, "raft">;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #lanes: readonly Lane[];
+  readonly #stop = new AbortController();
+  /** By device, like `#measured`. */
+  #low: ReadonlyMap<number, LowDisk> = new Map();
+  readonly #measured = new Map<number, Measured>();
+  #measuresFromMs = Number.NEGATIVE_INFINITY;
+
+  constructor(paths: MemberPaths, consensus: Pick<Consensus, "raft">, clock: Clock, log: Log) {
+    this.#consensus = consensus;
+    this.#paths = paths;
+    this.#clock = clock;
+    this.#log = log;
+    const { backups } = paths;
+    // Backups are often on a network, and must not hide the other disks when that is away.
+    const places: Lane["places"][] = [() => localPlaces(paths)];
+    if (backups !== null) places.push(async () => [["backups", backups]]);
+    this.#lanes = places.map((each) => ({ places: each, seen: [], isBusy: false }));
+  }
+
+  get status(): Pick<MemberStatus, "lowDisks"> {
+    if (this.#low.size === 0) return {};
+    const lowDisks = [...this.#low].map(([device, disk]) => {
+      const measured = this.#measured.get(device);
+      const takers = measured?.disk.lacks === disk.lacks ? measured.takers : undefined;
+      return takers === undefined ? disk : { ...disk, takers };
+    });
+    return { lowDisks };
+  }
+
+  /** As they were seen last. */
+  get disks(): readonly SeenDisk[] {
+    return [...this.#byDevice().values()];
+  }
+
+  #byDevice(): ReadonlyMap<number, SeenDisk> {
+    const all = this.#lanes.flatMap(({ seen }) => seen);
+    return new Map(
+      all.filter(isFirstOnDevice).map(({ device, path, room }) => {
+        const places = [...new Set(all.filter((each) => each.device === device).map(({ place }) => place))];
+        return [device, { path, places, ...room }];
+      }),
+    );
+  }
+
+  /** It looks at once when the Raft log meets a full disk: the others should know before this member may have to end. */
+  wakesOn(): string {
+    return this.#consensus.raft.isDiskFull === true ? "full" : "";
+  }
+
+  turn(): number {
+    for (const lane of this.#lanes) if (!lane.isBusy) void this.driver.guard(this.#look(lane));
+    return this.#low.size === 0 ? CALM_MS : LOW_MS;
+  }
+
+  close(): void {
+    this.#stop.abort();
+  }
+
+  async #look(lane: Lane): Promise<void> {
+    lane.isBusy = true;
+    const unread = (error: unknown) => {
+      this.#log.debug("disk.not-looked", { problem: messageOf(error) });
+      return null;
+    };
+    const seen: Seen[] = [];
+    for (const place of (await lane.places().catch(unread)) ?? []) {
+      const one = await ifVisible(readPlace(place, seen)).catch(unread);
+      if (one !== null) seen.push(one);
+    }
+    lane.seen = seen;
+    lane.isBusy = false;
+    if (!this.#stop.signal.aborted) this.#judge();
+  }
+
+  #judge(): void {
+    const low = new Map<number, LowDisk>();
+    for (const [device, { path, places, ...room }] of this.#byDevice()) {
+      const wasLow = this.#low.has(device);
+      const lacks = lackOf(room, wasLow);
+      if (lacks === null) {
+        if (wasLow) this.#log.info("disk.no-longer-low", { path });
+        this.#measured.delete(device);
+        continue;
+      }
+      if (!wasLow) this.#log.warn("disk.low", { path, lacks, ...room });
+      low.set(device, { path, places, lacks, ...room });
+    }
+    this.#low = low;
+    const nowMs = this.#clock.nowMs();
+    if (nowMs < this.#measuresFromMs) return;
+    const due = [...low].filter(([device, disk]) => isDue(this.#measured.get(device), disk, nowMs));
+    if (due.length > 0) void this.#measure(due);
+  }
+
+  /** Never rejects. */
+  async #measure(due: readonly (readonly [device: number, disk: LowDisk])[]): Promise<void> {
+    const beganMs = this.#clock.nowMs();
+    this.#measuresFromMs = Number.POSITIVE_INFINITY;
+    for (const [device, disk] of due) {
+      try {
+        const takers = await measureTakers(this.#paths, device, disk, this.#stop.signal);
+        this.#measured.set(device, { disk, takers, atMs: this.#clock.nowMs() });
+      } catch (error) {
+        this.#log.warn("disk.not-measured", { path: disk.path, problem: messageOf(error) });
+        this.#measured.set(device, { disk, atMs: this.#clock.nowMs() });
+      }
+    }
+    const endedMs = this.#clock.nowMs();
+    this.#measuresFromMs = endedMs + REST_FACTOR * (endedMs - beganMs);
+  }
+}
+
+async function readPlace([place, named]: Place, before: readonly Seen[]): Promise<Seen> {
+  const { dev: device } = await stat(named);
+  const same = before.find((each) => each.device === device);
+  if (same !== undefined) return { ...same, place };
+  return { place, path: await realpath(named), device, room: await roomOf(named) };
+}
+
+/** The room on the file system of a directory. */
+export async function roomOf(directory: string): Promise<Room> {
+  const { bsize, blocks, bfree, bavail, files, ffree } = await statfs(directory, { bigint: true });
+  return {
+    freeBytes: Number(bavail * bsize),
+    usedBytes: Number((blocks - bfree) * bsize),
+    freeInodes: Number(ffree),
+    totalInodes: Number(files),
+  };
+}
+
+function isFirstOnDevice({ device }: Seen, at: number, all: readonly Seen[]): boolean {
+  return all.findIndex((each) => each.device === device) === at;
+}
+
+function isDue(measured: Measured | undefined, disk: LowDisk, nowMs: number): boolean {
+  if (measured?.disk.lacks !== disk.lacks || nowMs - measured.atMs >= MEASURED_MS_MAX) return true;
+  if (measured.disk.places.length !== disk.places.length) return true;
+  return Math.abs(disk.usedBytes - measured.disk.usedBytes) > CHANGED_SHARE * disk.usedBytes;
+}

@@ -1,0 +1,95 @@
+/**
+ * A volume that hangs may hold the Raft log as well as the primary's data. The member cannot tell anybody of the disk then, and the leader
+ * replaces no silent primary from which a standby still streams. So after a while the member has PostgreSQL stopped, which
+ * leads to a failover. Ending only its streams would not do: a sender that hangs on that volume does not close its connection.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { Consensus } from "../../cluster/consensus.ts";
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { failoverOf } from "../../cluster/spec/spec.ts";
+import { isLeasedReign } from "../../decision/failover/quorum.ts";
+import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
+import type { SupervisorPort } from "../ports.ts";
+import type { SideLoop } from "../side-loops.ts";
+
+export interface StrandedWatchOptions {
+  readonly consensus: Pick<Consensus, "state" | "readEvents">;
+  readonly status: () => MemberStatus | null;
+  readonly supervisor: Pick<SupervisorPort, "request">;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** Nothing is heard of the others meanwhile. Their storage may be stalled as well, and a failover would then only end sessions. */
+const SHARED_STALL_MS_MAX = 15_000;
+/** The request may have failed. */
+const AGAIN_MS = 1_000;
+const STOP: SupervisorRequest = { kind: "stop", mode: "immediate", deadlineMs: 2_000 };
+/** A stop is answered only when the disk is back. */
+const STOP_DEADLINE_MS = 60_000;
+
+export class StrandedWatch implements SideLoop {
+  readonly name = "stranded-primary";
+  readonly #options: StrandedWatchOptions;
+  /** Since when the Raft worker owes an answer. It is asked only while the disk is stalled. */
+  #askedAtMs: number | null = null;
+  #endedAtMs = Number.NEGATIVE_INFINITY;
+  #isAsking = false;
+
+  constructor(options: StrandedWatchOptions) {
+    this.#options = options;
+  }
+
+  /** This primary's disk is stalled, and it would not hear of its successor. */
+  get isStranded(): boolean {
+    const { consensus, clock } = this.#options;
+    if (this.#askedAtMs === null || !this.#isDueForFailover()) return false;
+    const { reign, spec } = consensus.state;
+    // No lease is renewed meanwhile, so waiting would not keep that primary.
+    const isLeased = reign !== null && isLeasedReign(reign);
+    const patienceMs = Math.max(spec.timing.suspectMs, isLeased ? 0 : SHARED_STALL_MS_MAX);
+    return clock.nowMs() - this.#askedAtMs >= patienceMs;
+  }
+
+  onChange(): void {
+    const { consensus, supervisor, clock, log } = this.#options;
+    if (!this.#isDueForFailover()) return;
+    const failed = (error: unknown) => log.info("member.stranded.not-asked", { why: messageOf(error) });
+    if (this.#askedAtMs === null) {
+      this.#askedAtMs = clock.nowMs();
+      consensus
+        .readEvents(0, 1)
+        .catch(failed)
+        .finally(() => {
+          this.#askedAtMs = null;
+        });
+    }
+    if (!this.isStranded || this.#isAsking || clock.nowMs() - this.#endedAtMs < AGAIN_MS) return;
+    this.#endedAtMs = clock.nowMs();
+    this.#isAsking = true;
+    // Before the log, which may be on that volume, too.
+    supervisor
+      .request(STOP, STOP_DEADLINE_MS)
+      .then((response) => {
+        if (response.ok) log.warn("member.stranded", { why: "the disk of the data and the Raft log hangs" });
+        else failed(response.message);
+      }, failed)
+      .finally(() => {
+        this.#isAsking = false;
+      });
+  }
+
+  #isDueForFailover(): boolean {
+    const status = this.#options.status();
+    const { reign, spec, pauses = [], members } = this.#options.consensus.state;
+    if (status === null || reign?.primaryId !== status.memberId || pauses.length > 0) return false;
+    const { diskStallMs } = failoverOf(spec);
+    const isStalled = status.disks?.some(
+      ({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= diskStallMs,
+    );
+    return isStalled === true && members.filter(({ kind }) => kind === "data").length > 1;
+  }
+}

@@ -1,0 +1,144 @@
+/** The ports of one member of a healthy cluster in which nothing happens. Each call is counted. */
+import type { Consensus } from "../../src/cluster/consensus.ts";
+import type { MemberStatus } from "../../src/cluster/observation.ts";
+import type { OwnPostgres } from "../../src/main/local-postgres.ts";
+import type { SupervisorLink } from "../../src/main/supervisor-link.ts";
+import type { SupervisorReport } from "../../src/supervisor/socket/protocol.ts";
+import type { CountingClock } from "./counting-clock.ts";
+import {
+  clusterState,
+  clusterView,
+  id,
+  lsn,
+  member,
+  primary,
+  promises,
+  standby,
+  timeline,
+} from "./situation.ts";
+
+/** m1 is primary, and m2 leads. */
+export const STATE = clusterState({
+  // Without names of hosts, which a program would be started for.
+  members: [1, 2, 3].map((n) =>
+    member(`m${n}`, { peerAddress: `127.0.0.${n}:8009`, postgresAddress: `127.0.0.${n}:5432` }),
+  ),
+});
+const STANDBY_SEEN = standby({ walReceiver: { upstream: "127.0.0.1:5432", status: "streaming" } });
+const PRIMARY_SEEN = primary(1, ["m2", "m3"]);
+const { observations: OBSERVED } = clusterView(STATE, {
+  m1: { postgres: PRIMARY_SEEN },
+  m2: { postgres: STANDBY_SEEN },
+  m3: { postgres: STANDBY_SEEN },
+});
+
+/** A port that counts each call. What has no answer here is answered with nothing. */
+function counted<Port>(clock: CountingClock, port: string, answers: Record<string, unknown>): Port {
+  const call = (name: string) => async () => {
+    clock.count(`${port} ${name}`);
+    return answers[name];
+  };
+  return new Proxy({}, { get: (_, name) => call(String(name)) }) as Port;
+}
+
+export function consensusOf(name: string, clock: CountingClock): Consensus {
+  const listeners = new Set<() => void>();
+  const voters = STATE.members.map((each) => each.id);
+  const consensus = {
+    state: STATE,
+    appliedIndex: 1,
+    raft: {
+      role: name === "m2" ? "leader" : "follower",
+      term: 1,
+      leaderId: id("m2"),
+      leadingSinceMs: name === "m2" ? 0 : null,
+      isReady: true,
+      commitIndex: 1,
+      voterIds: voters,
+      config: { voters, outgoing: [], learners: [], learnersNext: [] },
+      followers: voters.map((each) => ({ id: each, matchIndex: 1, isActive: true, isCaughtUp: true })),
+    },
+    get observations() {
+      const times = { heardAtMs: clock.nowMs(), statusAtMs: clock.nowMs() };
+      return new Map([...OBSERVED].map(([each, seen]) => [each, { ...seen, ...times }]));
+    },
+    onChange: (listener: () => void) => {
+      listeners.add(listener);
+      return () => listeners.delete(listener);
+    },
+    publish: (_: MemberStatus) => {
+      clock.count("statuses");
+      for (const listener of listeners) listener();
+    },
+    propose: async () => {
+      clock.count("proposals");
+      return { kind: "not-proposed", reason: "at rest" };
+    },
+  };
+  return consensus as unknown as Consensus;
+}
+
+export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
+  const { synchronous, ancestors, ...seen } = PRIMARY_SEEN;
+  const look: SupervisorReport = {
+    postgresVersion: "18.0",
+    dataDirectory: {
+      kind: "present",
+      clusterId: STATE.clusterId,
+      systemIdentifier: seen.systemIdentifier,
+      timeline: timeline(2),
+      checkpointLsn: lsn(60),
+      state: name === "m1" ? "in production" : "in archive recovery",
+    },
+    postmaster: { pid: 4711, startedAtMs: 0, state: "running" },
+    promises: promises(),
+    work: null,
+    settingsHash: "",
+    needsClone: null,
+    ancestors,
+    ancestorsOf: timeline(2),
+    lastExit: null,
+    hasAside: false,
+    hasStandbySignal: name !== "m1",
+    breakGlass: [],
+  };
+  const asPrimary = { ...seen, synchronousStandbyNames: synchronous.names, waitingCommits: [] };
+  const young = { database: "postgres", age: 1 };
+  const supervisor = {
+    request: async ({ kind }: { readonly kind: string }) => {
+      clock.count(`supervisor ${kind}`);
+      return { ok: true, look };
+    },
+    onEvent: () => () => {},
+  };
+  return {
+    supervisor: supervisor as unknown as SupervisorLink,
+    probe: counted(clock, "SQL", {
+      look: name === "m1" ? asPrimary : STANDBY_SEEN,
+      check: { connection: "works", write: "works", detail: null, limits: {} },
+      archiver: null,
+      crowd: {
+        senders: { allowed: 10, used: 2 },
+        connections: { allowed: 97, used: 2 },
+        ownNames: [],
+        foreignSenders: [],
+        idleSession: null,
+      },
+      databases: ["postgres"],
+      tryDatabase: [],
+      slots: { slots: [], retention: [], redoLsn: lsn(60) },
+      logicalSlots: { version: "18.0", slots: [], members: [] },
+    }),
+    newCatalog: () => counted(clock, "SQL", { keepPaused: [], sampleSubscriptions: [] }),
+    breakGlassRoles: counted(clock, "SQL", { look: [] }),
+    poolerRole: counted(clock, "SQL", { keep: false, close: undefined }),
+    linkRole: counted(clock, "SQL", { drop: false }),
+    idAges: async () => {
+      clock.count("SQL idAges");
+      return { transaction: young, multixact: young, holder: null };
+    },
+    settings: { listenAddresses: "", port: 1, socketDirectory: "" },
+    hashSettings: () => "",
+    backupTool: null,
+  };
+}

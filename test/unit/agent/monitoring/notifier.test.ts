@@ -1,0 +1,186 @@
+/** Who sends what to a receiver: N3 of roadmap/0021-notifications.md. */
+
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { DeliveryLoop } from "../../../../src/agent/monitoring/delivery-loop.ts";
+import { EventQueue } from "../../../../src/agent/monitoring/event-queue.ts";
+import { MajorityWatch } from "../../../../src/agent/monitoring/majority-watch.ts";
+import { snapshotOf } from "../../../../src/agent/monitoring/watcher.ts";
+import { describeFailingReceivers } from "../../../../src/api/monitoring/describe-receivers.ts";
+import { type Choice, isChosen, notificationOf } from "../../../../src/api/monitoring/notification.ts";
+import { leaderlessWarning } from "../../../../src/api/monitoring/watched-warnings.ts";
+import type { ClusterEvent } from "../../../../src/cluster/command.ts";
+import type { Notification } from "../../../../src/cluster/monitoring/notification.ts";
+import { CountingClock } from "../../../support/counting-clock.ts";
+import { drive } from "../../../support/drive.ts";
+import { WatchedCluster } from "../../../support/monitoring/watched-cluster.ts";
+import { NOW_MS } from "../../../support/situation.ts";
+
+const USUAL: Choice = { events: [], minSeverity: "info" };
+const ID = "webhook-1";
+
+let clock: CountingClock;
+let cluster: WatchedCluster;
+let directory: string;
+let accepted: (Notification & { readonly from: string })[];
+const failing = new Set<string>();
+const running = new Map<string, () => Promise<void>>();
+
+beforeEach(() => {
+  clock = new CountingClock(NOW_MS);
+  cluster = new WatchedCluster(clock);
+  directory = mkdtempSync(join(tmpdir(), "guacamole-notifier-"));
+  accepted = [];
+  failing.clear();
+});
+
+afterEach(async () => {
+  for (const stop of running.values()) await stop();
+  running.clear();
+  clock[Symbol.dispose]();
+  rmSync(directory, { recursive: true });
+});
+
+function start(from: string): void {
+  const watcher = cluster.watcher(from);
+  const wording = {
+    isChosen: (event: ClusterEvent) => isChosen(USUAL, event),
+    notificationOf,
+    leaderlessWarning,
+  };
+  const own = new MajorityWatch(watcher, {
+    file: join(directory, from),
+    receiverIds: [ID],
+    wording,
+  });
+  const send = async (notification: Notification) => {
+    if (!failing.has(from)) accepted.push({ ...notification, from });
+    return { isOk: !failing.has(from), detail: "HTTP 503" };
+  };
+  const loop = new DeliveryLoop(
+    watcher,
+    { id: ID, kind: "webhook", send },
+    new EventQueue(watcher, ID, wording),
+    own,
+  );
+  const report = () => cluster.report(from, { receivers: [loop.status] });
+  const unsubscribe = watcher.consensus.onChange(report);
+  report();
+  const drivers = [own, loop].map((each) => drive(each, watcher));
+  running.set(from, async () => {
+    unsubscribe();
+    delete cluster.seen[from];
+    await Promise.all(drivers.map((each) => each.stop()));
+  });
+}
+
+const pause = (reason: string) => cluster.commit({ kind: "pause", reason });
+const told = () => accepted.map(({ from, name, details }) => `${from} ${details["reason"] ?? name}`);
+
+test("one member sends, from when the receiver is named, though the leader names none", async () => {
+  pause("past");
+  start("m1");
+  start("m3");
+  await cluster.pass(2);
+  pause("a");
+  pause("b");
+  await cluster.pass(60);
+  expect(told()).toEqual(["m1 a", "m1 b"]);
+  expect(cluster.entries).toBe(6);
+});
+
+test("the next member goes on where a dead sender stopped, which repeats nothing when it is back", async () => {
+  start("m1");
+  start("m3");
+  await cluster.pass(2);
+  pause("a");
+  await cluster.pass(2);
+  await running.get("m1")?.();
+  pause("b");
+  await cluster.pass(2);
+  start("m1");
+  pause("c");
+  await cluster.pass(2);
+  expect(told()).toEqual(["m1 a", "m3 b", "m1 c"]);
+});
+
+test("a host that does not reach the receiver is passed over, and if none does that is a warning", async () => {
+  const warnings = () => describeFailingReceivers(snapshotOf(cluster.watcher("m2"))).map(({ text }) => text);
+  start("m1");
+  start("m3");
+  await cluster.pass(2);
+  failing.add("m1");
+  pause("a");
+  await cluster.pass(90);
+  expect([told(), warnings()]).toEqual([["m3 a"], []]);
+  failing.add("m3");
+  pause("b");
+  pause("c");
+  await cluster.pass(90);
+  expect(warnings()).toEqual(["Notifications from m1, m3 do not reach the webhook: HTTP 503."]);
+  failing.clear();
+  await cluster.pass(40);
+  expect([accepted.map(({ details }) => details["reason"]), warnings()]).toEqual([["a", "b", "c"], []]);
+});
+
+test("events that are gone are told, and those that were never chosen are not missed", async () => {
+  const noise = () => {
+    for (let count = 0; count < 1_100; count += 1)
+      cluster.commit({ kind: "note-powerful-roles", role: "r", names: [] });
+  };
+  start("m1");
+  await cluster.pass(2);
+  noise();
+  cluster.events = cluster.events.map((event) => ({ ...event, name: "spec.changed" }));
+  await cluster.pass(3);
+  expect([told(), cluster.state.deliveries]).toEqual([[], [{ receiverId: ID, eventId: 1_100 }]]);
+  noise();
+  pause("a");
+  cluster.events = cluster.events.slice(-1);
+  await cluster.pass(2);
+  expect(told()).toEqual(["m1 notifications.lost", "m1 a"]);
+  expect(accepted[0]?.details).toEqual({ count: 1_100 });
+});
+
+test.each([5, 6])(
+  "at feature level %d a lost majority and its end are told, through a restart",
+  async (featureLevel) => {
+    cluster.state = { ...cluster.state, featureLevel };
+    start("m3");
+    cluster.leader = null;
+    await cluster.pass(5);
+    cluster.leader = "m2";
+    await cluster.pass(5);
+    expect(told()).toEqual([]);
+    failing.add("m3");
+    cluster.leader = null;
+    await cluster.pass(15);
+    await running.get("m3")?.();
+    failing.clear();
+    cluster.leader = "m2";
+    start("m3");
+    await cluster.pass(25);
+    expect(told()).toEqual(["m3 warning.begun", "m3 warning.ended"]);
+    expect(accepted[0]).toMatchObject({
+      severity: "critical",
+      details: { code: "majority-lost", member: "m3" },
+    });
+  },
+);
+
+test("the keys choose by name and severity, and never the audit trail", () => {
+  const event = (name: string, fields = {}): ClusterEvent => ({ name, atMs: 0, fields });
+  const audit = { kind: "pause", byName: null, address: null, request: "", values: [], untold: 0 } as const;
+  const all: Choice = { events: ["*"], minSeverity: "info" };
+  const critical: Choice = { events: [], minSeverity: "critical" };
+  expect([USUAL, all].map((choice) => isChosen(choice, event("spec.changed")))).toEqual([false, true]);
+  expect(isChosen(all, { ...event("audit.pause"), audit })).toBe(false);
+  expect(
+    ["silent", "switchover"].map((reason) => isChosen(critical, event("primary.fenced", { reason }))),
+  ).toEqual([true, false]);
+  expect(
+    ["disk-full", "disk-low"].map((code) => isChosen(critical, event("warning.ended", { code }))),
+  ).toEqual([true, false]);
+});
