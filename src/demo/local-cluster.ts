@@ -23,7 +23,7 @@ import type { ClusterDocument } from "../api/status/cluster-documents.ts";
 import type { Clock } from "../base/clock.ts";
 import { ApiClient } from "../cli/client/client.ts";
 import { Client } from "../cli/client/typed-client.ts";
-import { startDaemon } from "../outside/program.ts";
+import { type Environment, startDaemon, variablesOf } from "../outside/program.ts";
 import { freePorts } from "./free-ports.ts";
 import { type PostgresUser, postgresUser } from "./postgres-user.ts";
 import {
@@ -392,12 +392,8 @@ user = ${text(this.#user.name)}
 }
 
 /** Removes guacamole's variables of this process, so that members do not inherit them. */
-function cleanEnvironment(environment: Readonly<Record<string, string | undefined>>): Record<string, string> {
-  return Object.fromEntries(
-    Object.entries(environment).flatMap(([name, value]) =>
-      value === undefined || /^(GUACAMOLE_|PG)/.test(name) ? [] : [[name, value]],
-    ),
-  );
+function cleanEnvironment(environment: Environment): Record<string, string> {
+  return variablesOf(environment, (name) => !/^(GUACAMOLE_|PG)/.test(name));
 }
 
 export function isAlive(pid: number): boolean {

@@ -36,7 +36,7 @@ export function postgresUser(): PostgresUser {
 export function succeedsAs(user: PostgresUser, command: readonly string[]): boolean {
   const identity = process.getuid?.() === 0 ? { user } : {};
   try {
-    return runBlocking(command, { ...identity, deadlineMs: BRIEF_MS_MAX }).ok;
+    return runBlocking(command, { ...identity, directory: "/", deadlineMs: BRIEF_MS_MAX }).ok;
   } catch (error) {
     // The user cannot reach or execute the program. That is an answer; other errors are thrown.
     if (error instanceof Error && "code" in error && error.code === "EACCES") return false;

@@ -3,10 +3,10 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { childOf, killGroup } from "./own-processes.ts";
+import { childOf, isGoneOrHidden, killGroup } from "./own-processes.ts";
 import { type Limit, overdue, type ReachedLimit, watchLimit } from "./program-limit.ts";
 
-type Environment = Readonly<Record<string, string | undefined>>;
+export type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface ProgramOptions {
   /** In addition to the common variables. */
@@ -145,14 +145,14 @@ export async function askProgram(
 
 /**
  * Stops this thread until the program ends, so it is for commands and for the start of a process. It has this process's environment
- * unless it is given another. @throws {Error} if it cannot be started.
+ * and directory unless it is given others. @throws {Error} if it cannot be started.
  */
 export function runBlocking(
   command: readonly string[],
-  options: { readonly deadlineMs: number; readonly environment?: Environment; readonly user?: UserIds },
+  options: { readonly deadlineMs: number } & Partial<Pick<Daemon, "environment" | "directory" | "user">>,
 ): ProgramResult {
-  const { deadlineMs: timeout, environment: env = process.env, user } = options;
-  const ran = Bun.spawnSync([...command], { ...user, cwd: "/", env, timeout, killSignal: "SIGKILL" });
+  const { deadlineMs: timeout, environment: env = process.env, directory: cwd = ".", user } = options;
+  const ran = Bun.spawnSync([...command], { ...user, cwd, env, timeout, killSignal: "SIGKILL" });
   const [file, stderr] = [nameOf(command), ran.stderr.toString()];
   if (ran.exitedDueToTimeout === true)
     return err(failure(`${file} ${overdue(timeout).words}`, stderr, overdue(timeout)));
@@ -164,18 +164,13 @@ export function runAtTerminal(command: readonly string[], env: Environment = pro
   return Bun.spawn([...command], { stdio: ["inherit", "inherit", "inherit"], env }).exited;
 }
 
-interface UserIds {
-  readonly uid: number;
-  readonly gid: number;
-}
-
 export interface Daemon {
   /** All of it. */
   readonly environment: Environment;
   readonly directory: string;
   /** For both outputs. A number is an open file. */
   readonly output: number | "inherit" | "ignore";
-  readonly user?: UserIds;
+  readonly user?: { readonly uid: number; readonly gid: number };
   /** It stays in this process's session, so Ctrl-C reaches it, and this process waits for it. */
   readonly isAttached?: true;
 }
@@ -191,17 +186,24 @@ export function startDaemon<Input extends "ignore" | "pipe" = "ignore">(
   return child;
 }
 
+/** Those that are set, and kept. */
+export function variablesOf(
+  environment: Environment,
+  isKept: (name: string) => boolean,
+): Record<string, string> {
+  const entries = Object.entries(environment).filter(([name, value]) => value !== undefined && isKept(name));
+  return Object.fromEntries(entries) as Record<string, string>;
+}
+
 /**
  * The environment of PostgreSQL's programs: without libpq's variables (such as PGPASSWORD and PGOPTIONS), and with English messages,
  * because some of them are parsed.
  */
 export function programEnvironment(environment: Environment): Record<string, string> {
-  const kept: Record<string, string> = { LC_ALL: "C" };
-  for (const name of ["PATH", "HOME", "TZ", "LD_LIBRARY_PATH", "TMPDIR"]) {
-    const value = environment[name];
-    if (value !== undefined) kept[name] = value;
-  }
-  return kept;
+  return {
+    ...variablesOf(environment, (name) => /^(PATH|HOME|TZ|LD_LIBRARY_PATH|TMPDIR)$/.test(name)),
+    LC_ALL: "C",
+  };
 }
 
 /** Whether libpq or a tool of PostgreSQL's reads it; those of the server alone (`PG_OOM_ADJUST_FILE`) and of pgBackRest are none. */
@@ -214,9 +216,7 @@ export function isLibpqVariable(name: string): boolean {
  * (Kerberos, OpenSSL) are told by it where things are; but nothing that is libpq's, or ours.
  */
 export function serverEnvironment(environment: Environment, dataDirectory: string): Record<string, string> {
-  const kept: Record<string, string> = {};
-  for (const [name, value] of Object.entries(environment))
-    if (value !== undefined && !isLibpqVariable(name) && !/^(GUACAMOLE_|UV_)/.test(name)) kept[name] = value;
+  const kept = variablesOf(environment, (name) => !isLibpqVariable(name) && !/^(GUACAMOLE_|UV_)/.test(name));
   // As `pg_ctl` does.
   return { ...kept, LC_ALL: "C", PGDATA: dataDirectory };
 }
@@ -254,10 +254,7 @@ function loseProtection(pid: number): void {
   try {
     writeFileSync(`/proc/${pid}/oom_score_adj`, "0");
   } catch (error) {
-    // It has ended.
-    const isGone =
-      error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "ESRCH");
-    if (!isGone) throw error;
+    if (!isGoneOrHidden(error)) throw error;
   }
 }
 

@@ -1,7 +1,7 @@
 /** The users of this host, by the system's database. Bun's `userInfo()` uses `$USER`, which a service, a container or `setpriv` may not set, or set wrongly. */
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
-import { BRIEF_MS_MAX, runBlocking } from "./program.ts";
+import { BRIEF_MS_MAX, type ProgramRun, runBlocking, runProgram } from "./program.ts";
 
 export interface SystemUser {
   readonly name: string;
@@ -9,25 +9,26 @@ export interface SystemUser {
   readonly gid: number;
 }
 
-/** @param name absent: this process's user. @returns null if there is none. @throws {Error} if the database does not answer. */
-export function findUser(name?: string): SystemUser | null {
-  const asked = ["-un", "-u", "-g"].map((option) => {
-    const ran = runBlocking(["id", option, ...(name === undefined ? [] : ["--", name])], {
-      deadlineMs: BRIEF_MS_MAX,
-    });
-    if (!ran.ok && ran.error.hasTimedOut) throw new Error(ran.error.message);
-    return ran.ok ? ran.value.stdout.trim() : "";
-  });
-  const [found = "", uid, gid] = asked;
-  return asked.includes("") ? null : { name: found, uid: Number(uid), gid: Number(gid) };
+/** Null: there is no such user. @throws {Error} if the database does not answer. */
+function askId(...args: readonly string[]): string | null {
+  const ran = runBlocking(["id", ...args], { deadlineMs: BRIEF_MS_MAX });
+  if (!ran.ok && ran.error.hasTimedOut) throw new Error(ran.error.message);
+  return ran.ok ? ran.value.stdout.trim() : null;
+}
+
+/** @param name absent: this process's user. @returns null if there is none. */
+export function findUser(name = askId("-un")): SystemUser | null {
+  if (name === null) return null;
+  const [uid, gid] = [askId("-u", "--", name), askId("-g", "--", name)];
+  return uid === null || gid === null ? null : { name, uid: Number(uid), gid: Number(gid) };
 }
 
 /** PostgreSQL compares the names of clients. @throws {Error} if the system does not know the user: then PostgreSQL would not run either. */
 export function ownUser(): { readonly uid: number; readonly username: string } {
-  const user = findUser();
-  if (user !== null) return { uid: user.uid, username: user.name };
+  const [uid, username] = [process.getuid?.() ?? 0, askId("-un")];
+  if (username !== null) return { uid, username };
   throw new Error(
-    `this system knows no user with the id ${process.getuid?.()}, as which this process runs; PostgreSQL needs one with a name (an entry in /etc/passwd)`,
+    `this system knows no user with the id ${uid}, as which this process runs; PostgreSQL needs one with a name (an entry in /etc/passwd)`,
   );
 }
 
@@ -55,6 +56,14 @@ export function asSystemUser(user: string, command: readonly string[]): Result<r
   } catch (error) {
     return err(messageOf(error));
   }
+}
+
+/** Runs an operator's program by `asSystemUser`. @returns its output, or why it failed. */
+export async function runAsUser(user: string, run: ProgramRun): Promise<Result<string, string>> {
+  const command = asSystemUser(user, run.command);
+  if (!command.ok) return err(`${run.command[0]} was not run: ${command.error}`);
+  const ran = await runProgram({ ...run, command: command.value });
+  return ran.ok ? ok(ran.value.stdout.trim()) : err(ran.error.message);
 }
 
 /** `setpriv` keeps the user's supplementary groups (Debian's `ssl-cert`), which a plain uid and gid drop. */

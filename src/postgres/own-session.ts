@@ -1,5 +1,10 @@
 /** The sessions that guacamole opens in the PostgreSQL of its own host. */
+
 import postgres from "postgres";
+import type { Clock } from "../base/clock.ts";
+import { within } from "../base/within.ts";
+import { SUPERUSER } from "../cluster/roles/check-role.ts";
+import { superuserSession } from "./session-settings.ts";
 
 export interface SessionPlace {
   readonly socketDirectory: string;
@@ -66,4 +71,40 @@ export function openSession(place: SessionPlace, options: SessionOptions): postg
     },
     connection: { application_name: OWN_NAME, ...options.settings },
   });
+}
+
+export interface SuperuserServer extends Pick<SessionPlace, "socketDirectory" | "port"> {
+  readonly clock: Clock;
+}
+
+/** For whoever opens sessions again and again, while the home may change. */
+export interface SuperuserAccess extends SuperuserServer {
+  readonly home: () => SuperuserHome;
+}
+
+/** With `superuserSession`, and `settings` on top of that. @throws {Error} as `requireEntry`. */
+export function openAsSuperuser(
+  server: Omit<SuperuserServer, "clock">,
+  home: SuperuserHome,
+  options: SessionOptions,
+): postgres.Sql {
+  requireEntry(home);
+  const settings = { ...superuserSession(home.major), ...options.settings };
+  return openSession({ ...server, user: SUPERUSER, database: home.database }, { ...options, settings });
+}
+
+/** @returns a function that runs one query in a session of its own. All its calls share the deadline. */
+export function queriesWithin(server: SuperuserServer, home: SuperuserHome, deadlineMs: number) {
+  const { clock } = server;
+  const untilMs = clock.nowMs() + deadlineMs;
+  const options = { idleTimeout: 5, settings: { statement_timeout: String(deadlineMs) } };
+  return async <Row extends object>(database: string, query: string): Promise<readonly Row[]> => {
+    const sql = openAsSuperuser(server, { ...home, database }, options);
+    try {
+      const leftMs = Math.max(1, untilMs - clock.nowMs());
+      return await within(sql.unsafe<Row[]>(query), leftMs, { clock, what: `the database ${database}` });
+    } finally {
+      await sql.end({ timeout: 0 });
+    }
+  };
 }

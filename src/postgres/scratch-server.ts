@@ -115,10 +115,8 @@ export class ScratchServer implements AsyncDisposable {
 
   constructor(options: ScratchServerOptions) {
     const { workDirectory, name, configuration, hba = "local all all reject", logFile, ...scratch } = options;
-    const [configFile, hbaFile] = [
-      join(workDirectory, `${name}.conf`),
-      join(workDirectory, `${name}-hba.conf`),
-    ];
+    const configFile = join(workDirectory, `${name}.conf`);
+    const hbaFile = join(workDirectory, `${name}-hba.conf`);
     this.#files = [configFile, hbaFile];
     writeFileSync(configFile, configuration, { mode: 0o600 });
     writeFileSync(hbaFile, `${hba}\n`, { mode: 0o600 });
@@ -128,6 +126,7 @@ export class ScratchServer implements AsyncDisposable {
       settings: { ...own, unix_socket_directories: workDirectory, ...scratch.settings },
     };
     const output = logFile === undefined ? null : openSync(logFile, "a", 0o600);
+    if (scratch.signal.aborted) this.#killed.abort();
     const quit = () => void this.stop("immediate");
     scratch.signal.addEventListener("abort", quit);
     this.ended = runScratch({
@@ -144,7 +143,6 @@ export class ScratchServer implements AsyncDisposable {
       return ok && !scratch.signal.aborted;
     });
     if (output !== null) closeSync(output);
-    if (scratch.signal.aborted) quit();
   }
 
   get isRunning(): boolean {

@@ -100,5 +100,16 @@ describe.each(postgresMajors().map((each) => [each.major, each] as const))(
         : [["failed", read.error.why]];
       expect(Object.fromEntries(settings)).toMatchObject(UNUSUAL);
     });
+
+    test("a standby that cannot be read is refused with the cause, and its rules are not blamed", async () => {
+      const session = { kind: "superuser", socket: socket() } as const;
+      await ask(session, ["ALTER SYSTEM SET session_preload_libraries = gone", "SELECT pg_reload_conf()"]);
+      while (Array.isArray(await ask(session, "SELECT 1"))) await Bun.sleep(50);
+      const refused = await standby.respond({ kind: "describe-existing" });
+      expect(refused).toMatchObject({
+        message: expect.stringMatching(/^the running PostgreSQL cannot be read: .*"gone"/),
+      });
+      expect(JSON.stringify(refused)).not.toContain("pg_hba.conf");
+    });
   },
 );

@@ -33,7 +33,7 @@ function whyNoInfo(tool: PgBackRest, { user, dataDir }: PostgresConfig): string 
   if (!command.ok) return command.error;
   try {
     const environment = serverEnvironment(process.env, dataDir);
-    const ran = runBlocking(command.value, { environment, deadlineMs: STORAGE_MS_MAX });
+    const ran = runBlocking(command.value, { environment, directory: "/", deadlineMs: STORAGE_MS_MAX });
     if (!ran.ok)
       return ran.error.hasTimedOut ? "pgBackRest's repository does not answer" : ran.error.stderr.trim();
     backupsInInfo(tool, ran.value.stdout);

@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
-import { findUser, ownUser } from "../../outside/system-user.ts";
+import { findUser } from "../../outside/system-user.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { PostgresConfig } from "../config/config.ts";
 
@@ -23,8 +23,8 @@ interface PostgresUser {
 /** Nothing where there is no logind, or no such user: that is said of the data. */
 export function examineRemoveIpc({ user, dataDir }: PostgresConfig): readonly HostFinding[] {
   try {
-    const runsAs = process.getuid?.() === 0 ? userNamed(user) : ownUser();
-    return runsAs === null ? [] : judgeRemoveIpc("/", runsAs, dataDir);
+    const runsAs = findUser(process.getuid?.() === 0 ? user : undefined);
+    return runsAs === null ? [] : judgeRemoveIpc("/", { username: runsAs.name, uid: runsAs.uid }, dataDir);
   } catch (error) {
     const detail = `it is not known whether logind removes it (RemoveIPC): ${messageOf(error)}`;
     return [{ subject: "shared memory", state: "doubtful", detail, hint: null }];
@@ -96,9 +96,4 @@ function sharedMemoryTypeOf(dataDir: string): string | undefined {
 
 function textOf(file: string | undefined): string {
   return file !== undefined && existsSync(file) ? readFileSync(file, "utf8") : "";
-}
-
-function userNamed(username: string): PostgresUser | null {
-  const user = findUser(username);
-  return user === null ? null : { username, uid: user.uid };
 }

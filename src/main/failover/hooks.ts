@@ -19,8 +19,7 @@ import type { HookName, HookResult, HooksStatus, NamedHook } from "../../cluster
 import type { PrimaryChange } from "../../decision/failover/primary-changes.ts";
 import type { ServedRole } from "../../decision/served-role.ts";
 import { writeWhole } from "../../disk/durable-file.ts";
-import { runProgram } from "../../outside/program.ts";
-import { asSystemUser } from "../../outside/system-user.ts";
+import { runAsUser } from "../../outside/system-user.ts";
 import type { HooksConfig } from "../config/config.ts";
 
 export interface HooksOptions {
@@ -237,7 +236,7 @@ export class Hooks implements HooksPort {
   async #runOnce({ hook, program, role, words, environment, stop }: Run, attempt: number) {
     const { config, user, member, cluster, clock, log } = this.#options;
     const startedAtMs = clock.nowMs();
-    const command = asSystemUser(user, [program, ACTIONS[hook], role ?? "none", cluster(), ...words]);
+    const command = [program, ACTIONS[hook], role ?? "none", cluster(), ...words];
     const told = {
       GUACAMOLE_HOOK: ACTIONS[hook],
       GUACAMOLE_ROLE: role ?? "none",
@@ -245,30 +244,23 @@ export class Hooks implements HooksPort {
       GUACAMOLE_MEMBER: member,
       ...environment,
     };
-    const outcome = command.ok
-      ? await runLimited(command.value, told, config.timeoutMs, program, stop)
-      : err(`${program} was not run: ${command.error}`);
-    const detail = outcome.ok ? outcome.value : outcome.error;
+    const ran = await runAsUser(user, {
+      command,
+      environment: told,
+      signal: stop,
+      deadlineMs: config.timeoutMs,
+    });
+    const stopped = stop?.aborted ? `${program} was stopped, because the member's role has changed` : null;
+    const detail = ran.ok
+      ? ran.value.slice(-TOLD_CHARACTERS)
+      : (stopped ?? ran.error.slice(0, TOLD_CHARACTERS));
+    const outcome = ran.ok ? ok(detail) : err(detail);
     const durationMs = Math.round(clock.nowMs() - startedAtMs);
     const fields = { hook, role, words: words.join(" "), attempt, detail, durationMs };
     if (outcome.ok) log.info("hook.ran", fields);
     else log.warn("hook.failed", fields);
     return outcome;
   }
-}
-
-/** The last output, or why it failed. */
-async function runLimited(
-  command: readonly string[],
-  environment: Readonly<Record<string, string>>,
-  timeoutMs: number,
-  program: string,
-  stop: AbortSignal | undefined,
-): Promise<Result<string, string>> {
-  const ran = await runProgram({ command, environment, signal: stop, deadlineMs: timeoutMs });
-  if (ran.ok) return ok(ran.value.stdout.trim().slice(-TOLD_CHARACTERS));
-  if (stop?.aborted) return err(`${program} was stopped, because the member's role has changed`);
-  return err(ran.error.message.slice(0, TOLD_CHARACTERS));
 }
 
 const TOLD_CHARACTERS = 300;

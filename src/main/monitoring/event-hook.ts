@@ -1,8 +1,7 @@
 /** Runs the hook `on-event` for a notification. */
 
 import { type Receiver, receiverId } from "../../agent/monitoring/receiver.ts";
-import { runProgram } from "../../outside/program.ts";
-import { asSystemUser } from "../../outside/system-user.ts";
+import { runAsUser } from "../../outside/system-user.ts";
 import type { EventHookConfig } from "./notify-config.ts";
 
 const TOLD_CHARACTERS = 300;
@@ -19,8 +18,7 @@ export function eventHook({ program, timeoutMs }: EventHookConfig, user: string,
     kind: "on-event",
     async send(notification, stop) {
       const { id, name, severity, cluster, text } = notification;
-      const command = asSystemUser(user, [program, "on_event", severity, cluster, name]);
-      if (!command.ok) return { isOk: false, detail: `${program} was not run: ${command.error}` };
+      const command = [program, "on_event", severity, cluster, name];
       const environment = {
         GUACAMOLE_HOOK: "on_event",
         GUACAMOLE_MEMBER: member,
@@ -28,13 +26,8 @@ export function eventHook({ program, timeoutMs }: EventHookConfig, user: string,
         GUACAMOLE_EVENT_TEXT: text,
         GUACAMOLE_EVENT_JSON: JSON.stringify(notification),
       };
-      const ran = await runProgram({
-        command: command.value,
-        environment,
-        signal: stop,
-        deadlineMs: timeoutMs,
-      });
-      const said = ran.ok ? ran.value.stdout.trim() || "exit code 0" : ran.error.message;
+      const ran = await runAsUser(user, { command, environment, signal: stop, deadlineMs: timeoutMs });
+      const said = ran.ok ? ran.value || "exit code 0" : ran.error;
       return {
         isOk: ran.ok,
         detail: said

@@ -1,4 +1,4 @@
-import { runProgram, serverEnvironment } from "../../outside/program.ts";
+import { type ProgramResult, runProgram, serverEnvironment } from "../../outside/program.ts";
 
 export interface ArchiveFetch {
   readonly dataDirectory: string;
@@ -30,18 +30,21 @@ export async function fetchFromArchive(fetch: ArchiveFetch): Promise<boolean> {
   return (await runRestoreCommand(fetch)) === null;
 }
 
-/** Runs it as PostgreSQL does: in the data directory, with its environment. @returns null if it succeeded. */
-export async function runRestoreCommand(fetch: ArchiveFetch): Promise<Miss | null> {
-  const { dataDirectory, wal, path } = fetch;
+/** Runs `restore_command` or `archive_command` as PostgreSQL does: in the data directory, with its environment. */
+export function runWalCommand(
+  template: string,
+  placeholders: RegExp,
+  { dataDirectory: directory, wal, path, environment: more, signal }: Omit<ArchiveFetch, "restoreCommand">,
+): Promise<ProgramResult> {
   const values: Readonly<Record<string, string>> = { p: path, f: wal, r: wal, "%": "%" };
-  const command = fetch.restoreCommand.replaceAll(/%([pfr%])/g, (_all, name: string) => values[name] ?? "");
-  const run = await runProgram({
-    command: ["/bin/sh", "-c", command],
-    directory: dataDirectory,
-    environment: { ...serverEnvironment(process.env, dataDirectory), ...fetch.environment },
-    signal: fetch.signal,
-    deadlineMs: DEADLINE_MS,
-  });
+  const command = ["/bin/sh", "-c", template.replaceAll(placeholders, (_all, name) => values[name] ?? "")];
+  const environment = { ...serverEnvironment(process.env, directory), ...more };
+  return runProgram({ command, directory, environment, signal, deadlineMs: DEADLINE_MS });
+}
+
+/** @returns null if it succeeded. */
+export async function runRestoreCommand(fetch: ArchiveFetch): Promise<Miss | null> {
+  const run = await runWalCommand(fetch.restoreCommand, /%([pfr%])/g, fetch);
   if (run.ok) return null;
   const { exitCode = null, message, stderr } = run.error;
   return { exitCode, said: exitCode === null ? stderr : message.slice(message.indexOf(": ") + 2) };

@@ -1,12 +1,9 @@
 /** Finds the unlogged tables of all databases. A standby knows them too, from its catalogs. */
 import postgres from "postgres";
-import type { Clock } from "../../base/clock.ts";
-import { DeadlineExceeded, within } from "../../base/within.ts";
+import { DeadlineExceeded } from "../../base/within.ts";
 import type { UnloggedTables } from "../../cluster/failover/unlogged-tables.ts";
-import { SUPERUSER } from "../login-fallbacks.ts";
-import { openSession, type SuperuserHome } from "../own-session.ts";
+import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
 import { DATABASES_QUERY } from "../replication/logical-catalog-query.ts";
-import { superuserSession } from "../session-settings.ts";
 
 const NAMED_MAX = 10;
 
@@ -18,32 +15,14 @@ const TABLES_QUERY = `
     WHERE classid = 'pg_class'::regclass AND objid = pg_class.oid AND deptype IN ('a', 'i') AND owner.relpersistence = 'u'))
   ORDER BY nspname, relname LIMIT ${NAMED_MAX}`;
 
-interface Server {
-  readonly socketDirectory: string;
-  readonly port: number;
-  readonly clock: Clock;
-}
-
 /** One database after another, as many as the time allows. Rejects if the server cannot be asked at all. */
 export async function readUnloggedTables(
-  { socketDirectory, port, clock }: Server,
+  server: SuperuserServer,
   home: SuperuserHome,
   deadlineMs: number,
 ): Promise<UnloggedTables> {
-  const untilMs = clock.nowMs() + deadlineMs;
-  const settings = { ...superuserSession(home.major), statement_timeout: String(deadlineMs) };
-  const ask = async <Row extends object>(database: string, query: string): Promise<readonly Row[]> => {
-    const sql = openSession(
-      { socketDirectory, port, user: SUPERUSER, database },
-      { idleTimeout: 5, settings },
-    );
-    try {
-      const leftMs = Math.max(1, untilMs - clock.nowMs());
-      return await within(sql.unsafe<Row[]>(query), leftMs, { clock, what: `the database ${database}` });
-    } finally {
-      await sql.end({ timeout: 0 });
-    }
-  };
+  const untilMs = server.clock.nowMs() + deadlineMs;
+  const ask = queriesWithin(server, home, deadlineMs);
   const [{ databases } = { databases: [] }] = await ask<{ databases: string[] }>(
     home.database,
     DATABASES_QUERY,
@@ -52,7 +31,7 @@ export async function readUnloggedTables(
   let count = 0;
   let unreadDatabases = databases.length;
   for (const database of databases) {
-    if (clock.nowMs() >= untilMs) break;
+    if (server.clock.nowMs() >= untilMs) break;
     try {
       const rows = await ask<{ name: string; count: number }>(database, TABLES_QUERY);
       first.push(...rows.map(({ name }) => name));

@@ -6,7 +6,7 @@
  * would have to be in that file, and a reload or a crash at that moment would use them.)
  */
 
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempDisposableSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { AccessFault, AccessTrial } from "../../cluster/hba/access-trial.ts";
 import type { OwnTls } from "../../cluster/identity/own-tls.ts";
@@ -44,28 +44,25 @@ export async function tryAccess(options: AccessTrialOptions): Promise<AccessTria
   ];
   const missing = needed.find((file) => !existsSync(file));
   if (missing !== undefined) return { kind: "untried", why: `there is no ${missing} yet` };
-  const directory = mkdtempSync(join(workDirectory, TRIAL_PREFIX));
-  try {
-    const data = join(directory, "data");
-    layOutWithoutWal(dataDirectory, data);
-    const files = { conf: "", hba, ident };
-    for (const [name, text] of Object.entries(files))
-      writeFileSync(join(directory, name), text, { mode: 0o600 });
-    const run = await runScratch({
-      binDirectory: options.binDirectory,
-      dataDirectory: data,
-      settings: settingsOf(options, directory),
-      deadlineMs: TRIAL_MS_MAX,
-    });
-    // It always ends with an error, because it has no data.
-    return judge(run.ok ? run.value.stderr : run.error.stderr, {
-      hba,
-      hbaFile: join(directory, "hba"),
-      version,
-    });
-  } finally {
-    rmSync(directory, { recursive: true, force: true });
-  }
+  using made = mkdtempDisposableSync(join(workDirectory, TRIAL_PREFIX));
+  const directory = made.path;
+  const data = join(directory, "data");
+  layOutWithoutWal(dataDirectory, data);
+  const files = { conf: "", hba, ident };
+  for (const [name, text] of Object.entries(files))
+    writeFileSync(join(directory, name), text, { mode: 0o600 });
+  const run = await runScratch({
+    binDirectory: options.binDirectory,
+    dataDirectory: data,
+    settings: settingsOf(options, directory),
+    deadlineMs: TRIAL_MS_MAX,
+  });
+  // It always ends with an error, because it has no data.
+  return judge(run.ok ? run.value.stderr : run.error.stderr, {
+    hba,
+    hbaFile: join(directory, "hba"),
+    version,
+  });
 }
 
 /**
@@ -78,36 +75,32 @@ export async function tryOwnTls(
   options: Omit<AccessTrialOptions, "hba" | "ident">,
   { shown, clients }: OwnTls,
 ): Promise<string | null> {
-  const directory = mkdtempSync(join(options.workDirectory, TRIAL_PREFIX));
+  using made = mkdtempDisposableSync(join(options.workDirectory, TRIAL_PREFIX));
+  const directory = made.path;
   const fileOf = (name: string, text: string): string => {
     writeFileSync(join(directory, name), text, { mode: 0o600 });
     return join(directory, name);
   };
-  try {
-    const trial = await tryAccess({
-      ...options,
-      ...(shown == null
-        ? {}
-        : {
-            certificateFile: fileOf("certificate-file", shown.certificatePem),
-            keyFile: fileOf("key-file", shown.privateKeyPem),
-          }),
-      ...(clients == null ? {} : { caFile: fileOf("client-ca-file", clients.caPem) }),
-      ...(clients?.revocationsPem == null
-        ? {}
-        : { crlFile: fileOf("client-crl-file", clients.revocationsPem) }),
-      hba: "local all all reject\n",
-      ident: "",
-    });
-    const said = trial.kind === "untried" ? trial.why.replaceAll(`${directory}/`, "") : "";
-    return (
-      /FATAL: +(.*"(?:certificate|key|client-ca|client-crl)-file".*|check of private key.*)/.exec(
-        said,
-      )?.[1] ?? null
-    );
-  } finally {
-    rmSync(directory, { recursive: true, force: true });
-  }
+  const trial = await tryAccess({
+    ...options,
+    ...(shown == null
+      ? {}
+      : {
+          certificateFile: fileOf("certificate-file", shown.certificatePem),
+          keyFile: fileOf("key-file", shown.privateKeyPem),
+        }),
+    ...(clients == null ? {} : { caFile: fileOf("client-ca-file", clients.caPem) }),
+    ...(clients?.revocationsPem == null
+      ? {}
+      : { crlFile: fileOf("client-crl-file", clients.revocationsPem) }),
+    hba: "local all all reject\n",
+    ident: "",
+  });
+  const said = trial.kind === "untried" ? trial.why.replaceAll(`${directory}/`, "") : "";
+  return (
+    /FATAL: +(.*"(?:certificate|key|client-ca|client-crl)-file".*|check of private key.*)/.exec(said)?.[1] ??
+    null
+  );
 }
 
 /** Removes directories of checks that were killed. */

@@ -84,16 +84,12 @@ export async function renderRequiredCapacity(options: {
   const raised = new Map<string, string>();
   for (const { name, least, isMet } of requiredCapacity(dataDirectory, major)) {
     const command = [join(binDirectory, "postgres"), ...commandLine, "-C", name];
-    const asked = raised.get(name) ?? (await valueBy(command));
+    const asked = raised.has(name) ? null : await askProgram(command);
     // Files that cannot be read: the start itself says why.
-    if (asked !== null && !isMet(asked)) raised.set(name, least);
+    const value = asked?.ok === true ? asked.value.stdout.trim() : raised.get(name);
+    if (value !== undefined && !isMet(value)) raised.set(name, least);
   }
   return [...raised].flatMap(([name, value]) => ["-c", `${name}=${value}`]);
-}
-
-async function valueBy(command: readonly string[]): Promise<string | null> {
-  const asked = await askProgram(command);
-  return asked.ok ? asked.value.stdout.trim() : null;
 }
 
 /** Those that outlast a start. */

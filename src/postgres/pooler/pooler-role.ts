@@ -1,20 +1,12 @@
 /** The poolers' role, database and function on the local primary. */
 import postgres from "postgres";
-import type { Clock } from "../../base/clock.ts";
 import { hashJson } from "../../base/json-hash.ts";
 import { within } from "../../base/within.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
-import { openSession, requireEntry, type SuperuserHome } from "../own-session.ts";
+import { openAsSuperuser, type SuperuserAccess } from "../own-session.ts";
 import { superuserSession } from "../session-settings.ts";
 import { CREATE_LOGIN_FUNCTION, LOGIN_FUNCTION } from "./login-function.ts";
-
-export interface PoolerRoleOptions {
-  readonly socketDirectory: string;
-  readonly port: number;
-  readonly home: () => SuperuserHome;
-  readonly clock: Clock;
-}
 
 const DEADLINE_MS = 30_000;
 /** What is lost in a failover is made again by the next primary. */
@@ -40,11 +32,11 @@ const FINGERPRINT = `encode(sha256(textsend(concat_ws('|',
 const IS_KEPT = `SELECT WHERE obj_description(${FUNCTION_ID}, 'pg_proc') = $1 || ${FINGERPRINT}`;
 
 export class PoolerRole {
-  readonly #options: PoolerRoleOptions;
+  readonly #options: SuperuserAccess;
   /** In the poolers' database. It stands, because each connection may be a line in the log. */
   #sql: postgres.Sql | null = null;
 
-  constructor(options: PoolerRoleOptions) {
+  constructor(options: SuperuserAccess) {
     this.#options = options;
   }
 
@@ -128,10 +120,8 @@ export class PoolerRole {
   }
 
   #open(database: string): postgres.Sql {
-    const { socketDirectory, port, home } = this.#options;
-    requireEntry(home());
-    const settings = { ...superuserSession(home().major), ...SESSION };
-    return openSession({ socketDirectory, port, user: SUPERUSER, database }, { idleTimeout: 0, settings });
+    const home = { ...this.#options.home(), database };
+    return openAsSuperuser(this.#options, home, { idleTimeout: 0, settings: SESSION });
   }
 }
 

@@ -35,8 +35,7 @@ const MISSED = "not in the inbox:";
 const TIMELINE_DIGITS = 8;
 const ROUTINE = /waiting for WAL|restartpoint|streaming WAL from|restored log file|shut ?down|shutting down/;
 
-export class SealedStandby implements AsyncDisposable {
-  readonly server: ScratchServer;
+export class SealedStandby extends ScratchServer {
   #misses = 0;
   #wantedWal: string | null = null;
   #hasReachedGoal = false;
@@ -52,7 +51,7 @@ export class SealedStandby implements AsyncDisposable {
       `include_if_exists ${quoteSetting(join(dataDirectory, "postgresql.conf"))}`,
       ...Object.entries(parameters).map(([name, value]) => `${name} = ${quoteSetting(value)}`),
     ];
-    this.server = new ScratchServer({
+    super({
       ...{ binDirectory, dataDirectory, workDirectory, signal },
       name: "replay",
       configuration: `${lines.join("\n")}\n`,
@@ -87,10 +86,6 @@ export class SealedStandby implements AsyncDisposable {
   /** Until now it may have waited for its inbox. */
   expectProgress(): void {
     this.#misses = 0;
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.server[Symbol.asyncDispose]();
   }
 
   #read(line: string): void {

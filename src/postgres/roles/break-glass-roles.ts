@@ -1,9 +1,7 @@
 import postgres from "postgres";
 import { parseJson } from "../../base/nesting.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassRole } from "../../cluster/roles/break-glass.ts";
-import { SUPERUSER } from "../login-fallbacks.ts";
-import { openSession, requireEntry, type SuperuserHome } from "../own-session.ts";
-import { superuserSession } from "../session-settings.ts";
+import { openAsSuperuser, type SuperuserHome } from "../own-session.ts";
 
 export interface BreakGlassRolesOptions {
   readonly socketDirectory: string;
@@ -101,12 +99,7 @@ export class BreakGlassRoles {
   }
 
   async #with<T>(database: string, work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
-    const { socketDirectory, port, home } = this.#options;
-    requireEntry(home());
-    const sql = openSession(
-      { socketDirectory, port, user: SUPERUSER, database },
-      { idleTimeout: 0, settings: superuserSession(home().major) },
-    );
+    const sql = openAsSuperuser(this.#options, { ...this.#options.home(), database }, { idleTimeout: 0 });
     try {
       return await work(sql);
     } finally {

@@ -1,5 +1,4 @@
 import postgres from "postgres";
-import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { OLDEST_MAJOR } from "../../cluster/members/tested-majors.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
@@ -16,8 +15,7 @@ import {
 } from "../../cluster/roles/catalog.ts";
 import type { DatabaseSpec, InsideQuestion } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
-import { SUPERUSER } from "../login-fallbacks.ts";
-import { mayStand, openSession, requireEntry, type SuperuserHome } from "../own-session.ts";
+import { mayStand, openAsSuperuser, type SuperuserAccess } from "../own-session.ts";
 import { END_POOLED_QUERY } from "../pooler/login-function.ts";
 import { readExposedAtSource, readExposedHere } from "../replication/exposed-tables.ts";
 import { keepPaused } from "../replication/keep-paused.ts";
@@ -30,7 +28,7 @@ import {
 } from "../replication/logical-catalog.ts";
 import { DATABASES_QUERY, LOG_TAIL_QUERY, SAMPLES_QUERY } from "../replication/logical-catalog-query.ts";
 import { RowFilterTrials } from "../replication/row-filter-trial.ts";
-import { eventsSeen, superuserSession } from "../session-settings.ts";
+import { eventsSeen } from "../session-settings.ts";
 import {
   CATALOG_QUERY,
   type CatalogRow,
@@ -42,13 +40,6 @@ import {
 } from "./catalog-query.ts";
 import { renderCatalogStatement } from "./catalog-sql.ts";
 import { SlowStatements } from "./slow-statements.ts";
-
-export interface CatalogOptions {
-  readonly socketDirectory: string;
-  readonly port: number;
-  readonly home: () => SuperuserHome;
-  readonly clock: Clock;
-}
 
 /**
  * Beyond what each session of ours has: commits wait for no standby. While one that must acknowledge is missing they would wait for
@@ -85,12 +76,12 @@ const COPY_DEADLINE_MS = 1_800_000;
 
 /** The catalogs of roles and databases, read and written as the superuser over the Unix socket. */
 export class Catalog {
-  readonly #options: CatalogOptions;
+  readonly #options: SuperuserAccess;
   readonly #filters: RowFilterTrials;
   readonly #slow: SlowStatements;
   #sql: postgres.Sql | null = null;
 
-  constructor(options: CatalogOptions) {
+  constructor(options: SuperuserAccess) {
     this.#options = options;
     this.#filters = new RowFilterTrials((database) => this.#connect(database, SESSION, 1), options.clock);
     this.#slow = new SlowStatements(options.clock);
@@ -389,16 +380,8 @@ export class Catalog {
   }
 
   #connect(database: string, session: Readonly<Record<string, string>>, connections: number): postgres.Sql {
-    const { socketDirectory, port, home } = this.#options;
-    requireEntry(home());
-    return openSession(
-      { socketDirectory, port, user: SUPERUSER, database },
-      {
-        connections,
-        idleTimeout: mayStand(database) ? 30 : 1,
-        settings: { ...superuserSession(home().major), ...session },
-      },
-    );
+    const options = { connections, idleTimeout: mayStand(database) ? 30 : 1, settings: session };
+    return openAsSuperuser(this.#options, { ...this.#options.home(), database }, options);
   }
 }
 

@@ -1,19 +1,9 @@
 /** The role with which the other site streams, on the local primary. */
 import type postgres from "postgres";
-import type { Clock } from "../../base/clock.ts";
 import { within } from "../../base/within.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
 import { REWIND_FUNCTIONS } from "../../cluster/site/source-facts.ts";
-import { SUPERUSER } from "../login-fallbacks.ts";
-import { openSession, requireEntry, type SuperuserHome } from "../own-session.ts";
-import { superuserSession } from "../session-settings.ts";
-
-export interface LinkRoleOptions {
-  readonly socketDirectory: string;
-  readonly port: number;
-  readonly home: () => SuperuserHome;
-  readonly clock: Clock;
-}
+import { openAsSuperuser, type SuperuserAccess } from "../own-session.ts";
 
 const DEADLINE_MS = 10_000;
 /** What is lost in a failover is done again by the next primary. */
@@ -31,10 +21,10 @@ const ROLE_QUERY = `
 
 /** Each method rejects if it cannot be done. */
 export class LinkRole {
-  readonly #options: LinkRoleOptions;
+  readonly #options: SuperuserAccess;
   #sql: postgres.Sql | null = null;
 
-  constructor(options: LinkRoleOptions) {
+  constructor(options: SuperuserAccess) {
     this.#options = options;
   }
 
@@ -75,14 +65,8 @@ export class LinkRole {
   }
 
   async #inSession<T>(work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
-    const { socketDirectory, port, home, clock } = this.#options;
-    requireEntry(home());
-    const { database, major } = home();
-    const settings = { ...superuserSession(major), ...SESSION };
-    const sql = openSession(
-      { socketDirectory, port, user: SUPERUSER, database },
-      { idleTimeout: 5, settings },
-    );
+    const { home, clock } = this.#options;
+    const sql = openAsSuperuser(this.#options, home(), { idleTimeout: 5, settings: SESSION });
     this.#sql = sql;
     try {
       return await within(work(sql), DEADLINE_MS, { clock, what: "PostgreSQL" });

@@ -48,15 +48,8 @@ export async function replaceSourceFiles(
   const lines: string[] = [];
   for (const [at, name] of CARRIED_SETTINGS.entries()) {
     const value = asked.value.lines[at + 1]?.slice(1) ?? "";
-    const command = [
-      join(binDirectory, "postgres"),
-      "-C",
-      name,
-      "-D",
-      workDirectory,
-      "-c",
-      `${name}=${value}`,
-    ];
+    const asking = ["-C", name, "-D", workDirectory, "-c", `${name}=${value}`];
+    const command = [join(binDirectory, "postgres"), ...asking];
     const tried = await runProgram({ command, signal, deadlineMs: BRIEF_MS_MAX });
     if (tried.ok) lines.push(`${name} = ${quoteSetting(value)}\n`);
     else log.warn("supervisor.clone.settings-not-copied", { names: name, why: tried.error.message });

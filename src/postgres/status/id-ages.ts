@@ -1,9 +1,5 @@
-import type { Clock } from "../../base/clock.ts";
-import { within } from "../../base/within.ts";
 import type { IdAges } from "../../cluster/status/obstacles.ts";
-import { SUPERUSER } from "../login-fallbacks.ts";
-import { openSession, requireEntry, type SuperuserHome } from "../own-session.ts";
-import { superuserSession } from "../session-settings.ts";
+import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
 
 /**
  * It takes no transaction ID itself. A standby that reports its queries (`hot_standby_feedback`) shows in its slot, or else in its sender.
@@ -33,24 +29,9 @@ const AGES_QUERY = `
 
 const DEADLINE_MS = 3_000;
 
-export interface IdAgesPlace {
-  readonly socketDirectory: string;
-  readonly port: number;
-  readonly clock: Clock;
-}
-
 /** How old the oldest transaction and multixact IDs of the local server are. Rejects if it does not answer. */
-export async function readIdAges(place: IdAgesPlace, home: SuperuserHome): Promise<IdAges> {
-  requireEntry(home);
-  const { database, major } = home;
-  const options = { idleTimeout: 5, settings: superuserSession(major) };
-  const sql = openSession({ ...place, user: SUPERUSER, database }, options);
-  try {
-    const asking = { clock: place.clock, what: "the age of transaction IDs" };
-    const [row] = await within(sql.unsafe<IdAges[]>(AGES_QUERY), DEADLINE_MS, asking);
-    if (row === undefined) throw new Error("the query for the age of transaction IDs answers with no row");
-    return row;
-  } finally {
-    await sql.end({ timeout: 0 });
-  }
+export async function readIdAges(server: SuperuserServer, home: SuperuserHome): Promise<IdAges> {
+  const [row] = await queriesWithin(server, home, DEADLINE_MS)<IdAges>(home.database, AGES_QUERY);
+  if (row === undefined) throw new Error("the query for the age of transaction IDs answers with no row");
+  return row;
 }

@@ -5,7 +5,14 @@ import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { IO_THREADS } from "../../disk/io-threads.ts";
 import { makeOwned, openOwned } from "../../disk/owned-file.ts";
-import { BRIEF_MS_MAX, isLibpqVariable, runBlocking, startDaemon } from "../../outside/program.ts";
+import {
+  BRIEF_MS_MAX,
+  type Environment,
+  isLibpqVariable,
+  runBlocking,
+  startDaemon,
+  variablesOf,
+} from "../../outside/program.ts";
 import { type SystemUser, systemUser, withRights } from "../../outside/system-user.ts";
 import { connectSupervisor } from "../socket/client.ts";
 import { statePaths } from "../state-directory.ts";
@@ -136,14 +143,8 @@ async function answeringProcess(socketPath: string, clock: Clock): Promise<numbe
 }
 
 /** The environment of a supervisor. */
-export function supervisorEnvironment(
-  environment: Readonly<Record<string, string | undefined>>,
-): Record<string, string> {
-  const kept: Record<string, string> = {};
-  for (const [name, value] of Object.entries(environment)) {
-    if (value !== undefined && !WITHHELD.test(name) && !isLibpqVariable(name)) kept[name] = value;
-  }
-  return kept;
+export function supervisorEnvironment(environment: Environment): Record<string, string> {
+  return variablesOf(environment, (name) => !WITHHELD.test(name) && !isLibpqVariable(name));
 }
 
 /** PostgreSQL does not inherit the capabilities that the service has for its hooks (`AmbientCapabilities=`). */

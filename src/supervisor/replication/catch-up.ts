@@ -157,7 +157,7 @@ async function replayArchive(run: CatchUp, { fromLsn, checkpointLsn }: Label, ne
     if (standby === null || last === null) return at as Lsn;
     const taken = join(dataDirectory, "pg_wal", last);
     await until(run, standby, () => existsSync(taken));
-    if (!(await standby.server.stop("fast"))) throw new Error(`its replay failed: ${standby.problem}`);
+    if (!(await standby.stop("fast"))) throw new Error(`its replay failed: ${standby.problem}`);
     return at as Lsn;
   } finally {
     await standby?.[Symbol.asyncDispose]();
@@ -219,7 +219,7 @@ async function streamRest(run: CatchUp): Promise<Pick<SealedStandby, "wantedWal"
   await using standby = new SealedStandby(serverOf(run, { primary: run.primary, lsn: flushedLsn }));
   await until(run, standby, () => standby.hasReachedGoal || standby.misses > STREAM_MISSES_MAX);
   const { hasReachedGoal, wantedWal, problem } = standby;
-  const isClean = await (hasReachedGoal ? standby.server.ended : standby.server.stop("fast"));
+  const isClean = await (hasReachedGoal ? standby.ended : standby.stop("fast"));
   if (!hasReachedGoal) return { wantedWal, problem };
   if (!isClean) throw new Error(`its replay failed: ${standby.problem}`);
   return null;
@@ -243,7 +243,7 @@ async function until({ clock, signal }: CatchUp, standby: SealedStandby, isSo: (
   standby.expectProgress();
   while (!isSo()) {
     signal.throwIfAborted();
-    if (!standby.server.isRunning) throw new Error(`its replay failed: ${standby.problem}`);
+    if (!standby.isRunning) throw new Error(`its replay failed: ${standby.problem}`);
     if (standby.misses > MISSES_MAX) throw new Error(`its replay does not go on: ${standby.problem}`);
     await clock.sleep(POLL_MS);
   }
