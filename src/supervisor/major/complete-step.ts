@@ -7,7 +7,7 @@ import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import { logOptions, pgbackrestCommand, shellCommand } from "../../postgres/backup/pgbackrest.ts";
 import { analyzePartitioned, superuserAt } from "../../postgres/major/survey-server.ts";
 import { connectionOf } from "../backup/pgbackrest-driver.ts";
-import { type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
+import { asProgramOf, type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
 
 /** From this major on `pg_upgrade` brings most statistics along. */
 const KEEPS_STATISTICS_FROM = 18;
@@ -25,12 +25,16 @@ export async function complete(job: UpgradeJob): Promise<StepResult> {
 
 /** pgBackRest then keeps the WAL and the backups of each major apart. @returns the problem. */
 async function upgradeStanza(job: UpgradeJob): Promise<string | null> {
-  const { request, paths, signal } = job;
+  const { request, paths } = job;
   if (request.tool?.kind !== "pgbackrest") return null;
   const connection = connectionOf({ paths, server: serverOf(job) });
   const command = pgbackrestCommand({ ...request.tool, repository: null }, ...connection, "stanza-upgrade");
   const environment = serverEnvironment(process.env, paths.dataDirectory);
-  const done = await runProgram({ command: [...command, ...logOptions("off")], environment, signal });
+  const done = await runProgram({
+    command: [...command, ...logOptions("off")],
+    environment,
+    ...asProgramOf(job),
+  });
   return done.ok
     ? null
     : `no WAL is archived until this works: ${shellCommand(command)} (${done.error.message})`;
@@ -45,7 +49,7 @@ async function analyze(job: UpgradeJob): Promise<string | null> {
     ...["--all", "--analyze-in-stages", `--jobs=${Math.min(JOBS_MAX, availableParallelism())}`],
     ...(job.installation.major >= KEEPS_STATISTICS_FROM ? ["--missing-stats-only"] : []),
   ];
-  const done = await runProgram({ command, environment: superuserAt(server), signal: job.signal });
+  const done = await runProgram({ command, environment: superuserAt(server), ...asProgramOf(job) });
   if (!done.ok)
     return `statistics are missing until this works: ${shellCommand(command)} (${done.error.message})`;
   return analyzePartitioned(server).then(

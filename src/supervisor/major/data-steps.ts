@@ -21,6 +21,7 @@ import { linksOf, mappingOption } from "../../postgres/tablespaces.ts";
 import { whyNoRoomBeside } from "../replication/clone-room.ts";
 import { archiveRest } from "./archive-rest.ts";
 import {
+  asProgramOf,
   controlOf,
   newPrograms,
   requireEnded,
@@ -91,7 +92,7 @@ export async function relinkOwn(job: UpgradeJob, read: Relink["read"]): Promise<
 
 /** Upgrades a base backup of this host's server, and removes it. */
 export async function rehearse(job: UpgradeJob): Promise<StepResult> {
-  const { paths, installation, signal } = job;
+  const { paths, installation } = job;
   const places = upgradePlaces(paths);
   const server = serverOf(job);
   const lack = await whyNoRoomBeside(paths.dataDirectory);
@@ -108,9 +109,7 @@ export async function rehearse(job: UpgradeJob): Promise<StepResult> {
       ...[`--pgdata=${copy}`, ...mappings, "--checkpoint=fast", "--no-password", "--no-manifest"],
     ],
     environment: { ...superuserAt(server), PGOPTIONS: "" },
-    directory: run.workDirectory,
-    onStarted: run.onStarted,
-    signal,
+    ...asProgramOf(job),
   });
   if (!copied.ok) throw new Error(copied.error.message);
   removeStandbySignal(copy);

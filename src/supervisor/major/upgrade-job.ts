@@ -43,10 +43,16 @@ export function newPrograms({ installation, request: { to } }: UpgradeJob): Inst
   );
 }
 
+/** How a step runs a program, so that a cancellation or the next supervisor ends it. */
+export function asProgramOf({ paths, signal, log }: UpgradeJob) {
+  const onStarted = (pid: number) => noteProgram(upgradePlaces(paths).programFile, pid, log);
+  return { directory: paths.stateDirectory, signal, onStarted };
+}
+
 /** For the member's own data, or for a copy. */
 export function runOf(job: UpgradeJob, copy?: readonly [old: string, made: string]): UpgradeRun {
   const { paths, installation, configuration, signal } = job;
-  const { newDirectory, programFile } = upgradePlaces(paths);
+  const { newDirectory } = upgradePlaces(paths);
   const side = (programs: Installation, dataDirectory: string) => ({
     programs,
     dataDirectory,
@@ -58,7 +64,7 @@ export function runOf(job: UpgradeJob, copy?: readonly [old: string, made: strin
     workDirectory: paths.stateDirectory,
     isCopy: copy !== undefined,
     signal,
-    onStarted: (pid) => noteProgram(programFile, pid, job.log),
+    onStarted: asProgramOf(job).onStarted,
   };
 }
 

@@ -100,8 +100,12 @@ export class PostgresFarm {
   }
 
   /** One that reigns alone under epoch 1, as a new cluster's first. */
-  async addPrimary(name: string, changes: Partial<ManagedSettings> = {}): Promise<TestServer> {
-    const server = await this.add(name);
+  async addPrimary(
+    name: string,
+    changes: Partial<ManagedSettings> = {},
+    diskMegabytes: number | null = null,
+  ): Promise<TestServer> {
+    const server = await this.add(name, diskMegabytes);
     await this.installCertificates(server);
     const settings = server.settings(changes);
     const options = { encoding: "UTF8", locale: "C.UTF-8" };
@@ -197,6 +201,13 @@ export class TestServer {
   ): Promise<void> {
     this.#supervisorPid = await startSupervisorProcess({ ...this.#howToSupervise(command), binDirectory });
     await this.reconnect();
+  }
+
+  /** The supervisor ends by itself. */
+  async superviseAfterCrash(): Promise<void> {
+    const pid = this.supervisorPid;
+    await until(`supervisor ${pid} ended`, async () => (isRunning(pid) ? null : true));
+    await this.supervise();
   }
 
   /** Has one of this build take the place of the one that runs. The error says why that goes on. */
