@@ -9,6 +9,7 @@ import { defined } from "../../src/base/assert.ts";
 import { JOBS, type JobKind, type JobRules } from "../../src/supervisor/job-kinds.ts";
 import { untoldJob } from "../../src/supervisor/process/successor.ts";
 import { fillDisk, freeDisk, mountRefusal } from "../support/hosts/small-disk.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
 import { HangingPrograms } from "../support/postgres/hanging-programs.ts";
 import {
   cloneRequest,
@@ -33,9 +34,9 @@ let hostCount = 0;
 beforeAll(async () => {
   programs = new HangingPrograms(defined(postgresMajors().at(-1), "there is a PostgreSQL to test with"));
   farm = await PostgresFarm.create(programs.installation);
-  primary = await farm.addPrimary("m1", {}, DISK_MEGABYTES);
+  primary = await farm.addPrimary("m1");
   primary.sql("CHECKPOINT");
-  await primary.probe.provision(60_000);
+  await primary.probe.provision(WAIT_MS_MAX);
 });
 afterEach(() => programs.release());
 afterAll(async () => {
@@ -44,8 +45,8 @@ afterAll(async () => {
 });
 
 async function hostFor({ on }: JobCase, megabytes: number | null): Promise<TestServer> {
-  if (on === "primary") return primary;
   hostCount += 1;
+  if (on === "primary") return megabytes === null ? primary : farm.addPrimary(`h${hostCount}`, {}, megabytes);
   const host = await farm.add(`h${hostCount}`, megabytes);
   if (on === "empty") return host;
   await farm.installCertificates(host);
@@ -71,9 +72,11 @@ async function hold(job: JobCase, scene: JobScene) {
   const answers: unknown[] = [];
   const note = (answer: unknown) => answers.push(answer);
   const answered = scene.host.respond(request).then(note, note);
-  await untilTrue("its program hangs", () => {
+  await untilTrue("its program hangs", async () => {
     expect(answers).not.toContainEqual(expect.objectContaining({ ok: false }));
-    return programs.states.length > 0;
+    if (programs.states.length > 0) return true;
+    if (answers.length > 0) expect((await scene.host.look()).busy).not.toBeNull();
+    return false;
   });
   return { request, answered };
 }
@@ -149,8 +152,6 @@ describe.each(Object.keys(JOBS) as JobKind[])("the job '%s'", (kind) => {
       const scene = sceneOn(host);
       const { answered } = await hold(job, scene);
       if (isFull) fillDisk(disk);
-      // No supervisor starts on a full disk, so one that only its end cancels gets room first.
-      if (job.cancellation === null) freeDisk(disk);
       await cancel(job, scene);
       await answered;
       await untilIdle(host);
@@ -183,7 +184,7 @@ describe.each(Object.keys(JOBS) as JobKind[])("the job '%s'", (kind) => {
         const home = readdirSync(dirname(scene.host.paths.dataDirectory));
         expect(home.filter((name) => /\.(?:clone-tmp|restored|upgrade)$/.test(name))).toEqual([]);
       }
-    }, 240_000);
+    });
 });
 
 test("a rehearsal gives way to a restore, and neither it nor a removal of backups begins meanwhile", async () => {

@@ -50,6 +50,11 @@ async function record(): Promise<void> {
   });
 }
 
+/** Release 0.4.0 leaves some notes of programs that have ended, which mean nothing. */
+function withoutPrograms(meaning: object): object {
+  return JSON.parse(JSON.stringify(meaning), (name, value) => (name.endsWith("-program.json") ? undefined : value));
+}
+
 /** Whether these are there depends on the moment of the answer. */
 const FLEETING = /\.(?:work|progress|running|pools|pendingMs|lastSyncMs)\b|^event\.progress/;
 
@@ -82,7 +87,7 @@ describe.skipIf(refusal !== null)(`after release 0.4.0${refusal === null ? "" : 
     const { scenes } = readRecording();
     const meanings = await meaningsTo(testedBinary(), scenes);
     for (const [number, { name, meaning }] of scenes.entries())
-      expect({ name, meaning: meanings[number] }).toMatchObject({ name, meaning });
+      expect({ name, meaning: meanings[number] }).toMatchObject({ name, meaning: withoutPrograms(meaning) });
   });
 
   test("its requests are carried out, and no field of an answer, an event or a record is gone", async () => {
