@@ -1,4 +1,9 @@
-/** The long work of a host, and the rules by which `host-jobs.ts` runs each kind. A new supervisor recovers the kinds in this order. */
+/**
+ * The long work of a host, and the rules by which `host-jobs.ts` runs each kind. A new supervisor recovers the kinds in this order.
+ *
+ * The class of a job gets its `HostJob` from `jobs.add(kind, recover)`. For a request it calls `admit`, `save` and `start`, and at the end
+ * `saveResult`: see `backup/rehearsing.ts`.
+ */
 
 /** `spare-room`: the disk space beside the data. `backups`: none may be removed. `repository`: pgBackRest's lock. */
 export type HostClaim = "spare-room" | "backups" | "repository";

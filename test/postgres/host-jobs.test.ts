@@ -78,6 +78,8 @@ async function hold(job: JobCase, scene: JobScene) {
     if (answers.length > 0) expect((await scene.host.look()).busy).not.toBeNull();
     return false;
   });
+  // The program may be faster than its note. An answer comes after that.
+  await scene.host.look();
   return { request, answered };
 }
 

@@ -52,7 +52,9 @@ async function record(): Promise<void> {
 
 /** Release 0.4.0 leaves some notes of programs that have ended, which mean nothing. */
 function withoutPrograms(meaning: object): object {
-  return JSON.parse(JSON.stringify(meaning), (name, value) => (name.endsWith("-program.json") ? undefined : value));
+  return JSON.parse(JSON.stringify(meaning), (name, value) =>
+    name.endsWith("-program.json") ? undefined : value,
+  );
 }
 
 /** Whether these are there depends on the moment of the answer. */
