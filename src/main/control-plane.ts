@@ -11,6 +11,7 @@ import { OwnTlsKeeper } from "../agent/identity/own-tls-keeper.ts";
 import { LeaderLoop } from "../agent/leader-loop.ts";
 import { feedUpgrade } from "../agent/major/feed-upgrade.ts";
 import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
+import { addressLoop, REPORT_METHOD } from "../agent/members/address-loop.ts";
 import { type Drain, drainPoolers } from "../agent/pooler/drain-poolers.ts";
 import type { SideLoop, SideLoops } from "../agent/side-loops.ts";
 import { RoomWatch } from "../agent/status/room-watch.ts";
@@ -49,7 +50,7 @@ import { readMemberTls } from "./members/member-files.ts";
 import { keepName } from "./members/member-name.ts";
 import { hostsOf, namedAddressesOf } from "./members/membership.ts";
 import { noteCloning, noteForRecord, proposeFound } from "./members/note-for-record.ts";
-import { REPORT_METHOD, reportAddresses, reportFor } from "./members/report-addresses.ts";
+import { reportFor } from "./members/report-addresses.ts";
 import { noteUpgrade } from "./members/upgraded-at.ts";
 import { hostGauges } from "./monitoring/host-gauges.ts";
 import { memberFile } from "./monitoring/member-sources.ts";
@@ -132,9 +133,7 @@ async function startLoops(
   const shown = await listener.renewTls(material);
   if (!shown.ok) throw new CannotStart(shown.error);
   const trusting =
-    certificateListener === null
-      ? []
-      : [openClientCertificateListener(certificateListener, consensus, material)];
+    certificateListener && openClientCertificateListener(certificateListener, consensus, material);
   const memberVerifier = () => ownTls?.verifier ?? null;
   const tellReplayFreed = (freed: FreedReplay): void => {
     log.warn("member.replay-freed", { how: freed.how, sessions: freed.sessions.join(", ") });
@@ -277,18 +276,19 @@ async function startLoops(
     return {};
   });
   keepName(config.dataDir, memberById(consensus.state, memberId)?.name ?? config.name, log);
-  reportAddresses({ consensus, memberId, named: namedAddressesOf(config), clock, log, newId });
+  const addresses = addressLoop({ consensus, memberId, named: namedAddressesOf(config), clock, log, newId });
   syslogForwarder?.attach(consensus, memberId);
   const reports = () => ({ certificates: ownTls?.addTo(certificates.status) ?? certificates.status });
   const loops = [
     ...declared,
-    ...trusting,
+    trusting,
+    addresses,
     certificates,
+    ownTls,
     { name: "certificate-status", reports },
     roomWatch,
     gauges,
-    ...(ownTls === null ? [] : [ownTls]),
-  ];
+  ].filter((loop) => loop !== null);
   sideLoops.add(...loops);
   // First, so that it hears first of each step of a failover.
   memberLoop.start();

@@ -15,13 +15,7 @@ test.each([
     "listens to consensus by itself",
     /[cC]onsensus\.onChange\(/,
     /^(?:agent|main)\//,
-    // The last one catches its errors, and ends after a few reports.
-    [
-      "agent/leader-loop.ts",
-      "agent/member-loop.ts",
-      "agent/wakeable-loop.ts",
-      "main/members/report-addresses.ts",
-    ],
+    ["agent/leader-loop.ts", "agent/member-loop.ts", "agent/wakeable-loop.ts"],
   ],
   // For a command whose output nobody reads any more.
   ["repeats on a timer", /setInterval\(/, /^(?:agent|main)\//, ["main/process/reader-gone.ts"]],

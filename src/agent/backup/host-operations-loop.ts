@@ -27,7 +27,7 @@ const DEADLINE_MS = 5_000;
 export class HostOperationsLoop implements SideLoop {
   readonly name = "host-operations";
   readonly needsPostgres = true;
-  readonly reports = () => ({ backupTool: this.status });
+  readonly reports = () => ({ backupTool: this.#options.backupTool?.kind ?? ("none" as const) });
   driver = UNDRIVEN;
   readonly #options: HostOperationsLoopOptions;
   /** By the id of a running operation. */
@@ -37,10 +37,6 @@ export class HostOperationsLoop implements SideLoop {
 
   constructor(options: HostOperationsLoopOptions) {
     this.#options = options;
-  }
-
-  get status(): BackupTool["kind"] | "none" {
-    return this.#options.backupTool?.kind ?? "none";
   }
 
   wakesOn(): string {

@@ -53,8 +53,9 @@ export class SlotLoop implements SideLoop {
   readonly name = "slots";
   readonly needsPostgres = true;
   readonly retryMs = [TURN_MS, TURN_MS] as const;
-  readonly reports = () => ({ slots: this.status });
+  readonly reports = () => ({ slots: this.#status });
   readonly #options: SlotLoopOptions;
+  /** Null: there is no such slot, or nothing is known yet. */
   #status: SlotsStatus | null = null;
   /** Slots for members may be left from before this member started, so it looks for them once even if none is wanted. */
   #mayRetain = true;
@@ -65,11 +66,6 @@ export class SlotLoop implements SideLoop {
 
   constructor(options: SlotLoopOptions) {
     this.#options = options;
-  }
-
-  /** Null: there is no such slot, or nothing is known yet. */
-  get status(): SlotsStatus | null {
-    return this.#status;
   }
 
   wakesOn(): string {

@@ -37,18 +37,14 @@ export class CrowdWatch implements SideLoop {
   readonly name = "crowding";
   readonly needsPostgres = true;
   readonly retryMs = [SESSIONS_MS, SESSIONS_MS] as const;
-  readonly reports = () => ({ crowding: this.status });
+  readonly reports = () => ({ crowding: this.#crowding });
   readonly #options: CrowdWatchOptions;
+  /** Null: there is room, or this is no primary. */
   #crowding: Crowding | null = null;
   #rewind: { readonly claim: Claim; readonly atMs: number } | null = null;
 
   constructor(options: CrowdWatchOptions) {
     this.#options = options;
-  }
-
-  /** Null: there is room, or this is no primary. */
-  get status(): Crowding | null {
-    return this.#crowding;
   }
 
   onChange(): void {

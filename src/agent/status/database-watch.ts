@@ -47,20 +47,16 @@ export class DatabaseWatch implements SideLoop {
   readonly name = "databases";
   readonly needsPostgres = true;
   readonly retryMs = [TURN_MS, TURN_MS] as const;
-  readonly reports = () => ({ databases: this.status });
+  readonly reports = () => ({ databases: this.#status });
   readonly #options: DatabaseWatchOptions;
   /** What was found holds for the host, and outlives a restart of PostgreSQL. */
   #tried = new Map<string, Tried>();
   #listedAtMs = Number.NEGATIVE_INFINITY;
+  /** Null: nothing is known yet. */
   #status: DatabasesStatus | null = null;
 
   constructor(options: DatabaseWatchOptions) {
     this.#options = options;
-  }
-
-  /** Null: nothing is known yet. */
-  get status(): DatabasesStatus | null {
-    return this.#status;
   }
 
   wakesOn(): string {

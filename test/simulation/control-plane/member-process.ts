@@ -9,6 +9,7 @@ import { drainMicrotasks } from "bun:jsc";
 import type { LeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
 import { LeaderLoop } from "../../../src/agent/leader-loop.ts";
 import { MemberLoop } from "../../../src/agent/member-loop.ts";
+import { addressLoop } from "../../../src/agent/members/address-loop.ts";
 import { LogicalSlotLoop } from "../../../src/agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../../../src/agent/replication/slot-loop.ts";
 import { type SideLoop, SideLoops } from "../../../src/agent/side-loops.ts";
@@ -21,7 +22,7 @@ import type { Leading } from "../../../src/cluster/observation.ts";
 import { memberById } from "../../../src/cluster/state.ts";
 import { ObservationBoard } from "../../../src/consensus/status/observation-board.ts";
 import { explain } from "../../../src/decision/failover/explain.ts";
-import { reportAddresses, reportFor } from "../../../src/main/members/report-addresses.ts";
+import { reportFor } from "../../../src/main/members/report-addresses.ts";
 import type { Group } from "./group.ts";
 import { addressesOf, type Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
@@ -157,7 +158,7 @@ export class MemberProcess {
       if (world.sabotage === "report-no-new-address") return;
       const named = addressesOf(host);
       const newId = () => world.newCommandId();
-      reportAddresses({ consensus: this.consensus, memberId: host.id, named, clock, log, newId });
+      run(addressLoop({ consensus: this.consensus, memberId: host.id, named, clock, log, newId }));
     });
   }
 

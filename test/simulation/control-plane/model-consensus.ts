@@ -2,7 +2,9 @@
  * Consensus as one member's process sees it, over the one log of a history: what this member knows of it, who it believes
  * leads, and what it has heard of the others.
  */
+
 import { LEASE_METHOD, type LeaseGrant } from "../../../src/agent/failover/lease-grants.ts";
+import { REPORT_METHOD } from "../../../src/agent/members/address-loop.ts";
 import type { LogIndex, MemberId, Term } from "../../../src/base/ids.ts";
 import type { Command } from "../../../src/cluster/command.ts";
 import type {
@@ -14,7 +16,6 @@ import type {
 } from "../../../src/cluster/consensus.ts";
 import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { REPORT_METHOD } from "../../../src/main/members/report-addresses.ts";
 import type { DigestEntry } from "../../../src/peer/status-codec.ts";
 import type { Group } from "./group.ts";
 import type { Host } from "./host.ts";

@@ -1,5 +1,7 @@
 /** A member with new addresses, and no way to the leader but through another member. */
+
 import { expect, test } from "bun:test";
+import { addressLoop, REPORT_METHOD } from "../../../src/agent/members/address-loop.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Log } from "../../../src/base/log.ts";
 import type { Command } from "../../../src/cluster/command.ts";
@@ -7,7 +9,7 @@ import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { MemberAddresses } from "../../../src/cluster/member.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { REPORT_METHOD, reportAddresses, reportFor } from "../../../src/main/members/report-addresses.ts";
+import { reportFor } from "../../../src/main/members/report-addresses.ts";
 import { clusterState, id, member } from "../../support/situation.ts";
 
 const MOVED: MemberAddresses = {
@@ -60,7 +62,14 @@ test("a member that finds no leader has its addresses reported by one that has o
     reports.push(report);
     return report;
   });
-  reportAddresses({ consensus: alone.consensus, memberId: id("m2"), named: MOVED, clock, log, newId });
+  await addressLoop({
+    consensus: alone.consensus,
+    memberId: id("m2"),
+    named: MOVED,
+    clock,
+    log,
+    newId,
+  }).turn?.();
   await Promise.all(reports);
   expect(reports).toHaveLength(1);
   expect(alone.proposed).toEqual([]);

@@ -1,0 +1,91 @@
+/**
+ * Reports this host's new addresses to the cluster, which others use to find the member. After a move it still reaches the others, and
+ * they answer over its own connection. If the leader has moved too, neither finds the other: then somebody in between reports for it.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Log } from "../../base/log.ts";
+import type { Consensus, ProposeResult } from "../../cluster/consensus.ts";
+import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
+import type { MemberAddresses } from "../../cluster/member.ts";
+import { memberById, memberName } from "../../cluster/state.ts";
+import type { SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
+
+/** A proposal that a change of the leader swallowed is made again: it says the same. */
+const DEADLINE_MS = 3_000;
+const RETRY_MS = 1_000;
+
+/** Asks another member to report the caller's addresses. */
+export const REPORT_METHOD = "report-addresses";
+
+export interface Proposing {
+  readonly consensus: Consensus;
+  readonly clock: Clock;
+  readonly newId: () => string;
+}
+
+interface Reporting extends Proposing {
+  readonly memberId: MemberId;
+  /** By this host's file. Other addresses stay as they are. */
+  readonly named: Partial<MemberAddresses>;
+  readonly log: Log;
+}
+
+/** A report of this host from before a second move can be agreed late, and is then corrected. But two copies of a host must not go on for ever. */
+const REPORTS_MAX = 5;
+
+/** Reports the addresses whenever the cluster has others, a few times per start of the process. */
+export function addressLoop({ memberId, named, log, ...proposing }: Reporting): SideLoop {
+  const { consensus } = proposing;
+  let reports = 0;
+  const due = (): MemberAddresses | null => {
+    const member = memberById(consensus.state, memberId);
+    if (reports === REPORTS_MAX || member === undefined) return null;
+    const { apiAddress, peerAddress, postgresAddress } = { ...member, ...named };
+    const addresses = { apiAddress, peerAddress, postgresAddress };
+    return !hasAddresses(member, addresses) && isUnderstoodByAll(consensus.state, moveOf(memberId, addresses))
+      ? addresses
+      : null;
+  };
+  const turn = async (): Promise<Pause> => {
+    const addresses = due();
+    if (addresses === null) return { until: () => due() !== null };
+    if (consensus.raft.leaderId === null) {
+      // Whoever can be reached and has a leader reports them. Others refuse, and are asked again later.
+      await Promise.allSettled([consensus.call(null, REPORT_METHOD, addresses, DEADLINE_MS)]);
+      return RETRY_MS;
+    }
+    const kind = await proposeMove(proposing, memberId, addresses);
+    if (kind !== "applied") throw new Error(`the leader did not take the addresses: ${kind}`);
+    reports += 1;
+    log.info("member.moved", { ...addresses });
+    return 0;
+  };
+  return { name: "addresses", retryMs: [RETRY_MS, RETRY_MS], atStop: "leave", turn };
+}
+
+/** Tries once to have the addresses agreed. */
+export async function proposeMove(
+  { consensus, clock, newId }: Proposing,
+  memberId: MemberId,
+  addresses: MemberAddresses,
+): Promise<ProposeResult["kind"]> {
+  const by = memberName(consensus.state, memberId);
+  const command = { id: newId(), atMs: clock.wallMs(), by, change: moveOf(memberId, addresses) };
+  return (await consensus.propose(command, DEADLINE_MS)).kind;
+}
+
+function moveOf(memberId: MemberId, addresses: MemberAddresses) {
+  return { kind: "move-member", memberId, addresses } as const;
+}
+
+/** Whether the cluster knows the member by these addresses. */
+export function hasAddresses(member: MemberAddresses, addresses: MemberAddresses): boolean {
+  return (
+    member.apiAddress === addresses.apiAddress &&
+    member.peerAddress === addresses.peerAddress &&
+    member.postgresAddress === addresses.postgresAddress
+  );
+}
