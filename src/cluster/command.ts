@@ -3,7 +3,7 @@ import type { Position } from "../base/lsn.ts";
 import type { DueRun, Job, Rehearsed } from "./backup/job-records.ts";
 import type { HookResult } from "./failover/hooks-status.ts";
 import type { Ancestor, TimelineEpoch } from "./failover/timelines.ts";
-import type { HostOperationKind } from "./history/operation-kind.ts";
+import type { HostOperationKind, OperationKind } from "./history/operation-kind.ts";
 import type { AuthorityAdvance, CertificateAuthority } from "./identity/authority-change.ts";
 import type { Scope } from "./identity/identity.ts";
 import type { UpgradeChange } from "./major/upgrade-changes.ts";
@@ -451,10 +451,19 @@ export type Outcome =
   | {
       readonly ok: false;
       readonly code: RefusalCode;
+      /** With `operation-running`, from feature level 7 on. */
+      readonly holder?: Holder;
       /** Only below feature level 5, like the hint. Otherwise `api/http/refusal-sentences.ts` has the sentence. */
       readonly message?: string;
       readonly hint?: string | null;
     };
+
+/** The running operation that is in the way, with the name of its member. */
+export interface Holder {
+  readonly id: string;
+  readonly kind: OperationKind;
+  readonly member: string;
+}
 
 /** Stable, because scripts rely on it. The API's problem documents have the same codes. */
 export type RefusalCode =

@@ -112,6 +112,9 @@ export const CUSTOM_TAG = /^([\w.-]{1,60})=([\w.:-]{1,60})$/;
 
 export const DEFAULT_TAGS: MemberTags = { failoverPriority: 0, isNoFailover: false };
 
+/** A major upgrade gives the same files a new id, which begins with this. */
+export const UPGRADED_DATA = "upgraded-";
+
 /**
  * An operator has asked for a new copy, and this is not yet it. Where the ids do not tell, replaced data beside it does; but that may be
  * left from an earlier copy that never streamed.
@@ -122,6 +125,7 @@ export function isToBeReplaced(
   hasAside: boolean,
 ): boolean {
   if (member?.data !== "replace") return false;
+  if (dataId?.startsWith(UPGRADED_DATA)) return true;
   const { givenUpDataId } = member;
   return givenUpDataId === undefined || dataId === undefined ? !hasAside : dataId === givenUpDataId;
 }

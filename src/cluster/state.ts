@@ -88,7 +88,7 @@ export interface ClusterState {
   readonly formerSystems?: readonly string[];
   /** Hashes of the commands for their archives. Absent: no change of the major has replaced these. */
   readonly formerArchives?: readonly string[];
-  /** Long operations, newest last, up to a limit. */
+  /** Long operations, newest last: all that run, and ended ones up to a limit. */
   readonly operations: readonly Operation[];
   /**
    * Set by a recovery: the next epoch is at least this one. The lost members may have seen epochs that are unknown

@@ -528,6 +528,9 @@ function decideOperation(
         ? done("the other site took over, and this one after it", "failed")
         : null;
     case "reinitialize": {
+      // A failover never asks, and a primary's data counts as ready whether it was cloned or not.
+      if (state.reign?.primaryId === operation.memberId)
+        return done(`${name} has become primary before it streamed from a new copy`, "failed");
       const isReady = state.members.some(({ id, data }) => id === operation.memberId && data === "ready");
       return isReady ? done(`${name} streams`) : null;
     }

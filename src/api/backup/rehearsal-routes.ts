@@ -18,6 +18,7 @@ import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { closed, ONE_LINE } from "../http/schema.ts";
+import { requireAdmitted } from "../http/submit.ts";
 import { archiveNow } from "./archive-now.ts";
 import { requireNotExpiring } from "./expiry-routes.ts";
 
@@ -58,17 +59,10 @@ export const rehearsalRoutes = [
     body: RehearsalRequestSchema,
     answers: { 202: BegunRehearsalSchema },
     operationKind: "rehearsal",
-    plan({ ports, state, body }) {
-      const running = state.operations.find(
-        ({ kind, status }) => kind === "rehearsal" && status === "running",
-      );
-      if (running === undefined) return planRehearsal(ports, body);
-      throw new ApiProblem({
-        status: 409,
-        code: "operation-running",
-        detail: `A rehearsal is under way on ${memberName(state, running.memberId)}.`,
-        hint: `Wait for it, or run 'guacamole operation cancel ${running.id}'.`,
-      });
+    plan({ ports, snapshot, state, body }) {
+      // One runs at a time, on whichever member.
+      requireAdmitted(state, { kind: "rehearsal", memberId: snapshot.selfId, phase: "starting" });
+      return planRehearsal(ports, body);
     },
     showAgain: ({ state }, { id, memberId }) => ({ operation: id, member: memberName(state, memberId) }),
   }),

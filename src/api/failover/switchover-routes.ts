@@ -149,8 +149,7 @@ async function beginNow(
   interrupt: boolean,
 ): Promise<Change> {
   const { snapshot, reign, targetId } = await awaitTarget(ports, "optional", { to, zone });
-  if (snapshot.state.switchover === null && targetId !== reign.primaryId)
-    await askHook(ports, snapshot, reign, memberName(snapshot.state, targetId));
+  await askHook(ports, snapshot, reign, memberName(snapshot.state, targetId));
   // Below that level no pooler runs.
   const interrupts = interrupt && snapshot.state.featureLevel >= 6 ? ({ interrupts: true } as const) : {};
   const outside = isSpare(snapshot, reign, targetId) ? ({ isOutside: true } as const) : {};

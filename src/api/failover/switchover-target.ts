@@ -1,4 +1,5 @@
 import type { MemberId } from "../../base/ids.ts";
+import { wantedSwitchover } from "../../cluster/failover/apply-switchover.ts";
 import type { Member } from "../../cluster/member.ts";
 import { type ClusterState, memberById, type Reign } from "../../cluster/state.ts";
 import { type ClusterSnapshot, viewOf } from "../../decision/cluster-snapshot.ts";
@@ -7,6 +8,7 @@ import { chooseTarget, type Wish } from "../../decision/failover/choose-target.t
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
+import { requireAdmitted } from "../http/submit.ts";
 import { whyNoPrimaryIn } from "./policy-sections.ts";
 
 /** How long to wait for obstacles that end by themselves, for example a standby that is just coming back. */
@@ -23,7 +25,7 @@ export interface Target {
 /**
  * The member that takes over now: the named one, or the best standby, of `zone` if that is given.
  *
- * @throws {ApiProblem} 409 `member-unknown`, `not-initialized`, or `member-unsuitable` with the reason.
+ * @throws {ApiProblem} 409 `member-unknown`, `not-initialized`, `operation-running`, or `member-unsuitable` with the reason.
  */
 export async function awaitTarget(
   ports: ApiPorts,
@@ -42,6 +44,8 @@ export async function awaitTarget(
     const { target, why, mayImprove } = chooseTarget(viewOf(snapshot), reign, wish);
     if (!mayImprove || ports.clock.nowMs() >= untilMs) {
       if (target !== null) return { snapshot, reign, targetId: target.id };
+      if (named?.isLeaving !== true)
+        requireAdmitted(snapshot.state, wantedSwitchover("", named?.id ?? reign.primaryId));
       if (named !== null) throw unsuitable(named, reign, why);
       const hint = among.length === 0 ? "There is no other member with PostgreSQL." : `${why}.`;
       throw refused("No standby can take over now.", hint);

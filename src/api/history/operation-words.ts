@@ -1,16 +1,8 @@
 /** Long operations in words, for the command line and the console. A kind that only a newer release knows is shown by its code. */
 import { renderBytes } from "../../base/byte-size.ts";
 import { formatDuration } from "../../base/duration.ts";
+import { OPERATIONS } from "../../cluster/history/operation-table.ts";
 import type { OperationDocument } from "../http/operation-document.ts";
-
-const NAMES: ReadonlyMap<string, string> = new Map([
-  ["initialize", "initialization"],
-  ["reinitialize", "new clone"],
-  ["remove", "removal"],
-  ["restore-adopt", "adoption of restored data"],
-  ["restore-forget", "removal of a restore's data"],
-  ["authority-change", "replacement of the CA"],
-]);
 
 const RESULTS: ReadonlyMap<string, (member: string) => string> = new Map([
   ["initialize", (member: string) => `PostgreSQL runs, and ${member} is primary.`],
@@ -23,7 +15,7 @@ const RESULTS: ReadonlyMap<string, (member: string) => string> = new Map([
 
 /** The name of an operation in a sentence. */
 export function nameOfOperation({ kind }: OperationDocument): string {
-  return NAMES.get(kind) ?? kind;
+  return Object.entries(OPERATIONS).find(([known]) => known === kind)?.[1].name ?? kind;
 }
 
 /** The result of an operation that has succeeded. */

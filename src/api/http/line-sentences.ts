@@ -84,6 +84,7 @@ export const LINE_SENTENCES: { readonly [Code in LineCode]: (fields: LineFields[
       ? "the primary was another member, or was being replaced: nothing is promoted until an operator chooses"
       : `${member} is the only member`,
   "operation.left-behind": () => "the cluster was recovered from one member, without this operation",
+  "operation.listed-again": () => "it still runs; an earlier release has dropped the beginning of its log",
 };
 
 function endedTokens(count: number): string {

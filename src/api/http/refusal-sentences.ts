@@ -1,5 +1,7 @@
 /** The message and the hint for each refusal. */
-import type { Outcome, RefusalCode } from "../../cluster/command.ts";
+import type { Holder, Outcome, RefusalCode } from "../../cluster/command.ts";
+import { holderRuns } from "../../cluster/history/admit.ts";
+import { OPERATIONS } from "../../cluster/history/operation-table.ts";
 
 interface Said {
   readonly message: string;
@@ -99,7 +101,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
     hint: "A rolling restart and the replacement of the CA can ('guacamole certificates'), and a switchover can be cancelled until its primary shuts down. A backup, a rehearsal and the recovery of a restore can be cancelled. 'guacamole member reinit --from-primary' ends a clone from a backup. Others end by themselves when they make no progress.",
   },
   "operation-running": {
-    message: "Another operation of this kind is running.",
+    message: "Another operation is in the way.",
     hint: "See 'guacamole operation list'.",
   },
   "feature-level-low": {
@@ -251,8 +253,20 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
 };
 
 /** A refusal that an older release stored has its own text. One of a newer release is shown by its code. */
-export function refusalText({ code, message, hint }: RefusedOutcome): Said {
+export function refusalText({ code, message, hint, holder }: RefusedOutcome): Said {
+  if (holder !== undefined) return heldText(holder);
   if (message !== undefined) return { message, hint: hint ?? null };
   if (Object.hasOwn(REFUSAL_SENTENCES, code)) return REFUSAL_SENTENCES[code];
   return { message: `It was refused: ${code}.`, hint: null };
+}
+
+function heldText(holder: Holder): Said {
+  const { id, kind, member } = holder;
+  const wayOut = (OPERATIONS[kind].wayOut ?? "It ends by itself.")
+    .replace("MEMBER", member)
+    .replace(/\bID\b/, id);
+  return {
+    message: `Nothing was changed: ${holderRuns(holder)}.`,
+    hint: `Wait for it: 'guacamole operation show ${id}'. ${wayOut}`,
+  };
 }

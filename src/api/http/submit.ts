@@ -1,7 +1,10 @@
 import { unreachable } from "../../base/assert.ts";
+import { apply } from "../../cluster/apply.ts";
 import type { Change, Command, Outcome, RequestOrigin } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
+import { holderOf, type Wanted } from "../../cluster/history/admit.ts";
+import { CLAIMS_LEVEL } from "../../cluster/history/operations.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 import type { Caller } from "./access.ts";
 import { hashSecret } from "./credential.ts";
@@ -105,7 +108,27 @@ export async function submit(ports: ApiPorts, changeRequest: ChangeRequest, chan
     asked: changeRequest.caller.asked,
   };
   requireUnderstood(consensus.state, change);
+  await requireNoHolder(consensus, command);
   await propose(consensus, command);
+}
+
+/** Below `CLAIMS_LEVEL` the log follows the rules of older releases, so the table refuses here. @throws {ApiProblem} 409 */
+async function requireNoHolder(consensus: Consensus, command: Command): Promise<void> {
+  const refusal = () => {
+    const { outcome } = apply({ ...consensus.state, featureLevel: CLAIMS_LEVEL }, command);
+    return !outcome.ok && outcome.holder !== undefined && outcome.holder.id !== command.id ? outcome : null;
+  };
+  if (consensus.state.featureLevel >= CLAIMS_LEVEL || refusal() === null) return;
+  // This member may not have heard yet that the holder has ended.
+  await consensus.barrier(REPEAT_DEADLINE_MS);
+  const refused = refusal();
+  if (refused !== null) throw outcomeProblem(refused);
+}
+
+/** For a route that must not ask a hook or a host in vain. @throws {ApiProblem} 409 `operation-running` */
+export function requireAdmitted(state: ClusterState, wanted: Wanted): void {
+  const holder = holderOf(state, wanted);
+  if (holder !== null) throw outcomeProblem({ ok: false, code: "operation-running", holder });
 }
 
 /** A remedy like a reload is needed most when the cluster is sick, so its answer waits only this long for the audit entry. */

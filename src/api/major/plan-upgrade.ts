@@ -1,4 +1,5 @@
 /** What can be said of an upgrade before any host is asked. */
+
 import { formatDuration } from "../../base/duration.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import { replayObjection } from "../../cluster/failover/replay-objection.ts";
@@ -18,6 +19,7 @@ import {
 import { checksOf } from "../backup/describe-restorable.ts";
 import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";
 import { namedMember, requireReign } from "../http/read-snapshot.ts";
+import { requireAdmitted } from "../http/submit.ts";
 import { type UpgradeRequest, WAY_BACK_SECONDS } from "./upgrade-documents.ts";
 
 /** @throws {ApiProblem} 409 `upgrade-refused` with every reason, or 422. */
@@ -30,7 +32,7 @@ export function planUpgrade(
   if (dryRun === true && rehearse === true) throw invalidField("rehearse", "cannot be given with dryRun");
   const { epoch, primaryId } = requireReign(snapshot, "to upgrade");
   if (state.wayBack != null) throw outcomeProblem({ ok: false, code: "way-back-open" });
-  if (state.upgrade != null) throw outcomeProblem({ ok: false, code: "operation-running" });
+  requireAdmitted(state, { kind: "upgrade", memberId: primaryId, phase: "checking" });
   const cloned = [...new Set(request.clone ?? [])].map((name) => namedMember(state, name));
   if (cloned.some(({ id, kind }) => id === primaryId || kind !== "data"))
     throw invalidField("clone", "names the primary, or a witness");

@@ -1,6 +1,6 @@
 import { t } from "elysia";
 import type { Change } from "../../cluster/command.ts";
-import { isCancellableWork } from "../../cluster/history/operation-kind.ts";
+import { OPERATIONS } from "../../cluster/history/operation-table.ts";
 import { type Member, shouldRun } from "../../cluster/member.ts";
 import { RELOAD } from "../../cluster/members/calls.ts";
 import { RESTART_TIMEOUT_MS, type RestartStrategy } from "../../cluster/members/restart.ts";
@@ -119,7 +119,10 @@ function steeringRoute<Word extends Steering>(wish: Word, summary: string, descr
  */
 function steering(snapshot: ClusterSnapshot, operationId: string, wish: Steering, caller: Caller): Change {
   const { switchover, reign, operations } = snapshot.state;
-  if (wish === "cancel" && operations.some(({ id, kind }) => id === operationId && isCancellableWork(kind)))
+  if (
+    wish === "cancel" &&
+    operations.some(({ id, kind }) => id === operationId && OPERATIONS[kind].isCancellableWork)
+  )
     return { kind: "cancel-host-operation", operationId };
   const by = caller.name ?? snapshot.state.tokens.find(({ id }) => id === caller.by)?.name ?? caller.by;
   const isLossless = reign?.cohort.isLeased !== true && reign?.pendingCohort?.isLeased !== true;

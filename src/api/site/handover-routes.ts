@@ -1,4 +1,5 @@
 /** A planned handover to the other site of the link. */
+
 import { parseMemberName } from "../../base/ids.ts";
 import { OTHER_SITE_PREFIX } from "../../cluster/hba/hba-rule.ts";
 import { isLogical } from "../../cluster/replication/logical-slots.ts";
@@ -14,6 +15,7 @@ import { operation, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, outcomeProblem } from "../http/problem.ts";
 import { readSnapshot, requireConsensus, requireReign } from "../http/read-snapshot.ts";
+import { requireAdmitted } from "../http/submit.ts";
 import { exchangeWith, plain } from "./link-client.ts";
 import { HandoverCheckSchema, HandoverRequestSchema } from "./link-documents.ts";
 import { librariesOf } from "./link-libraries.ts";
@@ -80,7 +82,7 @@ async function check(ports: ApiPorts): Promise<Checked> {
   // A role may have been changed through another member just now. Without a leader, the commit reports that.
   await requireConsensus(ports).barrier(ANSWER_MS / 4);
   const snapshot = readSnapshot(ports);
-  const { link, following, switchover, restart } = snapshot.state;
+  const { link, following } = snapshot.state;
   if (link?.other == null)
     throw new ApiProblem({
       status: 409,
@@ -101,7 +103,7 @@ async function check(ports: ApiPorts): Promise<Checked> {
     });
   const reign = requireReign(snapshot, "to hand over");
   if (link.own.offer !== null) throw outcomeProblem({ ok: false, code: "site-ceded" });
-  if (switchover !== null || restart != null) throw outcomeProblem({ ok: false, code: "operation-running" });
+  requireAdmitted(snapshot.state, { kind: "handover", memberId: reign.primaryId, phase: "stopping" });
   const needs = await needsOf(ports, snapshot, reign);
   const readiness =
     typeof needs === "string" ? notReady(needs) : await askOtherSite(ports, link, other, needs);

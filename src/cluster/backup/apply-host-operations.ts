@@ -1,9 +1,10 @@
 /** Backups and restores change nothing in the cluster state. They are recorded as operations, and so also in the audit trail. */
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
-import { isCancellableWork } from "../history/operation-kind.ts";
+import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, logOperation } from "../history/operations.ts";
+import { OPERATIONS } from "../history/operation-table.ts";
+import { logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
 import type { Cause } from "./job-records.ts";
 import { withJobRecord } from "./record-jobs.ts";
@@ -18,17 +19,15 @@ export function beginHostOperation(
   if (member === undefined) return refuse(state, "member-unknown");
   if (member.isLeaving === true) return refuse(state, "member-leaving");
   const fields = { member: member.name, kind, detail };
-  const begun = {
+  const begun = admit(state, command, {
     id: operationId,
     kind,
     memberId,
     phase: "starting",
     line: line("host-operation.begun", { ...fields, attempt }),
-  };
-  return accept(
-    beginOperation(state, command, begun),
-    event(command, "host-operation.begun", { ...fields, operation: operationId }),
-  );
+  });
+  if (!begun.ok) return begun.error;
+  return accept(begun.value, event(command, "host-operation.begun", { ...fields, operation: operationId }));
 }
 
 /** The operation runs on until its member has seen the work end. A second cancellation changes nothing. */
@@ -39,7 +38,7 @@ export function cancelHostOperation(
 ): Applied {
   const operation = state.operations.find(({ id }) => id === operationId);
   if (operation?.status !== "running") return refuse(state, "stale-operation");
-  if (!isCancellableWork(operation.kind)) return refuse(state, "not-steerable");
+  if (!OPERATIONS[operation.kind].isCancellableWork) return refuse(state, "not-steerable");
   if (operation.cancelledBy !== undefined) return accept(state);
   const [member, { by }] = [memberName(state, operation.memberId), command];
   const said = line("host-operation.cancelled", { member, by });

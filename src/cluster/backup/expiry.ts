@@ -1,16 +1,14 @@
 /** The removal of old backups and WAL (`docs/backup-retention.md`): what hosts report, what the leader decides, and what the log records. */
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import type { OperationKind } from "../history/operation-kind.ts";
+import { OPERATIONS } from "../history/operation-table.ts";
 import type { Operation } from "../state.ts";
 import type { Backup } from "./backup.ts";
 import type { BackupTool, BackupType } from "./backup-tool.ts";
 
-const READING: readonly OperationKind[] = ["restore", "restore-adopt", "rehearsal"];
-
 /** A running operation that reads backups or the archive, or changes which of them are needed. */
 export function readingOperation(operations: readonly Operation[]): Operation | undefined {
-  return operations.find(({ kind, status }) => status === "running" && READING.includes(kind));
+  return operations.find(({ kind, status }) => status === "running" && OPERATIONS[kind].readsBackups);
 }
 
 /** What a supervisor says before and after a removal. */

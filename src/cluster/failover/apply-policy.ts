@@ -5,6 +5,7 @@ import { isSameJson } from "../../base/json-hash.ts";
 import { comparePositions, formatPosition } from "../../base/lsn.ts";
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
+import { refuseFor } from "../history/admit.ts";
 import type { EventFields } from "../history/event-fields.ts";
 import { holdsAppointment } from "../major/major-upgrade.ts";
 import { withoutNote } from "../member.ts";
@@ -127,7 +128,7 @@ export function acceptLoss(state: ClusterState, command: Command, change: Change
   const member = memberById(state, change.memberId);
   if (reign === null || reign.epoch !== change.epoch) return refuse(state, "stale-epoch");
   if (state.link?.own.offer != null) return refuse(state, "site-ceded");
-  if (holdsAppointment(state.upgrade)) return refuse(state, "operation-running");
+  if (holdsAppointment(state.upgrade)) return refuseFor(state, state.upgrade?.operationId);
   if (member === undefined) return refuse(state, "member-unknown");
   const isPrimary = member.id === reign.primaryId && change.isRestored !== true;
   if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");

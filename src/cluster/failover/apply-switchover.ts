@@ -1,8 +1,9 @@
 /** Scheduled switchovers: created, cancelled by an operator, or given up by the leader. `begin-switchover` carries them out. */
 
-import type { MemberId } from "../../base/ids.ts";
+import type { Epoch, MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
+import { admit, type Wanted } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../state.ts";
@@ -103,6 +104,21 @@ function namesOf(
   };
 }
 
+/** The id of the switchover that a stop or a restart begins in this epoch. */
+export function ownSwitchoverId(operationId: string, epoch: Epoch): string {
+  return `${operationId}-switchover-${epoch}`;
+}
+
+/** A switchover that a stop or a restart begins inherits that operation's claims. */
+export function wantedSwitchover(id: string, targetId: MemberId): Wanted {
+  return {
+    kind: "switchover",
+    memberId: targetId,
+    phase: "stopping",
+    partOf: /^(.+)-switchover-\d+$/.exec(id)?.[1],
+  };
+}
+
 /** From here on the primary shuts down cleanly, for the target to take over. */
 export function beginSwitchover(
   state: ClusterState,
@@ -119,7 +135,14 @@ export function beginSwitchover(
   if (reign === null) return refuse(state, "not-initialized");
   if (target === undefined) return refuse(state, "member-unknown");
   if (reign.epoch !== change.epoch || reign.fence !== null) return refuse(state, "stale-epoch");
-  if (state.switchover !== null || state.restart?.step != null) return refuse(state, "operation-running");
+  const from = memberName(state, reign.primaryId);
+  const begun = admit(state, command, {
+    ...wantedSwitchover(change.operationId, target.id),
+    id: change.operationId,
+    handsOver: { primaryId: reign.primaryId, epoch: reign.epoch },
+    line: line("switchover.begun", { from, to: target.name }),
+  });
+  if (!begun.ok) return begun.error;
   // If the promotion of the primary is not recorded yet, it would count as still being promoted.
   if (reign.lineage === null) return refuse(state, "stale-epoch");
   if (target.id === reign.primaryId || target.kind !== "data") return refuse(state, "member-unsuitable");
@@ -132,17 +155,8 @@ export function beginSwitchover(
   if (!mayFollow && change.isOutside !== true) return refuse(state, "member-unsuitable");
   const { operationId, epoch, targetId, interrupts } = change;
   const switchover = { operationId, epoch, targetId, ...(interrupts === undefined ? {} : { interrupts }) };
-  const from = memberName(state, reign.primaryId);
-  const begun = beginOperation(state, command, {
-    id: change.operationId,
-    kind: "switchover",
-    memberId: target.id,
-    handsOver: { primaryId: reign.primaryId, epoch: reign.epoch },
-    phase: "stopping",
-    line: line("switchover.begun", { from, to: target.name }),
-  });
   return accept(
-    { ...begun, switchover, ...(scheduled === null ? {} : { scheduledSwitchover: null }) },
+    { ...begun.value, switchover, ...(scheduled === null ? {} : { scheduledSwitchover: null }) },
     event(command, "switchover.begun", {
       from,
       to: target.name,

@@ -1,4 +1,4 @@
-/** What an operation does. */
+/** Each kind has a row in `operation-table.ts`. */
 export type OperationKind =
   | "initialize"
   | "switchover"
@@ -20,15 +20,7 @@ export const HOST_OPERATIONS = ["backup", "restore", "restore-adopt", "restore-f
 
 export type HostOperationKind = (typeof HOST_OPERATIONS)[number];
 
-/** Whether `agent/backup/host-operations-loop.ts` follows it. No other operation waits for one of these. */
+/** Whether `agent/backup/host-operations-loop.ts` follows it. */
 export function isHostOperation(kind: OperationKind): kind is HostOperationKind {
   return HOST_OPERATIONS.some((each) => each === kind);
-}
-
-/** Long work that a supervisor can stop: its question `cancel-work` goes to each of these. */
-const CANCELLABLE: readonly OperationKind[] = ["backup", "restore", "rehearsal"];
-
-/** Whether `guacamole operation cancel` has its member stop the work. */
-export function isCancellableWork(kind: OperationKind): boolean {
-  return CANCELLABLE.includes(kind);
 }

@@ -73,6 +73,8 @@ export interface LineFields {
   readonly "cluster.recovered": { member: string; isAbandoned: boolean };
   /** The group was recovered from one member, without it. */
   readonly "operation.left-behind": Record<string, never>;
+  /** Below feature level 7 newer operations had pushed it off the list. */
+  readonly "operation.listed-again": Record<string, never>;
 }
 
 /** A line that the rules wrote. */

@@ -3,17 +3,19 @@
 import type { MemberId } from "../../base/ids.ts";
 import { JOBS } from "../backup/job-records.ts";
 import type { Command } from "../command.ts";
-import type { Member } from "../member.ts";
 import type { ClusterState, Operation } from "../state.ts";
-import { HOST_OPERATIONS, isHostOperation, type OperationKind } from "./operation-kind.ts";
-import { type CodedLine, line, type OperationLine } from "./operation-lines.ts";
+import type { OperationKind } from "./operation-kind.ts";
+import type { CodedLine, OperationLine } from "./operation-lines.ts";
+
+/** From this feature level on operations exclude each other by claims, and a running one stays on the list. */
+export const CLAIMS_LEVEL = 7;
 
 const OPERATIONS_MAX = 50;
 /** Backups and rehearsals come by schedule, and must not push all other operations out. */
 const JOBS_KEPT = 10;
 const OPERATION_LOG_MAX = 100;
 
-interface NewOperation {
+export interface NewOperation {
   readonly id: string;
   readonly kind: OperationKind;
   readonly memberId: MemberId;
@@ -22,7 +24,7 @@ interface NewOperation {
   readonly line: CodedLine;
 }
 
-/** Adds a running operation. The oldest ones are removed. */
+/** Adds a running operation without asking: handlers call `admit`. The oldest ended ones are removed. */
 export function beginOperation(state: ClusterState, command: Command, begun: NewOperation): ClusterState {
   const operation: Operation = {
     id: begun.id,
@@ -40,7 +42,9 @@ export function beginOperation(state: ClusterState, command: Command, begun: New
     state.operations.filter(({ kind, status }) => kind === job && status !== "running").at(-JOBS_KEPT - 1),
   );
   const kept = state.operations.filter((each) => !surplus.includes(each));
-  return { ...state, operations: [...kept.slice(1 - OPERATIONS_MAX), operation] };
+  const removable = kept.filter(({ status }) => status !== "running" || state.featureLevel < CLAIMS_LEVEL);
+  const oldest = removable.slice(0, Math.max(0, kept.length + 1 - OPERATIONS_MAX));
+  return { ...state, operations: [...kept.filter((each) => !oldest.includes(each)), operation] };
 }
 
 function at({ atMs }: Command, said: CodedLine | string): OperationLine {
@@ -83,40 +87,23 @@ export function isRunning(state: ClusterState, operationId: string): boolean {
   return state.operations.some(({ id, status }) => id === operationId && status === "running");
 }
 
-/** What may run on a member that is lost, and would never end. */
-const ENDED_BY_REMOVAL: readonly OperationKind[] = ["reinitialize", ...HOST_OPERATIONS];
-
-/** Ends what cannot end any more because the member is being removed. */
-export function closeForRemoval(state: ClusterState, command: Command, { id, name }: Member): ClusterState {
-  if (state.featureLevel < 5) return state;
-  const unfinished = state.operations.filter(
-    ({ kind, status, memberId }) =>
-      status === "running" && memberId === id && ENDED_BY_REMOVAL.includes(kind),
-  );
-  const why = line("member.removing", { member: name });
-  return unfinished.reduce(
-    (at, operation) => closeOperation(at, command, operation.id, "failed", why),
-    state,
+/** The running operations of these kinds that are about this member. */
+export function runningOn(
+  state: ClusterState,
+  id: MemberId,
+  ...kinds: OperationKind[]
+): readonly Operation[] {
+  return state.operations.filter(
+    ({ kind, status, memberId }) => status === "running" && memberId === id && kinds.includes(kind),
   );
 }
 
-/** Whether an operation keeps this member from being removed. */
-export function holdsBackRemoval(state: ClusterState, id: MemberId): boolean {
-  if (state.featureLevel < 5) return isBusy(state, id);
-  const operations = state.operations.filter(({ kind }) => !ENDED_BY_REMOVAL.includes(kind));
-  return isBusy({ ...state, operations }, id);
-}
-
-/**
- * Whether an operation is about this member. The replacement of the CA and a rolling restart are about all, and may wait for a member that
- * is being removed: a restart is about the member that is restarting.
- */
-export function isBusy(state: ClusterState, id: MemberId): boolean {
-  const isAboutAll = (kind: string) =>
-    kind === "authority-change" || (kind === "restart" && state.featureLevel >= 5);
-  const isOfItsOwn = state.operations.some(
-    ({ kind, status, memberId }) =>
-      status === "running" && memberId === id && !isAboutAll(kind) && !isHostOperation(kind),
-  );
-  return isOfItsOwn || (state.featureLevel >= 5 && state.restart?.step?.memberId === id);
+/** Ends these operations as failed. */
+export function closeOperations(
+  state: ClusterState,
+  command: Command,
+  operations: readonly Pick<Operation, "id">[],
+  why: CodedLine,
+): ClusterState {
+  return operations.reduce((closed, { id }) => closeOperation(closed, command, id, "failed", why), state);
 }

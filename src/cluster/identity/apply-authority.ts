@@ -2,40 +2,40 @@
 
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
+import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
+import { closeOperation, isRunning, logOperation } from "../history/operations.ts";
 import type { ClusterState } from "../state.ts";
 import { type AuthorityChange, authorityPhase, nextAuthorityStep } from "./authority-change.ts";
 import { withoutOther } from "./trusted-authorities.ts";
 
-/** One replacement at a time. From here on the members start to trust both CAs; the new one signs nothing yet. */
+/** From here on the members start to trust both CAs; the new one signs nothing yet. */
 export function replaceAuthority(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"replace-authority">,
 ): Applied {
-  if (state.authorityChange != null) return refuse(state, "operation-running");
-  // The new CA was made for the replacement of another one.
-  if (state.authority.certificatePem !== change.presentPem) return refuse(state, "stale-generation");
-  const { operationId, memberId, authority: other, isHeld } = change;
-  const authorityChange: AuthorityChange = {
-    operationId,
-    step: "trust",
-    other,
-    fingerprint: change.presentFingerprint,
-    otherFingerprint: change.fingerprint,
-    ...(isHeld ? { isHeld } : {}),
-  };
-  const { fingerprint } = change;
-  const begun = beginOperation(state, command, {
+  const { operationId, memberId, authority: other, isHeld, fingerprint } = change;
+  const begun = admit(state, command, {
     id: operationId,
     kind: "authority-change",
     memberId,
     phase: "trusting",
     line: line("authority.replacing", { fingerprint, isHeld }),
   });
+  if (!begun.ok) return begun.error;
+  // The new CA was made for the replacement of another one.
+  if (state.authority.certificatePem !== change.presentPem) return refuse(state, "stale-generation");
+  const authorityChange: AuthorityChange = {
+    operationId,
+    step: "trust",
+    other,
+    fingerprint: change.presentFingerprint,
+    otherFingerprint: fingerprint,
+    ...(isHeld ? { isHeld } : {}),
+  };
   return accept(
-    { ...begun, authorityChange },
+    { ...begun.value, authorityChange },
     event(command, "authority.replacing", { fingerprint, operation: operationId }),
   );
 }

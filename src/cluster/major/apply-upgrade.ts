@@ -3,9 +3,9 @@ import { unreachable } from "../../base/assert.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { beginFailover, recordOf } from "../failover/failover-history.ts";
-import { isHostOperation } from "../history/operation-kind.ts";
+import { admit, refusalOf, refuseFor } from "../history/admit.ts";
 import { type CodedLine, line } from "../history/operation-lines.ts";
-import { beginOperation, closeOperation, logOperation } from "../history/operations.ts";
+import { closeOperation, logOperation } from "../history/operations.ts";
 import { withoutStop } from "../members/apply-stop.ts";
 import { type ClusterState, memberName } from "../state.ts";
 import { commitRollback, commitUpgrade } from "./commit-upgrade.ts";
@@ -22,28 +22,21 @@ export function beginUpgrade(
   if (reign === null) return refuse(state, state.following == null ? "not-initialized" : "following");
   if (state.link != null) return refuse(state, "site-linked");
   if (state.wayBack != null) return refuse(state, "way-back-open");
-  if (isOccupied(state, null)) return refuse(state, "operation-running");
-  if (reign.epoch !== plan.epoch || reign.fence !== null) return refuse(state, "stale-epoch");
   const { goal, from, to } = plan;
-  const begun = beginOperation(state, command, {
+  const begun = admit(state, command, {
     id: operationId,
     kind: "upgrade",
     memberId: plan.primaryId,
     phase: "checking",
     line: line("upgrade.checking", { from, to }),
   });
+  if (!begun.ok) return begun.error;
+  if (reign.epoch !== plan.epoch || reign.fence !== null) return refuse(state, "stale-epoch");
   const upgrade: MajorUpgrade = { ...plan, operationId, phase: "checking" };
   return accept(
-    { ...noted(begun, command, upgrade, notes), upgrade },
+    { ...noted(begun.value, command, upgrade, notes), upgrade },
     event(command, "postgres.upgrade-begun", { operation: operationId, goal, from, to }),
   );
-}
-
-/** Another operation runs that the stop of all servers would break. Backups and rehearsals only fail, and are made again. */
-function isOccupied({ operations, upgrade, switchover }: ClusterState, ownId: string | null): boolean {
-  const isOther = ({ id, kind, status }: ClusterState["operations"][number]) =>
-    status === "running" && id !== ownId && (!isHostOperation(kind) || kind.startsWith("restore"));
-  return (upgrade?.operationId ?? ownId) !== ownId || switchover !== null || operations.some(isOther);
 }
 
 function noted(
@@ -87,7 +80,8 @@ export function advanceUpgrade(
     case "stopping": {
       if (reign.epoch !== epoch || reign.fence !== null || reign.lineage === null)
         return refuse(before, "stale-epoch");
-      if (isOccupied(state, operationId) || state.link != null)
+      const stop = { kind: "upgrade", memberId: primaryId, phase: "stopping", partOf: operationId } as const;
+      if (refusalOf(state, stop) !== null || state.link != null)
         return fail(state, command, upgrade, "another operation has begun meanwhile. Nothing was changed");
       const { interrupts } = upgrade;
       const switchover = { operationId, epoch, targetId: primaryId, ...(interrupts ? { interrupts } : {}) };
@@ -150,14 +144,8 @@ export function beginRollback(
   command: Command,
   { operationId }: ChangeOf<"begin-rollback">,
 ): Applied {
-  const { wayBack, reign, upgrade: running } = state;
+  const { wayBack, reign } = state;
   if (wayBack == null || reign === null) return refuse(state, "no-way-back");
-  if (running?.goal === "rollback") return refuse(state, "operation-running");
-  const why = line("member.otherwise", { by: command.by });
-  const ids = new Set([running?.operationId, state.switchover?.operationId, state.restart?.operationId]);
-  const freed = state.operations
-    .filter(({ id, status }) => status === "running" && ids.has(id))
-    .reduce((at, { id }) => closeOperation(at, command, id, "failed", why), state);
   const upgrade: MajorUpgrade = {
     operationId,
     goal: "rollback",
@@ -169,18 +157,20 @@ export function beginRollback(
     standbyIds: [],
     keeps: null,
   };
-  const begun = beginOperation({ ...freed, switchover: null, restart: null }, command, {
+  const begun = admit(state, command, {
     id: operationId,
     kind: "rollback",
     memberId: wayBack.memberId,
     phase: "ending",
     line: line("rollback.begun", { from: wayBack.to, member: memberName(state, wayBack.memberId) }),
   });
+  if (!begun.ok) return begun.error;
+  const freed = { ...begun.value, switchover: null, restart: null };
   const fence = { reason: "major-rollback", preferredId: null, fencedAtWallMs: command.atMs };
   const fenced =
     reign.fence !== null
-      ? begun
-      : { ...beginFailover(begun, command, reign, fence), reign: { ...reign, fence } };
+      ? freed
+      : { ...beginFailover(freed, command, reign, fence), reign: { ...reign, fence } };
   const { goal, from, to } = upgrade;
   return accept(
     { ...fenced, upgrade },
@@ -196,7 +186,7 @@ export function endWayBack(
 ): Applied {
   const { wayBack } = state;
   if (wayBack == null) return refuse(state, "no-way-back");
-  if (state.upgrade?.phase === "ending") return refuse(state, "operation-running");
+  if (state.upgrade?.phase === "ending") return refuseFor(state, state.upgrade.operationId);
   const { memberId, from } = wayBack;
   return accept(
     { ...withoutStop(state, memberId), wayBack: null },

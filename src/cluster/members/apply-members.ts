@@ -3,14 +3,15 @@
 import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
+import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, closeOperation, isBusy } from "../history/operations.ts";
+import { closeOperations, runningOn } from "../history/operations.ts";
 import { DEFAULT_TAGS, type Member, type MemberTags } from "../member.ts";
 import { wantsBackup } from "../replication/backup-clone.ts";
 import { reignFollowedBy } from "../site/followed-reign.ts";
 import { votersMaxOf } from "../spec/spec.ts";
 import { type ClusterState, type JoinToken, memberById } from "../state.ts";
-import { startRemoval, whyNotRemovable } from "./apply-removal.ts";
+import { startRemoval } from "./apply-removal.ts";
 
 const JOIN_TOKENS_MAX = 100;
 
@@ -22,9 +23,11 @@ export function createJoinToken(
 ): Applied {
   const { replaces } = change;
   if (replaces !== undefined) {
-    const objection = whyNotRemovable(state, replaces);
-    // The last member can be replaced: when it goes, there is another.
-    if (objection !== null && objection !== "last-member") return refuse(state, objection);
+    const replaced = memberById(state, replaces);
+    if (replaced === undefined) return refuse(state, "member-unknown");
+    // Only a trial: the removal begins when the token is used.
+    const removal = startRemoval(state, command, replaced, command.id);
+    if (!removal.ok) return removal.error;
   }
   const kept = state.joinTokens
     .filter((token) => token.expiresAtMs > command.atMs)
@@ -73,8 +76,6 @@ function replaceMember(
   const replaced = memberById(state, replacedId);
   if (replaced === undefined) return refuse(state, "member-unknown");
   if (replaced.name !== member.name) return refuse(state, "name-bound");
-  const objection = whyNotRemovable(state, replacedId);
-  if (objection !== null && objection !== "last-member") return refuse(state, objection);
   const renamed: Member = {
     ...replaced,
     name: `${replaced.name}-${shortId(replaced.id)}`,
@@ -83,8 +84,10 @@ function replaceMember(
   const tags = state.featureLevel >= 6 ? inheritedTags(replaced, member) : member.tags;
   const joined = take(withMember(state, renamed), token, { ...member, tags });
   const operationId = `replace-${token.id}`;
+  const begun = startRemoval(joined, command, renamed, operationId);
+  if (!begun.ok) return { ...begun.error, state };
   return accept(
-    startRemoval(joined, command, renamed, operationId),
+    begun.value,
     event(command, "member.joined", {
       member: member.name,
       memberId: member.id,
@@ -243,21 +246,6 @@ export function withData(member: Member, data: Member["data"], givenUpDataId?: s
   return { ...rest, data, ...(givenUpDataId === undefined ? {} : { givenUpDataId }) };
 }
 
-/** Ends the operation that rebuilds this member from a backup, if one runs. */
-function withoutBackupClone(state: ClusterState, command: Command, id: MemberId): ClusterState {
-  const running = state.operations.find(
-    ({ kind, status, memberId }) => kind === "reinitialize" && status === "running" && memberId === id,
-  );
-  if (running === undefined || !wantsBackup(state, id)) return state;
-  return closeOperation(
-    state,
-    command,
-    running.id,
-    "failed",
-    line("reinitialize.superseded", { by: command.by }),
-  );
-}
-
 /** Replaces a standby's data with a new copy of the primary's. */
 export function reinitializeMember(
   state: ClusterState,
@@ -271,18 +259,26 @@ export function reinitializeMember(
   const isPrimary = state.reign?.primaryId === member.id;
   if (member.kind !== "data" || isPrimary) return refuse(state, "member-unsuitable");
   if (member.stopped !== undefined) return refuse(state, "member-stopped");
-  const freed = change.from === "primary" ? withoutBackupClone(state, command, member.id) : state;
-  if (isBusy(freed, member.id)) return refuse(state, "operation-running");
-  const begun = beginOperation(freed, command, {
+  // A copy of the primary takes the place of a clone from a backup.
+  const isSuperseding = change.from === "primary" && wantsBackup(state, member.id);
+  const superseded = isSuperseding ? runningOn(state, member.id, "reinitialize") : [];
+  const freed = closeOperations(
+    state,
+    command,
+    superseded,
+    line("reinitialize.superseded", { by: command.by }),
+  );
+  const begun = admit(freed, command, {
     id: change.operationId,
     kind: "reinitialize",
     memberId: member.id,
     phase: "cloning",
     line: line("reinitialize.begun", { member: member.name }),
   });
+  if (!begun.ok) return { ...begun.error, state };
   const chosen = change.from === undefined ? {} : { cloneFrom: change.from };
   return accept(
-    withMember(begun, { ...withData(member, "replace", change.dataId), ...chosen }),
+    withMember(begun.value, { ...withData(member, "replace", change.dataId), ...chosen }),
     event(command, "member.reinitialize", { member: member.name, operation: change.operationId }),
   );
 }

@@ -4,10 +4,12 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
+import { err, ok, type Result } from "../../base/result.ts";
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
-import type { Command, RefusalCode } from "../command.ts";
+import type { Command } from "../command.ts";
+import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, closeForRemoval, closeOperation, holdsBackRemoval } from "../history/operations.ts";
+import { closeOperation, runningOn } from "../history/operations.ts";
 import { type Member, shouldRun } from "../member.ts";
 import { isOnlyHead } from "../site/heads.ts";
 import { type ClusterState, isNamedByReign, memberById, type RemovedMember } from "../state.ts";
@@ -21,13 +23,15 @@ export function removeMember(
   command: Command,
   change: ChangeOf<"remove-member">,
 ): Applied {
-  const objection = whyNotRemovable(state, change.memberId);
-  if (objection !== null) return refuse(state, objection);
-  if (isOnlyHead(state, change.memberId)) return refuse(state, "last-head");
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
+  const begun = startRemoval(state, command, member, change.operationId);
+  if (!begun.ok) return begun.error;
+  if (state.members.every(({ id, isLeaving }) => id === member.id || isLeaving))
+    return refuse(state, "last-member");
+  if (isOnlyHead(state, member.id)) return refuse(state, "last-head");
   return accept(
-    startRemoval(state, command, member, change.operationId),
+    begun.value,
     event(command, "member.removing", {
       member: member.name,
       memberId: member.id,
@@ -36,32 +40,23 @@ export function removeMember(
   );
 }
 
-/** Why a member cannot be removed. Null: it can. */
-export function whyNotRemovable(state: ClusterState, id: MemberId): RefusalCode | null {
-  const member = memberById(state, id);
-  if (member === undefined) return "member-unknown";
-  if (member.isLeaving) return "member-leaving";
-  if (state.reign?.primaryId === id) return "member-is-primary";
-  if (holdsBackRemoval(state, id)) return "operation-running";
-  const staying = state.members.filter((each) => each.id !== id && !each.isLeaving);
-  return staying.length === 0 ? "last-member" : null;
-}
-
-/** Marks a member as being removed, with an operation that shows the progress. */
+/** Marks a member as being removed, with an operation that shows the progress. The error is the refusal. */
 export function startRemoval(
   state: ClusterState,
   command: Command,
   member: Member,
   operationId: string,
-): ClusterState {
-  const begun = beginOperation(closeForRemoval(state, command, member), command, {
+): Result<ClusterState, Applied> {
+  if (member.isLeaving) return err(refuse(state, "member-leaving"));
+  if (state.reign?.primaryId === member.id) return err(refuse(state, "member-is-primary"));
+  const begun = admit(state, command, {
     id: operationId,
     kind: "remove",
     memberId: member.id,
     phase: "leaving",
     line: line("member.removing", { member: member.name }),
   });
-  return withMember(begun, { ...member, isLeaving: true });
+  return begun.ok ? ok(withMember(begun.value, { ...member, isLeaving: true })) : begun;
 }
 
 /** Completes a removal: only the record of the removed member stays. */
@@ -74,9 +69,7 @@ export function forgetMember(
   if (member === undefined) return refuse(state, "member-unknown");
   const isNeeded = isNamedByReign(state, member.id) || state.following?.headId === member.id;
   if (!member.isLeaving || isNeeded) return refuse(state, "member-needed");
-  const operation = state.operations.find(
-    ({ kind, status, memberId }) => kind === "remove" && status === "running" && memberId === member.id,
-  );
+  const [operation] = runningOn(state, member.id, "remove");
   const last = line("member.removed", { member: member.name });
   const closed =
     operation === undefined ? state : closeOperation(state, command, operation.id, "succeeded", last);
@@ -110,10 +103,7 @@ export function stayAfterAll(state: ClusterState, command: Command, id: MemberId
   const member = memberById(state, id);
   if (member === undefined || shouldRun(member)) return state;
   const { isLeaving: _isLeaving, stopped: _stopped, ...staying } = member;
-  const operation = state.operations.find(
-    ({ kind, status, memberId }) =>
-      (kind === "remove" || kind === "stop") && status === "running" && memberId === id,
-  );
+  const [operation] = runningOn(state, id, "remove", "stop");
   const stays = withMember(state, staying);
   const why = line("member.needed-as-primary", { member: member.name });
   return operation === undefined ? stays : closeOperation(stays, command, operation.id, "failed", why);

@@ -3,37 +3,39 @@
 import type { MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command, RefusalCode } from "../command.ts";
+import { admit, refusalOf, type Wanted } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
+import { NEXT_STEP } from "../history/operation-table.ts";
+import { closeOperation, isRunning, logOperation } from "../history/operations.ts";
 import { reignFollowedBy } from "../site/followed-reign.ts";
 import { type ClusterState, memberById, memberName, type Reign } from "../state.ts";
 import type { PlannedRestart, RestartTarget } from "./restart.ts";
 
-/** One restart at a time. The leader decides about the order and the moment. */
+/** The leader decides about the order and the moment. */
 export function planRestart(
   state: ClusterState,
   command: Command,
   change: ChangeOf<"plan-restart">,
 ): Applied {
   if (reignFollowedBy(state) === null) return refuse(state, "not-initialized");
-  if (state.restart != null) return refuse(state, "operation-running");
-  const refusal = change.targets.map(({ memberId }) => whyNot(state, memberId)).find((why) => why !== null);
   const [first] = change.targets;
   if (first === undefined) return refuse(state, "member-unknown");
-  if (refusal != null) return refuse(state, refusal);
   const { operationId, strategy, isPendingOnly, mayStall, timeoutMs } = change;
   const targets = change.targets.map((target) => ({ ...target, restarts: 0 }));
   const restart = { operationId, strategy, isPendingOnly, mayStall, timeoutMs, targets, step: null };
   const names = targets.map(({ memberId }) => memberName(state, memberId)).join(", ");
-  const begun = beginOperation(state, command, {
+  const begun = admit(state, command, {
     id: operationId,
     kind: "restart",
     memberId: first.memberId,
     phase: "planned",
     line: line("restart.planned", { members: names }),
   });
+  if (!begun.ok) return begun.error;
+  const refusal = targets.map(({ memberId }) => whyNot(state, memberId)).find((why) => why !== null);
+  if (refusal != null) return refuse(state, refusal);
   return accept(
-    { ...begun, restart },
+    { ...begun.value, restart },
     event(command, "restart.planned", { members: names, operation: operationId }),
   );
 }
@@ -46,6 +48,11 @@ function whyNot(state: ClusterState, memberId: MemberId): RefusalCode | null {
   return member.stopped === undefined ? null : "member-stopped";
 }
 
+/** The restart's turn for this member. */
+export function wantedStep({ operationId }: PlannedRestart, memberId: MemberId): Wanted {
+  return { kind: "restart", memberId, phase: NEXT_STEP, partOf: operationId };
+}
+
 /** From here on the member stops the named server instance and starts another. */
 export function beginRestartStep(
   state: ClusterState,
@@ -55,7 +62,9 @@ export function beginRestartStep(
   const [reign, { restart }] = [reignFollowedBy(state), state];
   if (restart?.operationId !== change.operationId) return refuse(state, "stale-operation");
   const isHeld = restart.step !== null || restart.isPaused === true || restart.cancelledBy !== undefined;
-  if (isHeld || state.switchover !== null) return refuse(state, "operation-running");
+  if (isHeld) return refuse(state, "operation-running");
+  const refusal = refusalOf(state, wantedStep(restart, change.memberId));
+  if (refusal !== null) return refusal;
   if (reign === null || reign.epoch !== change.epoch || reign.fence !== null)
     return refuse(state, "stale-epoch");
   const { memberId, instance, method, epoch } = change;

@@ -6,8 +6,10 @@ import type { Applied, ChangeOf } from "../applied.ts";
 import { accept, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { FEATURE_LEVEL } from "../feature-level.ts";
+import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation } from "../history/operations.ts";
+import { CLAIMS_LEVEL } from "../history/operations.ts";
+import { withoutOrphans } from "../release-0-4-0/orphans.ts";
 import { droppedSlotsWith } from "../replication/apply-slots.ts";
 import type { ClusterState } from "../state.ts";
 import { memberById, memberName } from "../state.ts";
@@ -55,15 +57,16 @@ export function initialize(state: ClusterState, command: Command, change: Change
     options: change.options,
   };
   const isExisting = change.options.isExisting === true;
-  const begun = beginOperation(state, command, {
+  const begun = admit(state, command, {
     id: change.operationId,
     kind: "initialize",
     memberId: change.memberId,
     phase: isExisting ? "take-over" : "initdb",
     line: line(isExisting ? "take-over.begun" : "initialize.begun", { member: member.name }),
   });
+  if (!begun.ok) return begun.error;
   return accept(
-    { ...begun, initialization, ...droppedSlotsWith(state, change.options.formerSlots) },
+    { ...begun.value, initialization, ...droppedSlotsWith(state, change.options.formerSlots) },
     event(command, "postgres.initialize", { member: member.name, operation: change.operationId }),
   );
 }
@@ -97,8 +100,9 @@ export function raiseFeatureLevel(
     `the log is of feature level ${change.level}; this binary understands up to ${FEATURE_LEVEL} (upgrade it)`,
   );
   if (change.level <= state.featureLevel) return refuse(state, "feature-level-reached");
+  const raised = { ...state, featureLevel: change.level };
   return accept(
-    { ...state, featureLevel: change.level },
+    change.level < CLAIMS_LEVEL ? raised : withoutOrphans(raised, command),
     event(command, "cluster.feature-level", { level: change.level }),
   );
 }

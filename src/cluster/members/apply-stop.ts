@@ -4,29 +4,34 @@
  */
 
 import { type Applied, accept, type ChangeOf, event, refuse, withMember } from "../applied.ts";
-import type { Command, RefusalCode } from "../command.ts";
+import type { Command } from "../command.ts";
+import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, closeOperation, isBusy } from "../history/operations.ts";
 import { type Member, shouldRun } from "../member.ts";
 import { reignFollowedBy } from "../site/followed-reign.ts";
 import { isOnlyHead } from "../site/heads.ts";
 import { mayDegrade } from "../spec/spec.ts";
 import { type ClusterState, memberById, type Reign } from "../state.ts";
 
-/** Marks a member as stopped, unless another operation is about it or commits would wait. */
+/** Marks a member as stopped, unless commits would wait. */
 export function stopMember(state: ClusterState, command: Command, change: ChangeOf<"stop-member">): Applied {
   const { memberId, operationId, reason, isHostAway } = change;
-  const before = withoutOpposite(state, command, change, "start");
-  const objection = whyNotStop(before, memberId);
-  const member = memberById(before, memberId);
-  if (objection !== null || member === undefined) return refuse(state, objection ?? "member-unknown");
-  const begun = beginOperation(before, command, {
+  const [member, reign] = [memberById(state, memberId), reignFollowedBy(state)];
+  if (member === undefined) return refuse(state, "member-unknown");
+  if (reign === null) return refuse(state, "not-initialized");
+  if (member.kind !== "data") return refuse(state, "member-unsuitable");
+  if (member.isLeaving) return refuse(state, "member-leaving");
+  if (member.stopped !== undefined) return refuse(state, "member-stopped");
+  const begun = admit(state, command, {
     id: operationId,
     kind: "stop",
     memberId,
     phase: "stopping",
     line: line("member.stopping", { member: member.name }),
   });
+  if (!begun.ok) return begun.error;
+  if (state.following != null && isOnlyHead(state, memberId)) return refuse(state, "last-head");
+  if (state.following == null && wouldBlock(state, reign, memberId)) return refuse(state, "stop-would-block");
   const stopped = {
     by: command.by,
     atMs: command.atMs,
@@ -34,7 +39,7 @@ export function stopMember(state: ClusterState, command: Command, change: Change
     ...(isHostAway === true ? { isHostAway } : {}),
   };
   return accept(
-    withMember(begun, { ...member, stopped }),
+    withMember(begun.value, { ...member, stopped }),
     event(command, "member.stopping", {
       member: member.name,
       operation: operationId,
@@ -42,19 +47,6 @@ export function stopMember(state: ClusterState, command: Command, change: Change
       isHostAway: isHostAway === true,
     }),
   );
-}
-
-function whyNotStop(state: ClusterState, id: Member["id"]): RefusalCode | null {
-  const [reign, { restart, switchover }] = [reignFollowedBy(state), state];
-  const member = memberById(state, id);
-  if (member === undefined) return "member-unknown";
-  if (reign === null) return "not-initialized";
-  if (member.kind !== "data") return "member-unsuitable";
-  if (member.isLeaving) return "member-leaving";
-  if (member.stopped !== undefined) return "member-stopped";
-  if (isBusy(state, id) || restart != null || switchover !== null) return "operation-running";
-  if (state.following != null) return isOnlyHead(state, id) ? "last-head" : null;
-  return wouldBlock(state, reign, id) ? "stop-would-block" : null;
 }
 
 /** One of the members that are left is the primary, and a commit needs k of the others. */
@@ -76,15 +68,16 @@ export function startMember(
   if (member.isLeaving) return refuse(state, "member-leaving");
   if (member.stopped === undefined) return refuse(state, "member-not-stopped");
   if (state.wayBack?.memberId === memberId) return refuse(state, "way-back-open");
-  const begun = beginOperation(withoutOpposite(state, command, change, "stop"), command, {
+  const begun = admit(state, command, {
     id: operationId,
     kind: "start",
     memberId,
     phase: "starting",
     line: line("member.starting", { member: member.name }),
   });
+  if (!begun.ok) return begun.error;
   return accept(
-    withoutStop(begun, memberId),
+    withoutStop(begun.value, memberId),
     event(command, "member.starting", { member: member.name, operation: operationId }),
   );
 }
@@ -95,18 +88,4 @@ export function withoutStop(state: ClusterState, id: Member["id"]): ClusterState
   if (member?.stopped === undefined) return state;
   const { stopped: _stopped, ...running } = member;
   return withMember(state, running);
-}
-
-/** Whoever asks for the opposite need not wait for the end of the other operation. */
-function withoutOpposite(
-  state: ClusterState,
-  command: Command,
-  { memberId }: { readonly memberId: Member["id"] },
-  kind: "stop" | "start",
-): ClusterState {
-  const running = state.operations.find(
-    (each) => each.kind === kind && each.status === "running" && each.memberId === memberId,
-  );
-  const why = line("member.otherwise", { by: command.by });
-  return running === undefined ? state : closeOperation(state, command, running.id, "failed", why);
 }

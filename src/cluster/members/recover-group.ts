@@ -18,7 +18,7 @@ import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.t
 import { takenWithoutPosition } from "../backup/histories.ts";
 import type { Change, Command } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, closeOperation, logOperation } from "../history/operations.ts";
+import { beginOperation, closeOperation, closeOperations, logOperation } from "../history/operations.ts";
 import { withoutOther } from "../identity/trusted-authorities.ts";
 import { type Member, withoutNote } from "../member.ts";
 import { recoverFollowing } from "../site/apply-following.ts";
@@ -57,7 +57,6 @@ export function recoveryChanges(
   const nowMs = Math.floor(wallMs);
   const epoch = (nowMs > known ? nowMs : known + EPOCHS_SKIPPED + (nowMs % EPOCHS_SKIPPED)) as Epoch;
   const recovery: Change = { kind: "recover-group", ...request, epoch, former };
-  // The survivor is the only member, and runs this release.
   return state.featureLevel < RECOVERY_LEVEL
     ? [{ kind: "raise-feature-level", level: RECOVERY_LEVEL }, recovery]
     : [recovery];
@@ -173,10 +172,7 @@ function keepInitialization(state: ClusterState, survivorId: MemberId): ClusterS
 
 function endOperations(state: ClusterState, command: Command): ClusterState {
   const running = state.operations.filter(({ status }) => status === "running");
-  return running.reduce(
-    (ended, { id }) => closeOperation(ended, command, id, "failed", line("operation.left-behind", {})),
-    state,
-  );
+  return closeOperations(state, command, running, line("operation.left-behind", {}));
 }
 
 function tell(

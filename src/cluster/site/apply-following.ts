@@ -4,8 +4,9 @@ import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.t
 import type { Command } from "../command.ts";
 import { followingEpoch } from "../failover/following-epoch.ts";
 import { epochOfTimeline, withTimeline } from "../failover/timelines.ts";
+import { admit, refuseFor } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, closeOperation, logOperation } from "../history/operations.ts";
+import { closeOperation, logOperation } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
 import {
   type Ending,
@@ -37,16 +38,20 @@ export function follow(state: ClusterState, command: Command, change: ChangeOf<"
     ending: null,
   };
   const fields = { member: head.name, source: address };
-  const begun = beginOperation(state, command, {
+  const begun = admit(state, command, {
     id: operationId,
     kind: "initialize",
     memberId: headId,
     phase: "cloning",
     line: line("follow.begun", fields),
   });
+  if (!begun.ok) return begun.error;
   return accept(
     {
-      ...notices.reduce((told, notice) => logOperation(told, command, operationId, "cloning", notice), begun),
+      ...notices.reduce(
+        (told, notice) => logOperation(told, command, operationId, "cloning", notice),
+        begun.value,
+      ),
       initialization: { memberId: headId, operationId, options: { encoding: "", locale: "" } },
       systemIdentifier,
       following,
@@ -64,7 +69,7 @@ export function changeSource(
 ): Applied {
   const { following } = state;
   if (following == null) return refuse(state, "not-following");
-  if (following.ending !== null) return refuse(state, "operation-running");
+  if (following.ending !== null) return refuseFor(state, following.ending.operationId);
   if ((change.source === null) !== (state.link != null)) return refuse(state, "site-linked");
   const { halt: _halt, ...going } = following;
   // With no timeline in common, every member's WAL is of another history.
@@ -143,7 +148,7 @@ export function beginPromotion(
   const { operationId, position, loss } = change;
   if (following == null) return refuse(state, "not-following");
   if (following.epoch !== change.epoch) return refuse(state, "stale-epoch");
-  if (following.ending !== null && loss === null) return refuse(state, "operation-running");
+  if (following.ending !== null && loss === null) return refuseFor(state, following.ending.operationId);
   // The other site starts its primary again by itself, so only its offer proves an end.
   if (link != null && loss === null) return refuse(state, "site-linked");
   const before =
@@ -175,15 +180,16 @@ export function endFollowing(
   ending: Omit<Ending, "atMs">,
 ): Applied {
   const { operationId, loss } = ending;
-  const begun = beginOperation(state, command, {
+  const begun = admit(state, command, {
     id: operationId,
     kind: "promotion",
     memberId: following.headId,
     phase: "pledging",
     line: line("promotion.begun", { loss }),
   });
+  if (!begun.ok) return begun.error;
   return accept(
-    { ...begun, following: { ...following, ending: { ...ending, atMs: command.atMs } } },
+    { ...begun.value, following: { ...following, ending: { ...ending, atMs: command.atMs } } },
     event(command, "site.promoting", { operation: operationId, loss }),
   );
 }

@@ -6,8 +6,10 @@ import { withGivenUp } from "../backup/histories.ts";
 import type { Command } from "../command.ts";
 import { followingEpoch } from "../failover/following-epoch.ts";
 import { epochOfTimeline } from "../failover/timelines.ts";
+import { admit, refuseFor } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
-import { beginOperation, closeOperation, isRunning, logOperation } from "../history/operations.ts";
+import { OPERATIONS } from "../history/operation-table.ts";
+import { closeOperation, closeOperations, isRunning, logOperation } from "../history/operations.ts";
 import { beginPause } from "../replication/paused-subscriptions.ts";
 import { refusesStaleReads } from "../spec/spec.ts";
 import { type ClusterState, memberName, type Reign, rulesOf } from "../state.ts";
@@ -18,7 +20,7 @@ import { isOutranked, type Link, NO_STANDING, nextTerm, openOffer, withReport } 
 /** A cluster has one link, and only one with a primary makes it, so links form no circle. One that nobody has used is replaced. */
 export function addLink(state: ClusterState, command: Command, change: ChangeOf<"add-link">): Applied {
   if (state.link?.other != null) return refuse(state, "site-linked");
-  if (state.upgrade != null) return refuse(state, "operation-running");
+  if (state.upgrade != null) return refuseFor(state, state.upgrade.operationId);
   if (state.wayBack != null) return refuse(state, "way-back-open");
   if (state.reign === null) return refuse(state, state.following == null ? "not-initialized" : "following");
   const link: Link = {
@@ -55,7 +57,7 @@ export function removeLink(state: ClusterState, command: Command, change: Change
   if (change.isUnused === true && link.other !== null) return refuse(state, "site-linked");
   if (state.reign === null) return refuse(state, "following");
   if (state.switchover?.toSite !== undefined || link.own.offer !== null)
-    return refuse(state, "operation-running");
+    return refuseFor(state, state.switchover?.operationId);
   return accept({ ...state, link: null }, event(command, "site.unlinked", { site: link.other?.name ?? "" }));
 }
 
@@ -81,12 +83,10 @@ function giveWay(state: ClusterState, command: Command, link: Link): Applied {
   const site = link.other?.name ?? "";
   const isPlanned = theirs.wasOffered && theirs.tookAt === own.offer?.term;
   const handoverId = isPlanned ? state.switchover?.operationId : undefined;
-  const ended = state.operations
-    .filter(({ id, kind }) => isRunning(state, id) && id !== handoverId && NEED_PRIMARY.includes(kind))
-    .reduce(
-      (at, { id }) => closeOperation(at, command, id, "failed", line("site.gave-way", { site })),
-      state,
-    );
+  const broken = state.operations.filter(
+    ({ id, kind }) => isRunning(state, id) && id !== handoverId && OPERATIONS[kind].needsPrimary,
+  );
+  const ended = closeOperations(state, command, broken, line("site.gave-way", { site }));
   const told =
     handoverId === undefined
       ? ended
@@ -117,8 +117,6 @@ function giveWay(state: ClusterState, command: Command, link: Link): Applied {
     event(command, "site.gave-way", { site, isPlanned }),
   );
 }
-
-const NEED_PRIMARY: readonly string[] = ["switchover", "handover", "promotion", "restart"];
 
 /** The site's own last history, to be compared with the other's. */
 function asFollowed(
@@ -152,16 +150,16 @@ export function beginHandover(
   if (reign === null) return refuse(state, "following");
   if (reign.epoch !== epoch || reign.fence !== null || reign.lineage === null)
     return refuse(state, "stale-epoch");
-  if (state.switchover !== null || state.restart != null) return refuse(state, "operation-running");
-  if ((change.generation ?? state.generation) !== state.generation) return refuse(state, "stale-generation");
   const fields = { from: memberName(state, reign.primaryId), site: link.other.name };
-  const begun = beginOperation(state, command, {
+  const begun = admit(state, command, {
     id: operationId,
     kind: "handover",
     memberId: reign.primaryId,
     phase: "stopping",
     line: line("handover.begun", fields),
   });
+  if (!begun.ok) return begun.error;
+  if ((change.generation ?? state.generation) !== state.generation) return refuse(state, "stale-generation");
   const switchover = {
     operationId,
     epoch,
@@ -170,7 +168,7 @@ export function beginHandover(
     ...(interrupts === undefined ? {} : { interrupts }),
   };
   return accept(
-    { ...begun, switchover },
+    { ...begun.value, switchover },
     event(command, "site.handing-over", { ...fields, operation: operationId }),
   );
 }
@@ -252,17 +250,18 @@ export function reclaim(
     tookFrom: link.own.offer.history.timeline,
   };
   const ended = withdrawn(state, command, { ...link, own }, line("member.otherwise", { by: command.by }));
-  const begun = beginOperation(ended, command, {
+  const begun = admit(ended, command, {
     id: operationId,
     kind: "promotion",
     memberId: reign.primaryId,
     phase: "pledging",
     line: line("promotion.begun", { loss }),
   });
+  if (!begun.ok) return begun.error;
   // The other site's subscriptions may have consumed changes meanwhile.
   const restorePause = beginPause(state.spec.declared, followingEpoch(state, reign.epoch), command.atMs);
   return accept(
-    { ...begun, restorePause },
+    { ...begun.value, restorePause },
     event(command, "site.reclaimed", { site: link.other?.name ?? "" }),
   );
 }

@@ -4,12 +4,14 @@
  */
 
 import { comparePositions } from "../../base/lsn.ts";
+import { wantedSwitchover } from "../../cluster/failover/apply-switchover.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import { byPreference, preferenceByTags, preferenceOf } from "../../cluster/failover/preference.ts";
 import { replayObjection } from "../../cluster/failover/replay-objection.ts";
 import { isInCohort, isSpare } from "../../cluster/failover/spare.ts";
-import type { Member } from "../../cluster/member.ts";
+import { holderOf, holderRuns } from "../../cluster/history/admit.ts";
+import { type Member, shouldRun } from "../../cluster/member.ts";
 import { positionOf } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import type { ClusterState, Reign } from "../../cluster/state.ts";
@@ -59,7 +61,10 @@ interface Objection {
 export function chooseTarget(view: ClusterView, reign: Reign, { occasion, among, id }: Wish): Choice {
   const { state, handOver } = view;
   const members = among ?? dataMembers(state).filter((member) => member.id !== reign.primaryId);
-  const looked = members.map((member) => ({ member, ...objectionTo(view, reign, member, occasion) }));
+  const looked = members.map((member) => ({
+    member,
+    ...(heldBy(state, member, occasion, id) ?? objectionTo(view, reign, member, occasion)),
+  }));
   const able = looked
     .flatMap(({ member, why }) => (why === undefined ? [member] : []))
     .toSorted((a, b) => byPreference(preferenceOf(view, a), preferenceOf(view, b)) || byProgress(view, b, a));
@@ -75,6 +80,13 @@ export function chooseTarget(view: ClusterView, reign: Reign, { occasion, among,
     why: members.length === 0 ? "there is no other member with PostgreSQL" : whys.join("; "),
     mayImprove: looked.some(({ member, mayPass }) => mayPass === true && isBetter(member)),
   };
+}
+
+/** The operation that excludes a switchover to this member now. A failover never asks. */
+function heldBy(state: ClusterState, member: Member, occasion: Occasion, id = ""): Objection | null {
+  if (occasion === "failover" || occasion === "later" || !shouldRun(member)) return null;
+  const holder = holderOf(state, wantedSwitchover(id, member.id));
+  return holder === null ? null : { why: `must wait while ${holderRuns(holder)}`, mayPass: true };
 }
 
 function byProgress(view: ClusterView, a: Member, b: Member): number {

@@ -103,7 +103,6 @@ export function whyNoSwitchover(
     otherwise.reason !== "removal-would-block"
   )
     return `${REASONS[otherwise.reason]}${otherwise.detail === null ? "" : ` (${otherwise.detail})`}`;
-  if (state.restart?.step != null) return "a member is being restarted, as planned";
   const primary = reign === null ? undefined : observations.get(reign.primaryId)?.status.postgres;
   const serves = reign !== null && primary?.kind === "primary" && isWritable(state, reign.primaryId, primary);
   return serves ? null : "the primary does not accept writes";

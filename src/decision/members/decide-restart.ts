@@ -8,9 +8,12 @@
  */
 
 import type { MemberId } from "../../base/ids.ts";
+import { ownSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
+import { holderOf, holderRuns } from "../../cluster/history/admit.ts";
 import type { Member } from "../../cluster/member.ts";
+import { wantedStep } from "../../cluster/members/apply-restart.ts";
 import type { PlannedRestart, RestartStep, RestartTarget } from "../../cluster/members/restart.ts";
 import type { MemberStatus, PrimaryStatus, ServerLimits } from "../../cluster/observation.ts";
 import { isStandbyLimit, STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
@@ -353,7 +356,9 @@ function decideRemedy(
     const status = isHeard(view, target.memberId)
       ? view.observations.get(target.memberId)?.status
       : undefined;
-    return status?.instance !== undefined && status.work === null && isDue(view, reign, restart, target);
+    const isFree =
+      status?.work === null && holderOf(view.state, wantedStep(restart, target.memberId)) === null;
+    return status?.instance !== undefined && isFree && isDue(view, reign, restart, target);
   });
   const judgement = isFollowing ? ({ kind: "healthy" } as const) : judgePrimary(view, reign);
   const status = view.observations.get(reign.primaryId)?.status;
@@ -514,7 +519,7 @@ function restartPrimary(view: ClusterView, reign: Reign, restart: PlannedRestart
   const { primaryId, epoch } = reign;
   if (strategy === "in-place" || (strategy === "auto" && shrinks(view, reign)))
     return begin(view, restart, primaryId, "in-place", reign);
-  const id = `${operationId}-switchover-${epoch}`;
+  const id = ownSwitchoverId(operationId, epoch);
   const before = view.state.operations.find((operation) => operation.id === id);
   if (before !== undefined)
     return end(
@@ -547,6 +552,8 @@ function begin(
 ): ClusterDecision | null {
   const instance = view.observations.get(memberId)?.status.instance;
   const { operationId } = restart;
+  const holder = holderOf(view.state, wantedStep(restart, memberId));
+  if (holder !== null) return tellWaiting(view, restart, holderRuns(holder));
   if (instance === undefined)
     return tellWaiting(view, restart, `${memberName(view.state, memberId)} runs nothing`);
   return propose(

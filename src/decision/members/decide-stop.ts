@@ -3,6 +3,7 @@
  * The cohort lets go of the member by `decide-cohort.ts`, and the member itself stops its server (`decide-member.ts`).
  */
 
+import { ownSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
 import type { Member } from "../../cluster/member.ts";
 import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import { isNamedByReign, memberById, memberName, type Operation, type Reign } from "../../cluster/state.ts";
@@ -74,7 +75,7 @@ function handOver(view: ClusterView, reign: Reign, { operation, otherwise }: Sto
   if (view.state.switchover !== null) return null;
   const giveUp = (why: string) =>
     end(operation, "failed", `${memberName(view.state, primaryId)} stays primary: ${why}`);
-  const id = `${operation.id}-switchover-${epoch}`;
+  const id = ownSwitchoverId(operation.id, epoch);
   const before = view.state.operations.find((each) => each.id === id);
   if (before?.status === "running") return null;
   if (before !== undefined)

@@ -11,6 +11,7 @@ import type { Epoch, TimelineId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { PiecePlace } from "../../cluster/major/calls.ts";
 import { holdsData, type UpgradeReport } from "../../cluster/major/major-upgrade.ts";
+import { UPGRADED_DATA } from "../../cluster/member.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
 import { moveEntries, removeLent, requireMovable } from "../../postgres/major/own-entries.ts";
 import { removeConfigurations } from "../../postgres/major/pg-upgrade.ts";
@@ -248,7 +249,7 @@ export class Upgrading {
       requireMovable(paths.dataDirectory);
       removeLent(newDirectory);
       markDataDirectory(newDirectory, data.requireOurs("replace"));
-      switching = { epoch, dataId: randomUUID(), walDirectory: presentWalOf(paths) };
+      switching = { epoch, dataId: UPGRADED_DATA + randomUUID(), walDirectory: presentWalOf(paths) };
       this.#job.save({ ...kept, switching });
     }
     this.#putInPlace(switching);

@@ -7,6 +7,7 @@ import { RESTORED_LOSS } from "../../../src/cluster/backup/restore.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { doubtOf } from "../../../src/cluster/failover/known-data.ts";
 import { epochOfTimeline } from "../../../src/cluster/failover/timelines.ts";
+import { CLAIMS_LEVEL, isRunning } from "../../../src/cluster/history/operations.ts";
 import { endsFor } from "../../../src/cluster/members/recover-group.ts";
 import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
 import { type ClusterState, isNamedByReign, type Reign, rulesOf } from "../../../src/cluster/state.ts";
@@ -369,7 +370,9 @@ export class Invariants {
 
   // --- What is agreed (F6, F8) ---------------------------------------------------------------------------------------
 
-  agreed(change: Change, { reign, members }: ClusterState): void {
+  agreed(change: Change, state: ClusterState): void {
+    const { reign, members } = state;
+    this.#checkOperations(state);
     for (const { id, data } of members) {
       const host = data === "replace" ? this.#world.hosts.find((each) => each.id === id) : undefined;
       if (host !== undefined) this.#toBeRebuilt.add(host.name);
@@ -382,6 +385,18 @@ export class Invariants {
     if (before !== null && before.epoch < reign.epoch && isUnguarded(before))
       this.#endedUnguarded.add(before.epoch);
     if (change.kind === "fence" && change.reason === "postmaster-died") this.#checkFall(reign);
+  }
+
+  /** O13: the claims of an operation hold only while it is listed as running. */
+  #checkOperations(state: ClusterState): void {
+    if (state.featureLevel < CLAIMS_LEVEL) return;
+    const { restart, upgrade, switchover, authorityChange, reign } = state;
+    // A handover that was withdrawn has ended, and the next appointment clears its record.
+    const isWithdrawn = switchover?.toSite !== undefined && reign?.fence != null;
+    const named = { restart, upgrade, authorityChange, switchover: isWithdrawn ? null : switchover };
+    for (const [name, part] of Object.entries(named))
+      if (part != null && !isRunning(state, part.operationId))
+        this.#world.broken("O13", `${name} names ${part.operationId}, which does not run`);
   }
 
   #appointed(change: Extract<Change, { kind: "appoint" }>, { epoch, primaryId }: Reign): void {

@@ -22,14 +22,14 @@ import {
 type Apply = typeof apply;
 
 /** @param about the number of a member. */
-type Begin = (operationId: string, about: number, reign: number) => Change;
+export type Begin = (operationId: string, about: number, reign: number) => Change;
 
 const STANDBYS = [2, 3, 4];
-const FIRST = "op-first";
+export const FIRST = "op-first";
 const HOST_OPERATIONS = ["backup", "restore", "restore-adopt", "restore-forget", "rehearsal"] as const;
 
 /** Four members, so that no operation is refused for lack of standbys. m1 is the primary. */
-const SERVING: readonly Change[] = [
+export const SERVING: readonly Change[] = [
   formed(6),
   ...STANDBYS.flatMap((number) => joined(member(number))),
   ...initialized(),
@@ -39,7 +39,7 @@ const SERVING: readonly Change[] = [
   { kind: "finish-operation", operationId: "op-init", status: "succeeded", message: "it serves" },
 ];
 
-const OPERATIONS: Readonly<Record<string, Begin>> = {
+export const OPERATIONS: Readonly<Record<string, Begin>> = {
   switchover: (operationId, about, reign) => ({
     kind: "begin-switchover",
     operationId,
@@ -98,14 +98,14 @@ const OPERATIONS: Readonly<Record<string, Begin>> = {
   ),
 };
 
-function advanced(advance: UpgradeAdvance): Change {
+export function advanced(advance: UpgradeAdvance): Change {
   return { kind: "advance-upgrade", operationId: FIRST, advance, notes: [] };
 }
 
 const MADE = { systemIdentifier: "7400000000000000001", bundleHash: "00", tookMs: 900 };
 
 /** What takes an operation from each phase to the next. */
-const LATER_PHASES: Readonly<Record<string, Readonly<Record<string, readonly Change[]>>>> = {
+export const LATER_PHASES: Readonly<Record<string, Readonly<Record<string, readonly Change[]>>>> = {
   switchover: { fenced: [fenced(1, "switchover", 2)], appointed: [appointed(2, 1, [3, 4])] },
   restart: {
     restarting: [
@@ -133,12 +133,12 @@ const LATER_PHASES: Readonly<Record<string, Readonly<Record<string, readonly Cha
   authority: { signing: [{ kind: "advance-authority", operationId: FIRST, step: "sign" }] },
 };
 
-function commandOf(change: Change, number: number): Command {
+export function commandOf(change: Change, number: number): Command {
   return { id: `c${number}`, atMs: START_MS + number * 1_000, by: "t-ann", asked: ASKED, change };
 }
 
 /** @throws {Error} if a change is refused: the phase would not be what its name says. */
-function stateAfter(rules: Apply, changes: readonly Change[]): ClusterState {
+export function stateAfter(rules: Apply, changes: readonly Change[]): ClusterState {
   const last = changes.reduce<ClusterState | null>((before, change, at) => {
     const { state, outcome } = rules(before, commandOf(change, at));
     if (!outcome.ok) throw new Error(`${JSON.stringify(change)} is refused: ${outcome.code}`);

@@ -5,7 +5,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { RestoreRequest } from "../../../../src/cluster/backup/restore.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
-import { isBusy } from "../../../../src/cluster/history/operations.ts";
+import { holderOf } from "../../../../src/cluster/history/admit.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { Operation } from "../../../../src/cluster/state.ts";
 import { followHostOperation } from "../../../../src/decision/backup/follow-host-operation.ts";
@@ -102,7 +102,9 @@ test("a repeated request restores once, and the record has no command (R6, R7)",
   expect(asked.length).toBe(1);
   expect(fake.state?.operations).toMatchObject([{ id: first.operation, kind: "restore", memberId: M3 }]);
   expect(JSON.stringify(fake.commands)).not.toContain("hunter2");
-  expect(isBusy(fake.state ?? stateOf(), M3)).toBe(false);
+  expect(
+    holderOf(fake.state ?? stateOf(), { kind: "reinitialize", memberId: M3, phase: "cloning" }),
+  ).toBeNull();
   const sees = async (token: string) =>
     (await (await request(fake, "GET", "/v1/restore", undefined, {}, token)).text()).includes("hunter2");
   expect([await sees(VIEWER), await sees(OPERATOR), await sees(ADMIN)]).toEqual([false, false, true]);

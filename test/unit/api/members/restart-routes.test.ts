@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { OperationDocument } from "../../../../src/api/http/operation-document.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
+import { apply } from "../../../../src/cluster/apply.ts";
 import type { MemberStatus, PostgresStatus } from "../../../../src/cluster/observation.ts";
 import {
   ADMIN,
@@ -81,6 +82,19 @@ describe("POST /v1/restart", () => {
     expect(fake.state?.restart).toMatchObject({ timeoutMs: 120_000, isPendingOnly: false });
     expect((await ask(fake, "/restart", { strategy: "switchover" })).body.id).toBe(body.id);
     expect(await codeOf(fake, "/restart", { members: ["m2"] })).toEqual([409, "operation-running"]);
+  });
+
+  test("is refused during a stop below feature level 7 too, with the holder, and nothing is proposed", async () => {
+    const fake = living([], { featureLevel: 6 });
+    const change = { kind: "stop-member", memberId: M3, operationId: "op-stop" } as const;
+    fake.state = apply(fake.state, { id: "op-stop", atMs: 0, by: "ann", change }).state;
+    const proposed = fake.commands.length;
+    expect((await ask(fake, "/restart", { members: ["m2"], allowStall: true })).body).toMatchObject({
+      code: "operation-running",
+      detail: `Nothing was changed: the stop is running (operation op-stop, on m3).`,
+      hint: expect.stringContaining("'guacamole member start m3' ends it"),
+    });
+    expect(fake.commands.length).toBe(proposed);
   });
 
   test("is refused with onlyIfPending if no restart is pending", async () => {

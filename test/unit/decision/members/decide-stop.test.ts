@@ -162,3 +162,25 @@ describe("a member that is started again", () => {
     expect(say({ operations: late, seen: cloning, cohort: ["m2"] })).toBe("hold: steady");
   });
 });
+
+describe("the claims of other operations", () => {
+  const stop = operation("stop", "m1");
+
+  test("keep the primary from handing over to a member that is being rebuilt", () => {
+    const rebuilt = (name: string) => operation("reinitialize", name, { id: name, phase: "cloning" });
+    const members = NAMES.map((name) => member(name, name === "m2" ? { data: "replace" } : {}));
+    const situation = { state: { members } };
+    expect(say({ ...situation, operations: [stop, rebuilt("m2")] })).toBe("switchover to m3");
+  });
+
+  test("make it wait, and propose nothing that would be refused", () => {
+    const other = operation("stop", "m3", { id: "op2" });
+    expect(say({ stopped: "m1", operations: [stop, other] })).toBe("hold: stop-waiting");
+  });
+
+  test("a member that became primary while it was to be rebuilt has no new copy", () => {
+    expect(say({ operations: [operation("reinitialize", "m1")] })).toBe(
+      "failed: m1 has become primary before it streamed from a new copy",
+    );
+  });
+});

@@ -1,0 +1,87 @@
+/**
+ * Which operations exclude each other up to feature level 6, pair by pair. Members of releases 0.2.0 to 0.4.0 answer so, and members end
+ * whoever answers otherwise than the majority. So these rules may never change; `level-6.test.ts` holds them.
+ */
+import type { MemberId } from "../../base/ids.ts";
+import type { OperationKind } from "../history/operation-kind.ts";
+import type { ClusterState, Operation } from "../state.ts";
+
+type Wanted = Pick<Operation, "kind" | "memberId"> & { readonly partOf?: string | undefined };
+
+const ON_HOST: readonly OperationKind[] = [
+  "backup",
+  "restore",
+  "restore-adopt",
+  "restore-forget",
+  "rehearsal",
+];
+
+/** Whether the answer is `operation-running`. */
+export function isExcluded(state: ClusterState, wanted: Wanted): boolean {
+  const { switchover, restart, upgrade, authorityChange } = state;
+  const { kind, partOf = null } = wanted;
+  switch (kind) {
+    case "switchover":
+      return switchover !== null || restart?.step != null;
+    case "handover":
+      return switchover !== null || restart != null;
+    case "restart":
+      return partOf === null ? restart != null : switchover !== null;
+    case "stop":
+      return isBusy(state, wanted) || restart != null || switchover !== null;
+    case "reinitialize":
+    case "remove":
+      return isBusy(state, wanted);
+    case "upgrade":
+      return isOccupied(state, partOf);
+    case "rollback":
+      return upgrade?.goal === "rollback";
+    case "authority-change":
+      return authorityChange != null;
+    default:
+      return false;
+  }
+}
+
+/** The operations that fail when this one begins. */
+export function endedBy(state: ClusterState, { kind, memberId }: Wanted): readonly Operation[] {
+  const own = runningOn(state, memberId);
+  switch (kind) {
+    case "stop":
+    case "start":
+      return own.filter((each) => each.kind === (kind === "stop" ? "start" : "stop")).slice(0, 1);
+    case "remove":
+      return state.featureLevel < 5
+        ? []
+        : own.filter((each) => each.kind === "reinitialize" || ON_HOST.includes(each.kind));
+    case "rollback": {
+      const ids = [state.upgrade?.operationId, state.switchover?.operationId, state.restart?.operationId];
+      return state.operations.filter(({ id, status }) => status === "running" && ids.includes(id));
+    }
+    default:
+      return [];
+  }
+}
+
+function runningOn({ operations }: ClusterState, id: MemberId): readonly Operation[] {
+  return operations.filter(({ status, memberId }) => status === "running" && memberId === id);
+}
+
+/** Whether an operation is about this member. The replacement of the CA is about none, and a restart about the one that is restarting. */
+function isBusy(state: ClusterState, wanted: Wanted): boolean {
+  const { featureLevel, restart } = state;
+  const ended = endedBy(state, wanted);
+  const isAboutAll = (kind: OperationKind) =>
+    kind === "authority-change" || (kind === "restart" && featureLevel >= 5);
+  const isOfItsOwn = runningOn(state, wanted.memberId).some(
+    (each) => !ended.includes(each) && !isAboutAll(each.kind) && !ON_HOST.includes(each.kind),
+  );
+  return isOfItsOwn || (featureLevel >= 5 && restart?.step?.memberId === wanted.memberId);
+}
+
+/** Another operation runs that the stop of all servers would break. */
+function isOccupied({ operations, upgrade, switchover }: ClusterState, ownId: string | null): boolean {
+  const isOther = ({ id, kind, status }: Operation) =>
+    status === "running" && id !== ownId && kind !== "backup" && kind !== "rehearsal";
+  return (upgrade?.operationId ?? ownId) !== ownId || switchover !== null || operations.some(isOther);
+}

@@ -1,0 +1,41 @@
+/** Up to feature level 6 newer operations push running ones off the list, while the state goes on naming them. */
+import type { MemberId } from "../../base/ids.ts";
+import type { Command } from "../command.ts";
+import type { OperationKind } from "../history/operation-kind.ts";
+import { line } from "../history/operation-lines.ts";
+import { beginOperation, isRunning } from "../history/operations.ts";
+import { authorityPhase } from "../identity/authority-change.ts";
+import type { ClusterState } from "../state.ts";
+
+/** Such a restart is dropped. The others cannot be, halfway: they are listed again, so that their claims hold. */
+export function withoutOrphans(state: ClusterState, command: Command): ClusterState {
+  const { restart, upgrade, switchover, authorityChange, members } = state;
+  let mended = restart == null || isRunning(state, restart.operationId) ? state : { ...state, restart: null };
+  const list = (id: string, kind: OperationKind, memberId: MemberId, phase: string) => {
+    if (mended.operations.some((each) => each.id === id)) return;
+    mended = beginOperation(mended, command, {
+      id,
+      kind,
+      memberId,
+      phase,
+      line: line("operation.listed-again", {}),
+    });
+  };
+  if (upgrade != null)
+    list(
+      upgrade.operationId,
+      upgrade.goal === "rollback" ? "rollback" : "upgrade",
+      upgrade.primaryId,
+      upgrade.phase,
+    );
+  if (switchover !== null)
+    list(
+      switchover.operationId,
+      switchover.toSite ? "handover" : "switchover",
+      switchover.targetId,
+      "stopping",
+    );
+  if (authorityChange != null && members[0] !== undefined)
+    list(authorityChange.operationId, "authority-change", members[0].id, authorityPhase(authorityChange));
+  return mended;
+}
