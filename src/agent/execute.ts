@@ -1,5 +1,4 @@
 /** Carries out one action of a plan. Decides nothing: every `if` lives in `decision/`. Each branch may run twice. */
-import { unreachable } from "../base/assert.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Action } from "../decision/plan.ts";
@@ -49,8 +48,7 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
     case "checkpoint":
       return postgres.probe.checkpoint(action.attemptMs ?? HOUR_MS, action.attemptMs !== undefined);
     default: {
-      const ask = (what: SupervisorAction) =>
-        postgres.supervisor.request(requestOf(what, postgres), deadlineMs(what));
+      const ask = (what: SupervisorAction) => postgres.supervisor.request(requestOf(what, postgres));
       let response = await ask(action);
       // A supervisor of an older release ends no standby for its clone.
       if (!response.ok && response.code === "running" && action.kind === "clone") {
@@ -106,32 +104,4 @@ function requestOf(action: SupervisorAction, { backupTool }: LocalPostgres): Sup
   if (action.kind !== "stop") return action;
   const { kind, mode, withinMs = FAST_STOP_MS_MAX } = action;
   return { kind, mode, deadlineMs: mode === "fast" ? withinMs : 2 * SECOND_MS };
-}
-
-function deadlineMs(action: SupervisorAction): number {
-  switch (action.kind) {
-    case "clone":
-    case "fetch-wal":
-      return 24 * HOUR_MS;
-    case "rewind":
-    case "initdb":
-    case "take-over":
-    case "discard-upgrade":
-      return HOUR_MS;
-    case "stop":
-    case "restart-in-place":
-      return 60 * SECOND_MS;
-    case "configure":
-    case "start":
-    case "reload":
-    case "promote":
-    case "pledge":
-    case "release-lease":
-    case "discard-aside":
-    case "begin-upgrade-step":
-    case "switch-upgrade":
-      return 10 * SECOND_MS;
-    default:
-      return unreachable(action);
-  }
 }

@@ -90,7 +90,6 @@ export type WatchPrimary = (
   look: Extract<ProbedStatus, { kind: "primary" }>,
 ) => Pick<PrimaryStatus, "synchronous" | "standbys" | "commitWaitMs">;
 
-const SUPERVISOR_DEADLINE_MS = 2_000;
 const PROBE_DEADLINE_MS = 1_000;
 const FROZEN_DEADLINE_MS = 100;
 
@@ -236,10 +235,10 @@ function instanceOf({ postmaster }: SupervisorReport): string | null {
 
 async function askSupervisor(
   local: LocalPostgres,
-  request: Extract<SupervisorRequest, { kind: "look" }> = { kind: "look" },
+  request: SupervisorRequest<"look"> = { kind: "look" },
 ): Promise<SupervisorReport | string> {
   try {
-    const response = await local.supervisor.request(request, SUPERVISOR_DEADLINE_MS);
+    const response = await local.supervisor.request(request);
     return response.ok ? response.look : response.message;
   } catch (error) {
     return messageOf(error);

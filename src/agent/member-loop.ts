@@ -103,7 +103,6 @@ const ATTENTION_MS_MIN = 100;
 const LOOKS_PER_LEASE = 12;
 /** A commit that has been waiting for standbys for so long is watched closely. */
 const WAIT_MS_NOTICED = 150;
-const LEASE_DEADLINE_MS = 1_000;
 const URGENT_MS = 4;
 /** How often to look once a wait has lasted longer than `PATIENCE_MS`. */
 const IMPATIENT_MS = 100;
@@ -201,8 +200,7 @@ export class MemberLoop {
   async takeLease({ epoch, stampMs, durationMs }: LeaseGrant): Promise<void> {
     const { local, log } = this.#options;
     if (local === null) return;
-    const request = { kind: "extend-lease", epoch, stampMs, durationMs } as const;
-    const response = await local.supervisor.request(request, LEASE_DEADLINE_MS);
+    const response = await local.supervisor.request({ kind: "extend-lease", epoch, stampMs, durationMs });
     if (!response.ok) log.warn("member.lease-refused", { epoch, code: response.code, why: response.message });
     // A promotion may be waiting for it.
     if (this.#awaited.reason === "waiting-for-lease") this.#loop.wake();

@@ -20,17 +20,12 @@ import type { DatabaseSpec, InsideQuestion } from "../cluster/roles/declared.ts"
 import type { PrimaryChange } from "../decision/failover/primary-changes.ts";
 import type { Action } from "../decision/plan.ts";
 import type { ServedRole } from "../decision/served-role.ts";
-import type {
-  SupervisorEvent,
-  SupervisorRequest,
-  SupervisorResponse,
-} from "../supervisor/socket/protocol.ts";
+import type { Askable } from "../supervisor/socket/ask.ts";
+import type { SupervisorEvent } from "../supervisor/socket/protocol.ts";
 import type { Drain } from "./pooler/drain-poolers.ts";
 
 /** The small process beside PostgreSQL. */
-export interface SupervisorPort {
-  /** Resolves with the supervisor's answer; rejects if it cannot be reached or the deadline passes. */
-  request(request: SupervisorRequest, deadlineMs: number): Promise<SupervisorResponse>;
+export interface SupervisorPort extends Askable {
   onEvent(listener: (event: SupervisorEvent) => void): () => void;
   /** What the supervisor said of its disks in place of the last look, which waited for one of them. Empty or absent: it did not. */
   readonly stalledDisks?: readonly DiskStatus[];

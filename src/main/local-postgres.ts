@@ -146,9 +146,8 @@ function mayWrite(directory: string): boolean {
 /** Of a member that was removed: nobody shall read from a server that follows no more. Its data is left as it is. */
 export async function stopForGood({ log }: MemberProcessOptions, supervisor: SupervisorLink): Promise<void> {
   try {
-    await supervisor.request({ kind: "end-pooler" }, RETIRE_STOP_MS);
-    const stop = { kind: "stop", mode: "fast", deadlineMs: RETIRE_STOP_MS } as const;
-    const answer = await supervisor.request(stop, 2 * RETIRE_STOP_MS);
+    await supervisor.request({ kind: "end-pooler" });
+    const answer = await supervisor.request({ kind: "stop", mode: "fast", deadlineMs: RETIRE_STOP_MS });
     log.info("member.retired", { postgres: answer.ok ? "stopped" : answer.message });
   } catch (error) {
     // Without a supervisor there is no PostgreSQL of ours either.

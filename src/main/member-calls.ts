@@ -8,6 +8,7 @@ import { sourceQuestion } from "../agent/site/source-watch.ts";
 import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok } from "../base/result.ts";
+import { within } from "../base/within.ts";
 import { type BackupTool, toolFields } from "../cluster/backup/backup-tool.ts";
 import type { SealedState } from "../cluster/backup/state-keys.ts";
 import type { Consensus } from "../cluster/consensus.ts";
@@ -27,9 +28,12 @@ import type { ClusterState } from "../cluster/state.ts";
 import type { HostSurvey } from "../cluster/status/host-survey.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import type { Probe } from "../postgres/probe.ts";
-import type { SupervisorRequest } from "../supervisor/socket/protocol.ts";
+import { ask } from "../supervisor/socket/ask.ts";
+import type { MessageKind } from "../supervisor/socket/messages.ts";
+import type { RequestOfKind, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { Hooks } from "./failover/hooks.ts";
 import type { Notifier } from "./monitoring/notifier.ts";
+import { systemClock } from "./process/system-clock.ts";
 import type { SupervisorLink } from "./supervisor-link.ts";
 
 /** What a member answers from. Null: it has none. */
@@ -67,7 +71,6 @@ type Handler<Request, Answer> = (
 
 /** A query ends this much before its call, so that its answer still arrives. */
 const WAY_BACK_MS = 1_000;
-const OLDER_SUPERVISOR = "its supervisor runs an older release";
 
 const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, AnswerOf<Method>> } = {
   backups: async (called, { isNew, ...operation }, deadlineMs) => {
@@ -79,7 +82,7 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
         );
       return null;
     }
-    const question: SupervisorRequest =
+    const question: SupervisorRequest<"make-backup" | "list-backups"> =
       isNew === true
         ? {
             ...operation,
@@ -89,31 +92,30 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
             member,
           }
         : { kind: "list-backups", ...toolFields(tool) };
-    return (await askSupervisor(called, question, deadlineMs)).backups ?? null;
+    return (await inTime(askSupervisor(called, question), deadlineMs)).backups;
   },
-  storage: ({ retention }, _request, deadlineMs) =>
-    requirePostgres(retention?.host ?? null).describe(deadlineMs - WAY_BACK_MS),
-  "remove-old": ({ retention }, { step, expiryId }, deadlineMs) =>
-    requirePostgres(retention?.host ?? null).take(step, expiryId, deadlineMs - WAY_BACK_MS),
+  storage: ({ retention }) => requirePostgres(retention?.host ?? null).describe(),
+  "remove-old": ({ retention }, { step, expiryId }) =>
+    requirePostgres(retention?.host ?? null).take(step, expiryId),
   expire: ({ retention }, { isDryRun, retention: tried }) =>
     requirePostgres(retention).loop.report(isDryRun, tried),
   prepare: ({ probe }, { what, point }, deadlineMs) =>
     requirePostgres(probe).prepare(what, deadlineMs - WAY_BACK_MS, point),
-  rehearsal: async (called, question, deadlineMs) => {
+  rehearsal: async (called, question) => {
     const { rehearsalDir: directory, memberName: member } = called;
     const place = directory === null ? {} : { place: { directory, member } };
-    return requireField((await askSupervisor(called, { ...question, ...place }, deadlineMs)).rehearsal);
+    return (await askSupervisor(called, { ...question, ...place })).rehearsal;
   },
   restore: async (called, question, deadlineMs) => {
     if (called.supervisor === null) return null;
-    const { restore } = await askSupervisor(called, question, deadlineMs);
-    if (restore === undefined) throw new Error("its supervisor is of an older release");
-    return restore;
+    const request =
+      question.kind === "describe-restore" ? ({ ...question, isPatient: true } as const) : question;
+    return (await inTime(askSupervisor(called, request), deadlineMs)).restore;
   },
 
-  "list-forks": async (called, _request, deadlineMs) => {
+  "list-forks": async (called) => {
     if (called.supervisor === null) return [];
-    return (await askSupervisor(called, { kind: "list-forks" }, deadlineMs)).forks ?? [];
+    return (await askSupervisor(called, { kind: "list-forks" })).forks;
   },
   "unlogged-tables": ({ unloggedTables }, _request, deadlineMs) =>
     requirePostgres(unloggedTables)(deadlineMs - WAY_BACK_MS),
@@ -129,11 +131,10 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     return {};
   },
 
-  "survey-source": async (called, { source }, deadlineMs) => {
+  "survey-source": async (called, { source }) => {
     const state = called.state();
     const question = { ...sourceQuestion(state, source), wantsFacts: true } as const;
-    const { sourceLook, sourceFacts } = await askSupervisor(called, question, deadlineMs - WAY_BACK_MS);
-    const look = requireField(sourceLook);
+    const { sourceLook: look, sourceFacts } = await askSupervisor(called, question);
     if (look.primary === null || sourceFacts === undefined) return { ...look, objections: [], notices: [] };
     return { ...look, ...judgeSource(state, source, look.primary, sourceFacts) };
   },
@@ -144,25 +145,24 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     const seen = asked?.kind === "closed" ? last : asked;
     if (seen?.kind !== "standby" || seen.isReplayingOwnWal === true) return null;
     const end = { timeline: seen.timeline, lsn: seen.receivedLsn };
-    const { isShutdown } = await askSupervisor(called, { kind: "read-last-record", ...end }, deadlineMs / 2);
-    return { ...end, isShutdown: requireField(isShutdown) };
+    const { isShutdown } = await askSupervisor(called, { kind: "read-last-record", ...end });
+    return { ...end, isShutdown };
   },
 
   "code-authors": ({ codeAuthors }, _request, deadlineMs) =>
     requirePostgres(codeAuthors)(deadlineMs - WAY_BACK_MS),
-  "read-upgraded": async (called, request, deadlineMs) =>
-    requireField((await askSupervisor(called, { ...request, kind: "read-upgraded" }, deadlineMs)).piece),
+  "read-upgraded": async (called, request) =>
+    (await askSupervisor(called, { ...request, kind: "read-upgraded" })).piece,
 
   "test-receivers": async ({ notifier }) => (await notifier?.test()) ?? [],
 
-  "try-access": async (called, { lines }, deadlineMs) => {
+  "try-access": async (called, { lines }) => {
     if (called.supervisor === null) return { kind: "untried", why: "there is no PostgreSQL" };
-    const { trial } = await askSupervisor(called, { kind: "try-access", lines }, deadlineMs);
-    return trial ?? { kind: "untried", why: OLDER_SUPERVISOR };
+    return (await askSupervisor(called, { kind: "try-access", lines })).trial;
   },
 
-  reload: async (called, _request, deadlineMs) => {
-    await askSupervisor(called, { kind: "reload" }, deadlineMs);
+  reload: async (called) => {
+    await askSupervisor(called, { kind: "reload" });
     return {};
   },
 
@@ -170,21 +170,17 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
 
   "survey-host": ({ survey }, _request, deadlineMs) => survey(deadlineMs / 2),
 
-  "describe-machine": async (called, _request, deadlineMs) =>
-    requireField((await askSupervisor(called, { kind: "describe-machine" }, deadlineMs)).machine),
+  "describe-machine": async (called) => (await askSupervisor(called, { kind: "describe-machine" })).machine,
   "read-settings": async (called, { names }, deadlineMs) => {
     const [settings, { look }] = await Promise.all([
       requirePostgres(called.probe).settings(names, deadlineMs / 2),
-      askSupervisor(called, { kind: "look" }, deadlineMs / 2),
+      askSupervisor(called, { kind: "look", isPatient: true }),
     ]);
     const { takenOut = [], rewritten = [] } = look;
     return { ...settings, takenOut, rewritten };
   },
-  "try-parameters": async ({ supervisor }, request, deadlineMs) => {
-    const answer = await requirePostgres(supervisor).request(
-      { ...request, kind: "try-parameters" },
-      deadlineMs,
-    );
+  "try-parameters": async ({ supervisor }, request) => {
+    const answer = await requirePostgres(supervisor).request({ ...request, kind: "try-parameters" });
     if (answer.ok) return { kind: "fits" };
     return { kind: answer.code === "program-failed" ? "refused" : "unknown", why: answer.message };
   },
@@ -192,15 +188,14 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   "replication-report": ({ catalogLoop }) => requirePostgres(catalogLoop).replication(),
   "declared-report": async ({ catalogLoop }) => requirePostgres(catalogLoop).report,
 
-  "describe-host": async (called, needs, deadlineMs) => {
-    const answer = await askSupervisor(called, { ...needs, kind: "describe-host" }, deadlineMs);
-    const host = requireField(answer.host);
+  "describe-host": async (called, needs) => {
+    const { host } = await askSupervisor(called, { ...needs, kind: "describe-host" });
     return called.ownSettings === null ? host : { ...host, own: called.ownSettings() };
   },
-  "describe-existing": async (called, _request, deadlineMs) =>
-    requireField((await askSupervisor(called, { kind: "describe-existing" }, deadlineMs)).existing),
-  "close-former-ways": async (called, _request, deadlineMs) => {
-    await askSupervisor(called, { kind: "close-former-ways" }, deadlineMs);
+  "describe-existing": async (called) =>
+    (await askSupervisor(called, { kind: "describe-existing" })).existing,
+  "close-former-ways": async (called) => {
+    await askSupervisor(called, { kind: "close-former-ways" });
     return {};
   },
 };
@@ -230,20 +225,17 @@ export async function answerMember(self: CalledMember, method: string, sent: unk
   return call.answerField === undefined ? answer : { [call.answerField]: answer };
 }
 
-async function askSupervisor({ supervisor }: CalledMember, request: SupervisorRequest, deadlineMs: number) {
-  const answer = await requirePostgres(supervisor).request(request, deadlineMs);
-  if (!answer.ok) throw new Error(answer.message);
-  return answer;
+function askSupervisor<Kind extends MessageKind>({ supervisor }: CalledMember, request: RequestOfKind<Kind>) {
+  return ask<Kind>(requirePostgres(supervisor), request);
+}
+
+/** For a message that may take far longer than its call. Nothing else ends a member's call to itself. */
+function inTime<Answer>(answer: Promise<Answer>, deadlineMs: number): Promise<Answer> {
+  return within(answer, deadlineMs, { clock: systemClock, what: "its supervisor" });
 }
 
 /** A part that a witness lacks. */
 function requirePostgres<Part>(part: Part | null): Part {
   if (part === null) throw new Error("this member has no PostgreSQL");
   return part;
-}
-
-/** A field that the answer of an older supervisor lacks. */
-function requireField<Field>(field: Field | undefined): Field {
-  if (field === undefined) throw new Error(OLDER_SUPERVISOR);
-  return field;
 }

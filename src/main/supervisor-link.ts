@@ -18,7 +18,10 @@ import {
   startSupervisorProcess,
 } from "../supervisor/process/spawn.ts";
 import { connectSupervisor, type SupervisorClient } from "../supervisor/socket/client.ts";
+import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type {
+  Answered,
+  RequestOfKind,
   SupervisorEvent,
   SupervisorRequest,
   SupervisorResponse,
@@ -46,8 +49,6 @@ export interface SupervisorLinkOptions {
 const START_DEADLINE_MS = 10_000;
 /** It includes the wait for a good moment. */
 const REPLACE_DEADLINE_MS = 30_000;
-const CERTIFICATES_DEADLINE_MS = 5_000;
-const HELLO_DEADLINE_MS = 5_000;
 const KNOWS_NO_SITES =
   "its supervisor runs an older release, which cannot follow a server outside the cluster: 'guacamole status' says how it is replaced";
 
@@ -81,14 +82,14 @@ export class SupervisorLink implements SupervisorPort {
     this.#release = new SupervisorRelease({ release, replace, clock, log });
   }
 
-  async request(request: SupervisorRequest, deadlineMs: number): Promise<SupervisorResponse> {
+  async request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {
     if (request.kind === "look") this.#stalledDisks = [];
     const needsNoDisk = request.kind === "stop";
     const client = this.#client ?? (needsNoDisk ? this.#unready : null) ?? (await this.#connected());
     // It would take the server for a member.
     if (!this.#knowsSites && isAboutOutside(request))
-      return { ok: false, code: "unavailable", message: KNOWS_NO_SITES };
-    const response = await client.request(request, deadlineMs);
+      return { ok: false, code: "unsupported", message: KNOWS_NO_SITES };
+    const response = await client.request<Kind>(request);
     if (!response.ok && response.disks !== undefined) this.#stalledDisks = response.disks;
     if (!response.ok) return response;
     this.#release.saw(response.look);
@@ -135,7 +136,7 @@ export class SupervisorLink implements SupervisorPort {
 
   /** @returns why PostgreSQL would not start with these. Null: nothing is known against them. @throws if no supervisor answers. */
   async whyRefused(own: OwnTls): Promise<string | null> {
-    const tried = await this.request({ kind: "try-own-tls", own }, CERTIFICATES_DEADLINE_MS);
+    const tried = await this.request({ kind: "try-own-tls", own });
     return !tried.ok && tried.code === "program-failed" ? tried.message : null;
   }
 
@@ -155,14 +156,16 @@ export class SupervisorLink implements SupervisorPort {
     }
     const shared = { client, key, isTaken: false };
     this.#shared = shared;
-    client.request({ kind: "share-health", place }, HELLO_DEADLINE_MS).then(
+    client.request({ kind: "share-health", place }).then(
       (answer) => {
         // One of an older release does not know the word, and answers nobody.
         shared.isTaken = answer.ok;
         if (answer.ok) client.tell({ health: notice });
       },
-      // The connection ended: the next one is asked anew.
-      () => undefined,
+      // The connection ended, or the answer is late: the supervisor may have the ports, and is asked anew.
+      () => {
+        if (this.#shared === shared) this.#shared = null;
+      },
     );
   }
 
@@ -205,7 +208,7 @@ export class SupervisorLink implements SupervisorPort {
     const client = this.#unready ?? (await this.#open());
     this.#unready = client;
     // Only a look is answered while a disk hangs, and the failover depends on what it says.
-    const seen = await client.request({ kind: "look" }, CERTIFICATES_DEADLINE_MS);
+    const seen = await client.request({ kind: "look", isPatient: true, wantsKinds: true });
     if (!seen.ok && seen.disks !== undefined) {
       this.#stalledDisks = seen.disks;
       throw new Error(seen.message);
@@ -237,13 +240,9 @@ export class SupervisorLink implements SupervisorPort {
     }
   }
 
-  async #install(
-    client: SupervisorClient,
-    own: OwnTls = {},
-  ): Promise<SupervisorResponse & { readonly ok: true }> {
+  async #install(client: SupervisorClient, own: OwnTls = {}): Promise<Answered<"install-certificates">> {
     const tls = this.#options.tls();
-    const request = { kind: "install-certificates", ...tls, own } as const;
-    const installed = await client.request(request, CERTIFICATES_DEADLINE_MS);
+    const installed = await client.request({ kind: "install-certificates", ...tls, own });
     if (!installed.ok) throw new Error(`the supervisor did not take the certificates: ${installed.message}`);
     // A supervisor of an older release stores the lists, but refuses nobody.
     const { refusesRevoked = false } = installed.look;
@@ -258,7 +257,7 @@ export class SupervisorLink implements SupervisorPort {
     if (this.#options.start === null || startTicks === null) return;
     const storeKey = this.#options.storeKey();
     const who = { pid: process.pid, startTicks, ...(storeKey === null ? {} : { storeKey }) };
-    const said = await client.request({ kind: "hello", ...who }, HELLO_DEADLINE_MS);
+    const said = await client.request({ kind: "hello", ...who });
     // A supervisor of an older release does not know the request, and has no leases.
     if (!said.ok) this.#options.log.info("supervisor.hello-refused", { why: said.message });
   }

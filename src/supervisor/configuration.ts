@@ -107,7 +107,7 @@ export class Configuration {
   }
 
   /** @returns whether anything has changed. */
-  installCertificates(request: Extract<SupervisorRequest, { kind: "install-certificates" }>): boolean {
+  installCertificates(request: SupervisorRequest<"install-certificates">): boolean {
     const changed = this.#tls.install(request);
     if (changed === "configuration" && this.effective === null) this.#tls.arrange(false);
     if (changed === "configuration") this.apply();
@@ -134,7 +134,7 @@ export class Configuration {
     );
   }
 
-  configure(request: Extract<SupervisorRequest, { kind: "configure" }>): void {
+  configure(request: SupervisorRequest<"configure">): void {
     const { epoch, settings } = request;
     const state = this.#fencing.current;
     const isFollower = receivesWal(settings);

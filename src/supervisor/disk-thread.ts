@@ -31,7 +31,7 @@ import { startMember } from "./process/start-member.ts";
 import { end, takePlace } from "./process/successor.ts";
 import { Programs } from "./programs.ts";
 import { MemberLines } from "./socket/member-lines.ts";
-import type { SupervisorResponse } from "./socket/protocol.ts";
+import { isOfFront, type SupervisorResponse } from "./socket/protocol.ts";
 import { createStateDirectory, StateLock, type StatePaths, statePaths } from "./state-directory.ts";
 import { Supervisor } from "./supervisor.ts";
 import { lookAtExisting } from "./takeover/other-manager.ts";
@@ -206,12 +206,12 @@ class DiskWork {
     if (line !== null && this.#endsIfCovered()) return null;
     if (request.kind === "install-certificates" && line !== null) this.#lines.claim(line);
     const carryOut = async (): Promise<SupervisorResponse> => {
-      if (request.kind === "hand-over")
-        return this.#handOver.answer(await supervisor.handle({ kind: "look" }));
-      // The front has done these.
-      if (request.kind === "list-shared-ports" || request.kind === "share-health")
-        return supervisor.handle({ kind: "look" });
-      return supervisor.handle(request, () => line === null || this.#lines.isCurrentMember(line));
+      if (isOfFront(request)) return supervisor.handle({ kind: "look" });
+      const handled = await supervisor.handle(
+        request,
+        () => line === null || this.#lines.isCurrentMember(line),
+      );
+      return request.kind === "hand-over" ? this.#handOver.answer(handled) : handled;
     };
     const response = await this.#handOver.during(request, carryOut);
     // In a later turn, so that the answer is on its way first.

@@ -1,5 +1,4 @@
 import { join } from "node:path";
-import { unreachable } from "../base/assert.ts";
 import type { Epoch } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { receivesWal } from "../cluster/managed-settings.ts";
@@ -44,9 +43,9 @@ import { StandbyFiles } from "./replication/standby-files.ts";
 import { type Look, WalReach } from "./replication/wal-reach.ts";
 import { Restarting } from "./restarting.ts";
 import { BreakGlassAccess } from "./roles/break-glass-access.ts";
-import { type AnsweringParts, answerQuestion } from "./socket/answer-question.ts";
-import type { SupervisorReport, SupervisorResponse, SupervisorWork } from "./socket/protocol.ts";
-import { isAboutHost, isQuestion, type Question } from "./socket/questions.ts";
+import { type AnsweringParts, type DiskKind, HANDLERS, type Handlers } from "./socket/handlers.ts";
+import { MESSAGES } from "./socket/messages.ts";
+import type { SupervisorReport, SupervisorRequest, SupervisorResponse } from "./socket/protocol.ts";
 import { notRunning, RequestRefused, refuseIf, refuseSuperseded } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
@@ -89,7 +88,6 @@ export class Supervisor {
   readonly #existing: ExistingData;
   readonly #cloning: Cloning;
   readonly #rewinding: Rewinding;
-  readonly #fetching: Fetching;
   readonly #inherited: InheritedWal;
   readonly #restoring: Restoring;
   readonly #backups: Backups;
@@ -105,6 +103,15 @@ export class Supervisor {
   readonly #starting: Starting;
   #configuring: Promise<void> = Promise.resolve();
   #lastExit: SupervisorReport["lastExit"] = null;
+  readonly #handlers: Handlers = {
+    ...HANDLERS,
+    configure: (_, request, { isCurrentMember }) => this.#configureInTurn(request, isCurrentMember),
+    reload: () => this.#reload(),
+    start: (_, request, { stopCount }) => this.#start(request, stopCount),
+    stop: (_, { mode, deadlineMs }) => this.#stop(mode, deadlineMs),
+    pledge: (_, { epoch }) => this.#pledge(epoch),
+    promote: (_, request) => this.#promote(request),
+  };
 
   /** Loads the fencing state, finishes or undoes what an earlier life left half done, and finds PostgreSQL again. */
   constructor(options: SupervisorOptions) {
@@ -175,7 +182,6 @@ export class Supervisor {
     this.#existing = new ExistingData({ ...parts, postmaster: this.#postmaster });
     this.#cloning = new Cloning({ ...parts, endStandby: () => this.#endStandby() });
     this.#rewinding = new Rewinding(parts);
-    this.#fetching = new Fetching({ ...parts, endStandby: () => this.#endStandby() });
     this.#inherited = new InheritedWal({ paths, data: this.#data, log });
     const server = () => (this.#postmaster.running === null ? null : this.#configuration.effective);
     this.#backups = new Backups({ ...parts, server, serverPid: () => this.#postmaster.running?.pid });
@@ -203,20 +209,6 @@ export class Supervisor {
       },
     });
     this.pooler = new PoolerKeeper(parts);
-    this.#answering = {
-      ...parts,
-      pooler: this.pooler,
-      postmaster: this.#postmaster,
-      watch: this.#watch,
-      access: this.#access,
-      existing: this.#existing,
-      inherited: this.#inherited,
-      backups: this.#backups,
-      expiring: new Expiring(parts),
-      restoring: this.#restoring,
-      rehearsing: new Rehearsing({ ...parts, rehearsalCommand: options.rehearsalCommand }),
-      upgrading: this.#upgrading,
-    };
     const logFiles = [paths.postgresLogFile, paths.supervisorLogFile, paths.poolerLogFile];
     this.#logs = new LogRotation(logFiles, LOG_BYTES_MAX, log);
     const { dataDirectory } = paths;
@@ -254,6 +246,27 @@ export class Supervisor {
       starting: this.#starting,
       leases: this.#leases,
     });
+    this.#answering = {
+      ...parts,
+      pooler: this.pooler,
+      postmaster: this.#postmaster,
+      watch: this.#watch,
+      access: this.#access,
+      existing: this.#existing,
+      inherited: this.#inherited,
+      backups: this.#backups,
+      expiring: new Expiring(parts),
+      restoring: this.#restoring,
+      rehearsing: new Rehearsing({ ...parts, rehearsalCommand: options.rehearsalCommand }),
+      upgrading: this.#upgrading,
+      leases: this.#leases,
+      breakGlass: this.#breakGlass,
+      memberGuard: options.memberGuard,
+      cloning: this.#cloning,
+      rewinding: this.#rewinding,
+      fetching: new Fetching({ ...parts, endStandby: () => this.#endStandby() }),
+      restarting: this.#restarting,
+    };
     this.#logs.start();
   }
 
@@ -299,86 +312,24 @@ export class Supervisor {
   }
 
   /** @param isCurrentMember false once the requesting member process has a successor: then nothing is begun any more, and no rule is written. */
-  async handle(request: SupervisorWork, isCurrentMember = () => true): Promise<SupervisorResponse> {
+  async handle(
+    request: SupervisorRequest<DiskKind>,
+    isCurrentMember = () => true,
+  ): Promise<SupervisorResponse> {
     this.#options.memberGuard?.heard();
     try {
-      if (!isAboutHost(request)) refuseSuperseded(isCurrentMember);
-      if (isQuestion(request)) {
-        const answers = await answerQuestion(this.#answering, request);
-        return { ok: true, ...answers, look: await this.#look() };
-      }
-      await this.#carryOut(request, isCurrentMember);
-      return { ok: true, look: await this.#look(request.kind === "look" ? request : {}) };
+      const { lane, isOpenToOldMember } = MESSAGES[request.kind];
+      if (isOpenToOldMember !== true) refuseSuperseded(isCurrentMember);
+      const arrival = { isCurrentMember, stopCount: this.#task.stopCount };
+      // The compiler does not see that the request and the handler are of the same message.
+      const carryOut = async () => this.#handlers[request.kind](this.#answering, request as never, arrival);
+      const answer = await (lane === "queue" ? this.#task.enqueue(carryOut) : carryOut());
+      return { ok: true, ...answer, look: await this.#look(request.kind === "look" ? request : {}) };
     } catch (error) {
       if (error instanceof RequestRefused) return { ok: false, code: error.code, message: error.message };
       const message = messageOf(error);
       this.#options.log.error("supervisor.request.failed", { kind: request.kind, message });
       return { ok: false, code: "unavailable", message };
-    }
-  }
-
-  #carryOut(
-    request: Exclude<SupervisorWork, Question>,
-    isCurrentMember: () => boolean,
-  ): Promise<void> | void {
-    const { stopCount } = this.#task;
-    switch (request.kind) {
-      case "look":
-        if (request.isStarting === true) this.#data.forgetControl();
-        return this.#postmaster.adopt();
-      case "configure":
-        return this.#configureInTurn(request, isCurrentMember);
-      case "reload":
-        return this.#reload();
-      case "hang-up":
-        if (request.what === "copy") return this.#task.endCopy();
-        return this.#postmaster.endWalReceiver(this.#configuration.effective?.memberName ?? "");
-      case "promote":
-        return this.#promote(request);
-      case "pledge":
-        return this.#pledge(request.epoch);
-      case "stop":
-        return this.#stop(request.mode, request.deadlineMs);
-      case "install-certificates":
-        if (this.#configuration.installCertificates(request)) this.#postmaster.reload();
-        return;
-      case "extend-lease":
-        refuseIf(refusePledged(this.#fencing.current, request.epoch));
-        return this.#leases.extend(request);
-      case "guard-break-glass":
-        return this.#breakGlass.tell(request.grants);
-      case "release-lease":
-        refuseIf(refusePledged(this.#fencing.current, request.epoch));
-        return this.#leases.release(request.epoch);
-      case "hello":
-        return this.#options.memberGuard?.introduce(request);
-      case "initdb":
-        return this.#task.enqueue(() => this.#cloning.initdb(request));
-      case "take-over":
-        return this.#task.enqueue(() => this.#existing.takeOver(request));
-      case "clone":
-        return this.#task.enqueue(async () => {
-          // Without room beside the old data, a clone removes that first.
-          await this.#jobs.makeRoomFor("clone");
-          await this.#inherited.followData();
-          await this.#configuration.logins.during(request.source, () => this.#cloning.clone(request));
-        });
-      case "rewind":
-        return this.#task.enqueue(() =>
-          this.#configuration.logins.during(request.source, () => this.#rewinding.rewind(request)),
-        );
-      case "fetch-wal":
-        return this.#task.enqueue(() => this.#fetching.fetch(request));
-      case "start":
-        return this.#task.enqueue(() => this.#start(request, stopCount));
-      case "restart-in-place":
-        return this.#task.enqueue(() =>
-          this.#restarting.restartInPlace(request, () => this.#access.recheck()),
-        );
-      case "discard-aside":
-        return this.#task.enqueue(() => this.#cloning.discardAside());
-      default:
-        return unreachable(request);
     }
   }
 
@@ -428,19 +379,13 @@ export class Supervisor {
   }
 
   /** One after the other: the first request may take longer, and the last one must win (F1). */
-  #configureInTurn(
-    request: Extract<SupervisorWork, { kind: "configure" }>,
-    isCurrentMember: () => boolean,
-  ): Promise<void> {
+  #configureInTurn(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean): Promise<void> {
     const configured = this.#configuring.then(() => this.#configure(request, isCurrentMember));
     this.#configuring = configured.catch(() => undefined);
     return configured;
   }
 
-  async #configure(
-    request: Extract<SupervisorWork, { kind: "configure" }>,
-    isCurrentMember: () => boolean,
-  ): Promise<void> {
+  async #configure(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean): Promise<void> {
     if (this.#restarting.isUnderWay)
       throw new RequestRefused("unavailable", "PostgreSQL is just being restarted with its present data");
     const { running } = this.#postmaster;
@@ -463,7 +408,7 @@ export class Supervisor {
     this.#configuration.configure(request);
   }
 
-  async #promote(request: Extract<SupervisorWork, { kind: "promote" }>): Promise<void> {
+  async #promote(request: SupervisorRequest<"promote">): Promise<void> {
     const { epoch } = request;
     refuseIf(refusePledged(this.#fencing.current, epoch));
     if (request.needsLease) {
@@ -490,7 +435,7 @@ export class Supervisor {
     this.#options.log.info("supervisor.promote.signalled", { epoch });
   }
 
-  async #start(request: Extract<SupervisorWork, { kind: "start" }>, stopCountWhenAsked: number) {
+  async #start(request: SupervisorRequest<"start">, stopCountWhenAsked: number) {
     const { epoch, dropsLogicalSlots = false } = request;
     await this.#existing.beforeStart();
     await this.#watch.lookAnew();

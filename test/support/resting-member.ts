@@ -107,7 +107,7 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
   const supervisor = {
     request: async ({ kind }: { readonly kind: string }) => {
       clock.count(`supervisor ${kind}`);
-      return { ok: true, look };
+      return { ok: true, look, localAccess: [] };
     },
     onEvent: () => () => {},
   };

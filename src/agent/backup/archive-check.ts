@@ -40,7 +40,7 @@ import {
   withMarks,
 } from "../../decision/backup/check-archive.ts";
 import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts";
-import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
+import { type Askable, ask } from "../../supervisor/socket/ask.ts";
 import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
@@ -54,8 +54,7 @@ export interface CheckedWalStore {
 /** What the check needs of its member. */
 export interface ArchiveCheckOptions {
   readonly consensus: Pick<Consensus, "state" | "observations">;
-  /** Rejects if the supervisor refuses, or does not answer. */
-  readonly ask: (request: SupervisorRequest) => Promise<Extract<SupervisorResponse, { ok: true }>>;
+  readonly supervisor: Askable;
   /** The size of a WAL file. Null: nothing is archived. */
   readonly segmentBytes: () => number | null;
   /** As in `ArchiverReport`. */
@@ -202,14 +201,13 @@ export class ArchiveCheck implements SideLoop {
   }
 
   async #fetch({ file, why }: CheckStep, view: CheckView, restoreCommand: string, member: string) {
-    const { ask, clock, log } = this.#options;
+    const { supervisor, clock, log } = this.#options;
     const wal = nameOf(file, view);
     const beganAtMs = clock.nowMs();
     this.#fetchAtMs = Number.POSITIVE_INFINITY;
     try {
       const { ancestors } = view.history;
-      const { walProblem } = await ask({ kind: "check-wal", wal, restoreCommand, ancestors });
-      if (walProblem === undefined) throw new Error("the supervisor says nothing of the file");
+      const { walProblem } = await ask(supervisor, { kind: "check-wal", wal, restoreCommand, ancestors });
       const checked = this.#checked;
       // The answer is of the command and the history that were asked about.
       if (checked?.commandMark !== view.checked.commandMark || checked.timeline !== view.checked.timeline)
@@ -239,13 +237,13 @@ export class ArchiveCheck implements SideLoop {
   }
 
   async #list(tool: BackupTool): Promise<void> {
-    const { ask, clock, log } = this.#options;
+    const { supervisor, clock, log } = this.#options;
     this.#listAtMs = Number.POSITIVE_INFINITY;
     this.#isListOld = false;
     const { expiry } = this.#options.consensus.state;
     const mark = this.#options.tablespaceMark();
     try {
-      this.#backups = (await ask({ kind: "list-backups", ...toolFields(tool) })).backups?.backups ?? null;
+      this.#backups = (await ask(supervisor, { kind: "list-backups", ...toolFields(tool) })).backups.backups;
     } catch (error) {
       this.#backups = null;
       log.info("archive.backups-unknown", { error: messageOf(error) });

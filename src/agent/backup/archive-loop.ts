@@ -27,7 +27,9 @@ import {
   decideArchive,
 } from "../../decision/backup/decide-archive.ts";
 import { decideUnarchived } from "../../decision/backup/decide-unarchived.ts";
-import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
+import type { MessageKind } from "../../supervisor/socket/messages.ts";
+import type { RequestOfKind, SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 import type { SupervisorPort } from "../ports.ts";
 import type { SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
@@ -50,14 +52,6 @@ export interface ArchiveLoopOptions {
 
 const TURN_MS = 1_000;
 const DEADLINE_MS = 2_000;
-/** The archive, or the storage for backups, may be far away. */
-const ASK_DEADLINE_MS = 130_000;
-const SLOW: ReadonlySet<SupervisorRequest["kind"]> = new Set([
-  "ask-archive",
-  "archive-wal",
-  "check-wal",
-  "list-backups",
-]);
 const CONFLICTS_TOLD = 5;
 
 export class ArchiveLoop implements SideLoop {
@@ -102,7 +96,6 @@ export class ArchiveLoop implements SideLoop {
     this.#gaps = this.#watchGaps();
     this.check = new ArchiveCheck({
       ...options,
-      ask: (request) => this.#ask(request),
       segmentBytes: () => this.#segmentBytes,
       tablespaceMark: () => this.#tablespaceMark,
     });
@@ -158,7 +151,7 @@ export class ArchiveLoop implements SideLoop {
     return new ForeignTimelineWatch({
       ...this.#options,
       ask: async (wal, restoreCommand) =>
-        (await this.#ask({ kind: "ask-archive", wal, restoreCommand })).archived ?? "absent",
+        (await this.#ask({ kind: "ask-archive", wal, restoreCommand })).archived,
       countAsArchived: (wal) => this.#ask({ kind: "mark-wal", wal, as: "archived" }),
     });
   }
@@ -237,7 +230,7 @@ export class ArchiveLoop implements SideLoop {
     if (this.#filled?.filledBefore !== fromWal) this.#filled = null;
     if (!this.#hasUnarchived || lineage === null) return;
     const { unarchivedWal } = await this.#ask({ kind: "list-unarchived-wal" });
-    const { files = [], fromWal: knownFrom = null } = unarchivedWal ?? {};
+    const { files, fromWal: knownFrom } = unarchivedWal;
     this.#hasUnarchived = files.length > 0;
     const restoreCommand = this.#restoreCommand();
     const view = { files, lineage, archive, triedAtMs: this.#triedAtMs, nowMs: clock.nowMs() };
@@ -277,7 +270,7 @@ export class ArchiveLoop implements SideLoop {
     this.#lastWal ??= this.#knownByOthers();
     await this.#tell({ lastWal: this.#lastWal, fromWal: this.#fromWal });
     const isSettled = this.#settledTimeline === timeline && archiver.failedWal === null;
-    const { inheritedWal } = isSettled ? {} : await this.#ask({ kind: "list-inherited-wal" });
+    const inheritedWal = isSettled ? null : (await this.#ask({ kind: "list-inherited-wal" })).inheritedWal;
     const { files: listed = [], fromWal = null } = inheritedWal ?? {};
     const skipped = await this.#closeGaps(archiver, timeline);
     const files = listed.filter(({ wal }) => !skipped.includes(wal));
@@ -335,8 +328,8 @@ export class ArchiveLoop implements SideLoop {
     for (const step of decideArchive(view)) {
       const { wal, what, why } = step;
       log.info("archive.inherited", { wal, what, why });
-      const { archived } = await this.#ask(requestOf(step, restoreCommand));
-      this.#trials.set(wal, afterStep(step, view, archived));
+      const answer = await this.#ask(requestOf(step, restoreCommand));
+      this.#trials.set(wal, afterStep(step, view, "archived" in answer ? answer.archived : undefined));
     }
     const others = [...this.#trials].filter(([, { asked }]) => asked?.answer === "other");
     return others.map(([wal]) => wal).slice(0, CONFLICTS_TOLD);
@@ -357,18 +350,17 @@ export class ArchiveLoop implements SideLoop {
     this.#told = told;
   }
 
-  async #ask(request: SupervisorRequest): Promise<Extract<SupervisorResponse, { ok: true }>> {
-    const isSlow = SLOW.has(request.kind);
-    const deadlineMs = isSlow ? ASK_DEADLINE_MS : DEADLINE_MS;
-    const response = await this.#options.supervisor.request(request, deadlineMs);
-    if (!response.ok) throw new Error(response.message);
-    return response;
+  #ask<Kind extends MessageKind>(request: RequestOfKind<Kind>) {
+    return ask(this.#options.supervisor, request);
   }
 }
 
 const SEGMENT = /^[0-9A-F]{24}$/;
 
-function requestOf({ what, wal }: ArchiveStep, restoreCommand: string | null): SupervisorRequest {
+function requestOf(
+  { what, wal }: ArchiveStep,
+  restoreCommand: string | null,
+): SupervisorRequest<"ask-archive" | "mark-wal"> {
   if (what === "ask") return { kind: "ask-archive", wal, restoreCommand: restoreCommand ?? "" };
   const as = ({ offer: "offered", "put-aside": "kept", "count-as-archived": "archived" } as const)[what];
   return { kind: "mark-wal", wal, as };

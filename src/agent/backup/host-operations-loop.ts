@@ -7,6 +7,7 @@ import type { Consensus } from "../../cluster/consensus.ts";
 import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import { memberName, type Operation } from "../../cluster/state.ts";
 import { followHostOperation, type HostOperationView } from "../../decision/backup/follow-host-operation.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
 
@@ -61,10 +62,7 @@ export class HostOperationsLoop implements SideLoop {
 
   /** While the operation runs it is said at each turn: the request for the work may still be on its way. */
   async #cancel({ id, status }: Operation): Promise<void> {
-    const answer = await this.#options.supervisor.request(
-      { kind: "cancel-work", operationId: id },
-      DEADLINE_MS,
-    );
+    const answer = await this.#options.supervisor.request({ kind: "cancel-work", operationId: id });
     if (status !== "running") this.#stopped.add(id);
     if (!answer.ok) throw new Error(answer.message);
   }
@@ -100,18 +98,17 @@ export class HostOperationsLoop implements SideLoop {
     kind,
   }: Operation): Promise<Pick<HostOperationView, "backups" | "restore" | "rehearsal">> {
     const { supervisor, backupTool: tool } = this.#options;
-    const isBackup = kind === "backup" && tool !== null;
-    const answer = await supervisor.request(
-      isBackup
-        ? { kind: "list-backups", ...toolFields(tool), onlyProgress: true }
-        : { kind: kind === "rehearsal" ? "describe-rehearsal" : "describe-restore" },
-      DEADLINE_MS,
-    );
-    if (!answer.ok) throw new Error(answer.message);
-    return {
-      backups: answer.backups ?? null,
-      restore: answer.restore ?? null,
-      rehearsal: answer.rehearsal ?? null,
-    };
+    const none = { backups: null, restore: null, rehearsal: null };
+    if (kind === "backup" && tool !== null) {
+      const { backups } = await ask(supervisor, {
+        kind: "list-backups",
+        ...toolFields(tool),
+        onlyProgress: true,
+      });
+      return { ...none, backups };
+    }
+    if (kind === "rehearsal")
+      return { ...none, rehearsal: (await ask(supervisor, { kind: "describe-rehearsal" })).rehearsal };
+    return { ...none, restore: (await ask(supervisor, { kind: "describe-restore" })).restore };
   }
 }

@@ -4,12 +4,11 @@ import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import type { HostStorage, RemovalStep, StepResult } from "../../cluster/backup/expiry.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { afterReading, type SteadyClock } from "../../decision/backup/steady-clock.ts";
-import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
-import type { SupervisorPort } from "../ports.ts";
+import { type Askable, ask } from "../../supervisor/socket/ask.ts";
 
 export interface RetentionHostOptions {
   readonly consensus: Pick<Consensus, "state" | "barrier">;
-  readonly supervisor: Pick<SupervisorPort, "request">;
+  readonly supervisor: Askable;
   /** Null: this host makes no backups. */
   readonly backupTool: BackupTool | null;
   readonly clock: Clock;
@@ -27,10 +26,9 @@ export class RetentionHost {
     this.#steady = { offsetMs: options.clock.wallMs() - options.clock.nowMs(), ahead: null };
   }
 
-  async describe(deadlineMs: number): Promise<HostStorage> {
-    const { consensus, backupTool: tool, clock } = this.#options;
-    const { storage } = await this.#ask({ kind: "describe-storage", tool, ...this.#system() }, deadlineMs);
-    if (storage === undefined) throw new Error("its supervisor runs an older release");
+  async describe(): Promise<HostStorage> {
+    const { consensus, supervisor, backupTool: tool, clock } = this.#options;
+    const { storage } = await ask(supervisor, { kind: "describe-storage", tool, ...this.#system() });
     // Without a window no jump is waited out, nor is the time of any use.
     const { windowMs = Number.POSITIVE_INFINITY } = consensus.state.spec.backups?.retention ?? {};
     const nowMs = clock.nowMs();
@@ -39,26 +37,20 @@ export class RetentionHost {
   }
 
   /** @param expiryId of the removal in the log. A step that arrives after its end is not taken. */
-  async take(step: RemovalStep, expiryId: string | null, deadlineMs: number): Promise<StepResult> {
-    const { consensus, backupTool: tool } = this.#options;
+  async take(step: RemovalStep, expiryId: string | null): Promise<StepResult> {
+    const { consensus, supervisor, backupTool: tool } = this.#options;
     if (tool === null) throw new Error("its configuration names no tool for backups");
     if (step.kind !== "look-at-wal") {
       const { kind } = await consensus.barrier(BARRIER_MS);
       const { expiry } = consensus.state;
       if (kind !== "reached" || expiry?.id !== expiryId || expiry.backups === null) return { isPutOff: true };
     }
-    return (await this.#ask({ kind: "remove-old", tool, step, ...this.#system() }, deadlineMs)).removal ?? {};
+    return (await ask(supervisor, { kind: "remove-old", tool, step, ...this.#system() })).removal;
   }
 
   #system(): { readonly systemIdentifier: string } {
     const { systemIdentifier } = this.#options.consensus.state;
     if (systemIdentifier === null) throw new Error("the cluster has no data yet");
     return { systemIdentifier };
-  }
-
-  async #ask(request: SupervisorRequest, deadlineMs: number) {
-    const answer = await this.#options.supervisor.request(request, deadlineMs);
-    if (!answer.ok) throw new Error(answer.message);
-    return answer;
   }
 }

@@ -1,9 +1,8 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
 import { type PiecePlace, READ_UPGRADED } from "../../cluster/major/calls.ts";
+import { ask as askSupervisor } from "../../supervisor/socket/ask.ts";
 import type { SupervisorPort } from "../ports.ts";
-
-const ANSWER_MS = 10_000;
 
 /** Brings the supervisor each piece that it wants from the primary's host. Resolves when it wants none for a moment. */
 export async function feedUpgrade(
@@ -13,9 +12,7 @@ export async function feedUpgrade(
 ): Promise<void> {
   let given: { readonly piece?: PiecePlace & { readonly data: string } } = {};
   for (;;) {
-    const answer = await supervisor.request({ kind: "take-piece", operationId, ...given }, ANSWER_MS);
-    if (!answer.ok) throw new Error(answer.message);
-    const { wantedPiece } = answer;
+    const { wantedPiece } = await askSupervisor(supervisor, { kind: "take-piece", operationId, ...given });
     if (wantedPiece === undefined) return;
     const read = await ask(primaryId, READ_UPGRADED, { operationId, ...wantedPiece });
     if (!read.ok) throw new Error(`the primary's host does not give the new data: ${read.error}`);

@@ -3,13 +3,11 @@ import type { SupervisorPort } from "../ports.ts";
 import type { SideLoop } from "../side-loops.ts";
 import { FOR_EVER } from "../wakeable-loop.ts";
 
-const DEADLINE_MS = 5_000;
-
 /** The loop for that. */
 export function endLeftPooler(supervisor: SupervisorPort): SideLoop {
   const turn = async () => {
     // A supervisor of an older release refuses this, and has no pooler.
-    await supervisor.request({ kind: "end-pooler" }, DEADLINE_MS);
+    await supervisor.request({ kind: "end-pooler" });
     return FOR_EVER;
   };
   return { name: "left-pooler", needsPostgres: true, turn };

@@ -10,14 +10,13 @@ import type { Consensus } from "../../cluster/consensus.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import { accessInForce, givenAccess } from "../../cluster/hba/hba-own.ts";
 import type { DrainRequest, PauseRequest } from "../../cluster/pooler/calls.ts";
-import {
-  LEAVE_MS_MIN,
-  type PooledServer,
-  type PooledTransaction,
-  type PoolerHost,
-  type PoolerReport,
-  type PoolerSettings,
-  type PoolerStatus,
+import type {
+  PooledServer,
+  PooledTransaction,
+  PoolerHost,
+  PoolerReport,
+  PoolerSettings,
+  PoolerStatus,
 } from "../../cluster/pooler/pooler.ts";
 import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
 import { POOLER_FEATURE_LEVEL, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
@@ -25,7 +24,9 @@ import { memberName } from "../../cluster/state.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { decidePooler, type PoolerDecision } from "../../decision/pooler/decide-pooler.ts";
-import type { Question } from "../../supervisor/socket/questions.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
+import { deadlineMsOf } from "../../supervisor/socket/messages.ts";
+import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
 
@@ -44,7 +45,7 @@ export type Route = Pick<PoolerDecision, "primaryId" | "standbyId">;
 
 /** The supervisor takes some of these without a word for the member's end. */
 const TELL_MS = 1_000;
-const DEADLINE_MS = 1_000;
+const BARRIER_MS = 1_000;
 /** A load balancer waits for the end of a start, and a command for its new settings. */
 const STARTING_MS = 100;
 /** A report counts for at least so long. A supervisor is replaced in less, and PgBouncer serves meanwhile. */
@@ -74,7 +75,10 @@ export class PoolerLoop implements SideLoop {
     if (this.#report === null) return null;
     // The supervisor's thread for the pooler stands still with its host, and with its disk.
     const { hostMs, diskMs } = patienceOf(consensus.state.spec);
-    const limitMs = Math.max(REPORT_MS_MIN, Math.max(hostMs, diskMs) + TELL_MS + DEADLINE_MS);
+    const limitMs = Math.max(
+      REPORT_MS_MIN,
+      Math.max(hostMs, diskMs) + TELL_MS + deadlineMsOf({ kind: "keep-pooler" }),
+    );
     if (clock.nowMs() - this.#reportedAtMs >= limitMs) return null;
     // Every pooler fails then, and a load balancer must keep the readers and the writers that wait. Without a leader this host may be the one that is cut off.
     const isWaiting = this.#decided?.isPrimaryAway === true && consensus.raft.leaderId !== null;
@@ -102,7 +106,7 @@ export class PoolerLoop implements SideLoop {
     this.driver.wake();
     const paused = pause === undefined ? {} : { pauseId: pause.id };
     const question = { kind: "drain-pooler", server: this.#serverOf(memberId), withinMs, ...paused } as const;
-    return (await this.#ask(question, Math.max(withinMs, LEAVE_MS_MIN) + DEADLINE_MS)).running ?? [];
+    return (await ask(this.#options.supervisor, question)).running;
   }
 
   /** Answers `RESUME_POOLER`. */
@@ -133,7 +137,7 @@ export class PoolerLoop implements SideLoop {
     const { consensus, accessFor, log } = this.#options;
     if (!this.#isInformed) {
       await this.#keep({ kind: "describe-pooler" });
-      this.#isInformed = (await consensus.barrier(DEADLINE_MS)).kind === "reached";
+      this.#isInformed = (await consensus.barrier(BARRIER_MS)).kind === "reached";
       if (!this.#isInformed && this.#report?.version !== undefined) return null;
     }
     if (consensus.state.featureLevel < POOLER_FEATURE_LEVEL)
@@ -174,19 +178,13 @@ export class PoolerLoop implements SideLoop {
     return { ...upstreamOf(state, id), member: memberName(state, id) };
   }
 
-  async #keep(question: Question<"keep-pooler" | "describe-pooler">): Promise<void> {
-    const { pooler: report = null } = await this.#ask(question, DEADLINE_MS);
+  async #keep(question: SupervisorRequest<"keep-pooler" | "describe-pooler">): Promise<void> {
+    const { pooler: report } = await ask(this.#options.supervisor, question);
     // A new supervisor calls the PgBouncer that it has found `starting` until its first query.
     const isFound =
-      report?.state === "starting" && report.counts.crashes === 0 && this.report?.state === "serving";
+      report.state === "starting" && report.counts.crashes === 0 && this.report?.state === "serving";
     this.#report = isFound ? { ...report, state: "serving" } : report;
     if (!isFound) this.#reportedAtMs = this.#options.clock.nowMs();
-  }
-
-  async #ask(question: Question, deadlineMs: number) {
-    const answer = await this.#options.supervisor.request(question, deadlineMs);
-    if (!answer.ok) throw new Error(answer.message);
-    return answer;
   }
 }
 

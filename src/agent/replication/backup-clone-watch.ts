@@ -5,11 +5,10 @@ import type { WorkProgress } from "../../cluster/observation.ts";
 import { FROM_BACKUP, type SeenBackups } from "../../cluster/replication/backup-clone.ts";
 import type { MemberView } from "../../decision/member-view.ts";
 import type { Action, Plan } from "../../decision/plan.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
 import { ActionFailed } from "../execute.ts";
 import type { LocalPostgres } from "../ports.ts";
 
-/** A repository in a cloud takes its time. */
-const DEADLINE_MS = 60_000;
 const FRESH_MS = 60_000;
 
 type Seen = Pick<MemberView, "backups" | "backupAttempt" | "backupCloneProblem" | "leavingCohortMs">;
@@ -96,9 +95,8 @@ export class BackupCloneWatch {
 async function listBackups({ supervisor, backupTool }: LocalPostgres): Promise<SeenBackups> {
   if (backupTool == null) return { problem: "this host's file names no place for backups" };
   try {
-    const answer = await supervisor.request({ kind: "list-backups", ...toolFields(backupTool) }, DEADLINE_MS);
-    if (!answer.ok) throw new Error(answer.message);
-    return answer.look.clonesFromBackups === true && answer.backups !== undefined
+    const answer = await ask(supervisor, { kind: "list-backups", ...toolFields(backupTool) });
+    return answer.look.clonesFromBackups === true
       ? { report: answer.backups }
       : { problem: "this host's supervisor is of an older release" };
   } catch (error) {

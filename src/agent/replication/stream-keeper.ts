@@ -7,6 +7,7 @@ import type { DiskStatus, PostgresStatus, WalSender, WorkProgress } from "../../
 import type { MemberView } from "../../decision/member-view.ts";
 import type { Plan } from "../../decision/plan.ts";
 import { seeUpstream, sendersInTheWay, whyEndCopy } from "../../decision/replication/stream-ends.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
 import type { LocalPostgres } from "../ports.ts";
 import { StreamWatch } from "./stream-watch.ts";
 
@@ -100,8 +101,7 @@ export class StreamKeeper {
 
   async #hangUp(what: "receiver" | "copy", why: string): Promise<void> {
     try {
-      const response = await this.#local.supervisor.request({ kind: "hang-up", what }, DEADLINE_MS);
-      if (!response.ok) throw new Error(response.message);
+      await ask(this.#local.supervisor, { kind: "hang-up", what });
       this.#log.info("member.hung-up", { what, why });
     } catch (error) {
       // A supervisor of an older release has short limits of its own.

@@ -25,6 +25,7 @@ import {
   decideBreakGlass,
   decideLocalAccess,
 } from "../../decision/roles/decide-break-glass.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
 
@@ -52,7 +53,6 @@ const ATTENTIVE_MS = 500;
 const CALM_MS = 10_000;
 /** Failed steps are not repeated in every turn. */
 const AGAIN_MS = 3_000;
-const SUPERVISOR_DEADLINE_MS = 5_000;
 const NOTE_DEADLINE_MS = 10_000;
 
 export class BreakGlassLoop implements SideLoop {
@@ -147,10 +147,7 @@ export class BreakGlassLoop implements SideLoop {
   }
 
   async #localAccess(told: readonly string[]): Promise<readonly LocalAccess[]> {
-    const request = { kind: "list-local-access", told } as const;
-    const response = await this.#options.supervisor.request(request, SUPERVISOR_DEADLINE_MS);
-    if (!response.ok) throw new Error(response.message);
-    return response.localAccess ?? [];
+    return (await ask(this.#options.supervisor, { kind: "list-local-access", told })).localAccess;
   }
 
   /** With a fixed id, so that a repeated command takes effect once. */
@@ -170,8 +167,7 @@ export class BreakGlassLoop implements SideLoop {
   }
 
   async #guarded(): Promise<readonly GuardedStatus[] | null> {
-    const response = await this.#options.supervisor.request({ kind: "look" }, SUPERVISOR_DEADLINE_MS);
-    if (!response.ok) throw new Error(response.message);
+    const response = await ask(this.#options.supervisor, { kind: "look", isPatient: true });
     return response.look.breakGlass ?? null;
   }
 
@@ -213,12 +209,9 @@ export class BreakGlassLoop implements SideLoop {
   async #perform(step: BreakGlassStep): Promise<void> {
     const { supervisor, roles, log } = this.#options;
     switch (step.kind) {
-      case "guard": {
-        const request = { kind: "guard-break-glass", grants: step.grants } as const;
-        const response = await supervisor.request(request, SUPERVISOR_DEADLINE_MS);
-        if (!response.ok) throw new Error(response.message);
+      case "guard":
+        await ask(supervisor, { kind: "guard-break-glass", grants: step.grants });
         return;
-      }
       case "open-role":
         await roles.open(step.role, step.verifier, step.validUntilMs);
         log.info("break-glass.role-opened", { role: step.role, reason: step.reason });

@@ -15,12 +15,13 @@ import type {
   SourceStatus,
 } from "../../cluster/site/following.ts";
 import { type Sightings, withLook } from "../../cluster/site/sightings.ts";
-import { SOURCE_LOOK_MS_MAX, type SourceLook } from "../../cluster/site/source-facts.ts";
+import type { SourceLook } from "../../cluster/site/source-facts.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { outsideUpstream } from "../../decision/desired-settings.ts";
 import { streamingHead } from "../../decision/site/follow-source.ts";
 import { isHeadOfStranger, positionToCompare } from "../../decision/site/same-history.ts";
-import type { Question } from "../../supervisor/socket/questions.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
+import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 import type { SupervisorPort } from "../ports.ts";
 import type { SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
@@ -37,13 +38,12 @@ export interface SourceWatchOptions {
 
 /** `calm`: the head, while it streams or copies. `searching`: the head, while it does not. `helping`: another member. */
 const PAUSES_MS = { calm: 5_000, searching: 500, helping: 1_000 } as const;
-const DEADLINE_MS = SOURCE_LOOK_MS_MAX + 2_000;
 
 /** The supervisor's question for all hosts of a source. */
 export function sourceQuestion(
   state: Pick<ClusterState, "clusterId">,
   source: Source,
-): Question<"look-at-source"> {
+): SupervisorRequest<"look-at-source"> {
   return {
     kind: "look-at-source",
     hosts: source.hosts.map((address) => outsideUpstream(state, source, address)),
@@ -160,10 +160,7 @@ export class SourceWatch implements SideLoop {
       lsn: position.lsn,
     } as const;
     try {
-      const answer = await this.#options.supervisor.request(question, DEADLINE_MS);
-      return answer.ok
-        ? { ...position, likeness: answer.likeness ?? null }
-        : { ...position, likeness: null, problem: answer.message };
+      return { ...position, likeness: (await ask(this.#options.supervisor, question)).likeness };
     } catch (error) {
       return { ...position, likeness: null, problem: messageOf(error) };
     }
@@ -179,10 +176,7 @@ export class SourceWatch implements SideLoop {
       })),
     });
     try {
-      const answer = await this.#options.supervisor.request(sourceQuestion(state, source), DEADLINE_MS);
-      return answer.ok
-        ? (answer.sourceLook ?? notAsked("the supervisor has no answer"))
-        : notAsked(answer.message);
+      return (await ask(this.#options.supervisor, sourceQuestion(state, source))).sourceLook;
     } catch (error) {
       return notAsked(messageOf(error));
     }

@@ -16,7 +16,6 @@ import {
   wraparoundOf,
 } from "../../cluster/status/obstacles.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
-import { TRY_UPSTREAM_MS_MAX } from "../../postgres/replication/try-upstream.ts";
 import type { SupervisorPort } from "../ports.ts";
 import type { SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
@@ -122,7 +121,7 @@ export class ObstacleWatch {
     }
     try {
       const request = { kind: "try-upstream", source: upstreamOf(consensus.state, missed.id) } as const;
-      const answer = await local.supervisor.request(request, 2 * TRY_UPSTREAM_MS_MAX);
+      const answer = await local.supervisor.request(request);
       // A supervisor of an older release refuses the request.
       const why = answer.ok ? answer.upstreamProblem : undefined;
       this.#upstream = why === undefined ? null : { address: missed.address, why };

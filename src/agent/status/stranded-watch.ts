@@ -28,8 +28,6 @@ const SHARED_STALL_MS_MAX = 15_000;
 /** The request may have failed. */
 const AGAIN_MS = 1_000;
 const STOP: SupervisorRequest = { kind: "stop", mode: "immediate", deadlineMs: 2_000 };
-/** A stop is answered only when the disk is back. */
-const STOP_DEADLINE_MS = 60_000;
 
 export class StrandedWatch implements SideLoop {
   readonly name = "stranded-primary";
@@ -72,7 +70,7 @@ export class StrandedWatch implements SideLoop {
     this.#isAsking = true;
     // Before the log, which may be on that volume, too.
     supervisor
-      .request(STOP, STOP_DEADLINE_MS)
+      .request(STOP)
       .then((response) => {
         if (response.ok) log.warn("member.stranded", { why: "the disk of the data and the Raft log hangs" });
         else failed(response.message);

@@ -114,7 +114,10 @@ export class FromBackup {
     body: FromBackupBody,
   ): Promise<NewClusterDocument> {
     const { config } = this.#options;
-    const seen = supervisor === null ? null : await askSupervisor(supervisor, { kind: "describe-restore" });
+    const seen =
+      supervisor === null
+        ? null
+        : await askSupervisor(supervisor, { kind: "describe-restore", isPatient: true });
     const { restore = null, look } = seen ?? {};
     const { reign } = consensus.state;
     // A copy that an interrupted run has left must never replace the data of a cluster that this host has joined since.

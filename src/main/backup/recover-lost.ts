@@ -12,7 +12,8 @@ import type { Aim } from "../../cluster/backup/restore-plan.ts";
 import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
+import type { MessageKind } from "../../supervisor/socket/messages.ts";
+import type { RequestOfKind } from "../../supervisor/socket/protocol.ts";
 import { linkSupervisor, supervisorStart } from "../local-postgres.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 import type { Membership } from "../members/membership.ts";
@@ -21,8 +22,6 @@ import { chooseLostBackup } from "./choose-lost-backup.ts";
 import { membershipFrom, stateIn } from "./lost-state.ts";
 import { signsOfLife } from "./old-members.ts";
 
-/** Remote storage is slow to list, and a large copy slow to remove. */
-const ANSWER_MS = 600_000;
 const POLL_MS = 200;
 const OTHER_MAJOR =
   "Install that version beside this one. If it lies elsewhere, name it as [postgres] bin-dir, end 'guacamole supervise' here, and restart guacamole.";
@@ -47,8 +46,11 @@ export interface LostRequest {
 }
 
 /** @throws {NotRecovered} if the supervisor refuses. */
-export async function askSupervisor(supervisor: SupervisorLink, request: SupervisorRequest) {
-  const answer = await supervisor.request(request, ANSWER_MS);
+export async function askSupervisor<Kind extends MessageKind>(
+  supervisor: SupervisorLink,
+  request: RequestOfKind<Kind>,
+) {
+  const answer = await supervisor.request<Kind>(request);
   if (!answer.ok) throw unfit(answer.message);
   return answer;
 }
@@ -72,18 +74,22 @@ export async function recoverLost(
       "It needs [postgres] with backup-dir, or [backup] with tool and stanza, as the lost hosts had. Then restart guacamole.",
     );
   const supervisor = linkSupervisor(options, postgres, supervisorStart(options, postgres));
-  const ask = (question: SupervisorRequest) => askSupervisor(supervisor, question);
+  const ask = <Kind extends MessageKind>(question: RequestOfKind<Kind>) =>
+    askSupervisor<Kind>(supervisor, question);
   try {
     await supervisor.connectAsStranger();
-    const { look, restore: earlier = null } = await ask({ kind: "describe-restore" });
+    const { look, restore: earlier } = await ask({ kind: "describe-restore", isPatient: true });
     const found = look.dataDirectory.kind === "absent" ? keptBy(earlier) : postgres.dataDir;
     if (found !== null)
       throw new NotRecovered(
         `${found} is not empty.`,
         "Use a host without PostgreSQL's data, or move that directory away.",
       );
-    const { backups } = await ask({ kind: "list-backups", ...toolFields(postgres.backupTool) });
-    const report = defined(backups, "a supervisor lists backups");
+    const { backups: report } = await ask({
+      kind: "list-backups",
+      ...toolFields(postgres.backupTool),
+      isPatient: true,
+    });
     const chosen = chooseLostBackup(report, request.body, request.aim);
     if (!chosen.ok) throw new NotRecovered(chosen.error);
     const { backup, key } = chosen.value;
@@ -132,7 +138,11 @@ async function recoverBegun(
   const { config, clock } = options;
   const follow = async <T>(look: (report: RestoreReport) => Promise<T | null>): Promise<T> => {
     while (true) {
-      const { restore } = await askSupervisor(supervisor, { kind: "describe-restore", withOutput: true });
+      const { restore } = await askSupervisor(supervisor, {
+        kind: "describe-restore",
+        withOutput: true,
+        isPatient: true,
+      });
       if (restore == null || restore.phase === "failed")
         throw unfit(
           `The backup could not be recovered: ${restore?.problem ?? "it was removed"}`,
@@ -145,7 +155,7 @@ async function recoverBegun(
     }
   };
   const sealed = await follow(
-    async () => (await askSupervisor(supervisor, { kind: "read-sealed-state" })).sealedState ?? null,
+    async () => (await askSupervisor(supervisor, { kind: "read-sealed-state" })).sealedState,
   );
   const opened = await openState(sealed, key);
   if (!opened.ok)

@@ -9,6 +9,7 @@ import type { SupportFile, SupportFileName } from "../../cluster/monitoring/supp
 import { secretsOf } from "../../cluster/monitoring/without-secrets.ts";
 import type { ServerSetting } from "../../cluster/parameters/server-settings.ts";
 import type { Probe } from "../../postgres/probe.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 import type { SupervisorLink } from "../supervisor-link.ts";
 import { hostSources, WITNESS } from "./host-sources.ts";
@@ -58,8 +59,7 @@ export function memberFile(
     }),
     "supervisor.json": async () => {
       if (supervisor === null) return WITNESS;
-      const answer = await supervisor.request({ kind: "look" }, ASK_DEADLINE_MS);
-      if (!answer.ok) throw new Error(answer.message);
+      const answer = await ask(supervisor, { kind: "look", isPatient: true });
       return { document: answer.look };
     },
     "postgresql-settings.txt": async () => {

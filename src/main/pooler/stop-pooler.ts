@@ -9,8 +9,6 @@ import { loadMemberConfig } from "../config/config-file.ts";
 import { alone } from "../members/recover-command.ts";
 import { systemClock as clock } from "../process/system-clock.ts";
 
-const DEADLINE_MS = 20_000;
-
 type Stopped = Result<{ readonly wasRunning: boolean }, string>;
 
 /** Refused while the member runs, which would start it again. */
@@ -28,9 +26,7 @@ export async function endPooler({ postgres, supervisorSocket: socketPath }: Memb
   const supervisor = await connectSupervisor({ socketPath, clock });
   // Or it would start another one. That of an older release refuses, and starts none.
   if (supervisor.ok)
-    await supervisor.value
-      .request({ kind: "end-pooler" }, DEADLINE_MS)
-      .finally(() => supervisor.value.close());
+    await supervisor.value.request({ kind: "end-pooler" }).finally(() => supervisor.value.close());
   const left = new PoolerProcess({ directory, logFile, clock, onCrash: () => {} });
   left.adopt();
   await left.stop();

@@ -11,6 +11,7 @@ import { Probe } from "../../postgres/probe.ts";
 import { psqlIn } from "../../postgres/psql.ts";
 import { installationOf } from "../../postgres/versions.ts";
 import { leaveTrace } from "../../supervisor/roles/local-trace.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
 import type { MemberConfig, PostgresConfig } from "../config/config.ts";
 import { loadMemberConfig } from "../config/config-file.ts";
@@ -19,7 +20,6 @@ import { newId } from "../process/system-random.ts";
 import { reachSupervisor } from "../reach-supervisor.ts";
 import { EXIT_FAILED, EXIT_USAGE, fail } from "../this-process.ts";
 
-const START_DEADLINE_MS = 10_000;
 const LOOK_DEADLINE_MS = 2_000;
 /** How long a PostgreSQL that was started here may take until it lets somebody in. */
 const READY_MS_MAX = 60_000;
@@ -129,10 +129,9 @@ async function becomeReady(
 async function start(config: MemberConfig, postgres: PostgresConfig, binDirectory: string): Promise<void> {
   const client = await reachSupervisor(config, postgres, binDirectory);
   try {
-    const looked = await client.request({ kind: "look" }, START_DEADLINE_MS);
-    if (!looked.ok) throw new Error(looked.message);
+    const looked = await ask(client, { kind: "look", isPatient: true });
     const { newestEpoch } = looked.look.promises;
-    const started = await client.request({ kind: "start", epoch: newestEpoch }, START_DEADLINE_MS);
+    const started = await client.request({ kind: "start", epoch: newestEpoch });
     if (!started.ok) throw new Error(`PostgreSQL cannot be started: ${started.message}`);
   } finally {
     client.close();

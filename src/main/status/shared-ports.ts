@@ -1,8 +1,7 @@
 /** The ports on which the supervisor answers load balancers for this member. */
 import type { Clock } from "../../base/clock.ts";
 import { connectSupervisor } from "../../supervisor/socket/client.ts";
-
-const ASK_DEADLINE_MS = 2_000;
+import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 
 /**
  * Asks the supervisor that runs, if one does, on which ports it answers for this member.
@@ -21,14 +20,14 @@ export async function freePorts(socketPath: string, clock: Clock): Promise<void>
 async function ask(
   socketPath: string,
   clock: Clock,
-  request: { readonly kind: "list-shared-ports" } | { readonly kind: "share-health"; readonly place: null },
+  request: SupervisorRequest<"list-shared-ports" | "share-health">,
 ): Promise<readonly number[]> {
   const connected = await connectSupervisor({ socketPath, clock });
   if (!connected.ok) return [];
   const client = connected.value;
   try {
-    const answer = await client.request(request, ASK_DEADLINE_MS);
-    return answer.ok ? (answer.sharedPorts ?? []) : [];
+    const answer = await client.request(request);
+    return answer.ok ? answer.sharedPorts : [];
   } catch {
     // It ended, or hangs: where its ports are still taken, that is told by who cannot listen there.
     return [];

@@ -95,8 +95,7 @@ async function stopEverything(
   { binDirectory, paths, lock }: { binDirectory: string; paths: StatePaths; lock: StateLock },
 ): Promise<Result<null, string>> {
   const supervisor = await reachSupervisor(config, postgres, binDirectory);
-  const stop = { kind: "stop", mode: "fast", deadlineMs: STOP_MS_MAX } as const;
-  const stopped = await supervisor.request(stop, STOP_MS_MAX + END_MS_MAX);
+  const stopped = await supervisor.request({ kind: "stop", mode: "fast", deadlineMs: STOP_MS_MAX });
   supervisor.close();
   if (!stopped.ok) return err(`PostgreSQL does not stop: ${stopped.message}`);
   const holder = findLockHolder(paths);

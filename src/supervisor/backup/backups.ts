@@ -7,7 +7,7 @@ import type { Backup, BackupReport, DamagedEntry } from "../../cluster/backup/ba
 import { type BackupTool, toolIn } from "../../cluster/backup/backup-tool.ts";
 import type { HostJob, HostJobs } from "../host-jobs.ts";
 import type { Programs } from "../programs.ts";
-import type { Question } from "../socket/questions.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
 import { notRunning, RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
@@ -111,7 +111,7 @@ export class Backups {
   }
 
   /** @throws {RequestRefused} if the backup cannot begin. */
-  async begin({ member, operationId, ...question }: Question<"make-backup">): Promise<void> {
+  async begin({ member, operationId, ...question }: SupervisorRequest<"make-backup">): Promise<void> {
     const tool = toolIn(question);
     const driver = driverOf(tool);
     const { paths, installation, serverPid, jobs, clock, log } = this.#options;

@@ -8,7 +8,7 @@ import type { BackupStore, RemovalStep, StepResult, StorageReport } from "../../
 import { readControlData } from "../../postgres/control-data.ts";
 import type { HostJob, HostJobs } from "../host-jobs.ts";
 import type { Programs } from "../programs.ts";
-import type { Question } from "../socket/questions.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { listBackups } from "./backups.ts";
@@ -39,7 +39,7 @@ export class Expiring {
   }
 
   /** @throws {RequestRefused} if the storage cannot be read, or may be the wrong one. */
-  async describe({ tool, systemIdentifier }: Question<"describe-storage">): Promise<StorageReport> {
+  async describe({ tool, systemIdentifier }: SupervisorRequest<"describe-storage">): Promise<StorageReport> {
     const { paths, installation } = this.#options;
     // Before the list, too: a step that ends meanwhile may not show in it.
     const wasRemoving = this.#job.isRunning;
@@ -61,7 +61,7 @@ export class Expiring {
   }
 
   /** @throws {RequestRefused} with the reason. */
-  async take({ tool, systemIdentifier, step }: Question<"remove-old">): Promise<StepResult> {
+  async take({ tool, systemIdentifier, step }: SupervisorRequest<"remove-old">): Promise<StepResult> {
     if (step.kind === "look-at-wal") {
       // One after the other, since that storage may hang.
       const look = this.#looked.then(() => this.#expirer(tool, systemIdentifier).hasOldWal(step.cut));

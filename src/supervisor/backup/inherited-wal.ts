@@ -33,7 +33,7 @@ import { isPlaceholder, newestHistory, parseTimelineHistory } from "../../postgr
 import { parseWalSegment, type WalForm } from "../../postgres/wal/wal-segments.ts";
 import { readJson } from "../json-file.ts";
 import type { LocalData } from "../local-data.ts";
-import type { Question } from "../socket/questions.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { UnarchivedWal } from "./unarchived-wal.ts";
@@ -44,7 +44,7 @@ export interface InheritedWalOptions {
   readonly log: Log;
 }
 
-type Fetch = Omit<Question<"ask-archive">, "kind">;
+type Fetch = Omit<SupervisorRequest<"ask-archive">, "kind">;
 
 /** Keeps what is known of the archive, and the WAL that it may lack. */
 export class InheritedWal {
@@ -178,7 +178,7 @@ export class InheritedWal {
   }
 
   /** `offered`: PostgreSQL archives it. `kept`: it stays, and nobody archives it now. `archived`: it may be removed. */
-  mark({ wal, as }: Question<"mark-wal">): void {
+  mark({ wal, as }: SupervisorRequest<"mark-wal">): void {
     const marks = { offered: "ready", kept: null, archived: "done" } as const;
     if (as === "offered" && wal.endsWith(".history")) fillPlaceholder(join(this.#walDirectory, wal));
     setArchiveMark(this.#walDirectory, wal, marks[as]);
@@ -205,7 +205,7 @@ export class InheritedWal {
   }
 
   /** Fetches a file that need not be here any more. Null: it is that file of this cluster. */
-  check(request: Question<"check-wal">): Promise<string | null> {
+  check(request: SupervisorRequest<"check-wal">): Promise<string | null> {
     const { wal, ancestors } = request;
     return this.#withFetched(request, (fetched, form, systemIdentifier) => {
       if (fetched === null) return "the command fails, or brings no file";

@@ -16,7 +16,7 @@ import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { readJson } from "../json-file.ts";
 import type { LocalData } from "../local-data.ts";
 import { separateWalOf } from "../replication/separate-wal.ts";
-import type { Question } from "../socket/questions.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 
@@ -78,7 +78,11 @@ export class UnarchivedWal {
   }
 
   /** Nothing in the archive is overwritten: it is asked first. @returns what it has in the end. */
-  async archive({ wal, archiveCommand, restoreCommand }: Question<"archive-wal">): Promise<ArchiveAnswer> {
+  async archive({
+    wal,
+    archiveCommand,
+    restoreCommand,
+  }: SupervisorRequest<"archive-wal">): Promise<ArchiveAnswer> {
     const { paths, ask, log } = this.#options;
     const { dataDirectory } = paths;
     const walDirectory = join(dataDirectory, "pg_wal");

@@ -10,7 +10,14 @@ import { clientSocketOf } from "../process/client-socket.ts";
 import { hostTime } from "../process/host-time.ts";
 import { parentOf } from "../process/process-table.ts";
 import { MemberLines } from "../socket/member-lines.ts";
-import type { SupervisorEvent, SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
+import {
+  type Answer,
+  isOfFront,
+  type KindIn,
+  type SupervisorEvent,
+  type SupervisorRequest,
+  type SupervisorResponse,
+} from "../socket/protocol.ts";
 import { DiskWatch } from "../status/disk-watch.ts";
 import { HealthResponder } from "../status/health-responder.ts";
 import type { KnownAlone } from "../status/view-alone.ts";
@@ -37,6 +44,21 @@ const FACTS_PATIENCE_MS = 200;
 const WAITING_MAX = 1_000;
 /** A disk that hangs does not hold up the end of the tests for longer. */
 const DISKS_STOP_MS = 500;
+
+/** The handlers of the lane `front`. `line`: the number of the connection. */
+const HANDLERS: {
+  readonly [Kind in KindIn<"front">]: (
+    front: Front,
+    request: SupervisorRequest<Kind>,
+    line: number,
+  ) => Answer<Kind>;
+} = {
+  "list-shared-ports": ({ health }) => ({ sharedPorts: health.sharedPorts }),
+  "share-health": ({ health }, { place }, line) => {
+    health.share(place, line);
+    return { sharedPorts: health.sharedPorts };
+  },
+};
 
 export class Front {
   readonly link: DiskLink;
@@ -107,7 +129,9 @@ export class Front {
       return { ok: false, code: "unavailable", message: "the supervisor ends" };
     // The first request of a member on each connection.
     if (request.kind === "install-certificates" && line !== null) this.lines.claim(line);
-    if (request.kind === "share-health" && line !== null) this.health.share(request.place, line);
+    // The compiler does not see that the request and the handler are of the same message.
+    const answer =
+      isOfFront(request) && line !== null ? HANDLERS[request.kind](this, request as never, line) : {};
     let isAnswered = false;
     if (request.kind === "stop" && (line === null || this.lines.isCurrentMember(line)))
       void this.#guard.backUp(request, () => isAnswered);
@@ -115,8 +139,7 @@ export class Front {
       return { ok: false, code: "unavailable", message: "too many requests wait for the supervisor's disk" };
     const response = await this.#forward(request, line);
     isAnswered = true;
-    const isAboutPorts = request.kind === "list-shared-ports" || request.kind === "share-health";
-    return isAboutPorts && response?.ok ? { ...response, sharedPorts: this.health.sharedPorts } : response;
+    return response?.ok ? { ...response, ...answer } : response;
   }
 
   get #diskStatus(): readonly DiskStatus[] {

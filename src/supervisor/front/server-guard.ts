@@ -73,10 +73,7 @@ export class ServerGuard {
   }
 
   /** Ends the present server, unless the disk thread answers the same request in a moment. */
-  async backUp(
-    { mode, deadlineMs }: Extract<SupervisorRequest, { kind: "stop" }>,
-    isAnswered: () => boolean,
-  ): Promise<void> {
+  async backUp({ mode, deadlineMs }: SupervisorRequest<"stop">, isAnswered: () => boolean): Promise<void> {
     const server = this.#server;
     await this.#options.clock.sleep(GRACE_MS);
     if (server === null || isAnswered()) return;

@@ -11,7 +11,7 @@ import { readJson } from "../json-file.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 
-type InstallRequest = Extract<SupervisorRequest, { kind: "install-certificates" }>;
+type InstallRequest = SupervisorRequest<"install-certificates">;
 
 /** All that the server's files are made of. */
 interface Material extends Required<Pick<OwnTls, "shown" | "clients">> {

@@ -15,13 +15,13 @@ import type { Configuration } from "../configuration.ts";
 import type { LocalData } from "../local-data.ts";
 import { noteProgram } from "../process/left-program.ts";
 import type { Programs } from "../programs.ts";
-import type { Question } from "../socket/questions.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { upgradePlaces } from "./upgrade-places.ts";
 
 /** What each step of an upgrade works with. A step throws an error for people. */
 export interface UpgradeJob {
-  readonly request: Question<"begin-upgrade-step">;
+  readonly request: SupervisorRequest<"begin-upgrade-step">;
   readonly paths: StatePaths;
   readonly installation: Programs;
   readonly configuration: Configuration;

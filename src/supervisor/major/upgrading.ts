@@ -19,8 +19,7 @@ import { type FencingStore, withNewData, withPledge, withWal } from "../failover
 import { CANCELLED, type HostJob, type HostJobs } from "../host-jobs.ts";
 import type { Postmaster } from "../postmaster.ts";
 import { killServersIn } from "../process/left-program.ts";
-import type { DataDirectory } from "../socket/protocol.ts";
-import type { Question } from "../socket/questions.ts";
+import type { DataDirectory, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import { swapData } from "../swap-data.ts";
 import { check } from "./check-step.ts";
@@ -111,7 +110,7 @@ export class Upgrading {
   }
 
   /** Returns at once. A step that was begun is not begun again. */
-  async begin(request: Question<"begin-upgrade-step">): Promise<void> {
+  async begin(request: SupervisorRequest<"begin-upgrade-step">): Promise<void> {
     const { operationId, epoch, step, to } = request;
     const { data, fencing, postmaster } = this.#options;
     const before = await data.inspect();
@@ -190,14 +189,14 @@ export class Upgrading {
   }
 
   /** On a standby's host. @returns the next piece that it wants. */
-  takePiece({ operationId, piece }: Question<"take-piece">): Promise<PiecePlace | null> {
+  takePiece({ operationId, piece }: SupervisorRequest<"take-piece">): Promise<PiecePlace | null> {
     const isWorking = () => this.report?.operationId === operationId && this.report.state === "working";
     if (piece !== undefined && isWorking()) this.#pieces.give(piece);
     return this.#pieces.next(isWorking, this.#options.clock);
   }
 
   /** On the primary's host. @returns base64. */
-  async readPiece({ operationId, path, offset }: Question<"read-upgraded">): Promise<string> {
+  async readPiece({ operationId, path, offset }: SupervisorRequest<"read-upgraded">): Promise<string> {
     const { report } = this;
     if (report?.operationId !== operationId || report.step !== "upgrade" || report.state !== "done")
       throw new RequestRefused("unavailable", "this host has no data of that upgrade");
@@ -210,7 +209,7 @@ export class Upgrading {
   }
 
   /** The old data stays the member's. Only a server that waits for it waits for the removal. */
-  async discard({ operationId, isRollback }: Question<"discard-upgrade">): Promise<void> {
+  async discard({ operationId, isRollback }: SupervisorRequest<"discard-upgrade">): Promise<void> {
     const kept = this.#job.stored;
     if (kept?.report.operationId !== operationId || kept.switching !== undefined) return;
     const { paths } = this.#options;
@@ -230,7 +229,7 @@ export class Upgrading {
   }
 
   /** The new data is the cluster's, and begins in this epoch. */
-  async switch({ operationId, epoch }: Question<"switch-upgrade">): Promise<void> {
+  async switch({ operationId, epoch }: SupervisorRequest<"switch-upgrade">): Promise<void> {
     const { data, paths, log } = this.#options;
     const kept = this.#job.stored;
     if (kept?.report.operationId !== operationId) return;

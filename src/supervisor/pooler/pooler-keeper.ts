@@ -12,7 +12,7 @@ import {
   type PoolerSettings,
 } from "../../cluster/pooler/pooler.ts";
 import { findPgBouncer } from "../../postgres/pooler/pgbouncer.ts";
-import type { Question } from "../socket/questions.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { PauseClock } from "./pause-clock.ts";
 import { tryServer } from "./pooler-check.ts";
@@ -97,7 +97,7 @@ export class PoolerKeeper {
   }
 
   /** Returns at once: the report shows what came of it. */
-  keep({ settings, settingsId, pause }: Question<"keep-pooler">): void {
+  keep({ settings, settingsId, pause }: SupervisorRequest<"keep-pooler">): void {
     if (settings === undefined && settingsId !== this.#settingsId) return;
     const before = this.#pause.wanted;
     if (settings !== undefined) this.#settings = settings;
@@ -111,7 +111,7 @@ export class PoolerKeeper {
   }
 
   /** As `PoolerSteering.drain`. Nothing runs through a PgBouncer that does not. */
-  async drain(question: Question<"drain-pooler">): Promise<readonly PooledTransaction[]> {
+  async drain(question: SupervisorRequest<"drain-pooler">): Promise<readonly PooledTransaction[]> {
     return (await this.#steering?.drain(question)) ?? [];
   }
 

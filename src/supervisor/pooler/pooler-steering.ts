@@ -11,7 +11,7 @@ import {
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
 import { OWN_NAMES, type PooledName, readersOf } from "../../postgres/pooler/render-pooler.ts";
-import type { Question } from "../socket/questions.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
 import { CrashWatch } from "./crash-watch.ts";
 import { LoginWatch } from "./login-watch.ts";
 import type { PauseClock } from "./pause-clock.ts";
@@ -117,7 +117,7 @@ export class PoolerSteering {
     server,
     pauseId,
     withinMs,
-  }: Question<"drain-pooler">): Promise<readonly PooledTransaction[]> {
+  }: SupervisorRequest<"drain-pooler">): Promise<readonly PooledTransaction[]> {
     const { clock, pause } = this.#options;
     const beganAtMs = clock.nowMs();
     const isAt = await leadsTo(server);

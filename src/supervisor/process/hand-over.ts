@@ -1,6 +1,6 @@
 import type { Clock } from "../../base/clock.ts";
+import { MESSAGES } from "../socket/messages.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../socket/protocol.ts";
-import { MESSAGES } from "../socket/questions.ts";
 import type { StateLock } from "../state-directory.ts";
 import { whyBusy } from "./successor.ts";
 

@@ -34,7 +34,6 @@ export interface StartSupervisorOptions {
 const POLL_MS = 10;
 /** While the old supervisor still serves the member. */
 const REPLACED_POLL_MS = 50;
-const LOOK_DEADLINE_MS = 2_000;
 const LOG_ROTATE_BYTES = 8 * 1024 * 1024;
 
 /** Variables that are not passed on: secrets, and those that change how programs work. */
@@ -132,7 +131,7 @@ async function answeringProcess(socketPath: string, clock: Clock): Promise<numbe
   if (!connected.ok) return null;
   const client = connected.value;
   try {
-    const seen = await client.request({ kind: "look" }, LOOK_DEADLINE_MS);
+    const seen = await client.request({ kind: "look" });
     return seen.ok ? (seen.look.supervisor?.pid ?? null) : null;
   } catch {
     // The connection was closed: the old supervisor has just given up its place.

@@ -10,6 +10,7 @@ import { stopBudgetMs, stopsAtMs } from "../failover/lease.ts";
 import { LeaseFile } from "../failover/lease-file.ts";
 import { JOBS } from "../job-kinds.ts";
 import { readJson } from "../json-file.ts";
+import { ask } from "../socket/ask.ts";
 import { connectSupervisor, type SupervisorClient } from "../socket/client.ts";
 import type { SupervisorReport } from "../socket/protocol.ts";
 import type { StateLock, StatePaths } from "../state-directory.ts";
@@ -34,7 +35,6 @@ export interface SuccessorOptions {
 /** How long to wait for a good moment. The member tries again later. */
 const MOMENT_MS_MAX = 5_000;
 const LOOK_AGAIN_MS = 50;
-const ANSWER_DEADLINE_MS = 5_000;
 /** After a kill the kernel releases the lock as soon as it has removed the process. */
 const LOCK_DEADLINE_MS = 10_000;
 const POLL_MS = 1;
@@ -86,7 +86,7 @@ export async function takePlace(options: SuccessorOptions): Promise<LockHolder> 
     const { supervisor } = await goodMoment(client, options);
     log.info("supervisor.takes-over", { from: before.pid, release: supervisor?.release ?? null });
     if (supervisor === undefined) end(before);
-    else await askForPlace(client);
+    else await ask(client, { kind: "hand-over" });
   } finally {
     client.close();
   }
@@ -119,8 +119,7 @@ async function goodMoment(client: SupervisorClient, options: SuccessorOptions): 
   const { clock, release } = options;
   const untilMs = clock.nowMs() + MOMENT_MS_MAX;
   for (;;) {
-    const seen = await client.request({ kind: "look" }, ANSWER_DEADLINE_MS);
-    if (!seen.ok) throw new Error(seen.message);
+    const seen = await ask(client, { kind: "look", isPatient: true });
     if (seen.look.supervisor?.release === release)
       throw new Error(`the program on disk is of its release, ${release}: restart the member`);
     const untold = seen.look.busy === undefined ? untoldJob(options) : null;
@@ -151,9 +150,4 @@ function whyLeaseIsShort({ paths, hostTime }: SuccessorOptions): string | null {
   const wholeMs = lease.durationMs - stopBudgetMs(lease.durationMs);
   const leftMs = stopsAtMs(lease) - hostTime.nowMs();
   return leftMs > wholeMs / 2 ? null : "it is replaced once the lease of PostgreSQL is renewed";
-}
-
-async function askForPlace(client: SupervisorClient): Promise<void> {
-  const granted = await client.request({ kind: "hand-over" }, ANSWER_DEADLINE_MS);
-  if (!granted.ok) throw new Error(granted.message);
 }

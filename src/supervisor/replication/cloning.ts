@@ -122,7 +122,7 @@ export class Cloning {
     );
   }
 
-  async initdb(request: Extract<SupervisorRequest, { kind: "initdb" }>): Promise<void> {
+  async initdb(request: SupervisorRequest<"initdb">): Promise<void> {
     const { task, data, installation } = this.#options;
     const contents = data.contents();
     if (contents.kind !== "absent")
@@ -363,7 +363,7 @@ export class Cloning {
   }
 }
 
-type CloneRequest = Extract<SupervisorRequest, { kind: "clone" }>;
+type CloneRequest = SupervisorRequest<"clone">;
 
 interface CloneMark {
   readonly epoch: Epoch;

@@ -157,4 +157,4 @@ export class Rewinding {
   }
 }
 
-type RewindRequest = Extract<SupervisorRequest, { kind: "rewind" }>;
+type RewindRequest = SupervisorRequest<"rewind">;

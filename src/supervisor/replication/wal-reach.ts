@@ -17,7 +17,7 @@ export interface WalReachOptions {
   readonly nowMs: () => number;
 }
 
-export type Look = Omit<Extract<SupervisorRequest, { kind: "look" }>, "kind">;
+export type Look = Omit<SupervisorRequest<"look">, "kind">;
 
 /** A directory of many segments is not listed at every look. */
 const LIST_EVERY_MS = 1_000;

@@ -8,7 +8,7 @@ import { surveyPrimary } from "../../postgres/site/survey-primary.ts";
 import type { Configuration } from "../configuration.ts";
 import type { LocalData } from "../local-data.ts";
 import type { Programs } from "../programs.ts";
-import type { Answers, Question } from "../socket/questions.ts";
+import type { Answer, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 
@@ -22,8 +22,8 @@ interface Parts {
 /** All hosts have the same login. @throws {RequestRefused} if the primary goes away before it has told its facts. */
 export function askAboutSource(
   { configuration, installation }: Parts,
-  { hosts, wantsFacts }: Question<"look-at-source">,
-): Promise<Answers> {
+  { hosts, wantsFacts }: SupervisorRequest<"look-at-source">,
+): Promise<Answer<"look-at-source">> {
   return configuration.logins.during(hosts[0] ?? {}, async () => {
     const { binDirectory } = installation;
     const connections = hosts.map((host) => configuration.connection(host, "guacamole", null));
@@ -58,8 +58,8 @@ function mayMake(directory: string): boolean {
 /** @throws {RequestRefused} if the source does not answer. */
 export async function askForLikeness(
   { configuration, installation: { binDirectory }, data, paths }: Parts,
-  { source, lsn, ...history }: Question<"compare-with-source">,
-): Promise<Answers> {
+  { source, lsn, ...history }: SupervisorRequest<"compare-with-source">,
+): Promise<Answer<"compare-with-source">> {
   const control = await data.readControl();
   if (control === null)
     throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");

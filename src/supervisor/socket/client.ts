@@ -3,8 +3,16 @@ import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { IN_TIME } from "../../base/within.ts";
+import type { Askable } from "./ask.ts";
 import { LineFraming } from "./line-framing.ts";
-import type { MemberNotice, SupervisorEvent, SupervisorRequest, SupervisorResponse } from "./protocol.ts";
+import { deadlineMsOf, type MessageKind } from "./messages.ts";
+import {
+  type MemberNotice,
+  type RequestOfKind,
+  type SupervisorEvent,
+  type SupervisorResponse,
+  unknownKindWords,
+} from "./protocol.ts";
 import { lineOf, SocketWriter } from "./socket-writer.ts";
 
 export interface ConnectSupervisorOptions {
@@ -22,7 +30,7 @@ export async function connectSupervisor(
 }
 
 /** A connection to a supervisor. When it ends, all open requests reject, and a new one is needed. */
-export class SupervisorClient {
+export class SupervisorClient implements Askable {
   readonly #clock: Clock;
   readonly #framing = new LineFraming();
   readonly #writer = new SocketWriter();
@@ -31,6 +39,8 @@ export class SupervisorClient {
   readonly #disconnectListeners = new Set<() => void>();
   #socket: Bun.Socket<undefined> | null = null;
   #nextId = 1;
+  /** The kinds of message that this supervisor knows. Null: it has not told them. */
+  #understood: ReadonlySet<string> | null = null;
   #told: { readonly health: MemberNotice["health"]; readonly line: Uint8Array } | null = null;
 
   constructor(clock: Clock) {
@@ -65,12 +75,11 @@ export class SupervisorClient {
     }
   }
 
-  /**
-   * Sends a request. Rejects if the supervisor cannot be reached or does not answer within `deadlineMs`. The request may still be
-   * carried out, so look before you repeat it.
-   */
-  async request(request: SupervisorRequest, deadlineMs: number): Promise<SupervisorResponse> {
+  async request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {
     if (this.#socket === null) throw new Error("the supervisor is not connected");
+    if (this.#understood?.has(request.kind) === false)
+      return { ok: false, code: "unsupported", message: unknownKindWords(request.kind) };
+    const deadlineMs = deadlineMsOf(request);
     const id = this.#nextId++;
     const answer = Promise.withResolvers<SupervisorResponse>();
     const timer = new AbortController();
@@ -83,7 +92,11 @@ export class SupervisorClient {
     );
     this.#writer.send(this.#socket, { id, request });
     try {
-      return await answer.promise;
+      const response = await answer.promise;
+      if (!response.ok && response.message === unknownKindWords(request.kind))
+        return { ...response, code: "unsupported" };
+      if ("understands" in response) this.#understood = new Set(response.understands);
+      return response as SupervisorResponse<Kind>;
     } finally {
       this.#open.delete(id);
       timer.abort(IN_TIME);

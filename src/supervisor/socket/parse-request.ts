@@ -2,8 +2,8 @@ import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { type Fields, object, record, text, whole } from "../../cluster/messages/fields.ts";
+import { MESSAGES } from "./messages.ts";
 import { type MemberNotice, type SupervisorRequest, unknownKindWords } from "./protocol.ts";
-import { MESSAGES } from "./questions.ts";
 
 const READERS = new Map(Object.entries(MESSAGES).map(([kind, { request }]) => [kind, object(request)]));
 

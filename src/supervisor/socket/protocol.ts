@@ -4,7 +4,7 @@ import type { FoundRestore } from "../../cluster/backup/restore.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
-import type { RequestIn } from "../../cluster/messages/message.ts";
+import type { Lane, RequestIn } from "../../cluster/messages/message.ts";
 import type {
   AccessStatus,
   ConfigDrift,
@@ -21,7 +21,7 @@ import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import type { Refusal } from "../../cluster/status/refusal.ts";
 import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
 import type { StandbyLimits } from "../../postgres/parameters/standby-limits.ts";
-import type { Answers, MESSAGES, MessageKind } from "./questions.ts";
+import { MESSAGES, type MessageKind } from "./messages.ts";
 
 /**
  * What a member may ask of the supervisor: newline-delimited JSON over a Unix socket, `{ id, request }` one way,
@@ -29,11 +29,21 @@ import type { Answers, MESSAGES, MessageKind } from "./questions.ts";
  */
 export type SupervisorRequest<Kind extends MessageKind = MessageKind> = RequestIn<typeof MESSAGES, Kind>;
 
-/** Requests about PostgreSQL and its data, not about the supervisor's own process. */
-export type SupervisorWork = Exclude<
-  SupervisorRequest,
-  { kind: "hand-over" | "list-shared-ports" | "share-health" }
->;
+/** For a parameter from which the compiler is to infer the kind. */
+export type RequestOfKind<Kind extends MessageKind> = SupervisorRequest & { readonly kind: Kind };
+
+/** The messages of these lanes. */
+export type KindIn<Lanes extends Lane> = {
+  [Kind in MessageKind]: (typeof MESSAGES)[Kind]["lane"] extends Lanes ? Kind : never;
+}[MessageKind];
+
+/** Whether the front has the handler of this request, and not the disk thread. */
+export function isOfFront(request: SupervisorRequest): request is SupervisorRequest<KindIn<"front">> {
+  return MESSAGES[request.kind].lane === "front";
+}
+
+/** The fields that a message's handler adds to the response. Undefined: none. */
+export type Answer<Kind extends MessageKind> = ReturnType<NonNullable<(typeof MESSAGES)[Kind]["answer"]>>;
 
 /** How a supervisor of any release refuses a kind of message that it does not know. Members recognize these very words. */
 export function unknownKindWords(kind: string): string {
@@ -179,22 +189,24 @@ export type SupervisorErrorCode =
   | "running"
   | "not-running"
   | "program-failed"
-  | "unavailable";
+  | "unavailable"
+  /** The supervisor is of an older release. The member finds that out: no line has this code. */
+  | "unsupported";
 
-export type SupervisorResponse =
-  | (Answers & {
-      readonly ok: true;
-      readonly look: SupervisorReport;
-      /** Where this supervisor listens, beside the member or in its place. */
-      readonly sharedPorts?: readonly number[];
-    })
-  | {
-      readonly ok: false;
-      readonly code: SupervisorErrorCode;
-      readonly message: string;
-      /** Of a look that waits for one of these disks. Absent otherwise, and before 0.5.0. */
-      readonly disks?: readonly DiskStatus[];
-    };
+/** The response to a request that was carried out. */
+export type Answered<Kind extends MessageKind> = { readonly ok: true; readonly look: SupervisorReport } & {
+  [Each in Kind]: Answer<Each> extends undefined ? Record<never, never> : Answer<Each>;
+}[Kind];
+
+export interface Refused {
+  readonly ok: false;
+  readonly code: SupervisorErrorCode;
+  readonly message: string;
+  /** Of a look that waits for one of these disks. Absent otherwise, and before 0.5.0. */
+  readonly disks?: readonly DiskStatus[];
+}
+
+export type SupervisorResponse<Kind extends MessageKind = MessageKind> = Answered<Kind> | Refused;
 
 /** Pushed to every connected member. */
 export type SupervisorEvent =

@@ -14,9 +14,8 @@ import {
   newestPostgres,
   socketOf,
 } from "../../support/cluster-life.ts";
-import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
-import { realClock } from "../../support/postgres/postgres-clock.ts";
+import { patientClock } from "../../support/postgres/postgres-clock.ts";
 import { InstalledBinary, testedRelease } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
 import { RELEASE_0_3_0, whyNoHistory } from "../../support/releases/releases.ts";
@@ -229,10 +228,10 @@ describeLife(
       for (const { dataDirectory } of life.cluster.members) {
         const client = await connectSupervisor({
           socketPath: statePaths(dataDirectory).socketFile,
-          clock: realClock,
+          clock: patientClock,
         });
         if (!client.ok) throw new Error(client.error);
-        expect(await client.value.request({ kind: "close-former-ways" }, WAIT_MS_MAX)).toMatchObject({
+        expect(await client.value.request({ kind: "close-former-ways" })).toMatchObject({
           ok: true,
         });
         client.value.close();

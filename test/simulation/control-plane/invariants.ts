@@ -27,7 +27,7 @@ interface Appointment {
   readonly isLossy: boolean;
 }
 
-type Cloning = Extract<SupervisorRequest, { kind: "clone" }>;
+type Cloning = SupervisorRequest<"clone">;
 
 /** Commits up to there were acknowledged. */
 interface Moment {

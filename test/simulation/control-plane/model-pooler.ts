@@ -12,7 +12,6 @@ import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { plannedStopOf } from "../../../src/decision/pooler/planned-stop.ts";
 import { PauseClock } from "../../../src/supervisor/pooler/pause-clock.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../../src/supervisor/socket/protocol.ts";
-import type { Question } from "../../../src/supervisor/socket/questions.ts";
 import type { Host } from "./host.ts";
 import type { ModelPostgres } from "./model-postgres.ts";
 import type { World } from "./world.ts";
@@ -72,7 +71,7 @@ export class ModelPooler {
     return true;
   }
 
-  #keep({ settings: sent, settingsId, pause }: Question<"keep-pooler">): void {
+  #keep({ settings: sent, settingsId, pause }: SupervisorRequest<"keep-pooler">): void {
     const world = this.#world;
     const settings = sent ?? (settingsId === this.#told?.id ? this.#told.settings : null);
     if (settings === null) return;
@@ -93,7 +92,7 @@ export class ModelPooler {
   }
 
   #drain(
-    question: Question<"drain-pooler">,
+    question: SupervisorRequest<"drain-pooler">,
     untilMs: number,
     respond: (to: SupervisorResponse) => void,
   ): void {

@@ -13,7 +13,9 @@ import type {
   OutsideLook,
   ProbedStatus,
 } from "../../../src/cluster/probed-server.ts";
+import { deadlineMsOf, type MessageKind } from "../../../src/supervisor/socket/messages.ts";
 import type {
+  RequestOfKind,
   SupervisorEvent,
   SupervisorReport,
   SupervisorRequest,
@@ -96,21 +98,21 @@ export class ModelSupervisorPort implements SupervisorPort {
     this.#world.later(this.#host, this.#heardAtMs - nowMs, hear);
   }
 
-  request(request: SupervisorRequest, deadlineMs: number): Promise<SupervisorResponse> {
+  request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {
     const world = this.#world;
     const host = this.#host;
     const { boots } = host;
     if (isMachineRequest(request)) world.observer?.acts(host, request);
     return new Promise((resolve, reject) => {
       const fail = (why: string) => this.#process.enter(() => reject(new Error(why)));
-      world.later(host, deadlineMs, () => fail("no answer in time"));
+      world.later(host, deadlineMsOf(request), () => fail("no answer in time"));
       const answer = () => {
         // What was asked before the power went is forgotten.
         if (host.boots !== boots || !host.isUp) return;
         const respond = (response: SupervisorResponse | null) => {
           this.#say(delayMs(world), () => {
             if (response === null) fail("the supervisor is not there");
-            else this.#process.enter(() => resolve(response));
+            else this.#process.enter(() => resolve(response as SupervisorResponse<Kind>));
           });
         };
         if (host.supervisor.isRunning) this.#answer(request, respond);
@@ -194,7 +196,7 @@ export class ModelSupervisorPort implements SupervisorPort {
     return { ok: true, look: this.#look() };
   }
 
-  #wal({ wantsWal }: Extract<SupervisorRequest, { kind: "look" }>): Partial<SupervisorReport> {
+  #wal({ wantsWal }: SupervisorRequest<"look">): Partial<SupervisorReport> {
     const { postgres } = this.#host;
     // Where nothing is ever forgotten, nobody needs to be told.
     if (!postgres.isRunning || !this.#world.keepsLittle) return {};
@@ -205,7 +207,7 @@ export class ModelSupervisorPort implements SupervisorPort {
   }
 
   /** As `supervisor/replication/standby-files.ts` reads a standby. */
-  #files({ isStarting, endFrom }: Extract<SupervisorRequest, { kind: "look" }>): Partial<SupervisorReport> {
+  #files({ isStarting, endFrom }: SupervisorRequest<"look">): Partial<SupervisorReport> {
     const { postgres, supervisor } = this.#host;
     const { sabotage } = this.#world;
     if (postgres.kind !== "standby" || postgres.isDiskStuck) return {};

@@ -71,7 +71,7 @@ export interface Volume {
 }
 
 /** What changes something. */
-export type ChangeRequest = MachineRequest | Extract<SupervisorRequest, { kind: "stop" }>;
+export type ChangeRequest = MachineRequest | SupervisorRequest<"stop">;
 
 const MACHINE_REQUESTS: ReadonlySet<string> = new Set<ChangeRequest["kind"]>([
   "initdb",

@@ -13,7 +13,6 @@ import type {
   SupervisorRequest,
   SupervisorResponse,
 } from "../../../src/supervisor/socket/protocol.ts";
-import type { Question } from "../../../src/supervisor/socket/questions.ts";
 import { type Host, isAlive } from "./host.ts";
 import type { MemberProcess } from "./member-process.ts";
 import type { DataFiles } from "./model-postgres.ts";
@@ -31,7 +30,7 @@ export function majorOf(system: string | null): number {
   return system?.startsWith(UPGRADED) === true ? NEW_MAJOR : OLD_MAJOR;
 }
 
-type Begin = Question<"begin-upgrade-step">;
+type Begin = SupervisorRequest<"begin-upgrade-step">;
 type Result = Pick<UpgradeReport, "state" | "problem" | "facts" | "made">;
 
 const failed = (problem: string): Result => ({ state: "failed", problem });
@@ -228,7 +227,10 @@ export class ModelUpgrading {
   }
 
   /** At once, since a supervisor that ends in the middle of it goes on with it before anything else. */
-  switch({ operationId, epoch }: Pick<Question<"switch-upgrade">, "operationId" | "epoch">): string | null {
+  switch({
+    operationId,
+    epoch,
+  }: Pick<SupervisorRequest<"switch-upgrade">, "operationId" | "epoch">): string | null {
     const { postgres, supervisor, name } = this.#host;
     const { report, linked } = this;
     if (report?.operationId !== operationId) return null;

@@ -1,5 +1,6 @@
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Log } from "../../../src/base/log.ts";
+import { WAIT_MS_MAX } from "../limits.ts";
 
 /** Real time, for tests with real processes. */
 export const realClock: Clock = {
@@ -21,6 +22,12 @@ export const realClock: Clock = {
       };
       signal?.addEventListener("abort", cancel, { once: true });
     }),
+};
+
+/** For a client of the supervisor: only a request that hangs misses its deadline, however busy the machine is. */
+export const patientClock: Clock = {
+  ...realClock,
+  sleep: (_durationMs, signal) => realClock.sleep(WAIT_MS_MAX, signal),
 };
 
 /** Writes each event as one line of JSON to standard error. */

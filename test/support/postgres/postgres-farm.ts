@@ -14,7 +14,6 @@ import {
   rmSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { defined } from "../../../src/base/assert.ts";
 import type { ClusterId, Epoch, MemberId } from "../../../src/base/ids.ts";
 import type { Result } from "../../../src/base/result.ts";
 import type { BackupReport } from "../../../src/cluster/backup/backup.ts";
@@ -36,20 +35,22 @@ import {
   startSupervisorProcess,
 } from "../../../src/supervisor/process/spawn.ts";
 import { connectSupervisor, type SupervisorClient } from "../../../src/supervisor/socket/client.ts";
+import type { MessageKind } from "../../../src/supervisor/socket/messages.ts";
 import type {
+  Answered,
+  RequestOfKind,
   SupervisorErrorCode,
   SupervisorEvent,
   SupervisorReport,
   SupervisorRequest,
   SupervisorResponse,
 } from "../../../src/supervisor/socket/protocol.ts";
-import type { Answers, Question } from "../../../src/supervisor/socket/questions.ts";
 import { type StatePaths, statePaths } from "../../../src/supervisor/state-directory.ts";
 import { FreezableDisk, TinyDisk } from "../hosts/small-disk.ts";
 import { WAIT_MS_MAX } from "../limits.ts";
 import { freePort } from "../ports-in-turn.ts";
 import { until } from "../until.ts";
-import { realClock } from "./postgres-clock.ts";
+import { patientClock, realClock } from "./postgres-clock.ts";
 
 export const CLUSTER_ID = "11111111-2222-4333-8444-555555555555" as ClusterId;
 
@@ -245,15 +246,15 @@ export class TestServer {
     if (before === null) throw new Error(`${this.name}: there was no life before`);
     this.#client = await until(`the supervisor of ${this.name} answers`, () => this.#connect());
     this.#client.onEvent((event) => this.events.push(event));
-    return (request) => before.request(request, WAIT_MS_MAX);
+    return (request) => before.request(request);
   }
 
   /** A supervisor that was killed holds its socket until its last thread is gone, and cuts off whoever connects then. */
   async #connect(): Promise<SupervisorClient | null> {
-    const connected = await connectSupervisor({ socketPath: this.paths.socketFile, clock: realClock });
+    const connected = await connectSupervisor({ socketPath: this.paths.socketFile, clock: patientClock });
     if (!connected.ok) return null;
     const client = connected.value;
-    const isAnswered = await client.request({ kind: "look" }, WAIT_MS_MAX).then(
+    const isAnswered = await client.request({ kind: "look" }).then(
       () => true,
       () => false,
     );
@@ -279,42 +280,33 @@ export class TestServer {
   }
 
   /** Asks a question, and expects an answer. */
-  async answer(question: Question): Promise<Answers> {
-    const response = await this.#request(question);
+  async answer<Kind extends MessageKind>(question: RequestOfKind<Kind>): Promise<Answered<Kind>> {
+    const response = await this.#request<Kind>(question);
     if (!response.ok) throw new Error(`${this.name}: ${question.kind}: ${response.message}`);
     return response;
   }
 
   async forks(): Promise<readonly Fork[]> {
-    const response = await this.#request({ kind: "list-forks" });
-    if (!response.ok) throw new Error(`${this.name}: ${response.message}`);
-    return response.forks ?? [];
+    return (await this.answer({ kind: "list-forks" })).forks;
   }
 
-  async backups(question: Question<"make-backup" | "list-backups">): Promise<BackupReport> {
-    const response = await this.#request(question);
-    if (!response.ok) throw new Error(`${this.name}: ${response.message}`);
-    return defined(response.backups, "a question about backups is answered with them");
+  async backups(question: SupervisorRequest<"make-backup" | "list-backups">): Promise<BackupReport> {
+    return (await this.answer(question)).backups;
   }
 
   async restore(question: RestoreQuestion): Promise<RestoreReport | null> {
-    const response = await this.#request(question);
-    if (!response.ok) throw new Error(`${this.name}: ${response.message}`);
-    return response.restore ?? null;
+    return (await this.answer(question)).restore;
   }
 
   async rehearsal(
-    question: Extract<Question, { kind: `${string}-rehearsal` | "cancel-work" }>,
+    question: SupervisorRequest<"begin-rehearsal" | "describe-rehearsal" | "cancel-work">,
   ): Promise<RehearsalReport | null> {
-    const response = await this.#request(question);
-    if (!response.ok) throw new Error(`${this.name}: ${response.message}`);
-    return response.rehearsal ?? null;
+    const answer = await this.answer(question);
+    return "rehearsal" in answer ? answer.rehearsal : null;
   }
 
   async tryAccess(lines: AccessLines): Promise<AccessTrial> {
-    const response = await this.#request({ kind: "try-access", lines });
-    if (!response.ok || response.trial === undefined) throw new Error(`${this.name}: it was not tried`);
-    return response.trial;
+    return (await this.answer({ kind: "try-access", lines })).trial;
   }
 
   /** Asks, and expects a refusal. */
@@ -414,13 +406,13 @@ export class TestServer {
   }
 
   /** Asks, and expects nothing. */
-  respond(request: SupervisorRequest): Promise<SupervisorResponse> {
-    return this.#request(request);
+  respond<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {
+    return this.#request<Kind>(request);
   }
 
-  #request(request: SupervisorRequest): ReturnType<SupervisorClient["request"]> {
+  #request<Kind extends MessageKind>(request: RequestOfKind<Kind>): Promise<SupervisorResponse<Kind>> {
     if (this.#client === null) throw new Error(`${this.name} has no supervisor`);
-    return this.#client.request(request, WAIT_MS_MAX);
+    return this.#client.request<Kind>(request);
   }
 }
 

@@ -16,6 +16,7 @@ import type { Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState, FailoverRecord, Operation } from "../../../src/cluster/state.ts";
 import type { ClusterSnapshot } from "../../../src/decision/cluster-snapshot.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
+import { answering } from "../../support/answering.ts";
 import {
   clusterState,
   id,
@@ -86,15 +87,17 @@ class World {
     const quiet = () => {};
     const check = new ArchiveCheck({
       consensus: this,
-      ask: async (request) => {
-        const look = null as never;
-        const backups = { directory: "/b", backups: this.backups, running: null, problem: null };
-        if (request.kind === "list-backups") this.lists += 1;
-        if (request.kind !== "check-wal") return { ok: true, look, backups };
-        if (this.oldSupervisors.has(member)) throw new Error("not a request that this supervisor knows");
-        this.fetched.push({ member, wal: request.wal });
-        const isThere = request.restoreCommand === "cp" && this.files.has(request.wal);
-        return { ok: true, look, walProblem: isThere ? null : "absent" };
+      supervisor: {
+        request: answering(async (request) => {
+          const look = null as never;
+          const backups = { directory: "/b", backups: this.backups, running: null, problem: null };
+          if (request.kind === "list-backups") this.lists += 1;
+          if (request.kind !== "check-wal") return { ok: true, look, backups };
+          if (this.oldSupervisors.has(member)) throw new Error("not a request that this supervisor knows");
+          this.fetched.push({ member, wal: request.wal });
+          const isThere = request.restoreCommand === "cp" && this.files.has(request.wal);
+          return { ok: true, look, walProblem: isThere ? null : "absent" };
+        }),
       },
       segmentBytes: () => BYTES,
       tablespaceMark: () => this.tablespaceMark,

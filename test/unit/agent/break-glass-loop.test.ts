@@ -12,6 +12,7 @@ import type {
   SupervisorRequest,
   SupervisorResponse,
 } from "../../../src/supervisor/socket/protocol.ts";
+import { answering } from "../../support/answering.ts";
 import { createFake, M1, PRIMARY, reignOf, stateOf } from "../api/fixture.ts";
 
 const GRANT: BreakGlassGrant = {
@@ -64,7 +65,10 @@ class Host {
     this.loop = new BreakGlassLoop({
       selfId: M1,
       consensus,
-      supervisor: { request: async (request) => this.#answer(request), onEvent: () => () => undefined },
+      supervisor: {
+        request: answering(async (request) => this.#answer(request)),
+        onEvent: () => () => undefined,
+      },
       roles: {
         look: async () => this.roles,
         open: async (role) => this.#do(`open ${role}`),

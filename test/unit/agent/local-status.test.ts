@@ -3,6 +3,7 @@ import { readLocalStatus } from "../../../src/agent/local-status.ts";
 import type { LocalPostgres } from "../../../src/agent/ports.ts";
 import type { ProbedStatus } from "../../../src/cluster/probed-server.ts";
 import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
+import { answering } from "../../support/answering.ts";
 import { clusterState, epoch, lsn, primary, promises, standby, timeline } from "../../support/situation.ts";
 
 const LOOK: SupervisorReport = {
@@ -33,10 +34,10 @@ const LOOK: SupervisorReport = {
 function local(report: SupervisorReport | Error, probe: ProbedStatus = standby()): LocalPostgres {
   return {
     supervisor: {
-      request: async () => {
+      request: answering(async () => {
         if (report instanceof Error) throw report;
         return { ok: true, look: report };
-      },
+      }),
       onEvent: () => () => {},
     },
     probe: {
@@ -105,7 +106,7 @@ test("readLocalStatus() never reports the old timeline's history for the new one
     const postgres = local(before, probe);
     const supervisor = {
       ...postgres.supervisor,
-      request: async () => ({ ok: true, look: left.shift() ?? before }) as const,
+      request: answering(async () => ({ ok: true, look: left.shift() ?? before })),
     };
     return readLocalStatus({ ...postgres, supervisor }, never);
   };

@@ -7,6 +7,7 @@ import type { Consensus } from "../../../src/cluster/consensus.ts";
 import type { ProbedStatus } from "../../../src/cluster/probed-server.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
+import { answering } from "../../support/answering.ts";
 import {
   clusterState,
   epoch,
@@ -106,11 +107,11 @@ class Member {
     };
     return {
       supervisor: {
-        request: async ({ kind }) => {
+        request: answering(async ({ kind }) => {
           if (kind !== "look" && kind !== "reload") this.asked.push(kind);
           if (kind === this.held?.kind) await this.held.until;
           return { ok: true, look: report };
-        },
+        }),
         onEvent: () => () => {},
       },
       probe: {

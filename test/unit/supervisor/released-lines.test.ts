@@ -9,8 +9,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { connectSupervisor } from "../../../src/supervisor/socket/client.ts";
 import { parseEnvelope } from "../../../src/supervisor/socket/parse-request.ts";
-import { WAIT_MS_MAX } from "../../support/limits.ts";
-import { realClock } from "../../support/postgres/postgres-clock.ts";
+import { patientClock } from "../../support/postgres/postgres-clock.ts";
 import { at } from "../../support/release-0-4-0/plain-json.ts";
 import { readRecording } from "../../support/release-0-4-0/recording.ts";
 import { releasedText } from "../../support/releases/released-source.ts";
@@ -37,7 +36,7 @@ test("a member writes each request so that nothing of it is lost, and reads each
   });
   await new Promise<void>((resolve) => supervisor.listen(socketPath, resolve));
   try {
-    const client = await connectSupervisor({ socketPath, clock: realClock });
+    const client = await connectSupervisor({ socketPath, clock: patientClock });
     if (!client.ok) throw new Error(client.error);
     const told: unknown[] = [];
     client.value.onEvent((event) => told.push({ event }));
@@ -45,9 +44,7 @@ test("a member writes each request so that nothing of it is lost, and reads each
       const envelope = parseEnvelope(asked);
       if (!envelope.ok) continue;
       answer = answered;
-      expect(await client.value.request(envelope.value.request, WAIT_MS_MAX)).toMatchObject(
-        JSON.parse(answered).response,
-      );
+      expect(await client.value.request(envelope.value.request)).toMatchObject(JSON.parse(answered).response);
       expect(JSON.parse(heard)).toMatchObject({ request: at(read, "value.request") });
     }
     expect(told).toMatchObject(events.map((line) => JSON.parse(line)));

@@ -38,7 +38,7 @@ import {
   walFile,
   whole,
 } from "../../cluster/messages/fields.ts";
-import { message, type RequestIn } from "../../cluster/messages/message.ts";
+import { message } from "../../cluster/messages/message.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import { LEAVE_MS_MIN, type PooledTransaction, type PoolerReport } from "../../cluster/pooler/pooler.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
@@ -415,61 +415,9 @@ export const MESSAGES = {
 
 export type MessageKind = keyof typeof MESSAGES;
 
-/** The fields that questions add to the supervisor's response. */
-export interface Answers {
-  readonly forks?: readonly Fork[];
-  readonly trial?: AccessTrial;
-  readonly upstreamProblem?: string;
-  readonly sourceLook?: SourceLook;
-  /** Absent: no host accepts writes. */
-  readonly sourceFacts?: SourceFacts;
-  readonly likeness?: Likeness;
-  readonly isShutdown?: boolean;
-  readonly machine?: MachineFacts;
-  readonly existing?: ExistingServer;
-  readonly host?: HostFacts;
-  readonly localAccess?: readonly LocalAccess[];
-  readonly inheritedWal?: { readonly files: readonly InheritedFile[]; readonly fromWal: string | null };
-  readonly unarchivedWal?: UnarchivedWal;
-  readonly archived?: ArchiveAnswer;
-  /** Null: the command returned that file of this cluster. It has nothing of the command or its output. */
-  readonly walProblem?: string | null;
-  readonly backups?: BackupReport;
-  readonly storage?: StorageReport;
-  readonly removal?: StepResult;
-  readonly restore?: RestoreReport | null;
-  readonly rehearsal?: RehearsalReport | null;
-  readonly piece?: string;
-  readonly wantedPiece?: PiecePlace;
-  readonly pooler?: PoolerReport;
-  readonly running?: readonly PooledTransaction[];
-  /** Null: the backup is still being copied. */
-  readonly sealedState?: string | null;
-}
-
-const OF_ROLE = [
-  "look",
-  "stop",
-  "extend-lease",
-  "hang-up",
-  "hello",
-  "install-certificates",
-  "guard-break-glass",
-  "list-shared-ports",
-  "share-health",
-  "hand-over",
-] as const;
-
-export type QuestionKind = Exclude<MessageKind, keyof typeof MACHINE_MESSAGES | (typeof OF_ROLE)[number]>;
-
-export type Question<Kind extends QuestionKind = QuestionKind> = RequestIn<typeof MESSAGES, Kind>;
-
-/** Whether `answerQuestion` handles a request. */
-export function isQuestion(request: { readonly kind: string }): request is Question {
-  return !Object.hasOwn(MACHINE_MESSAGES, request.kind) && !OF_ROLE.some((kind) => kind === request.kind);
-}
-
-/** Whether a member process that has a successor may still ask it. */
-export function isAboutHost({ kind }: { readonly kind: MessageKind }): boolean {
-  return MESSAGES[kind].isOpenToOldMember === true;
+/** How long a member waits for the answer to this request. */
+export function deadlineMsOf(request: { readonly kind: MessageKind }): number {
+  const { deadlineMs } = MESSAGES[request.kind];
+  // The compiler does not see that the request and the function are of the same message.
+  return typeof deadlineMs === "number" ? deadlineMs : deadlineMs(request as never);
 }

@@ -1,0 +1,235 @@
+/** The handler of each message in `messages.ts`, except those that give PostgreSQL its role, which `Supervisor` has, and the front's. */
+
+import { join } from "node:path";
+import { toolIn } from "../../cluster/backup/backup-tool.ts";
+import { formOf } from "../../postgres/control-data.ts";
+import { listForks } from "../../postgres/failover/forks.ts";
+import { tryOwnTls } from "../../postgres/hba/access-trial.ts";
+import { tryUpstream } from "../../postgres/replication/try-upstream.ts";
+import { endsWithShutdown } from "../../postgres/wal/last-record.ts";
+import type { Backups } from "../backup/backups.ts";
+import type { Expiring } from "../backup/expiring.ts";
+import type { Fetching } from "../backup/fetching.ts";
+import type { InheritedWal } from "../backup/inherited-wal.ts";
+import type { Rehearsing } from "../backup/rehearsing.ts";
+import type { Restoring } from "../backup/restoring.ts";
+import type { Configuration } from "../configuration.ts";
+import type { CurrentTask } from "../current-task.ts";
+import type { DataWatch } from "../failover/data-watch.ts";
+import { type FencingStore, refusePledged } from "../failover/fencing-state.ts";
+import type { LeaseKeeper } from "../failover/lease-keeper.ts";
+import type { AccessRules } from "../hba/access-rules.ts";
+import type { HostJobs } from "../host-jobs.ts";
+import type { LocalData } from "../local-data.ts";
+import type { Upgrading } from "../major/upgrading.ts";
+import { machineFacts } from "../parameters/machine.ts";
+import type { PoolerKeeper } from "../pooler/pooler-keeper.ts";
+import type { Postmaster } from "../postmaster.ts";
+import type { MemberGuard } from "../process/member-guard.ts";
+import type { Programs } from "../programs.ts";
+import type { Cloning } from "../replication/cloning.ts";
+import type { Rewinding } from "../replication/rewinding.ts";
+import type { Restarting } from "../restarting.ts";
+import type { BreakGlassAccess } from "../roles/break-glass-access.ts";
+import { moveTold, readTrace } from "../roles/local-trace.ts";
+import { askAboutSource, askForLikeness } from "../site/ask-about-source.ts";
+import type { StatePaths } from "../state-directory.ts";
+import type { ExistingData } from "../takeover/existing-data.ts";
+import { readHostFacts } from "../takeover/host-facts.ts";
+import { MESSAGES } from "./messages.ts";
+import type { Answer, KindIn, SupervisorRequest } from "./protocol.ts";
+import { RequestRefused, refuseIf } from "./refused.ts";
+
+/** The parts of the supervisor that handlers use. */
+export interface AnsweringParts {
+  readonly paths: StatePaths;
+  readonly installation: Programs;
+  readonly configuration: Configuration;
+  readonly data: LocalData;
+  readonly postmaster: Postmaster;
+  readonly jobs: HostJobs;
+  readonly task: CurrentTask;
+  readonly watch: DataWatch;
+  readonly access: AccessRules;
+  readonly existing: ExistingData;
+  readonly inherited: InheritedWal;
+  readonly backups: Backups;
+  readonly expiring: Expiring;
+  readonly restoring: Restoring;
+  readonly rehearsing: Rehearsing;
+  readonly upgrading: Upgrading;
+  readonly pooler: PoolerKeeper;
+  readonly fencing: FencingStore;
+  readonly leases: LeaseKeeper;
+  readonly breakGlass: BreakGlassAccess;
+  readonly memberGuard: MemberGuard | null;
+  readonly cloning: Cloning;
+  readonly rewinding: Rewinding;
+  readonly fetching: Fetching;
+  readonly restarting: Restarting;
+}
+
+/** The moment in which a request came. A queue or a disk may hold up its handler. */
+export interface Arrival {
+  /** False once the requesting member process has a successor. */
+  readonly isCurrentMember: () => boolean;
+  /** As in `CurrentTask`. */
+  readonly stopCount: number;
+}
+
+/** The messages that the disk thread carries out. */
+export type DiskKind = KindIn<"beside" | "queue" | "interruptible">;
+
+type Returned<Fields> = Fields extends undefined ? Promise<void> | void : Promise<Fields> | Fields;
+
+/** Each refuses by throwing `RequestRefused`. */
+export type Handlers = {
+  readonly [Kind in DiskKind]: (
+    parts: AnsweringParts,
+    request: SupervisorRequest<Kind>,
+    arrival: Arrival,
+  ) => Returned<Answer<Kind>>;
+};
+
+export const HANDLERS = {
+  look: ({ data, postmaster }, { isStarting, wantsKinds }) => {
+    if (isStarting) data.forgetControl();
+    postmaster.adopt();
+    return wantsKinds ? { understands: Object.keys(MESSAGES) } : {};
+  },
+  // `HandOver` decides by the report.
+  "hand-over": ({ postmaster }) => postmaster.adopt(),
+  hello: ({ memberGuard }, request) => memberGuard?.introduce(request),
+  "install-certificates": ({ configuration, postmaster }, request) => {
+    if (configuration.installCertificates(request)) postmaster.reload();
+  },
+  "guard-break-glass": ({ breakGlass }, { grants }) => breakGlass.tell(grants),
+  "extend-lease": ({ fencing, leases }, request) => {
+    refuseIf(refusePledged(fencing.current, request.epoch));
+    return leases.extend(request);
+  },
+  "release-lease": ({ fencing, leases }, { epoch }) => {
+    refuseIf(refusePledged(fencing.current, epoch));
+    return leases.release(epoch);
+  },
+  "hang-up": ({ task, postmaster, configuration }, { what }) =>
+    what === "copy" ? task.endCopy() : postmaster.endWalReceiver(configuration.effective?.memberName ?? ""),
+
+  initdb: ({ cloning }, request) => cloning.initdb(request),
+  "take-over": ({ existing }, request) => existing.takeOver(request),
+  clone: async ({ jobs, inherited, configuration, cloning }, request) => {
+    // Without room beside the old data, a clone removes that first.
+    await jobs.makeRoomFor("clone");
+    await inherited.followData();
+    await configuration.logins.during(request.source, () => cloning.clone(request));
+  },
+  rewind: ({ configuration, rewinding }, request) =>
+    configuration.logins.during(request.source, () => rewinding.rewind(request)),
+  "fetch-wal": ({ fetching }, request) => fetching.fetch(request),
+  "restart-in-place": ({ restarting, access }, request) =>
+    restarting.restartInPlace(request, () => access.recheck()),
+  "discard-aside": ({ cloning }) => cloning.discardAside(),
+
+  "list-forks": async ({ paths, installation }) => ({
+    forks: await listForks(paths.forkedDirectory, installation.binDirectory),
+  }),
+  "try-access": async ({ access }, { lines }) => ({ trial: await access.try(lines) }),
+  "try-own-tls": async ({ paths, installation: { binDirectory, version } }, { own }) => {
+    const place = { ...paths, binDirectory, version, workDirectory: paths.stateDirectory };
+    const refusal = await tryOwnTls(place, own);
+    if (refusal !== null) throw new RequestRefused("program-failed", refusal);
+  },
+  "try-upstream": async ({ configuration, installation }, { source }) => {
+    const connection = configuration.connection(source, "guacamole", null);
+    const upstreamProblem = await configuration.logins.during(source, () =>
+      tryUpstream(installation.binDirectory, connection),
+    );
+    return upstreamProblem === null ? {} : { upstreamProblem };
+  },
+  "look-at-source": askAboutSource,
+  "compare-with-source": askForLikeness,
+  "read-last-record": async ({ paths, data }, end) => {
+    const control = await data.readControl();
+    if (control === null)
+      throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
+    return { isShutdown: endsWithShutdown(join(paths.dataDirectory, "pg_wal"), end, formOf(control)) };
+  },
+  "describe-machine": async ({ paths }) => ({ machine: machineFacts(paths.dataDirectory) }),
+  "describe-existing": async ({ existing }) => ({ existing: await existing.describe() }),
+  "describe-host": async (parts, needs) => ({ host: await readHostFacts(parts.existing, parts, needs) }),
+  "list-local-access": async ({ paths }, { told }) => {
+    if (told.length > 0) moveTold(paths.localAccessDirectory, new Set(told));
+    return { localAccess: readTrace(paths.localAccessDirectory) };
+  },
+  "try-parameters": ({ configuration, installation }, { major, parameters }) =>
+    configuration.try(installation.toTry(major), parameters),
+  "close-former-ways": ({ existing }) => existing.closeFormerWays(),
+
+  "note-archive": ({ inherited }, { archive }) => inherited.note(archive),
+  "list-inherited-wal": async ({ inherited }) => ({
+    inheritedWal: { files: await inherited.list(), fromWal: inherited.fromWal },
+  }),
+  "mark-wal": async ({ inherited, postmaster }, request) => {
+    inherited.mark(request);
+    postmaster.reload();
+  },
+  "ask-archive": async ({ inherited }, request) => ({ archived: await inherited.ask(request) }),
+  "check-wal": async ({ inherited }, request) => ({ walProblem: await inherited.check(request) }),
+  "list-unarchived-wal": async ({ inherited }) => ({ unarchivedWal: await inherited.unarchived.list() }),
+  "archive-wal": async ({ inherited }, request) => ({
+    archived: await inherited.unarchived.archive(request),
+  }),
+  "forget-wal": async ({ inherited: { unarchived }, configuration, postmaster }, { wal }) => {
+    unarchived.forget(wal);
+    if (!unarchived.isKept) configuration.apply();
+    postmaster.reload();
+  },
+
+  "make-backup": async ({ backups }, request) => {
+    await backups.begin(request);
+    return { backups: backups.progress(toolIn(request)) };
+  },
+  "list-backups": async ({ backups }, request) => ({
+    backups: request.onlyProgress ? backups.progress(toolIn(request)) : await backups.report(toolIn(request)),
+  }),
+
+  "describe-storage": async ({ expiring }, request) => ({ storage: await expiring.describe(request) }),
+  "remove-old": async ({ expiring }, request) => ({ removal: await expiring.take(request) }),
+
+  "begin-restore": async ({ restoring }, { restore }) => ({ restore: await restoring.begin(restore) }),
+  "read-sealed-state": async ({ restoring }) => ({ sealedState: await restoring.lone.sealedState() }),
+  "recover-lone": ({ restoring }, { plan }) => restoring.lone.goOn(plan),
+  "describe-restore": async ({ restoring }, { withOutput }) => ({
+    restore: await restoring.describe(withOutput),
+  }),
+  "adopt-restored": async ({ watch, restoring }, request) => {
+    await watch.lookAnew();
+    return { restore: await restoring.adopt(request) };
+  },
+  "forget-restore": async ({ restoring }) => ({ restore: await restoring.forget() }),
+
+  "cancel-work": ({ jobs }, { operationId }) => jobs.cancel(operationId),
+
+  "begin-rehearsal": async ({ rehearsing }, { rehearsal, place }) => {
+    rehearsing.begin(rehearsal, place);
+    return { rehearsal: rehearsing.report };
+  },
+  "describe-rehearsal": async ({ rehearsing }) => ({ rehearsal: rehearsing.report }),
+
+  "begin-upgrade-step": ({ upgrading }, request) => upgrading.begin(request),
+  "switch-upgrade": ({ upgrading }, request) => upgrading.switch(request),
+  "read-upgraded": async ({ upgrading }, request) => ({ piece: await upgrading.readPiece(request) }),
+  "take-piece": async ({ upgrading }, request) => {
+    const wantedPiece = await upgrading.takePiece(request);
+    return wantedPiece === null ? {} : { wantedPiece };
+  },
+  "discard-upgrade": ({ upgrading }, request) => upgrading.discard(request),
+
+  "keep-pooler": async ({ pooler }, request) => {
+    pooler.keep(request);
+    return { pooler: pooler.report };
+  },
+  "describe-pooler": async ({ pooler }) => ({ pooler: pooler.report }),
+  "drain-pooler": async ({ pooler }, request) => ({ running: await pooler.drain(request) }),
+  "end-pooler": ({ pooler }) => pooler.end(),
+} satisfies Partial<Handlers>;
