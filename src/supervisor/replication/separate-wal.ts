@@ -67,6 +67,7 @@ export async function removeSeparateWal(dataDirectory: string, other: string): P
   if (REPLACED.test(directory)) await rm(directory, { recursive: true, force: true });
 }
 
+/** Also if the link leads nowhere. */
 export function hasWalLink(dataDirectory: string): boolean {
   return lstatSync(join(dataDirectory, "pg_wal"), { throwIfNoEntry: false })?.isSymbolicLink() === true;
 }
