@@ -191,6 +191,9 @@ export class Supervisor {
       pledge: (epoch) => this.#pledge(epoch),
       endStandby: () => this.#endStandby(),
     });
+    const expiring = new Expiring(parts);
+    const rehearsing = new Rehearsing({ ...parts, rehearsalCommand: options.rehearsalCommand });
+    const fetching = new Fetching({ ...parts, endStandby: () => this.#endStandby() });
     this.#upgrading = new Upgrading({
       ...parts,
       postmaster: this.#postmaster,
@@ -219,6 +222,7 @@ export class Supervisor {
       postmaster: this.#postmaster,
       settings: server,
     });
+    // Only the jobs that exist by now are recovered.
     this.#jobs.recover();
     this.#postmaster.adopt();
     this.#promotion = new PromotionMark(paths.promotionFile, this.#postmaster.running, log);
@@ -255,16 +259,16 @@ export class Supervisor {
       existing: this.#existing,
       inherited: this.#inherited,
       backups: this.#backups,
-      expiring: new Expiring(parts),
+      expiring,
       restoring: this.#restoring,
-      rehearsing: new Rehearsing({ ...parts, rehearsalCommand: options.rehearsalCommand }),
+      rehearsing,
       upgrading: this.#upgrading,
       leases: this.#leases,
       breakGlass: this.#breakGlass,
       memberGuard: options.memberGuard,
       cloning: this.#cloning,
       rewinding: this.#rewinding,
-      fetching: new Fetching({ ...parts, endStandby: () => this.#endStandby() }),
+      fetching,
       restarting: this.#restarting,
     };
     this.#logs.start();
