@@ -42,14 +42,16 @@ export const LAYERS: readonly Layer[] = [
     except: ["postgres/probe.ts", "postgres/roles/catalog.ts"],
     owns: [],
   },
+  // The work that a route and a loop both begin on other hosts.
+  { folder: "dispatch", mayImport: ["decision", "cluster", "base"], owns: [] },
   {
     folder: "agent",
-    mayImport: ["decision", "raft", "postgres", "supervisor", "outside", "disk", "cluster", "base"],
+    mayImport: ["dispatch", "decision", "raft", "postgres", "supervisor", "outside", "disk", "cluster", "base"],
     owns: [],
   },
   {
     folder: "api",
-    mayImport: ["outside/http.ts", "decision", "cluster", "base"],
+    mayImport: ["dispatch", "outside/http.ts", "decision", "cluster", "base"],
     owns: ["elysia", "@elysiajs/swagger", "@sinclair/typebox", "swagger-ui-dist", "jose"],
   },
   // How members with the same file find each other, before there is anything to agree with.
@@ -85,6 +87,7 @@ export const LAYERS: readonly Layer[] = [
       "founding",
       "api",
       "agent",
+      "dispatch",
       "supervisor",
       "postgres",
       "consensus",

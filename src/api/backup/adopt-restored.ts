@@ -7,11 +7,11 @@ import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { Reign } from "../../cluster/state.ts";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
+import { archiveNow } from "../../dispatch/archive-now.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
-import { readSnapshot, requireReign } from "../http/read-snapshot.ts";
+import { dispatcherOf, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { changeRequestOf, PROPOSE_DEADLINE_MS, type RequestCaller, submit } from "../http/submit.ts";
-import { archiveNow } from "./archive-now.ts";
 
 /** PostgreSQL starts with the restored data. */
 const START_MS_MAX = 60_000;
@@ -61,7 +61,7 @@ export async function adoptRestored(
     onChange();
     const position = await awaitRestored(ports, member);
     // A later restore may want the last moments of the history that ends here.
-    if (statusOf(snapshot, primaryId)?.archive !== undefined) await archiveNow(ports);
+    if (statusOf(snapshot, primaryId)?.archive !== undefined) await archiveNow(dispatcherOf(ports));
     const isAccepted = await acceptLoss(ports, caller, member, { epoch, position });
     const next = await awaitSome(ports, () => reignAfter(ports, epoch));
     if (next?.primaryId === member.id) {

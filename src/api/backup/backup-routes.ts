@@ -1,10 +1,12 @@
 import { BACKUPS } from "../../cluster/backup/calls.ts";
 import { affectedBy } from "../../cluster/backup/faults.ts";
 import { FAULT_KINDS } from "../../cluster/backup/job-records.ts";
+import { planBackup } from "../../dispatch/plan-backup.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { readSnapshot } from "../http/read-snapshot.ts";
+import { granted } from "../http/problem.ts";
+import { dispatcherOf, namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import {
   BackupRequestSchema,
   type BackupsDocument,
@@ -13,7 +15,6 @@ import {
   BegunBackupSchema,
 } from "./backup-documents.ts";
 import { describeRestorable } from "./describe-restorable.ts";
-import { planBackup } from "./plan-backup.ts";
 
 /** Full backups, made on a standby where there is one. */
 export const backupRoutes = [
@@ -33,12 +34,13 @@ export const backupRoutes = [
     body: BackupRequestSchema,
     answers: { 202: BegunBackupSchema },
     operationKind: "backup",
-    plan({ ports, body }) {
-      const { member, run } = planBackup(ports, body);
+    plan({ ports, state, body }) {
+      const named = body.member === undefined ? undefined : namedMember(state, body.member);
+      const { member, begin } = granted(planBackup(dispatcherOf(ports), { ...body, member: named }));
       return {
         member,
         async run(operation): Promise<BegunBackupDocument> {
-          const name = await run(operation);
+          const name = granted(await begin(operation));
           return {
             ...(await describeBackups(ports)),
             ...(name === undefined ? {} : { name }),

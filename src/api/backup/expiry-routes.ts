@@ -4,7 +4,6 @@ import { BACKUP_TYPES } from "../../cluster/backup/backup-tool.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import { EXPIRE } from "../../cluster/backup/calls.ts";
 import { KEEP_REASONS } from "../../cluster/backup/expiry.ts";
-import type { RestoreRequest } from "../../cluster/backup/restore.ts";
 import { memberName } from "../../cluster/state.ts";
 import { action, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
@@ -101,25 +100,4 @@ async function askLeader(
     holds: [...holds],
     failures: [...failures],
   };
-}
-
-/**
- * Call it once the operation that reads the backup is in the log: no removal begins after that, but one may have begun since the backup was
- * chosen.
- *
- * @throws {ApiProblem} 409
- */
-export function requireNotExpiring(
-  ports: Pick<ApiPorts, "consensus">,
-  { value }: RestoreRequest["source"],
-): void {
-  const words = value.split(/[^\w.-]+/);
-  const name = ports.consensus()?.state.expiry?.backups?.find((each) => words.includes(each));
-  if (name === undefined) return;
-  throw new ApiProblem({
-    status: 409,
-    code: "backup-unknown",
-    detail: `The backup ${name} is being removed: the retention does not keep it. Nothing was changed.`,
-    hint: "'guacamole backup expire --dry-run' shows those that stay.",
-  });
 }

@@ -1,22 +1,34 @@
 /** Turns what an operator asks for into the request for one standby: with the history, the backup and the end that the cluster knows. */
+
 import type { Static } from "@sinclair/typebox";
 import type { TimelineId } from "../../base/ids.ts";
 import { parseLsn } from "../../base/lsn.ts";
-import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
-import { BACKUPS, RESTORE } from "../../cluster/backup/calls.ts";
-import { soundBackups } from "../../cluster/backup/faults.ts";
+import { type Backup, isBackupOf } from "../../cluster/backup/backup.ts";
+import { RESTORE } from "../../cluster/backup/calls.ts";
 import { historyOf, laterThan, replacedHistoryAt } from "../../cluster/backup/histories.ts";
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
-import { type Aim, chooseBackup, expectationOf } from "../../cluster/backup/restore-plan.ts";
+import { type Aim, expectationOf } from "../../cluster/backup/restore-plan.ts";
 import type { Member } from "../../cluster/member.ts";
-import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
-import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import {
+  chooseForRestore,
+  copiesIn,
+  rankForRestore,
+  restorableStandbys,
+  restoreCommandIn,
+} from "../../decision/backup/choose-copy.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
+import { archiveNow } from "../../dispatch/archive-now.ts";
+import { listBackups } from "../../dispatch/plan-rehearsal.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
-import { namedMember, readSnapshot, refuseWhileFollowing, requireReign } from "../http/read-snapshot.ts";
-import { archiveNow } from "./archive-now.ts";
+import { ApiProblem, granted } from "../http/problem.ts";
+import {
+  dispatcherOf,
+  namedMember,
+  readSnapshot,
+  refuseWhileFollowing,
+  requireReign,
+} from "../http/read-snapshot.ts";
 import type { RestoreRequestSchema } from "./restore-documents.ts";
 
 type Body = Static<typeof RestoreRequestSchema>;
@@ -32,14 +44,7 @@ export async function planRestore(
   const snapshot = readSnapshot(ports);
   refuseWhileFollowing(snapshot, "whose data could go back");
   const aim = aimOf(body, ports.clock.wallMs());
-  const restoreCommand = restoreCommandOf(snapshot.state.spec);
-  if (restoreCommand === "")
-    throw new ApiProblem({
-      status: 409,
-      code: "archive-unknown",
-      detail: "guacamole does not know how to get WAL from the archive. Nothing was changed.",
-      hint: "Set the command, for instance: guacamole config set restore_command='cp /backup/wal/%f %p'",
-    });
+  const restoreCommand = granted(restoreCommandIn(snapshot.state));
   const replaced = aim.atMs === undefined ? null : replacedHistoryAt(snapshot.state, aim.atMs);
   if (replaced?.givenUpTo !== undefined && body.timeline === undefined)
     throw new ApiProblem({
@@ -59,7 +64,7 @@ export async function planRestore(
 
 /** The request, once the primary has archived its WAL. @throws {ApiProblem} 409 if the target needs WAL that is not archived. */
 export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): Promise<RestoreRequest> {
-  const { lastWal, endLsn, lack, isEndUnknown } = await archiveNow(ports);
+  const { lastWal, endLsn, lack, isEndUnknown } = await archiveNow(dispatcherOf(ports));
   if (restore.target.kind !== "latest") return restore;
   const { reign } = readSnapshot(ports).state;
   if (reign === null || historyOf(reign)?.timeline !== restore.history?.timeline)
@@ -103,31 +108,21 @@ export function aimOf({ to, toLsn, toName, latest, from, command }: Body, nowMs:
   return { kind: "time", value: to.trim(), atMs: at.value };
 }
 
-/** The best first: one that keeps nothing of an earlier restore, and whose release compares the result with the request. */
+/** The best first. */
 async function standbysFor(
   ports: ApiPorts,
   snapshot: ClusterSnapshot,
   name: string | undefined,
 ): Promise<readonly [Member, ...Member[]]> {
-  const { state } = snapshot;
-  if (name !== undefined) return [requireNoPrimary(snapshot, namedMember(state, name))];
-  const reign = requireReign(snapshot, "whose data could go back");
-  const standbys = state.members.filter(
-    (member) =>
-      member.id !== reign.primaryId &&
-      member.isLeaving !== true &&
-      whyNeverPrimary(state.spec, member) === null &&
-      statusOf(snapshot, member.id)?.postgres.kind === "standby",
-  );
-  const ranked = await Promise.all(
-    standbys.toReversed().map(async (member) => {
+  if (name !== undefined) return [requireNoPrimary(snapshot, namedMember(snapshot.state, name))];
+  const standbys = restorableStandbys(snapshot, requireReign(snapshot, "whose data could go back"));
+  const asked = await Promise.all(
+    standbys.map(async (member) => {
       const answer = await ports.ask(member.id, RESTORE, { kind: "describe-restore" });
-      const isFree = answer.ok && (answer.value?.keptIn ?? null) === null;
-      const isCurrent = (statusOf(snapshot, member.id)?.featureLevel ?? 0) >= 6;
-      return { member, rank: 2 * Number(isFree) + Number(isCurrent) };
+      return { member, isFree: answer.ok && (answer.value?.keptIn ?? null) === null };
     }),
   );
-  const [best, ...others] = ranked.sort((one, other) => other.rank - one.rank).map(({ member }) => member);
+  const [best, ...others] = rankForRestore(snapshot, asked);
   if (best !== undefined) return [best, ...others];
   throw new ApiProblem({
     status: 409,
@@ -148,7 +143,6 @@ export function requireNoPrimary({ state }: ClusterSnapshot, member: Member): Me
   });
 }
 
-/** Hosts may each have storage of their own, so the backup also decides the member. */
 async function sourceOf(
   ports: ApiPorts,
   { from, command, skipVerify }: Body,
@@ -158,35 +152,19 @@ async function sourceOf(
   if (from !== undefined) return { member: standbys[0], source: { kind: "directory", value: from } };
   if (command !== undefined) return { member: standbys[0], source: { kind: "command", value: command } };
   const snapshot = readSnapshot(ports);
-  const told = await Promise.all(
-    standbys.map(async (member) => {
-      const answer = await ports.ask(member.id, BACKUPS, { isNew: false });
-      return { member, report: answer.ok ? answer.value : null, error: answer.ok ? null : answer.error };
-    }),
-  );
-  const all = told
-    .flatMap(({ report }) => report?.backups ?? [])
-    .filter((each) => isBackupOf(snapshot.state, each))
-    .sort((one, other) => one.endedAtMs - other.endedAtMs);
+  const listings = await listBackups(ports, standbys);
+  const copies = copiesIn(listings);
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
-  const among = (backups: readonly Backup[]) =>
-    chooseBackup(laterThan(expected.givenUpTimeline, backups), aim, expected.history, fromWal);
-  const sound =
-    soundBackups(snapshot.state, all)
-      .map(among)
-      .find((each) => each !== null) ?? null;
-  const name = (sound ?? among(all))?.name;
-  if (sound === null && name !== undefined && skipVerify !== true)
+  const chosen = chooseForRestore(snapshot, copies, { aim, expected, fromWal });
+  if (chosen !== null && (chosen.isSound || skipVerify === true)) return chosen;
+  if (chosen !== null)
     throw new ApiProblem({
       status: 409,
       code: "backup-unknown",
-      detail: `Each backup that fits the target has damaged pages, or a failed rehearsal affects it; the newest is ${name}. Nothing was changed.`,
+      detail: `Each backup that fits the target has damaged pages, or a failed rehearsal affects it; the newest is ${chosen.backup.name}. Nothing was changed.`,
       hint: "'guacamole status' and 'guacamole backup list' say more. --skip-verify takes it all the same: check the data afterwards.",
     });
-  const seen = told.find(({ report }) => report?.backups.some((each) => each.name === name));
-  const backup = seen?.report?.backups.find((each) => each.name === name);
-  if (seen?.report != null && backup !== undefined)
-    return { member: seen.member, source: restoreSourceOf(seen.report, backup) };
+  const all = copies.map(({ backup }) => backup).filter((each) => isBackupOf(snapshot.state, each));
   const [oldest] = all;
   const known =
     oldest === undefined
@@ -196,10 +174,12 @@ async function sourceOf(
         : `No backup of timeline ${expected.history?.timeline}'s history ended before the target; the oldest of all ended at ${toInstant(oldest.endedAtMs)}`;
   const isFormer = ({ systemIdentifier = "" }: Backup) =>
     snapshot.state.formerSystems?.includes(systemIdentifier);
-  const others = told.some(({ report }) => report?.backups.some(isFormer))
+  const others = copies.some(({ backup }) => isFormer(backup))
     ? ". Those of another major can be restored only into a new cluster"
     : "";
-  const errors = told.flatMap(({ member, error }) => (error === null ? [] : [` (${member.name}: ${error})`]));
+  const errors = listings.flatMap(({ member, answer }) =>
+    answer.ok ? [] : [` (${member.name}: ${answer.error})`],
+  );
   throw new ApiProblem({
     status: 409,
     code: "backup-unknown",

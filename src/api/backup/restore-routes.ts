@@ -10,15 +10,15 @@ import { RESTORE } from "../../cluster/backup/calls.ts";
 import type { RestoreReport, RestoreRequest } from "../../cluster/backup/restore.ts";
 import type { Member } from "../../cluster/member.ts";
 import { memberName } from "../../cluster/state.ts";
+import { checkNotExpiring } from "../../decision/backup/choose-copy.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { mayDo } from "../http/access.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, granted } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { adoptRestored, askToRestore } from "./adopt-restored.ts";
-import { requireNotExpiring } from "./expiry-routes.ts";
 import {
   AdoptRestoreSchema,
   type RestoreDocument,
@@ -57,7 +57,7 @@ export const restoreRoutes = [
         member,
         detail: detailOf(restore),
         async run(operation) {
-          requireNotExpiring(ports, restore.source);
+          granted(checkNotExpiring(readSnapshot(ports).state, restore.source));
           const asked = { ...(await withArchiveEnd(ports, restore)), ...operation };
           return describeRestore(
             member,

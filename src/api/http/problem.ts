@@ -1,5 +1,6 @@
 import type { Log } from "../../base/log.ts";
 import { shortened } from "../../base/shortened.ts";
+import type { Decided } from "../../decision/refused.ts";
 import type { LossOfferDocument } from "../failover/failover-documents.ts";
 import type { ApiPorts, Refusal } from "./ports.ts";
 import type { ProblemCode } from "./problem-codes.ts";
@@ -121,6 +122,12 @@ export function refusalProblem(refusal: Refusal): ApiProblem {
     detail: refusal.message,
     hint: refusal.hint,
   });
+}
+
+/** The value of a decision. @throws {ApiProblem} 409 with its refusal. */
+export function granted<Value>(decided: Decided<Value>): Value {
+  if (decided.ok) return decided.value;
+  throw new ApiProblem({ status: 409, ...decided.error });
 }
 
 /** A command that `apply()` refused: 409 with its stable code, or 500 if the command failed. */

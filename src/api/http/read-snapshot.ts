@@ -4,9 +4,10 @@ import type { Member } from "../../cluster/member.ts";
 import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import { type ClusterState, memberByName, type Reign } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
-import { firstStep } from "../../decision/status/first-step.ts";
+import { noPrimary } from "../../decision/refused.ts";
+import type { Dispatcher } from "../../dispatch/dispatcher.ts";
 import type { ApiPorts } from "./ports.ts";
-import { ApiProblem, notReadyProblem } from "./problem.ts";
+import { ApiProblem, granted, notReadyProblem } from "./problem.ts";
 
 /** Null before this member formed or joined. */
 export function tryReadSnapshot(ports: ApiPorts): ClusterSnapshot | null {
@@ -35,6 +36,11 @@ export function readSnapshot(ports: ApiPorts): ClusterSnapshot {
   return snapshot;
 }
 
+/** For the work that a request shares with the schedule. */
+export function dispatcherOf(ports: ApiPorts): Dispatcher {
+  return { ...ports, snapshot: () => readSnapshot(ports) };
+}
+
 /** @throws {ApiProblem} as `readSnapshot` does. */
 export function requireConsensus(ports: ApiPorts): Consensus {
   const consensus = ports.consensus();
@@ -44,26 +50,12 @@ export function requireConsensus(ports: ApiPorts): Consensus {
 
 /** @throws {ApiProblem} 409 `not-initialized` or `following`; `purpose` ends the sentence. */
 export function requireReign(snapshot: ClusterSnapshot, purpose: string): Reign {
-  const { reign } = snapshot.state;
-  if (reign !== null) return reign;
-  refuseWhileFollowing(snapshot, purpose);
-  throw new ApiProblem({
-    status: 409,
-    code: "not-initialized",
-    detail: `There is no primary ${purpose}: PostgreSQL is not initialized.`,
-    hint: `${firstStep(snapshot)}.`,
-  });
+  return snapshot.state.reign ?? granted(noPrimary(snapshot, purpose));
 }
 
 /** For what a new cluster may ask for before it has a primary. @throws {ApiProblem} 409 `following`; `purpose` ends the sentence. */
 export function refuseWhileFollowing(snapshot: ClusterSnapshot, purpose: string): void {
-  if (snapshot.state.following == null) return;
-  throw new ApiProblem({
-    status: 409,
-    code: "following",
-    detail: `There is no primary ${purpose}: this cluster follows one elsewhere. Nothing was changed.`,
-    hint: `${firstStep(snapshot)}.`,
-  });
+  if (snapshot.state.following != null) granted(noPrimary(snapshot, purpose));
 }
 
 /** The reign whose WAL standbys receive, for what a cluster that follows can do too. @throws {ApiProblem} 409 `not-initialized` */

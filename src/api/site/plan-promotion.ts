@@ -2,17 +2,14 @@
 
 import { renderBytes } from "../../base/byte-size.ts";
 import type { Epoch, TimelineId } from "../../base/ids.ts";
-import { formatPosition, type Lsn, type Position } from "../../base/lsn.ts";
-import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import { formatPosition, type Lsn } from "../../base/lsn.ts";
 import { compareWal, type EpochPosition, epochOfTimeline } from "../../cluster/failover/timelines.ts";
-import { shouldRun } from "../../cluster/member.ts";
-import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { SURVEY_SOURCE, WAL_END } from "../../cluster/site/calls.ts";
 import { sourceOf } from "../../cluster/site/followed-reign.ts";
-import type { Following, HostPosition, SourceHost, SourceStatus } from "../../cluster/site/following.ts";
-import { isOffHistory } from "../../cluster/site/sightings.ts";
+import type { Following, SourceHost } from "../../cluster/site/following.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
+import { assessPromotion, promotableMembers } from "../../decision/site/assess-promotion.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";
@@ -64,35 +61,18 @@ async function planEnd(
   const { member, position, isShutdown } = best;
   const survey = await ports.ask(member.id, SURVEY_SOURCE, { source });
   const { hosts = [], primary = null } = survey.ok ? survey.value : {};
-  const isStopped =
-    survey.ok &&
-    hosts.length > 0 &&
-    hosts.every((host) => host.state === "refused" || host.state === "standby");
+  const { doubts, lackBytes, newest, lastSeenMs, isLossless } = assessPromotion(snapshot, following, {
+    ...best,
+    hosts,
+    primary,
+  });
   const at = formatPosition(position);
-  const looks = state.members.flatMap(({ id }) => statusOf(snapshot, id)?.source ?? []);
-  const ofEpoch = looks.filter(({ epoch }) => epoch === following.epoch);
-  const places = [
-    ...ofEpoch.flatMap(({ lastPositions = [] }) => lastPositions),
-    ...hosts.flatMap(({ address, position }) => (position === undefined ? [] : [{ address, ...position }])),
-  ];
-  const doubts = doubtsOf(following, places, isShutdown && primary === null ? ofEpoch : [], position);
-  const sightings = looks
-    .flatMap(({ lastFound }) => lastFound ?? [])
-    .filter(({ atMs }) => atMs >= following.sinceMs);
-  const seen = [...sightings, ...places, ...(primary === null ? [] : [primary])];
-  const lackBytes = Math.max(
-    0,
-    ...seen.map(({ timeline, lsn }) => (timeline === position.timeline ? lsn - position.lsn : 0)),
-  );
-  const newest = Math.max(following.history.timeline, ...seen.map(({ timeline }) => timeline));
   const other = state.link?.other?.name;
   const findings = [
     `This site has WAL up to ${at}. Its last record is ${isShutdown ? "" : "not "}the checkpoint of a clean shutdown.`,
     ...(survey.ok ? hosts.map(describeHost) : [`${member.name} could not ask the source: ${survey.error}.`]),
-    ...(primary === null && sightings.length > 0
-      ? [
-          `The source's primary was last seen at ${toInstant(Math.max(...sightings.map(({ atMs }) => atMs)))}.`,
-        ]
+    ...(primary === null && lastSeenMs !== null
+      ? [`The source's primary was last seen at ${toInstant(lastSeenMs)}.`]
       : []),
     ...(newest > position.timeline ? [`The source has gone on to timeline ${newest}.`] : []),
     ...doubts,
@@ -100,9 +80,7 @@ async function planEnd(
     "Replication slots and the contents of unlogged tables have not come along.",
   ];
   const plan = { number: following.epoch, position, findings };
-  const hasAllSeen =
-    isShutdown && isStopped && lackBytes === 0 && newest <= position.timeline && doubts.length === 0;
-  if (other === undefined && hasAllSeen && following.ending === null) return { ...plan, loss: null };
+  if (isLossless) return { ...plan, loss: null };
   const which = doubts.length === 0 ? `after ${at}` : `and that is not in this site's WAL up to ${at}`;
   const lost = `every commit that ${other ?? "the source"} has acknowledged ${which}, or still will${lackBytes > 0 ? ` (at least ${renderBytes(lackBytes)} of WAL)` : ""}`;
   const alive =
@@ -117,46 +95,14 @@ async function planEnd(
 const SUBSCRIPTIONS =
   "If the data has enabled subscriptions, they are paused only a moment after the promotion. Until then they apply what their publishers have waiting, across the lost commits, and the publishers do not send that again. To prevent it, keep this site's hosts from the publishers first.";
 
-/** Why the source may have commits that positions on this site's timeline do not show. A sentence each. */
-function doubtsOf(
-  { halt, history }: Following,
-  places: readonly HostPosition[],
-  looksAtStopped: readonly SourceStatus[],
-  end: Position,
-): readonly string[] {
-  const strays = places
-    .filter((place) => isOffHistory(place, history))
-    .map(
-      ({ address, timeline }) =>
-        `${address} was seen with WAL of timeline ${timeline} that is not in this site's history.`,
-    );
-  const ran = looksAtStopped.flatMap(({ ranAfter }) =>
-    ranAfter?.timeline === end.timeline && ranAfter.lsn >= end.lsn
-      ? [`${ranAfter.address} was seen running after this site's last record had come.`]
-      : [],
-  );
-  return [
-    ...new Set([...(halt === undefined ? [] : [`Following has stopped: ${halt}.`]), ...strays, ...ran]),
-  ];
-}
-
 function ifBothPromoted(other: string | undefined): string {
   return `If an operator promotes ${other} too, either site may be the one that gives way`;
 }
 
 /** Of the members that may become primary, the furthest first. */
 async function endsOf(ports: ApiPorts, snapshot: ClusterSnapshot) {
-  const { state } = snapshot;
-  const able = state.members.filter(
-    (member) =>
-      member.kind === "data" &&
-      shouldRun(member) &&
-      whyNeverPrimary(state.spec, member) === null &&
-      !isUnreachable(snapshot, member.id) &&
-      doubtOfMember(snapshot, member.id) === null,
-  );
   const ends = await Promise.all(
-    able.map(async (member) => {
+    promotableMembers(snapshot).map(async (member) => {
       const end = await ports.ask(member.id, WAL_END, null);
       const promises = statusOf(snapshot, member.id)?.promises;
       if (!end.ok || end.value === null || promises === undefined) return [];

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { RetentionLoop } from "../../../src/agent/backup/retention-loop.ts";
 import { LoopDriver } from "../../../src/agent/side-loops.ts";
-import { requireNotExpiring } from "../../../src/api/backup/expiry-routes.ts";
+import { granted } from "../../../src/api/http/problem.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import { isBackupOf } from "../../../src/cluster/backup/backup.ts";
@@ -11,6 +11,7 @@ import type { HostStorage, RemovalStep } from "../../../src/cluster/backup/expir
 import type { Change, ClusterEvent, Command } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import type { Ask } from "../../../src/cluster/host-calls.ts";
+import { checkNotExpiring } from "../../../src/decision/backup/choose-copy.ts";
 import {
   backupAt,
   checkedOf,
@@ -167,8 +168,7 @@ test("during a removal nobody chooses its backups, and a restore that has chosen
   await using world = new World();
   world.state = { ...world.state, expiry: { id: "e", backups: ["day-1"] } };
   expect(world.backups.map((each) => isBackupOf(world.state, each))).toEqual([false, true, true]);
-  const from = (value: string) => () =>
-    requireNotExpiring({ consensus: () => world as unknown as Consensus }, { kind: "directory", value });
+  const from = (value: string) => () => granted(checkNotExpiring(world.state, { kind: "directory", value }));
   expect(from("/backup/day-1/")).toThrow("day-1 is being removed");
   expect(from("pgbackrest --set=day-1 restore")).toThrow("day-1 is being removed");
   expect(from("/backup/day-10")).not.toThrow();

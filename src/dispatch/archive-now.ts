@@ -1,14 +1,14 @@
 /** Has the living primary archive all its WAL, before a restore reads the archive or replaces that primary. */
-import type { Lsn } from "../../base/lsn.ts";
-import { err } from "../../base/result.ts";
-import { laterWal } from "../../cluster/backup/archive.ts";
-import type { WalEnd } from "../../cluster/backup/backup.ts";
-import { PREPARE } from "../../cluster/backup/calls.ts";
-import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
-import { positionOf } from "../../cluster/observation.ts";
-import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import type { ApiPorts } from "../http/ports.ts";
-import { readSnapshot } from "../http/read-snapshot.ts";
+
+import type { Lsn } from "../base/lsn.ts";
+import { err } from "../base/result.ts";
+import { laterWal } from "../cluster/backup/archive.ts";
+import type { WalEnd } from "../cluster/backup/backup.ts";
+import { PREPARE } from "../cluster/backup/calls.ts";
+import { historyOf, isOnHistory } from "../cluster/backup/histories.ts";
+import { positionOf } from "../cluster/observation.ts";
+import { type ClusterSnapshot, statusOf } from "../decision/cluster-snapshot.ts";
+import type { Dispatcher } from "./dispatcher.ts";
 
 export interface ArchiveEnd {
   /** The archive has all WAL up to this file. Null: no member knows one. */
@@ -28,10 +28,10 @@ const POLL_MS = 100;
 
 /** The primary commits first: PostgreSQL ends a recovery at a time only when it reads a later commit. `point` names a restore point to make. */
 export async function archiveNow(
-  ports: ApiPorts,
+  ports: Dispatcher,
   { waitMs = ARCHIVED_MS_MAX, ...named }: { readonly point?: string; readonly waitMs?: number } = {},
 ): Promise<ArchiveEnd> {
-  const before = readSnapshot(ports);
+  const before = ports.snapshot();
   const primaryId = before.state.reign?.primaryId;
   const isLiving = primaryId !== undefined && statusOf(before, primaryId)?.postgres.kind === "primary";
   const closed = isLiving
@@ -48,7 +48,7 @@ export async function archiveNow(
   const { wal, lsn: endLsn } = closed.value;
   const untilMs = ports.clock.nowMs() + waitMs;
   while (true) {
-    const lastWal = archivedBy(readSnapshot(ports));
+    const lastWal = archivedBy(ports.snapshot());
     if (lastWal !== null && lastWal >= wal) return { lastWal, endLsn, lack: null, closed: closed.value };
     if (ports.clock.nowMs() >= untilMs) {
       const has = lastWal === null ? "is not known to have any file" : `has all up to ${lastWal}`;

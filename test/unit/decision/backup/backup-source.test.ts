@@ -1,6 +1,6 @@
 /** Which member makes a backup if none is named. */
 import { expect, test } from "bun:test";
-import { type BackupChoice, sourceOf } from "../../../../src/api/backup/plan-backup.ts";
+import { chooseSource, type SourceWish } from "../../../../src/decision/backup/choose-source.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { clusterState, id, observation, primary, standby } from "../../../support/situation.ts";
 
@@ -12,13 +12,13 @@ function chosen(
   m3: Postgres,
   delayed: readonly string[] = [],
   m1: Postgres = primary(1, []),
-  { tools = {}, ...request }: BackupChoice & { tools?: Record<string, "none" | "pgbackrest"> } = {},
+  { tools = {}, ...request }: SourceWish & { tools?: Record<string, "none" | "pgbackrest"> } = {},
 ): string {
   const state = clusterState();
   const delays = Object.fromEntries(delayed.map((name) => [name, { delayMs: 3_600_000 }]));
   const seen = (name: string, postgres: Postgres) =>
     observation(name, { postgres, more: { backupTool: tools[name] ?? "pg_basebackup" } });
-  return sourceOf(
+  const source = chooseSource(
     {
       selfId: id("m1"),
       selfStatus: seen("m1", m1).status,
@@ -28,7 +28,8 @@ function chosen(
       ),
     } as unknown as ClusterSnapshot,
     request,
-  ).name;
+  );
+  return source.ok ? source.value.name : source.error.detail;
 }
 
 const apart = standby({ walReceiver: null });
@@ -52,5 +53,5 @@ test("the host's tool decides too, and another member follows one that has faile
   expect(among({ tools: { m1: "pgbackrest", m2: "pgbackrest", m3: "pgbackrest" }, avoid: "m1" })).toBe("m1");
   expect(among({ avoid: "m3" })).toBe("m2");
   expect(among({ prefersPrimary: true })).toBe("m1");
-  expect(() => among({ tools: { m1: "none", m2: "none", m3: "none" } })).toThrow("postgres.backup-dir");
+  expect(among({ tools: { m1: "none", m2: "none", m3: "none" } })).toContain("postgres.backup-dir");
 });

@@ -1,0 +1,165 @@
+/** Chooses the backup and the host of a restore or a rehearsal. Hosts may each have storage of their own, so the backup also decides the member. */
+import { ok, type Result } from "../../base/result.ts";
+import {
+  type Backup,
+  type BackupReport,
+  isBackupOf,
+  isLastMade,
+  restoreSourceOf,
+} from "../../cluster/backup/backup.ts";
+import { soundBackups } from "../../cluster/backup/faults.ts";
+import { laterThan } from "../../cluster/backup/histories.ts";
+import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
+import { type Aim, chooseBackup, expectationOf } from "../../cluster/backup/restore-plan.ts";
+import type { Member } from "../../cluster/member.ts";
+import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
+import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import type { ClusterState, Reign } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
+import { stayingDataMembers } from "../cluster-view.ts";
+import { type Decided, refused } from "../refused.ts";
+
+/** A host's answer to the question for its backups. */
+export interface Listing {
+  readonly member: Member;
+  readonly answer: Result<BackupReport | null, string>;
+}
+
+/** A backup, and a member whose host can read it. */
+export interface Copy {
+  readonly member: Member;
+  readonly backup: Backup;
+  readonly source: RestoreRequest["source"];
+}
+
+export const LATEST = { kind: "latest", value: "" } as const;
+
+/** Oldest first. Among the copies of one backup, the order of the listings stays. */
+export function copiesIn(listings: readonly Listing[]): readonly Copy[] {
+  return listings
+    .flatMap(({ member, answer }) => {
+      const report = answer.ok ? answer.value : null;
+      return (
+        report?.backups.map((backup) => ({ member, backup, source: restoreSourceOf(report, backup) })) ?? []
+      );
+    })
+    .sort((one, other) => one.backup.endedAtMs - other.backup.endedAtMs);
+}
+
+/** The command that gets WAL from the archive. */
+export function restoreCommandIn({ spec }: ClusterState): Decided<string> {
+  const command = restoreCommandOf(spec);
+  if (command !== "") return ok(command);
+  return refused(
+    "archive-unknown",
+    "guacamole does not know how to get WAL from the archive. Nothing was changed.",
+    "Set the command, for instance: guacamole config set restore_command='cp /backup/wal/%f %p'",
+  );
+}
+
+/** Ask once the operation that reads the backup is in the log: no removal begins after that, but one may have begun since the choice. */
+export function checkNotExpiring({ expiry }: ClusterState, { value }: Copy["source"]): Decided<null> {
+  const words = value.split(/[^\w.-]+/);
+  const name = expiry?.backups?.find((each) => words.includes(each));
+  if (name === undefined) return ok(null);
+  return refused(
+    "backup-unknown",
+    `The backup ${name} is being removed: the retention does not keep it. Nothing was changed.`,
+    "'guacamole backup expire --dry-run' shows those that stay.",
+  );
+}
+
+// ---- a restore --------------------------------------------------------------------------------------------------------
+
+/** The standbys that could be restored first, and then become primary. */
+export function restorableStandbys(snapshot: ClusterSnapshot, { primaryId }: Reign): readonly Member[] {
+  return stayingDataMembers(snapshot.state).filter(
+    (member) =>
+      member.id !== primaryId &&
+      whyNeverPrimary(snapshot.state.spec, member) === null &&
+      statusOf(snapshot, member.id)?.postgres.kind === "standby",
+  );
+}
+
+/** The best first: one that keeps nothing of an earlier restore (`isFree`), and whose release compares the result with the request. */
+export function rankForRestore(
+  snapshot: ClusterSnapshot,
+  standbys: readonly { readonly member: Member; readonly isFree: boolean }[],
+): readonly Member[] {
+  const isCurrent = ({ id }: Member) => Number((statusOf(snapshot, id)?.featureLevel ?? 0) >= 6);
+  return standbys
+    .toReversed()
+    .sort((a, b) => Number(b.isFree) - Number(a.isFree) || isCurrent(b.member) - isCurrent(a.member))
+    .map(({ member }) => member);
+}
+
+/** The newest sound backup that leads to the aim, or else the newest of all that do. Null: none does. */
+export function chooseForRestore(
+  { state }: ClusterSnapshot,
+  copies: readonly Copy[],
+  {
+    aim,
+    expected,
+    fromWal,
+  }: { readonly aim: Aim; readonly expected: RestoreExpectation; readonly fromWal: string | null },
+): (Copy & { readonly isSound: boolean }) | null {
+  const all = copies.map(({ backup }) => backup).filter((each) => isBackupOf(state, each));
+  const among = (backups: readonly Backup[]) =>
+    chooseBackup(laterThan(expected.givenUpTimeline, backups), aim, expected.history, fromWal);
+  const sound = soundBackups(state, all)
+    .map(among)
+    .find((each) => each !== null);
+  const name = (sound ?? among(all))?.name;
+  const copy = copies.find(({ backup }) => backup.name === name);
+  return copy === undefined ? null : { ...copy, isSound: sound !== undefined };
+}
+
+// ---- a rehearsal ------------------------------------------------------------------------------------------------------
+
+/** The best first. A member only lends its host: nothing of its data is read. The primary is spared unless it is alone. */
+export function rehearsalHosts(snapshot: ClusterSnapshot): readonly Member[] {
+  const all = stayingDataMembers(snapshot.state);
+  if (all.length === 1) return all;
+  const isDelayed = (member: Member) => Number(delayOf(snapshot.state.spec, member.name) !== null);
+  return all
+    .filter(({ id }) => !isUnreachable(snapshot, id) && statusOf(snapshot, id)?.postgres.kind === "standby")
+    .toReversed()
+    .sort((one, other) => isDelayed(one) - isDelayed(other));
+}
+
+/** The backup with the name `wanted`, or else the newest that leads to the present. */
+export function chooseForRehearsal(
+  state: ClusterState,
+  listings: readonly Listing[],
+  wanted?: string,
+): Decided<Copy> {
+  const damaged = listings
+    .flatMap(({ answer }) => (answer.ok ? (answer.value?.damaged ?? []) : []))
+    .find(({ name }) => (wanted === undefined ? isLastMade(state, name) : name === wanted));
+  if (damaged !== undefined)
+    return refused(
+      "rehearsal-refused",
+      `The backup ${damaged.name} is damaged: ${damaged.why}.`,
+      "Check its storage, and make a new one with 'guacamole backup create'. --backup names another.",
+    );
+  const copies = copiesIn(listings);
+  const fitting = copies
+    .map(({ backup }) => backup)
+    .filter((backup) => isBackupOf(state, backup) && backup.name === (wanted ?? backup.name));
+  const { history, givenUpTimeline } = expectationOf(state, LATEST, null);
+  const chosen = chooseBackup(laterThan(givenUpTimeline, fitting), LATEST, history, null);
+  const found = copies.find(({ backup }) => backup.name === chosen?.name);
+  if (found !== undefined) return ok(found);
+  const errors = listings.flatMap(({ member, answer }) => {
+    const problem = answer.ok ? (answer.value?.problem ?? null) : answer.error;
+    return problem === null ? [] : [` (${member.name}: ${problem})`];
+  });
+  const what = wanted === undefined ? "backup" : `backup '${wanted}'`;
+  return refused(
+    "backup-unknown",
+    fitting.length > 0
+      ? `No ${what} leads to the cluster's present data: a restore, or a loss, has replaced that history.`
+      : `No ${what} of this cluster is seen by ${listings.map(({ member }) => member.name).join(" or ")}${errors.join("")}.`,
+    "'guacamole backup list' shows the backups, and 'guacamole backup create' makes one.",
+  );
+}

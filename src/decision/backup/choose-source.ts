@@ -1,0 +1,67 @@
+/** Chooses the member that makes a backup. */
+import { ok } from "../../base/result.ts";
+import type { Member } from "../../cluster/member.ts";
+import type { StandbyStatus } from "../../cluster/observation.ts";
+import { delayOf } from "../../cluster/replication/delays.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
+import { type Decided, noPrimary, refused } from "../refused.ts";
+
+export interface SourceWish {
+  /** This one, and no other. */
+  readonly member?: Member | undefined;
+  /** The name of a member that comes last. */
+  readonly avoid?: string | undefined;
+  /** A standby's backup may begin at a checkpoint of some minutes ago. */
+  readonly prefersPrimary?: boolean;
+}
+
+/**
+ * A standby that keeps up, so that the primary has nothing to do with it. The copy of any other is as old as its replay, so it is taken only
+ * while no primary runs. pgBackRest needs the primary.
+ */
+export function chooseSource(snapshot: ClusterSnapshot, wish: SourceWish): Decided<Member> {
+  const { spec, members, reign, following } = snapshot.state;
+  const { avoid, prefersPrimary } = wish;
+  const heard = members.flatMap((member) => {
+    const status = isUnreachable(snapshot, member.id) ? null : statusOf(snapshot, member.id);
+    return status === null || member.isLeaving === true ? [] : [{ member, ...status }];
+  });
+  const standbys = heard.filter(
+    ({ member, postgres, backupTool = "pg_basebackup" }) =>
+      postgres.kind === "standby" && delayOf(spec, member.name) === null && backupTool === "pg_basebackup",
+  );
+  const primary = heard.filter(
+    ({ member, postgres }) => member.id === reign?.primaryId && postgres.kind === "primary",
+  );
+  const able = primary.filter(({ backupTool }) => backupTool !== "none");
+  const current = standbys
+    .filter(({ postgres }) => postgres.kind === "standby" && keepsUp(postgres))
+    .toReversed();
+  const fit = prefersPrimary === true ? [...able, ...current] : [...current, ...able];
+  const best = fit.find(({ member }) => member.name !== avoid) ?? fit[0];
+  const source = wish.member ?? (best ?? (primary.length === 0 ? standbys.at(-1) : undefined))?.member;
+  const withoutPrimary = following == null ? null : noPrimary(snapshot, "for pgBackRest to back up");
+  if (source !== undefined)
+    return (statusOf(snapshot, source.id)?.backupTool === "pgbackrest" ? withoutPrimary : null) ?? ok(source);
+  const without = heard.filter(({ backupTool }) => backupTool === "none").map(({ member }) => member.name);
+  // Releases answer a cluster without backup-dir with this code.
+  if (without.length > 0)
+    return refused(
+      "backup-refused",
+      `No member can make a backup now: guacamole.toml names no directory for backups (postgres.backup-dir) and no other tool (backup.tool) on ${without.join(", ")}.`,
+      "Set one of them on each host, and restart guacamole there.",
+    );
+  const none = (detail: string) => refused("member-unsuitable", detail, "'guacamole status' shows why.");
+  return heard.some(({ backupTool }) => backupTool === "pgbackrest")
+    ? (withoutPrimary ?? none("pgBackRest needs the primary, and none runs."))
+    : none("No PostgreSQL runs that could be copied.");
+}
+
+function keepsUp({ walReceiver, isPaused, isHeldUp }: StandbyStatus): boolean {
+  return (
+    walReceiver?.status === "streaming" &&
+    walReceiver.silentMs === undefined &&
+    isPaused !== true &&
+    isHeldUp !== true
+  );
+}

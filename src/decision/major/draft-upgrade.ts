@@ -1,0 +1,89 @@
+/** Decides which members take part in an upgrade, before any host is asked. The error has every objection, a clause each. */
+import { formatDuration } from "../../base/duration.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import { replayObjection } from "../../cluster/failover/replay-objection.ts";
+import type { UpgradePlan } from "../../cluster/major/major-upgrade.ts";
+import { type Member, shouldRun } from "../../cluster/member.ts";
+import { whyUntested } from "../../cluster/members/tested-majors.ts";
+import { delayOf, whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import { isLeased, synchronousStandbysOf } from "../../cluster/spec/spec.ts";
+import type { Reign } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf, writability } from "../cluster-snapshot.ts";
+import { dataMembers } from "../cluster-view.ts";
+
+export function draftUpgrade(
+  snapshot: ClusterSnapshot,
+  { epoch, primaryId }: Reign,
+  {
+    to,
+    cloned,
+    wayBackMs,
+  }: { readonly to: number; readonly cloned: readonly Member[]; readonly wayBackMs: number },
+): Result<
+  { readonly plan: Omit<UpgradePlan, "goal">; readonly notes: readonly string[] },
+  readonly string[]
+> {
+  const { state } = snapshot;
+  const standbys = dataMembers(state).filter((member) => member.id !== primaryId && !cloned.includes(member));
+  const from = isUnreachable(snapshot, primaryId) ? 0 : (statusOf(snapshot, primaryId)?.postgresMajor ?? 0);
+  const needed = isLeased(state.spec)
+    ? 0
+    : Math.min(synchronousStandbysOf(state.spec), standbys.length + cloned.length);
+  const objections = [
+    ...aboutCluster(snapshot, from, to),
+    ...standbys.flatMap((member) => {
+      const why = whyNotRelinked(snapshot, member);
+      return why === null
+        ? []
+        : [`${member.name} ${why}: --clone ${member.name} gives it a new copy afterwards`];
+    }),
+    ...(standbys.length < needed
+      ? [`commits need ${needed} standby${needed === 1 ? "" : "s"} that take${needed === 1 ? "s" : ""} part`]
+      : []),
+  ];
+  if (objections.length > 0) return err(objections);
+  const able = standbys.filter((member) => whyNeverPrimary(state.spec, member) === null);
+  const kept = wayBackMs > 0 && standbys.length > needed ? able.at(-1) : undefined;
+  const keeps = kept === undefined ? null : { memberId: kept.id, forMs: wayBackMs };
+  const plan = { from, to, epoch, primaryId, standbyIds: standbys.map(({ id }) => id), keeps };
+  const wayBack =
+    kept !== undefined
+      ? `${kept.name} will stay stopped for ${formatDuration(wayBackMs)} as the way back, so the cluster has one standby less until then`
+      : `there will be no way back${wayBackMs > 0 ? ": that takes a standby which commits can do without, and which may become primary" : ""}`;
+  const clones = cloned.map(
+    ({ name }) => `${name} will get a new copy, and needs PostgreSQL ${to} for it, which is not checked`,
+  );
+  return ok({ plan, notes: [wayBack, ...clones] });
+}
+
+function* aboutCluster(snapshot: ClusterSnapshot, from: number, to: number) {
+  const { state } = snapshot;
+  const { isWritable, reason } = writability(snapshot);
+  if (!isWritable) yield `it accepts no writes (${reason})`;
+  else if (from === 0) yield "guacamole does not report on the primary now";
+  else if (to <= from) yield `it runs PostgreSQL ${from}, and ${to} is not newer`;
+  const untested = whyUntested(to);
+  if (untested !== null) yield untested;
+  if (state.link != null)
+    yield "a second site cannot follow across majors. Run 'guacamole site unlink', and link a new one afterwards";
+  const primary = state.reign === null ? null : statusOf(snapshot, state.reign.primaryId);
+  if (primary?.archiveFailure !== undefined)
+    yield `the archive does not take ${primary.archiveFailure.wal}, and would never get the old major's last WAL`;
+  if ((primary?.declared?.pausedSubscriptions ?? []).length > 0)
+    yield "subscriptions are paused after a restore. Resume or drop them first";
+}
+
+/** The end of a sentence that starts with its name. Null: it takes part. */
+function whyNotRelinked(snapshot: ClusterSnapshot, member: Member): string | null {
+  const status = statusOf(snapshot, member.id);
+  if (!shouldRun(member)) return "is stopped, or being removed";
+  if (delayOf(snapshot.state.spec, member.name) !== null)
+    return "is delayed, and its older state cannot be kept";
+  if (status === null || isUnreachable(snapshot, member.id)) return "does not answer";
+  const { postgres } = status;
+  const isSound = member.data === "ready" && doubtOfMember(snapshot, member.id) === null;
+  if (postgres.kind !== "standby" || postgres.walReceiver?.status !== "streaming" || !isSound)
+    return "does not stream";
+  return postgres.isPaused === true ? "has paused its replay" : replayObjection(postgres);
+}

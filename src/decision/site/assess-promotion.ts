@@ -1,0 +1,81 @@
+/** Decides whether a site that follows could get a primary without a loss. */
+import type { Position } from "../../base/lsn.ts";
+import { doubtOfMember } from "../../cluster/failover/known-data.ts";
+import type { Member } from "../../cluster/member.ts";
+import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import type { Following, HostPosition, SourceHost, SourceStatus } from "../../cluster/site/following.ts";
+import { isOffHistory } from "../../cluster/site/sightings.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
+import { runningDataMembers } from "../cluster-view.ts";
+
+/** The end of the furthest member's WAL, and the source as that member finds it now. `hosts` is empty if it could not ask. */
+interface Findings {
+  readonly position: Position;
+  readonly isShutdown: boolean;
+  readonly hosts: readonly SourceHost[];
+  readonly primary: Position | null;
+}
+
+/** The members that may become primary, and can be asked for the end of their WAL. */
+export function promotableMembers(snapshot: ClusterSnapshot): readonly Member[] {
+  return runningDataMembers(snapshot.state).filter(
+    (member) =>
+      whyNeverPrimary(snapshot.state.spec, member) === null &&
+      !isUnreachable(snapshot, member.id) &&
+      doubtOfMember(snapshot, member.id) === null,
+  );
+}
+
+export function assessPromotion(
+  snapshot: ClusterSnapshot,
+  following: Following,
+  { position, isShutdown, hosts, primary }: Findings,
+) {
+  const { members, link } = snapshot.state;
+  const isStopped =
+    hosts.length > 0 && hosts.every(({ state }) => state === "refused" || state === "standby");
+  const looks = members.flatMap(({ id }) => statusOf(snapshot, id)?.source ?? []);
+  const ofEpoch = looks.filter(({ epoch }) => epoch === following.epoch);
+  const places = [
+    ...ofEpoch.flatMap(({ lastPositions = [] }) => lastPositions),
+    ...hosts.flatMap(({ address, position }) => (position === undefined ? [] : [{ address, ...position }])),
+  ];
+  const doubts = doubtsOf(following, places, isShutdown && primary === null ? ofEpoch : [], position);
+  const sightings = looks
+    .flatMap(({ lastFound }) => lastFound ?? [])
+    .filter(({ atMs }) => atMs >= following.sinceMs);
+  const seen = [...sightings, ...places, ...(primary === null ? [] : [primary])];
+  const lackBytes = Math.max(
+    0,
+    ...seen.map(({ timeline, lsn }) => (timeline === position.timeline ? lsn - position.lsn : 0)),
+  );
+  const newest = Math.max(following.history.timeline, ...seen.map(({ timeline }) => timeline));
+  const lastSeenMs = sightings.length === 0 ? null : Math.max(...sightings.map(({ atMs }) => atMs));
+  const hasAllSeen =
+    isShutdown && isStopped && lackBytes === 0 && newest <= position.timeline && doubts.length === 0;
+  const isLossless = hasAllSeen && link?.other?.name === undefined && following.ending === null;
+  return { doubts, lackBytes, newest, lastSeenMs, isLossless };
+}
+
+/** Why the source may have commits that positions on this site's timeline do not show. A sentence each. */
+function doubtsOf(
+  { halt, history }: Following,
+  places: readonly HostPosition[],
+  looksAtStopped: readonly SourceStatus[],
+  end: Position,
+): readonly string[] {
+  const strays = places
+    .filter((place) => isOffHistory(place, history))
+    .map(
+      ({ address, timeline }) =>
+        `${address} was seen with WAL of timeline ${timeline} that is not in this site's history.`,
+    );
+  const ran = looksAtStopped.flatMap(({ ranAfter }) =>
+    ranAfter?.timeline === end.timeline && ranAfter.lsn >= end.lsn
+      ? [`${ranAfter.address} was seen running after this site's last record had come.`]
+      : [],
+  );
+  return [
+    ...new Set([...(halt === undefined ? [] : [`Following has stopped: ${halt}.`]), ...strays, ...ran]),
+  ];
+}

@@ -1,0 +1,67 @@
+/** Has a member begin a backup: for a request and for the schedule alike. */
+import { ok } from "../base/result.ts";
+import type { BackupType } from "../cluster/backup/backup-tool.ts";
+import { BACKUPS, PREPARE } from "../cluster/backup/calls.ts";
+import type { Member } from "../cluster/member.ts";
+import { chooseSource, type SourceWish } from "../decision/backup/choose-source.ts";
+import { statusOf } from "../decision/cluster-snapshot.ts";
+import { type Decided, refused } from "../decision/refused.ts";
+import type { Dispatcher, PlannedJob } from "./dispatcher.ts";
+
+const REPLAYED_MS_MAX = 20_000;
+const POLL_MS = 100;
+
+export interface BackupWish extends SourceWish {
+  readonly type?: BackupType | undefined;
+}
+
+/** Changes nothing. The job answers with the backup's name, if that is known yet. */
+export function planBackup(ports: Dispatcher, wish: BackupWish): Decided<PlannedJob<string | undefined>> {
+  const source = chooseSource(ports.snapshot(), wish);
+  if (!source.ok) return source;
+  const member = source.value;
+  const makesNone = (why: string) =>
+    refused(
+      "backup-refused",
+      `${member.name} makes no backup: ${why}.`,
+      "'guacamole backup list' shows those that exist.",
+    );
+  return ok({
+    member,
+    async begin(operation) {
+      if (!(await checkpointTablespaces(ports, member)))
+        return makesNone("it has not replayed the checkpoint after a new tablespace yet");
+      const faults = ports.snapshot().state.jobs?.rehearsal?.faults ?? [];
+      const unsound = faults.flatMap(({ kind, backup }) => (kind === "files" ? [backup] : []));
+      const begun = await ports.ask(member.id, BACKUPS, {
+        isNew: true,
+        type: wish.type ?? "full",
+        ...(unsound.length === 0 ? {} : { unsound }),
+        ...operation,
+      });
+      return begun.ok ? ok(begun.value?.running?.name ?? begun.value?.begun?.name) : makesNone(begun.error);
+    },
+  });
+}
+
+/**
+ * A standby's backup begins at the last checkpoint that it has replayed. If a tablespace was created after that, it cannot be restored.
+ *
+ * @returns false if the standby has not replayed a new checkpoint in time.
+ */
+async function checkpointTablespaces(ports: Dispatcher, member: Member): Promise<boolean> {
+  const postgresOf = (id: Member["id"]) => statusOf(ports.snapshot(), id)?.postgres;
+  const primaryId = ports.snapshot().state.reign?.primaryId;
+  if (primaryId === undefined || primaryId === member.id || postgresOf(primaryId)?.kind !== "primary")
+    return true;
+  const written = await ports.ask(primaryId, PREPARE, { what: "checkpoint-tablespaces" });
+  if (!written.ok) ports.log.info("backup.primary-not-asked", { why: written.error });
+  if (!written.ok || written.value === null) return true;
+  const untilMs = ports.clock.nowMs() + REPLAYED_MS_MAX;
+  for (;;) {
+    const postgres = postgresOf(member.id);
+    if (postgres?.kind !== "standby" || postgres.replayedLsn >= written.value.lsn) return true;
+    if (ports.clock.nowMs() > untilMs) return false;
+    await ports.clock.sleep(POLL_MS);
+  }
+}

@@ -1,0 +1,119 @@
+/** Test restores. The cluster chooses the backup and the host, and makes the restore point; that host's supervisor does the rest. */
+import { ok } from "../base/result.ts";
+import { timelineOfWal } from "../cluster/backup/archive.ts";
+import { BACKUPS, REHEARSAL } from "../cluster/backup/calls.ts";
+import type { RehearsalQuestion, RehearsalRequest } from "../cluster/backup/rehearsal.ts";
+import { expectationOf } from "../cluster/backup/restore-plan.ts";
+import type { Member } from "../cluster/member.ts";
+import {
+  type Copy,
+  checkNotExpiring,
+  chooseForRehearsal,
+  LATEST,
+  type Listing,
+  rehearsalHosts,
+  restoreCommandIn,
+} from "../decision/backup/choose-copy.ts";
+import { statusOf } from "../decision/cluster-snapshot.ts";
+import { type Decided, noPrimary, refused } from "../decision/refused.ts";
+import { archiveNow } from "./archive-now.ts";
+import type { Dispatcher, PlannedJob } from "./dispatcher.ts";
+
+/** From this feature level on every member knows rehearsals. */
+const LEVEL = 6;
+/** A busy primary has other files to archive first. */
+const ARCHIVED_MS_MAX = 45_000;
+
+/** Changes nothing. The job answers with its operation's id. */
+export async function planRehearsal(
+  ports: Dispatcher,
+  wish: { readonly member?: Member | undefined; readonly backup?: string | undefined },
+): Promise<Decided<PlannedJob<string> & Copy>> {
+  const snapshot = ports.snapshot();
+  const { state } = snapshot;
+  if (state.featureLevel < LEVEL)
+    return refused(
+      "feature-level-low",
+      "Some members run a release that knows no rehearsals.",
+      "'guacamole upgrade' shows which.",
+    );
+  if (state.reign === null) return noPrimary(snapshot, "that could make a restore point");
+  const command = restoreCommandIn(state);
+  if (!command.ok) return command;
+  if (statusOf(snapshot, state.reign.primaryId)?.postgres.kind !== "primary")
+    return none("No primary runs that could make a restore point.");
+  const hosts = wish.member === undefined ? rehearsalHosts(snapshot) : [wish.member];
+  if (hosts.length === 0)
+    return none("No standby runs whose host could rehearse.", "--member names any host, also the primary's.");
+  const listings = await listBackups(ports, hosts);
+  const copy = chooseForRehearsal(ports.snapshot().state, listings, wish.backup);
+  if (!copy.ok) return copy;
+  const given = { restoreCommand: command.value, checks: state.spec.backups?.rehearsal?.checks ?? [] };
+  return ok({
+    ...copy.value,
+    begin: async ({ operationId }) =>
+      operationId === undefined
+        ? none("The cluster has no Raft leader to record the result.")
+        : begin(ports, copy.value, { operationId, ...given }),
+  });
+}
+
+/** Asks all these hosts at once. */
+export function listBackups(
+  { ask }: Pick<Dispatcher, "ask">,
+  hosts: readonly Member[],
+): Promise<readonly Listing[]> {
+  return Promise.all(
+    hosts.map(async (member) => ({ member, answer: await ask(member.id, BACKUPS, { isNew: false }) })),
+  );
+}
+
+function none(detail: string, hint = "'guacamole status' shows why."): Decided<never> {
+  return refused("rehearsal-refused", detail, hint);
+}
+
+async function begin(
+  ports: Dispatcher,
+  { member, backup: { name, bytes, startWal, endedAtMs }, source }: Copy,
+  given: Pick<RehearsalRequest, "operationId" | "restoreCommand" | "checks">,
+): Promise<Decided<string>> {
+  const ask = async (question: RehearsalQuestion) => {
+    const answer = await ports.ask(member.id, REHEARSAL, question);
+    return answer.ok
+      ? answer
+      : none(`${member.name} does not rehearse: ${answer.error}.`, "--member names another host.");
+  };
+  const running = await ask({ kind: "describe-rehearsal" });
+  if (!running.ok) return running;
+  if (running.value?.operationId === given.operationId) return ok(given.operationId);
+  const kept = checkNotExpiring(ports.snapshot().state, source);
+  const point = kept.ok ? await makeRestorePoint(ports) : kept;
+  if (!point.ok) return point;
+  const rehearsal = { ...point.value, ...given, backup: { name, bytes, startWal, endedAtMs }, source };
+  const begun = await ask({ kind: "begin-rehearsal", rehearsal });
+  return begun.ok ? ok(given.operationId) : begun;
+}
+
+/** Refused unless the archive has it. */
+async function makeRestorePoint(
+  ports: Dispatcher,
+): Promise<Decided<Pick<RehearsalRequest, "point" | "history" | "takenTimeline" | "systemIdentifier">>> {
+  const point = `guacamole-rehearsal-${ports.newId()}`;
+  const { closed: end, lack } = await archiveNow(ports, { point, waitMs: ARCHIVED_MS_MAX });
+  if (lack !== null)
+    return refused(
+      "archive-behind",
+      `No restore point is known to be archived: ${lack}.`,
+      "'guacamole status' shows the primary and the archive.",
+    );
+  if (end === undefined)
+    return none(
+      "The primary does not archive its WAL, so no backup leads to the present.",
+      "Set archive_mode and archive_command, and make a new backup.",
+    );
+  const expected = expectationOf(ports.snapshot().state, LATEST, null);
+  const timeline = timelineOfWal(end.wal);
+  if (expected.history?.timeline !== timeline)
+    return none("The primary has changed while the restore point was made.", "Run the command again.");
+  return ok({ ...expected, point: { name: point, timeline, lsn: end.lsn } });
+}
