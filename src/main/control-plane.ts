@@ -4,7 +4,6 @@
 
 import { readlinkSync } from "node:fs";
 import { join } from "node:path";
-import type { PlanJob } from "../agent/backup/job-loop.ts";
 import { LEASE_METHOD, type LeaseGrant, parseLeaseGrant } from "../agent/failover/lease-grants.ts";
 import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
 import { OwnTlsKeeper } from "../agent/identity/own-tls-keeper.ts";
@@ -86,7 +85,6 @@ export interface Dependencies {
   readonly sideLoops: SideLoops;
   /** Reads this member's own API, as `Api.view` does. */
   readonly view: (path: string) => Promise<Response>;
-  readonly planJob: PlanJob;
   readonly asOwner: LoopParts["asOwner"];
   /** Where client certificates are taken. Null: the host's file names no port. */
   readonly certificateListener: ClientCertificateListener | null;
@@ -229,7 +227,6 @@ async function startLoops(
     selfId: memberId,
     consensus,
     memberLoop,
-    planJob: dependencies.planJob,
     asOwner: dependencies.asOwner,
     local,
     ask: (...call) => ask(...call),

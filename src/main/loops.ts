@@ -2,12 +2,13 @@
 
 import { ArchiveLoop } from "../agent/backup/archive-loop.ts";
 import { HostOperationsLoop } from "../agent/backup/host-operations-loop.ts";
-import { JobLoop, type PlanJob } from "../agent/backup/job-loop.ts";
+import { JobLoop } from "../agent/backup/job-loop.ts";
 import { RetentionHost } from "../agent/backup/retention-host.ts";
 import { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import { FormerMembers } from "../agent/former-members.ts";
 import type { MemberLoop } from "../agent/member-loop.ts";
 import { WarningWatch } from "../agent/monitoring/warning-watch.ts";
+import { snapshotOf } from "../agent/monitoring/watcher.ts";
 import { endLeftPooler } from "../agent/pooler/left-pooler.ts";
 import { PoolerLoop, type Route } from "../agent/pooler/pooler-loop.ts";
 import { PoolerRoleLoop } from "../agent/pooler/pooler-role-loop.ts";
@@ -24,12 +25,14 @@ import { SourceWatch } from "../agent/site/source-watch.ts";
 import { CrowdWatch } from "../agent/status/crowd-watch.ts";
 import { DatabaseWatch } from "../agent/status/database-watch.ts";
 import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
-import { canTell, watchedWarnings } from "../api/monitoring/watched-warnings.ts";
 import { exchangeWith } from "../api/site/link-client.ts";
+import { findWarnings } from "../api/status/warnings.ts";
 import type { MemberId } from "../base/ids.ts";
 import type { Change } from "../cluster/command.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { Ask } from "../cluster/host-calls.ts";
+import { planBackup } from "../dispatch/plan-backup.ts";
+import { planRehearsal } from "../dispatch/plan-rehearsal.ts";
 import type { FounderOptions } from "../founding/founder.ts";
 import { whyUnresolved } from "../postgres/resolve-name.ts";
 import { checkedWalFile } from "./backup/checked-wal-file.ts";
@@ -47,7 +50,6 @@ export interface LoopParts {
   readonly selfId: MemberId;
   readonly consensus: Consensus;
   readonly memberLoop: MemberLoop;
-  readonly planJob: PlanJob;
   /** Null: a witness. */
   readonly local: OwnPostgres | null;
   readonly ask: Ask;
@@ -58,7 +60,7 @@ export interface LoopParts {
 /** Those of a witness, or of a member with data. `SideLoops` runs them. */
 export function declareLoops(
   { config, clock, log }: MemberProcessOptions,
-  { selfId, consensus, memberLoop, planJob, local, ask, asOwner }: LoopParts,
+  { selfId, consensus, memberLoop, local, ask, asOwner }: LoopParts,
 ): {
   readonly loops: readonly SideLoop[];
   readonly catalogLoop: CatalogLoop | null;
@@ -74,11 +76,15 @@ export function declareLoops(
     host: local === null ? null : new RetentionHost({ ...local, consensus, clock }),
   };
   const outageWatch = new OutageWatch(common);
+  const dispatcher = { ...common, ask, snapshot: () => snapshotOf(common) };
   const ofEveryMember = [
     outageWatch,
     retention.loop,
-    new JobLoop({ ...common, planJob }),
-    new WarningWatch(common, { watchedWarnings, canTell }),
+    new JobLoop({
+      ...common,
+      planJob: async (job, wish) => (job === "backup" ? planBackup : planRehearsal)(dispatcher, wish),
+    }),
+    new WarningWatch(common, findWarnings),
     new LinkLoop({ ...common, exchange: exchangeWith.bind(null, config.siteRoute) }),
     ...(notifier?.loops ?? []),
     ...(config.kubernetes === null ? [] : kubernetesLoops(common, config.kubernetes, asOwner)),

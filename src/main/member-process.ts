@@ -9,7 +9,6 @@
 
 import { closeSync, existsSync } from "node:fs";
 import { join } from "node:path";
-import type { PlanJob } from "../agent/backup/job-loop.ts";
 import type { SyslogForwarder } from "../agent/history/syslog-forwarder.ts";
 import { SideLoops } from "../agent/side-loops.ts";
 import { HealthRelay } from "../agent/status/health-relay.ts";
@@ -32,7 +31,6 @@ import { ConnectionLimit } from "../supervisor/status/connection-limit.ts";
 import { openingFor } from "../supervisor/status/opening-for.ts";
 import { apiPorts } from "./api-ports.ts";
 import { FromBackup } from "./backup/from-backup.ts";
-import { jobPlanner } from "./backup/plan-job.ts";
 import { apiSocketPath } from "./config/config.ts";
 import { formatHostPort } from "./config/host-port.ts";
 import { type ControlPlane, startControlPlane, stopLoops } from "./control-plane.ts";
@@ -61,7 +59,6 @@ export class MemberProcess {
   readonly #sideLoops: SideLoops;
   #lock: number | null = null;
   #api: Api | null = null;
-  #planJob: PlanJob | null = null;
   #listener: ApiListener | null = null;
   #connectionLimit: ConnectionLimit | null = null;
   #stranded: StrandedWatch | null = null;
@@ -224,7 +221,6 @@ export class MemberProcess {
       },
       answerDiscovery: async (question) => this.#founder?.answer(question) ?? null,
     });
-    this.#planJob = jobPlanner(apiParts);
     const api: Api = createApi(apiParts);
     this.#founder = founderOf(this.#options, api, () => {
       if (this.#memberId === null) return this.#enrolment.isBegun ? "entering" : null;
@@ -297,7 +293,6 @@ export class MemberProcess {
       listener: defined(this.#listener, "the API listens before the control plane starts"),
       sideLoops: this.#sideLoops,
       view: (path) => api.view(path),
-      planJob: defined(this.#planJob, "the API listens before the control plane starts"),
       asOwner: ownerOf(api, "as the chart asks"),
       certificateListener: this.#certificateListener,
       own: this.#own,

@@ -72,6 +72,11 @@ describe("the layers", () => {
 
   test("each package is imported from its owner only", () => expect(foreignPackages(imports)).toEqual([]));
 
+  test("only the API knows ApiProblem: a loop gets its refusals from decisions", () => {
+    const users = files.filter(({ text }) => /\bApiProblem\b/.test(text)).map(({ path }) => folderOf(path));
+    expect(new Set(users)).toEqual(new Set(["api"]));
+  });
+
   test("the core imports no runtime module", () => expect(impureImports(imports)).toEqual([]));
 
   test("the supervisor imports nothing heavy, not even indirectly", () => {

@@ -1,8 +1,8 @@
 /** The tables of docs/monitoring.md and docs/troubleshooting.md are the code's. */
 import { expect, test } from "bun:test";
 import { METRICS } from "../../src/api/monitoring/metrics.ts";
-import { TROUBLES } from "../../src/api/monitoring/warning-codes.ts";
 import { alertRules, DEFAULT_CHOICES } from "../../src/cli/monitoring/alert-rules.ts";
+import { TROUBLES } from "../../src/cluster/monitoring/warning-codes.ts";
 import * as protocol from "../../src/consensus/worker-protocol.ts";
 import { REASONS, type Reason } from "../../src/decision/reasons.ts";
 import { WAYS_OUT } from "../../src/decision/ways-out.ts";

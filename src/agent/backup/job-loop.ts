@@ -3,43 +3,27 @@
 import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
-import type { Result } from "../../base/result.ts";
-import type { BackupType } from "../../cluster/backup/backup-tool.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { err } from "../../base/result.ts";
 import { schedulesOf } from "../../cluster/backup/backups-spec.ts";
 import { type DueRun, JOBS, type Job, SCHEDULE } from "../../cluster/backup/job-records.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { heardStatus } from "../../cluster/monitoring/hearing.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
-import { memberName } from "../../cluster/state.ts";
+import { memberById } from "../../cluster/state.ts";
 import { decideJob, gapOf } from "../../decision/backup/decide-job.ts";
+import type { Decided } from "../../decision/refused.ts";
+import type { PlannedJob } from "../../dispatch/dispatcher.ts";
+import type { BackupWish } from "../../dispatch/plan-backup.ts";
 import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
-
-/** Which member is to do it. */
-export interface JobRequest {
-  readonly type?: BackupType;
-  /** This one, and no other. */
-  readonly member?: string;
-  /** Another one, if there is any. */
-  readonly avoid?: string;
-  /** A standby's backup may begin at a checkpoint of some minutes ago. */
-  readonly prefersPrimary?: boolean;
-}
-
-export interface PlannedJob {
-  readonly memberId: MemberId;
-  /** Has the member begin. A second call with the same id begins nothing. @returns the reason if it has not. */
-  pass(operationId: string): Promise<Result<null, string>>;
-}
-
-/** As the API does it for a request. Changes nothing. @returns the reason if no member can do it. */
-export type PlanJob = (job: Job, request: JobRequest) => Promise<Result<PlannedJob, string>>;
 
 export interface JobLoopOptions {
   readonly selfId: MemberId;
   readonly consensus: Consensus;
-  readonly planJob: PlanJob;
+  /** The same way as for a request. Changes nothing. */
+  readonly planJob: (job: Job, wish: BackupWish) => Promise<Decided<PlannedJob>>;
   readonly newId: () => string;
   readonly clock: Clock;
   readonly log: Log;
@@ -113,14 +97,13 @@ export class JobLoop implements SideLoop {
   /** If no member can do it, that is an operation that has failed: so it has its event and its warning, and is tried again. */
   async #begin(job: Job, run: DueRun): Promise<void> {
     const { consensus, selfId, planJob, newId, log } = this.#options;
-    const failedOn = consensus.state.jobs?.[job]?.turn?.failure?.member;
     const planned = await planJob(job, {
-      ...(run.type === undefined ? {} : { type: run.type }),
-      ...(failedOn === undefined ? {} : { avoid: failedOn }),
+      type: run.type,
+      avoid: consensus.state.jobs?.[job]?.turn?.failure?.member,
       prefersPrimary: run.cause === "gap" || run.cause === "major",
     });
     const operationId = newId();
-    const memberId = planned.ok ? planned.value.memberId : selfId;
+    const memberId = planned.ok ? planned.value.member.id : selfId;
     await this.#propose({ kind: "begin-job", job, operationId, memberId, run });
     log.info("schedule.begun", { job, cause: run.cause, attempt: run.attempt, operation: operationId });
     await this.#pass(job, operationId, planned);
@@ -142,21 +125,24 @@ export class JobLoop implements SideLoop {
     const { consensus, planJob } = this.#options;
     const [operation, type] = [this.#runs(job), consensus.state.jobs?.[job]?.turn?.type];
     if (operation === undefined) return;
-    const member = memberName(consensus.state, operation.memberId);
-    await this.#pass(
-      job,
-      operation.id,
-      await planJob(job, { member, ...(type === undefined ? {} : { type }) }),
-    );
+    const member = memberById(consensus.state, operation.memberId);
+    await this.#pass(job, operation.id, await planJob(job, { member, type }));
   }
 
-  async #pass(job: Job, operationId: string, planned: Result<PlannedJob, string>): Promise<void> {
+  async #pass(job: Job, operationId: string, planned: Decided<PlannedJob>): Promise<void> {
     this.#passed.set(job, operationId);
-    const passed = planned.ok ? await planned.value.pass(operationId) : planned;
+    // A fault of our own ends the operation too, which would otherwise wait for a member that was never asked.
+    const fault = (error: unknown) => err({ detail: messageOf(error) });
+    const passed = planned.ok ? await planned.value.begin({ operationId }).catch(fault) : planned;
     if (passed.ok) return;
     // If the end is not committed, the next turn asks again.
     this.#passed.delete(job);
-    await this.#propose({ kind: "finish-operation", operationId, status: "failed", message: passed.error });
+    await this.#propose({
+      kind: "finish-operation",
+      operationId,
+      status: "failed",
+      message: passed.error.detail,
+    });
   }
 
   async #propose(change: Change): Promise<void> {

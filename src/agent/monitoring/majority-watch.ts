@@ -6,6 +6,7 @@ import type { ClusterEvent } from "../../cluster/command.ts";
 import type { Notification } from "../../cluster/monitoring/notification.ts";
 import type { OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
 import { decideWarnings } from "../../decision/monitoring/decide-warnings.ts";
+import { leaderlessWarning } from "../../decision/monitoring/watched-warnings.ts";
 import { writeWhole } from "../../disk/durable-file.ts";
 import type { SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
@@ -55,9 +56,12 @@ export class MajorityWatch implements SideLoop {
   turn(): Pause {
     const { consensus, clock } = this.#watcher;
     const isLeaderless = () => consensus.raft.leaderId === null;
+    const snapshot = snapshotOf(this.#watcher);
     const { begun, ended, differsSinceMs } = decideWarnings({
       open: this.#kept.open,
-      found: isLeaderless() ? [this.#options.wording.leaderlessWarning(snapshotOf(this.#watcher))] : [],
+      found: isLeaderless()
+        ? [leaderlessWarning(snapshot, this.#options.wording.describeLostMajority(snapshot))]
+        : [],
       canTell: () => true,
       differsSinceMs: this.#differsSinceMs,
       nowMs: clock.nowMs(),

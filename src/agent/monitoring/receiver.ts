@@ -1,15 +1,15 @@
 import { createHash } from "node:crypto";
 import type { ClusterEvent } from "../../cluster/command.ts";
 import type { Notification } from "../../cluster/monitoring/notification.ts";
-import type { BegunWarning } from "../../cluster/monitoring/open-warnings.ts";
 import type { ReceiverKind } from "../../cluster/monitoring/receivers.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import type { FoundWarning } from "../../decision/monitoring/watched-warnings.ts";
 
 /** Which events this host's receivers get, and in which words. */
 export interface Wording {
   isChosen(event: ClusterEvent): boolean;
   notificationOf(id: string, snapshot: ClusterSnapshot, event: ClusterEvent): Notification;
-  leaderlessWarning(snapshot: ClusterSnapshot): BegunWarning;
+  describeLostMajority(snapshot: ClusterSnapshot): readonly FoundWarning[];
 }
 
 /** One attempt to deliver a notification. */

@@ -1,20 +1,16 @@
 /** On the leader: records warnings as they begin and end, and forgets receivers that no host names. */
 
-import type { BegunWarning, OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
 import { NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { forgottenReceivers } from "../../decision/monitoring/decide-senders.ts";
 import { decideWarnings } from "../../decision/monitoring/decide-warnings.ts";
+import { canTell, type FoundWarning, watchedWarnings } from "../../decision/monitoring/watched-warnings.ts";
 import type { SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import { record, snapshotOf, type Watcher } from "./watcher.ts";
 
-/** The warnings in the API's words. */
-export interface WarningsPort {
-  watchedWarnings(snapshot: ClusterSnapshot): readonly BegunWarning[];
-  /** Whether an open warning that is not found is known to have ended. */
-  canTell(snapshot: ClusterSnapshot, found: readonly BegunWarning[], open: OpenWarning): boolean;
-}
+/** The warnings that `status` shows, in the API's words. */
+type FindWarnings = (snapshot: ClusterSnapshot) => readonly FoundWarning[];
 
 const LOOK_MS = 5_000;
 /** While a warning is about to begin or end: two short troubles must not pass for a long one. */
@@ -24,11 +20,11 @@ export class WarningWatch implements SideLoop {
   readonly name = "warnings";
   readonly retryMs = [LOOK_MS, LOOK_MS] as const;
   readonly #watcher: Watcher;
-  readonly #warnings: WarningsPort;
+  readonly #findWarnings: FindWarnings;
   #differsSinceMs: ReadonlyMap<string, number> = new Map();
 
-  constructor(watcher: Watcher, warnings: WarningsPort) {
-    this.#warnings = warnings;
+  constructor(watcher: Watcher, findWarnings: FindWarnings) {
+    this.#findWarnings = findWarnings;
     this.#watcher = watcher;
   }
 
@@ -48,11 +44,11 @@ export class WarningWatch implements SideLoop {
 
   async #look(): Promise<void> {
     const snapshot = snapshotOf(this.#watcher);
-    const found = this.#warnings.watchedWarnings(snapshot);
+    const found = watchedWarnings(snapshot, this.#findWarnings(snapshot));
     const { begun, ended, differsSinceMs } = decideWarnings({
       open: snapshot.state.openWarnings ?? [],
       found,
-      canTell: (warning) => this.#warnings.canTell(snapshot, found, warning),
+      canTell: (warning) => canTell(snapshot, found, warning),
       differsSinceMs: this.#differsSinceMs,
       nowMs: snapshot.nowMs,
     });

@@ -1,3 +1,4 @@
+import { REMEDIES_PATH } from "../../cluster/monitoring/warning-codes.ts";
 import { plain } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
@@ -5,7 +6,6 @@ import { poolerReportOf } from "../pooler/describe-pooler.ts";
 import { renderMetrics } from "./metrics.ts";
 import { PATRONI_METRICS_PATH, renderPatroniMetrics } from "./patroni-metrics.ts";
 import { remediesPage } from "./remedies-page.ts";
-import { REMEDIES_PATH } from "./warning-codes.ts";
 
 /** What Prometheus reads, and the page that its alerts link to. */
 export const metricsRoutes = [

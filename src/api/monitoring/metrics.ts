@@ -2,6 +2,7 @@
 
 import type { Member } from "../../cluster/member.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
+import { STATUS_WARNING_CODES, STATUS_WARNINGS } from "../../cluster/monitoring/warning-codes.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { Pool, PoolerReport } from "../../cluster/pooler/pooler.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
@@ -23,7 +24,6 @@ import { describeMemberPooler, poolerStatusOf } from "../pooler/describe-pooler.
 import { describeSite } from "../site/describe-site.ts";
 import { describeWarnings } from "../status/warnings.ts";
 import { type Family, renderFamily, type Sample } from "./prometheus-text.ts";
-import { STATUS_WARNING_CODES, STATUS_WARNINGS } from "./warning-codes.ts";
 
 interface Measured extends ClusterSnapshot {
   readonly host: HostMeasures;

@@ -3,10 +3,16 @@
 import type { ClusterEvent } from "../../cluster/command.ts";
 import type { EventName } from "../../cluster/history/event-fields.ts";
 import type { Notification } from "../../cluster/monitoring/notification.ts";
+import {
+  remedyLink,
+  SEVERITIES,
+  type Severity,
+  WARNINGS,
+  type WarningCode,
+} from "../../cluster/monitoring/warning-codes.ts";
 import { memberById } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { describeEvent } from "../history/describe-event.ts";
-import { remedyLink, SEVERITIES, type Severity, WARNINGS, type WarningCode } from "./warning-codes.ts";
 
 export interface Choice {
   /** Names of events; `*` at the end stands for any rest. Empty: those that a person wants to hear of. */

@@ -1,5 +1,5 @@
+import { TROUBLES } from "../../cluster/monitoring/warning-codes.ts";
 import { page } from "../http/page.ts";
-import { TROUBLES } from "./warning-codes.ts";
 
 /** The same for every cluster, so it needs no token. */
 export function remediesPage(): Response {

@@ -2,13 +2,13 @@
 
 import type { Static } from "@sinclair/typebox";
 import { t } from "elysia";
+import { STATUS_WARNING_CODES } from "../../cluster/monitoring/warning-codes.ts";
 import { ArchiveSchema } from "../backup/archive-documents.ts";
 import { JobSchema } from "../backup/job-documents.ts";
 import { CohortSchema, DurabilitySchema, zoneName } from "../failover/policy-documents.ts";
 import { closed, instant, memberName, orNull } from "../http/schema.ts";
 import { MemberSchema } from "../members/member-documents.ts";
 import { RestartWindowSchema } from "../members/window-documents.ts";
-import { STATUS_WARNING_CODES } from "../monitoring/warning-codes.ts";
 import { SiteSchema } from "../site/site-documents.ts";
 
 export const FreshnessSchema = t.Object(

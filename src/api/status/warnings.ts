@@ -49,7 +49,7 @@ export function describeWarnings(snapshot: ClusterSnapshot, now: string): Cluste
 }
 
 /** The same, each with what it is about. */
-export function findWarnings(snapshot: ClusterSnapshot, now: string): Warning[] {
+export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot.nowWallMs)): Warning[] {
   return [
     ...describeLostMajority(snapshot),
     ...describeFormerMembers(snapshot),

@@ -7,7 +7,7 @@ import {
   TROUBLES,
   type Trouble,
   type TroubleCode,
-} from "../../api/monitoring/warning-codes.ts";
+} from "../../cluster/monitoring/warning-codes.ts";
 import { believedOf, CLUSTER, SAME_TARGET } from "./cluster-queries.ts";
 
 export interface RuleChoices {

@@ -8,7 +8,7 @@ import type { Receiver } from "../../agent/monitoring/receiver.ts";
 import { snapshotOf, type Watcher } from "../../agent/monitoring/watcher.ts";
 import type { SideLoop } from "../../agent/side-loops.ts";
 import { isChosen, notificationOf } from "../../api/monitoring/notification.ts";
-import { leaderlessWarning } from "../../api/monitoring/watched-warnings.ts";
+import { describeLostMajority } from "../../api/status/warnings.ts";
 import type { ClusterEvent } from "../../cluster/command.ts";
 import type { ReceiverTrial } from "../../cluster/monitoring/receivers.ts";
 import type { MemberConfig } from "../config/config.ts";
@@ -38,7 +38,7 @@ export class Notifier {
     const wording = {
       isChosen: (event: ClusterEvent) => isChosen(config, event),
       notificationOf,
-      leaderlessWarning,
+      describeLostMajority,
     };
     const majority = new MajorityWatch(watcher, {
       file: join(host.dataDir, "notifications.json"),

@@ -1,7 +1,7 @@
 /** `[notify]` and `[hooks] on-event` of the host's file. */
 import { EVENT_SENTENCES } from "../../api/history/event-sentences.ts";
 import { type Choice, matchesName } from "../../api/monitoring/notification.ts";
-import { SEVERITIES } from "../../api/monitoring/warning-codes.ts";
+import { SEVERITIES } from "../../cluster/monitoring/warning-codes.ts";
 import { nearest } from "../config/config-diagnostics.ts";
 import type { Keys } from "../config/config-keys.ts";
 

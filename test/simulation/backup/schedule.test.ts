@@ -3,15 +3,16 @@
 import { expect, test } from "bun:test";
 import { JobLoop } from "../../../src/agent/backup/job-loop.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
-import { err, ok } from "../../../src/base/result.ts";
+import { ok } from "../../../src/base/result.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
+import { refused } from "../../../src/decision/refused.ts";
 import { commandOf } from "../../support/applied-commands.ts";
 import { drive } from "../../support/drive.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
-import { clusterState, id, observation, primary, standby } from "../../support/situation.ts";
+import { clusterState, id, member, observation, primary, standby } from "../../support/situation.ts";
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 /** A Monday. On the Sunday Berlin's clocks skip 02:30. */
@@ -105,7 +106,10 @@ class Week {
       selfId: id(name),
       consensus,
       planJob: async (job, { type }) =>
-        ok({ memberId: id("m3"), pass: async (each) => this.#work(each, type ?? job) }),
+        ok({
+          member: member("m3"),
+          begin: async ({ operationId = "" }) => this.#work(operationId, type ?? job),
+        }),
       newId: () => `${this.#random.integer(0, 2 ** 30)}`,
       clock,
       log: QUIET,
@@ -136,7 +140,7 @@ class Week {
         message: what,
       });
     });
-    return fails && this.#is(50) ? err("the storage is away") : ok(null);
+    return fails && this.#is(50) ? refused("backup-refused", "the storage is away", "") : ok(null);
   }
 
   async pass(durationMs: number, elects = true): Promise<void> {

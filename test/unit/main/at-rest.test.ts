@@ -12,8 +12,8 @@ import { MemberLoop } from "../../../src/agent/member-loop.ts";
 import { WarningWatch } from "../../../src/agent/monitoring/warning-watch.ts";
 import { LoopDriver, SideLoops } from "../../../src/agent/side-loops.ts";
 import { HealthRelay } from "../../../src/agent/status/health-relay.ts";
-import { canTell, watchedWarnings } from "../../../src/api/monitoring/watched-warnings.ts";
 import type { ApiListener } from "../../../src/api/server/listen-api.ts";
+import { findWarnings } from "../../../src/api/status/warnings.ts";
 import { declareLoops } from "../../../src/main/loops.ts";
 import type { MemberProcessOptions } from "../../../src/main/member-options.ts";
 import { Notifier } from "../../../src/main/monitoring/notifier.ts";
@@ -116,7 +116,6 @@ test.each([
     ...common,
     memberLoop,
     local,
-    planJob: () => expect.unreachable(),
     ask: () => expect.unreachable(),
     asOwner: () => expect.unreachable(),
   });
@@ -145,10 +144,7 @@ test.each([
   const watcher = cluster.watcher(name);
   const config = { webhook, hook: null, events: [], minSeverity: "info" } as const;
   const notifier = new Notifier(watcher, config, { name, dataDir: root, postgres: null });
-  const loops = [
-    new WarningWatch(watcher, { watchedWarnings, canTell }),
-    ...(name === "m1" ? notifier.loops : []),
-  ];
+  const loops = [new WarningWatch(watcher, findWarnings), ...(name === "m1" ? notifier.loops : [])];
   const sideLoops = new SideLoops(watcher);
   sideLoops.add(...loops);
   sideLoops.start(watcher.consensus);

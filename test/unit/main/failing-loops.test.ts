@@ -58,7 +58,6 @@ test.each([
       ...common,
       memberLoop,
       local,
-      planJob: never,
       ask: never,
       asOwner: never,
     });

@@ -10,7 +10,7 @@ import { MajorityWatch } from "../../../../src/agent/monitoring/majority-watch.t
 import { snapshotOf } from "../../../../src/agent/monitoring/watcher.ts";
 import { describeFailingReceivers } from "../../../../src/api/monitoring/describe-receivers.ts";
 import { type Choice, isChosen, notificationOf } from "../../../../src/api/monitoring/notification.ts";
-import { leaderlessWarning } from "../../../../src/api/monitoring/watched-warnings.ts";
+import { describeLostMajority } from "../../../../src/api/status/warnings.ts";
 import type { ClusterEvent } from "../../../../src/cluster/command.ts";
 import type { Notification } from "../../../../src/cluster/monitoring/notification.ts";
 import { CountingClock } from "../../../support/counting-clock.ts";
@@ -48,7 +48,7 @@ function start(from: string): void {
   const wording = {
     isChosen: (event: ClusterEvent) => isChosen(USUAL, event),
     notificationOf,
-    leaderlessWarning,
+    describeLostMajority,
   };
   const own = new MajorityWatch(watcher, {
     file: join(directory, from),

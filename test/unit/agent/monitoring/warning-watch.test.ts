@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { WarningWatch } from "../../../../src/agent/monitoring/warning-watch.ts";
 import type { LoopDriver } from "../../../../src/agent/side-loops.ts";
-import { canTell, watchedWarnings } from "../../../../src/api/monitoring/watched-warnings.ts";
+import { findWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { CountingClock } from "../../../support/counting-clock.ts";
 import { drive } from "../../../support/drive.ts";
@@ -19,7 +19,7 @@ beforeEach(() => {
   cluster = new WatchedCluster(clock);
   watches = ["m1", "m2"]
     .map((name) => cluster.watcher(name))
-    .map((watcher) => drive(new WarningWatch(watcher, { watchedWarnings, canTell }), watcher));
+    .map((watcher) => drive(new WarningWatch(watcher, findWarnings), watcher));
 });
 
 afterEach(async () => {

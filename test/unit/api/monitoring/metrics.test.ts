@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { STATUS_WARNING_CODES, TROUBLES } from "../../../../src/api/monitoring/warning-codes.ts";
+import { STATUS_WARNING_CODES, TROUBLES } from "../../../../src/cluster/monitoring/warning-codes.ts";
 import {
   createFake,
   type Fake,

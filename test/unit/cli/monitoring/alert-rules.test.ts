@@ -3,8 +3,8 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { STATUS_WARNING_CODES, TROUBLES } from "../../../../src/api/monitoring/warning-codes.ts";
 import { alertRules, DEFAULT_CHOICES, ruleFile } from "../../../../src/cli/monitoring/alert-rules.ts";
+import { STATUS_WARNING_CODES, TROUBLES } from "../../../../src/cluster/monitoring/warning-codes.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "guacamole-rules-"));
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -2,23 +2,30 @@
 
 import { heardStatus } from "../../cluster/monitoring/hearing.ts";
 import type { BegunWarning, OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
+import type { WarningCode } from "../../cluster/monitoring/warning-codes.ts";
 import { memberByName, memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, seenPrimary, writability } from "../../decision/cluster-snapshot.ts";
-import { failoverReadiness } from "../../decision/failover/failover-readiness.ts";
-import { toInstant } from "../http/instant.ts";
-import type { Warning } from "../status/warning.ts";
-import { describeLostMajority, findWarnings } from "../status/warnings.ts";
-import type { WarningCode } from "./warning-codes.ts";
+import { type ClusterSnapshot, seenPrimary, writability } from "../cluster-snapshot.ts";
+import { failoverReadiness } from "../failover/failover-readiness.ts";
 
-type Watched = Omit<Warning, "code"> & { readonly code: WarningCode };
+/** A warning as it is found. It stays the same one while its code, `member` and `about` do, whatever its text says. */
+export interface FoundWarning<Code = WarningCode> {
+  readonly code: Code;
+  readonly text: string;
+  readonly hint: string;
+  /** Absent: it is about no single member. */
+  readonly member?: string;
+  /** A disk, a slot, a database. Absent: the code and the member say it all. */
+  readonly about?: string;
+  /** The members that must be heard to know that it has ended. Absent: `member`, or else the primary. */
+  readonly reporters?: readonly string[];
+}
 
 /** As the leader sees them. */
-export function watchedWarnings(snapshot: ClusterSnapshot): readonly BegunWarning[] {
-  return [
-    ...describeService(snapshot),
-    ...describeUnheard(snapshot),
-    ...findWarnings(snapshot, toInstant(snapshot.nowWallMs)),
-  ].map(recorded);
+export function watchedWarnings(
+  snapshot: ClusterSnapshot,
+  ofStatus: readonly FoundWarning[],
+): readonly BegunWarning[] {
+  return [...describeService(snapshot), ...describeUnheard(snapshot), ...ofStatus].map(recorded);
 }
 
 /** A member finds these without its PostgreSQL. */
@@ -48,9 +55,8 @@ export function canTell(
 }
 
 /** What a member without a leader says by itself. Connections may still be open, so `status` may not have this warning. */
-export function leaderlessWarning(snapshot: ClusterSnapshot): BegunWarning {
+export function leaderlessWarning(snapshot: ClusterSnapshot, [told]: readonly FoundWarning[]): BegunWarning {
   const member = memberName(snapshot.state, snapshot.selfId);
-  const [told] = describeLostMajority(snapshot);
   return recorded({
     code: "majority-lost",
     member,
@@ -60,13 +66,13 @@ export function leaderlessWarning(snapshot: ClusterSnapshot): BegunWarning {
 }
 
 /** A cluster that is still being set up lacks both, and nobody needs to be told. */
-function describeService(snapshot: ClusterSnapshot): readonly Watched[] {
+function describeService(snapshot: ClusterSnapshot): readonly FoundWarning[] {
   const { reign, operations } = snapshot.state;
   if (reign === null || operations.some(({ kind, status }) => kind === "initialize" && status === "running"))
     return [];
   const writes = writability(snapshot);
   const failover = failoverReadiness(snapshot);
-  const found: Watched[] = [];
+  const found: FoundWarning[] = [];
   if (!writes.isWritable)
     found.push({
       code: "not-writable",
@@ -85,7 +91,7 @@ function describeService(snapshot: ClusterSnapshot): readonly Watched[] {
 }
 
 /** A host that an operator took out of service has a warning of its own. */
-function describeUnheard(snapshot: ClusterSnapshot): readonly Watched[] {
+function describeUnheard(snapshot: ClusterSnapshot): readonly FoundWarning[] {
   return snapshot.state.members
     .filter(
       ({ id, stopped }) =>
@@ -101,7 +107,7 @@ function describeUnheard(snapshot: ClusterSnapshot): readonly Watched[] {
 
 const TEXT_MAX = 1_000;
 
-function recorded({ code, member, about, reporters, text, hint }: Watched): BegunWarning {
+function recorded({ code, member, about, reporters, text, hint }: FoundWarning): BegunWarning {
   return {
     code,
     member: member ?? null,
