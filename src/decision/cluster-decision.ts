@@ -11,13 +11,15 @@ export type ClusterDecision =
    * The hook before-switchover on the primary's host must answer first. The answer comes with a later view, and nothing waits for it.
    */
   | { readonly kind: "ask-hand-over"; readonly question: HandOverQuestion; readonly reason: Reason }
-  /** Nothing now. `atMs`: look again then, even without a change. */
-  | {
-      readonly kind: "hold";
-      readonly reason: Reason;
-      readonly detail: string | null;
-      readonly atMs: number | null;
-    };
+  | Hold;
+
+/** Nothing now. `atMs`: look again then, even without a change. */
+export interface Hold {
+  readonly kind: "hold";
+  readonly reason: Reason;
+  readonly detail: string | null;
+  readonly atMs: number | null;
+}
 
 /** Proposes this change next, with its reason. */
 export function propose(change: Change, reason: Reason): ClusterDecision {
@@ -30,10 +32,6 @@ export function propose(change: Change, reason: Reason): ClusterDecision {
  * @param detail more than the reason says, for people: usually names.
  * @param atMs when to look again without a change, by the monotonic clock; null: only after a change.
  */
-export function hold(
-  reason: Reason,
-  detail: string | null = null,
-  atMs: number | null = null,
-): ClusterDecision {
+export function hold(reason: Reason, detail: string | null = null, atMs: number | null = null): Hold {
   return { kind: "hold", reason, detail, atMs };
 }

@@ -8,8 +8,8 @@ import { whyUnfit } from "../cluster/status/fitness.ts";
 import { stopsWrites } from "../cluster/status/obstacles.ts";
 import { keepsAllOut } from "../cluster/status/refusal.ts";
 import { cohortInForce, isReigning, isWritable, MUTE_MS, streamingOf } from "../cluster/status/writable.ts";
+import { MAKE_ROOM } from "../cluster/takeover/make-room.ts";
 import type { ClusterView } from "./cluster-view.ts";
-import { firstStep } from "./status/first-step.ts";
 
 /** The cluster state and the members' reports at one moment. Every read of the API is a pure function of it. */
 export interface ClusterSnapshot {
@@ -189,4 +189,29 @@ export function lagOf(
 export function leadingOf(snapshot: ClusterSnapshot): MemberStatus["leading"] {
   const { leaderId } = snapshot.raft;
   return leaderId === null ? null : (statusOf(snapshot, leaderId)?.leading ?? null);
+}
+
+/**
+ * The advice for a cluster that has no primary yet, without a full stop. `guacamole init` is right only if it would work, and nobody
+ * else runs it.
+ */
+export function firstStep(snapshot: ClusterSnapshot): string {
+  const { state, founding } = snapshot;
+  if (state.following != null)
+    return state.link == null
+      ? "Ask the source, which 'guacamole site show' names. 'guacamole site promote' gives this cluster a primary"
+      : "Ask the other site, which 'guacamole site show' names. 'guacamole site handover' moves the primary here";
+  if (state.initialization !== null) return "'guacamole status' shows how far the initialization is";
+  const occupied = state.members.flatMap(({ id, name }) => {
+    const postgres = statusOf(snapshot, id)?.postgres;
+    return postgres?.kind === "foreign" ? [{ name, ...postgres }] : [];
+  });
+  const serving = occupied.find(({ existing }) => existing?.serves === "primary");
+  if (serving !== undefined)
+    return `'guacamole adopt ${serving.name}' takes over the PostgreSQL that runs on ${serving.name}`;
+  const [first] = occupied;
+  if (first !== undefined) return `${first.name} has other data: ${first.detail}. ${MAKE_ROOM}`;
+  return founding === undefined
+    ? "'guacamole init' creates the PostgreSQL cluster"
+    : `init = "auto" creates the PostgreSQL cluster by itself: ${founding}`;
 }

@@ -39,10 +39,10 @@ import {
   runningDataMembers,
 } from "./cluster-view.ts";
 import { chooseSuccessor } from "./failover/choose-successor.ts";
-import { crashLoop } from "./failover/crash-loop.ts";
 import { decideCohort } from "./failover/decide-cohort.ts";
 import { decideReturn } from "./failover/decide-return.ts";
 import { decideSchedule } from "./failover/decide-schedule.ts";
+import { awaitSuccessor, withholdFailover } from "./failover/holds.ts";
 import type { Lost, Suspect } from "./failover/judgement.ts";
 import { pausedBeforeMs } from "./failover/paused-before.ts";
 import { isLeasedReign } from "./failover/quorum.ts";
@@ -186,54 +186,21 @@ function decideServing(view: ClusterView, reign: Reign): ClusterDecision {
 /** The epoch is ending: appoints the next primary as soon as every commit is safe and found. */
 function decideSuccession(view: ClusterView, reign: Reign): ClusterDecision {
   const succession = chooseSuccessor(view, reign);
-  const nameOf = (id: Member["id"]) => memberName(view.state, id);
-  switch (succession.kind) {
-    case "waiting":
-      return hold("waiting-for-pledges", `missing: ${succession.missing.map(nameOf).join(", ")}`);
-    case "unrestored":
-      return hold("restored-data-missing", `${nameOf(reign.primaryId)} has it`);
-    case "lease":
-      return hold("waiting-for-lease-end", nameOf(reign.primaryId), succession.untilMs);
-    case "patience":
-    case "undoing": {
-      const { untilMs } = succession;
-      const reason = succession.kind === "undoing" ? "switchover-undoing" : succession.reason;
-      return hold(reason, nameOf(reign.primaryId), Number.isFinite(untilMs) ? untilMs : null);
-    }
-    case "excluded":
-      return hold(
-        "standbys-not-eligible",
-        `${nameOf(succession.byId)}; missing: ${succession.missing.map(nameOf).join(", ")}`,
-      );
-    case "blocked":
-      return hold("most-advanced-not-eligible", nameOf(succession.byId));
-    case "unfit":
-      return hold("successor-unfit", `${nameOf(succession.memberId)} ${succession.why}`, succession.untilMs);
-    case "diverged":
-      return hold("successor-diverged", nameOf(succession.offer.memberId));
-    case "too-far-behind":
-      return hold(
-        "successor-too-far-behind",
-        `${nameOf(succession.offer.memberId)} lacks ${succession.lacksBytes} bytes`,
-      );
-    case "chosen":
-      return propose(
-        {
-          kind: "appoint",
-          memberId: succession.memberId,
-          previousEpoch: reign.epoch,
-          cohort: succession.cohort,
-          position: { timeline: succession.position.timeline, lsn: succession.position.lsn },
-          timelines: succession.timelines,
-          reason: reign.fence?.reason ?? "most-advanced-appointed",
-          passedOver: succession.passedOver,
-          ...tellAppointment(view, reign, succession.loss),
-        },
-        "most-advanced-appointed",
-      );
-    default:
-      return unreachable(succession);
-  }
+  if (succession.kind !== "chosen") return awaitSuccessor(view, reign, succession);
+  return propose(
+    {
+      kind: "appoint",
+      memberId: succession.memberId,
+      previousEpoch: reign.epoch,
+      cohort: succession.cohort,
+      position: { timeline: succession.position.timeline, lsn: succession.position.lsn },
+      timelines: succession.timelines,
+      reason: reign.fence?.reason ?? "most-advanced-appointed",
+      passedOver: succession.passedOver,
+      ...tellAppointment(view, reign, succession.loss),
+    },
+    "most-advanced-appointed",
+  );
 }
 
 /** Details for the failover history. */
@@ -265,7 +232,7 @@ function decideEndOfReign(view: ClusterView, reign: Reign): ClusterDecision | nu
   if (replay !== null) return replay;
   if (judgement.kind === "suspect")
     return awaitLeaseEnd(view, reign, judgement) ?? hold(judgement.reason, judgement.detail, judgement.atMs);
-  return decideInPlace(view, judgement) ?? whyNotNow(view) ?? fence(view, reign, judgement);
+  return decideInPlace(view, judgement) ?? withholdFailover(view) ?? fence(view, reign, judgement);
 }
 
 /**
@@ -297,17 +264,6 @@ function fence(view: ClusterView, reign: Reign, judgement: Lost): ClusterDecisio
   const preferredId = prefersReturn(view.state.spec, judgement) ? reign.primaryId : null;
   const told = { evidence, detectionMs: pausedBeforeMs(view, reign, judgement) };
   return propose({ kind: "fence", epoch: reign.epoch, reason, preferredId, ...told }, reason);
-}
-
-/**
- * The primary is lost, but there is no automatic failover: it is paused, or the primaries crash one after another.
- */
-function whyNotNow(view: ClusterView): ClusterDecision | null {
-  const pauses = view.state.pauses ?? [];
-  if (pauses.length > 0) return hold("paused", pauses.map(({ reason }) => reason).join("; "));
-  const loop = crashLoop(view);
-  if (loop === null || view.nowMs >= loop.untilMs) return null;
-  return hold("crash-loop", `${loop.count} primaries in a row`, loop.untilMs);
 }
 
 function decideSwitchover(view: ClusterView, reign: Reign, switchover: Switchover): ClusterDecision {

@@ -1,7 +1,6 @@
 /** A refusal with its sentence, for a decision that a route and a loop share: one answers with it, the other records it. */
 import { err, type Result } from "../base/result.ts";
-import type { ClusterSnapshot } from "./cluster-snapshot.ts";
-import { firstStep } from "./status/first-step.ts";
+import { type ClusterSnapshot, firstStep } from "./cluster-snapshot.ts";
 
 export interface Refused {
   readonly code:

@@ -3,10 +3,15 @@
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
 import { memberName, type Reign, rulesOf } from "../../cluster/state.ts";
-import { type ClusterSnapshot, seenPrimary, statusOf, writability } from "../../decision/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  firstStep,
+  seenPrimary,
+  statusOf,
+  writability,
+} from "../../decision/cluster-snapshot.ts";
 import { type ExplainedLoss, explain } from "../../decision/failover/explain.ts";
 import { REASONS } from "../../decision/reasons.ts";
-import { firstStep } from "../../decision/status/first-step.ts";
 import { wayOutOf } from "../../decision/ways-out.ts";
 import { explainArchive } from "../backup/describe-archive.ts";
 import { toInstant } from "../http/instant.ts";

@@ -2,8 +2,7 @@ import { err, type Result } from "../../base/result.ts";
 import { DECLARED_REPORT } from "../../cluster/roles/calls.ts";
 import type { DeclaredItem, DeclaredReport } from "../../cluster/roles/catalog.ts";
 import { memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
-import { firstStep } from "../../decision/status/first-step.ts";
+import { type ClusterSnapshot, firstStep, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 
 /** Whether declarations are in effect, as the primary's member reports. */

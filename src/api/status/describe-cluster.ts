@@ -2,10 +2,15 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { type ClusterState, type Cohort, memberName } from "../../cluster/state.ts";
-import { type ClusterSnapshot, leadingOf, statusOf, writability } from "../../decision/cluster-snapshot.ts";
+import {
+  type ClusterSnapshot,
+  firstStep,
+  leadingOf,
+  statusOf,
+  writability,
+} from "../../decision/cluster-snapshot.ts";
 import { explain } from "../../decision/failover/explain.ts";
 import { isReason } from "../../decision/reasons.ts";
-import { firstStep } from "../../decision/status/first-step.ts";
 import { wayOutOf } from "../../decision/ways-out.ts";
 import { describeArchive } from "../backup/describe-archive.ts";
 import { describeJob } from "../backup/describe-jobs.ts";

@@ -12,8 +12,8 @@ import { type ClusterSnapshot, viewOf } from "../cluster-snapshot.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { couldPledge, heardStandby, isHeard } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
-import { chooseSuccessor, type Succession } from "./choose-successor.ts";
-import { crashLoop } from "./crash-loop.ts";
+import { chooseSuccessor } from "./choose-successor.ts";
+import { awaitSuccessor, withholdFailover } from "./holds.ts";
 import { needsLease } from "./quorum.ts";
 
 export interface ExplainedLoss {
@@ -79,7 +79,8 @@ export function explainLoss(
   if (!isConcerned)
     return { ...NOTHING, isMajorityLeft, ...explainCommits(view, reign, lost, isMajorityLeft) };
   const held = whyNoFailover(view, reign, lost);
-  if (held !== null) return { ...NOTHING, outcome: "held", ...held, isMajorityLeft };
+  if (held !== null)
+    return { ...NOTHING, outcome: "held", reason: held.reason, detail: held.detail, isMajorityLeft };
   return { ...NOTHING, isMajorityLeft, ...explainSuccession(view, reign, lost, leaderId) };
 }
 
@@ -90,11 +91,7 @@ function whyNoFailover(
   lost: ReadonlySet<MemberId>,
 ): Pick<ExplainedLoss, "reason" | "detail"> | null {
   if (!hasMajority(view, lost)) return { reason: "majority-lost", detail: whoeverVotes(view, lost) };
-  if (reign.fence !== null) return null;
-  const pauses = view.state.pauses ?? [];
-  if (pauses.length > 0) return { reason: "paused", detail: pauses.map(({ reason }) => reason).join("; ") };
-  const loop = crashLoop(view);
-  return loop !== null && loop.untilMs > view.nowMs ? { reason: "crash-loop", detail: null } : null;
+  return reign.fence === null ? withholdFailover(view) : null;
 }
 
 const NO_MAJORITY = "too few voters would be left for a majority";
@@ -150,7 +147,8 @@ function explainSuccession(
   const succession = chooseSuccessor(...afterwards(view, reign, lost));
   if (succession.kind !== "chosen") {
     const offer = "offer" in succession ? succession.offer : null;
-    return { outcome: "held", ...whyHeld(view, succession), offer };
+    const { reason, detail } = awaitSuccessor(view, reign, succession);
+    return { outcome: "held", reason, detail, offer };
   }
   const { spec } = view.state;
   // Nobody reacts before there is a new leader, which is elected within this time.
@@ -206,38 +204,6 @@ function afterwards(view: ClusterView, reign: Reign, lost: ReadonlySet<MemberId>
     },
     ended,
   ];
-}
-
-function whyHeld(
-  view: ClusterView,
-  succession: Exclude<Succession, { kind: "chosen" }>,
-): Pick<ExplainedLoss, "reason" | "detail"> {
-  const nameOf = (id: MemberId) => memberName(view.state, id);
-  switch (succession.kind) {
-    case "waiting":
-      return {
-        reason: "waiting-for-pledges",
-        detail: `missing: ${succession.missing.map(nameOf).join(", ")}`,
-      };
-    case "unrestored":
-      return { reason: "restored-data-missing", detail: null };
-    case "lease":
-      return { reason: "waiting-for-lease-end", detail: null };
-    case "patience":
-      return { reason: succession.reason, detail: null };
-    case "undoing":
-      return { reason: "switchover-undoing", detail: null };
-    case "excluded":
-      return { reason: "standbys-not-eligible", detail: nameOf(succession.byId) };
-    case "blocked":
-      return { reason: "most-advanced-not-eligible", detail: nameOf(succession.byId) };
-    case "unfit":
-      return { reason: "successor-unfit", detail: `${nameOf(succession.memberId)} ${succession.why}` };
-    case "diverged":
-      return { reason: "successor-diverged", detail: null };
-    case "too-far-behind":
-      return { reason: "successor-too-far-behind", detail: `lacks ${succession.lacksBytes} bytes` };
-  }
 }
 
 /**

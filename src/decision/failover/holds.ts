@@ -1,0 +1,55 @@
+/** Why a failover waits: the leader holds with these reasons, and `explain` shows the same. */
+import type { MemberId } from "../../base/ids.ts";
+import { memberName, type Reign } from "../../cluster/state.ts";
+import { type Hold, hold } from "../cluster-decision.ts";
+import type { ClusterView } from "../cluster-view.ts";
+import type { Succession } from "./choose-successor.ts";
+import { crashLoop } from "./crash-loop.ts";
+
+/** The primary is lost, but there is no automatic failover: it is paused, or the primaries crash one after another. */
+export function withholdFailover(view: ClusterView): Hold | null {
+  const pauses = view.state.pauses ?? [];
+  if (pauses.length > 0) return hold("paused", pauses.map(({ reason }) => reason).join("; "));
+  const loop = crashLoop(view);
+  if (loop === null || view.nowMs >= loop.untilMs) return null;
+  return hold("crash-loop", `${loop.count} primaries in a row`, loop.untilMs);
+}
+
+/** The epoch is fenced, and no member can be appointed yet. */
+export function awaitSuccessor(
+  view: ClusterView,
+  reign: Reign,
+  succession: Exclude<Succession, { kind: "chosen" }>,
+): Hold {
+  const nameOf = (id: MemberId) => memberName(view.state, id);
+  switch (succession.kind) {
+    case "waiting":
+      return hold("waiting-for-pledges", `missing: ${succession.missing.map(nameOf).join(", ")}`);
+    case "unrestored":
+      return hold("restored-data-missing", `${nameOf(reign.primaryId)} has it`);
+    case "lease":
+      return hold("waiting-for-lease-end", nameOf(reign.primaryId), succession.untilMs);
+    case "patience":
+    case "undoing": {
+      const { untilMs } = succession;
+      const reason = succession.kind === "undoing" ? "switchover-undoing" : succession.reason;
+      return hold(reason, nameOf(reign.primaryId), Number.isFinite(untilMs) ? untilMs : null);
+    }
+    case "excluded":
+      return hold(
+        "standbys-not-eligible",
+        `${nameOf(succession.byId)}; missing: ${succession.missing.map(nameOf).join(", ")}`,
+      );
+    case "blocked":
+      return hold("most-advanced-not-eligible", nameOf(succession.byId));
+    case "unfit":
+      return hold("successor-unfit", `${nameOf(succession.memberId)} ${succession.why}`, succession.untilMs);
+    case "diverged":
+      return hold("successor-diverged", nameOf(succession.offer.memberId));
+    case "too-far-behind":
+      return hold(
+        "successor-too-far-behind",
+        `${nameOf(succession.offer.memberId)} lacks ${succession.lacksBytes} bytes`,
+      );
+  }
+}
