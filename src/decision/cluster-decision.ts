@@ -11,15 +11,15 @@ export type ClusterDecision =
    * The hook before-switchover on the primary's host must answer first. The answer comes with a later view, and nothing waits for it.
    */
   | { readonly kind: "ask-hand-over"; readonly question: HandOverQuestion; readonly reason: Reason }
-  | Hold;
+  /** Nothing now. `atMs`: look again then, even without a change. */
+  | {
+      readonly kind: "hold";
+      readonly reason: Reason;
+      readonly detail: string | null;
+      readonly atMs: number | null;
+    };
 
-/** Nothing now. `atMs`: look again then, even without a change. */
-export interface Hold {
-  readonly kind: "hold";
-  readonly reason: Reason;
-  readonly detail: string | null;
-  readonly atMs: number | null;
-}
+export type Hold = Extract<ClusterDecision, { kind: "hold" }>;
 
 /** Proposes this change next, with its reason. */
 export function propose(change: Change, reason: Reason): ClusterDecision {

@@ -3,7 +3,7 @@ import { ok } from "../base/result.ts";
 import type { BackupType } from "../cluster/backup/backup-tool.ts";
 import { BACKUPS, PREPARE } from "../cluster/backup/calls.ts";
 import type { Member } from "../cluster/member.ts";
-import { chooseSource, type SourceWish } from "../decision/backup/choose-source.ts";
+import { chooseSource, type SourceRequest } from "../decision/backup/choose-source.ts";
 import { statusOf } from "../decision/cluster-snapshot.ts";
 import { type Decided, refused } from "../decision/refused.ts";
 import type { Dispatcher, PlannedJob } from "./dispatcher.ts";
@@ -11,13 +11,16 @@ import type { Dispatcher, PlannedJob } from "./dispatcher.ts";
 const REPLAYED_MS_MAX = 20_000;
 const POLL_MS = 100;
 
-export interface BackupWish extends SourceWish {
+export interface BackupChoice extends SourceRequest {
   readonly type?: BackupType | undefined;
 }
 
 /** Changes nothing. The job answers with the backup's name, if that is known yet. */
-export function planBackup(ports: Dispatcher, wish: BackupWish): Decided<PlannedJob<string | undefined>> {
-  const source = chooseSource(ports.snapshot(), wish);
+export function planBackup(
+  ports: Dispatcher,
+  request: BackupChoice,
+): Decided<PlannedJob<string | undefined>> {
+  const source = chooseSource(ports.snapshot(), request);
   if (!source.ok) return source;
   const member = source.value;
   const makesNone = (why: string) =>
@@ -35,7 +38,7 @@ export function planBackup(ports: Dispatcher, wish: BackupWish): Decided<Planned
       const unsound = faults.flatMap(({ kind, backup }) => (kind === "files" ? [backup] : []));
       const begun = await ports.ask(member.id, BACKUPS, {
         isNew: true,
-        type: wish.type ?? "full",
+        type: request.type ?? "full",
         ...(unsound.length === 0 ? {} : { unsound }),
         ...operation,
       });

@@ -27,7 +27,7 @@ const ARCHIVED_MS_MAX = 45_000;
 /** Changes nothing. The job answers with its operation's id. */
 export async function planRehearsal(
   ports: Dispatcher,
-  wish: { readonly member?: Member | undefined; readonly backup?: string | undefined },
+  request: { readonly member?: Member | undefined; readonly backup?: string | undefined },
 ): Promise<Decided<PlannedJob<string> & Copy>> {
   const snapshot = ports.snapshot();
   const { state } = snapshot;
@@ -42,11 +42,11 @@ export async function planRehearsal(
   if (!command.ok) return command;
   if (statusOf(snapshot, state.reign.primaryId)?.postgres.kind !== "primary")
     return none("No primary runs that could make a restore point.");
-  const hosts = wish.member === undefined ? rehearsalHosts(snapshot) : [wish.member];
+  const hosts = request.member === undefined ? rehearsalHosts(snapshot) : [request.member];
   if (hosts.length === 0)
     return none("No standby runs whose host could rehearse.", "--member names any host, also the primary's.");
   const listings = await listBackups(ports, hosts);
-  const copy = chooseForRehearsal(ports.snapshot().state, listings, wish.backup);
+  const copy = chooseForRehearsal(ports.snapshot().state, listings, request.backup);
   if (!copy.ok) return copy;
   const given = { restoreCommand: command.value, checks: state.spec.backups?.rehearsal?.checks ?? [] };
   return ok({

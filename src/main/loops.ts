@@ -82,7 +82,7 @@ export function declareLoops(
     retention.loop,
     new JobLoop({
       ...common,
-      planJob: async (job, wish) => (job === "backup" ? planBackup : planRehearsal)(dispatcher, wish),
+      planJob: async (job, request) => (job === "backup" ? planBackup : planRehearsal)(dispatcher, request),
     }),
     new WarningWatch(common, findWarnings),
     new LinkLoop({ ...common, exchange: exchangeWith.bind(null, config.siteRoute) }),

@@ -15,7 +15,7 @@ import { memberById } from "../../cluster/state.ts";
 import { decideJob, gapOf } from "../../decision/backup/decide-job.ts";
 import type { Decided } from "../../decision/refused.ts";
 import type { PlannedJob } from "../../dispatch/dispatcher.ts";
-import type { BackupWish } from "../../dispatch/plan-backup.ts";
+import type { BackupChoice } from "../../dispatch/plan-backup.ts";
 import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
@@ -23,7 +23,7 @@ export interface JobLoopOptions {
   readonly selfId: MemberId;
   readonly consensus: Consensus;
   /** The same way as for a request. Changes nothing. */
-  readonly planJob: (job: Job, wish: BackupWish) => Promise<Decided<PlannedJob>>;
+  readonly planJob: (job: Job, request: BackupChoice) => Promise<Decided<PlannedJob>>;
   readonly newId: () => string;
   readonly clock: Clock;
   readonly log: Log;

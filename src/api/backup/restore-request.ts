@@ -155,7 +155,7 @@ async function sourceOf(
   const listings = await listBackups(ports, standbys);
   const copies = copiesIn(listings);
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
-  const chosen = chooseForRestore(snapshot, copies, { aim, expected, fromWal });
+  const chosen = chooseForRestore(snapshot.state, copies, { aim, expected }, fromWal);
   if (chosen !== null && (chosen.isSound || skipVerify === true)) return chosen;
   if (chosen !== null)
     throw new ApiProblem({

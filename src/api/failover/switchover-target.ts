@@ -4,7 +4,7 @@ import type { Member } from "../../cluster/member.ts";
 import { type ClusterState, memberById, type Reign } from "../../cluster/state.ts";
 import { type ClusterSnapshot, viewOf } from "../../decision/cluster-snapshot.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
-import { chooseTarget, type Wish } from "../../decision/failover/choose-target.ts";
+import { chooseTarget, type TargetRequest } from "../../decision/failover/choose-target.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
@@ -40,8 +40,8 @@ export async function awaitTarget(
     const reign = requireReign(snapshot, "to change");
     const named = to === undefined ? null : namedMember(snapshot.state, to);
     const among = named === null ? standbysIn(snapshot.state, reign, zone) : [named];
-    const wish: Wish = { occasion: named === null ? occasion : "named", among };
-    const { target, why, mayImprove } = chooseTarget(viewOf(snapshot), reign, wish);
+    const request: TargetRequest = { occasion: named === null ? occasion : "named", among };
+    const { target, why, mayImprove } = chooseTarget(viewOf(snapshot), reign, request);
     if (!mayImprove || ports.clock.nowMs() >= untilMs) {
       if (target !== null) return { snapshot, reign, targetId: target.id };
       if (named?.isLeaving !== true)

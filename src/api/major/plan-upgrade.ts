@@ -26,7 +26,7 @@ export function planUpgrade(
   if (cloned.some(({ id, kind }) => id === reign.primaryId || kind !== "data"))
     throw invalidField("clone", "names the primary, or a witness");
   const archive = archiveIn(state, request);
-  const draft = draftUpgrade(snapshot, reign, { to, cloned, wayBackMs: 1_000 * wayBackSeconds });
+  const draft = draftUpgrade(snapshot, reign, cloned, { to, wayBackMs: 1_000 * wayBackSeconds });
   if (!draft.ok)
     throw new ApiProblem({
       status: 409,

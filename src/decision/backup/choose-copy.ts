@@ -95,13 +95,10 @@ export function rankForRestore(
 
 /** The newest sound backup that leads to the aim, or else the newest of all that do. Null: none does. */
 export function chooseForRestore(
-  { state }: ClusterSnapshot,
+  state: ClusterState,
   copies: readonly Copy[],
-  {
-    aim,
-    expected,
-    fromWal,
-  }: { readonly aim: Aim; readonly expected: RestoreExpectation; readonly fromWal: string | null },
+  { aim, expected }: { readonly aim: Aim; readonly expected: RestoreExpectation },
+  fromWal: string | null,
 ): (Copy & { readonly isSound: boolean }) | null {
   const all = copies.map(({ backup }) => backup).filter((each) => isBackupOf(state, each));
   const among = (backups: readonly Backup[]) =>

@@ -6,7 +6,7 @@ import { delayOf } from "../../cluster/replication/delays.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../cluster-snapshot.ts";
 import { type Decided, noPrimary, refused } from "../refused.ts";
 
-export interface SourceWish {
+export interface SourceRequest {
   /** This one, and no other. */
   readonly member?: Member | undefined;
   /** The name of a member that comes last. */
@@ -19,9 +19,9 @@ export interface SourceWish {
  * A standby that keeps up, so that the primary has nothing to do with it. The copy of any other is as old as its replay, so it is taken only
  * while no primary runs. pgBackRest needs the primary.
  */
-export function chooseSource(snapshot: ClusterSnapshot, wish: SourceWish): Decided<Member> {
+export function chooseSource(snapshot: ClusterSnapshot, request: SourceRequest): Decided<Member> {
   const { spec, members, reign, following } = snapshot.state;
-  const { avoid, prefersPrimary } = wish;
+  const { avoid, prefersPrimary } = request;
   const heard = members.flatMap((member) => {
     const status = isUnreachable(snapshot, member.id) ? null : statusOf(snapshot, member.id);
     return status === null || member.isLeaving === true ? [] : [{ member, ...status }];
@@ -39,7 +39,7 @@ export function chooseSource(snapshot: ClusterSnapshot, wish: SourceWish): Decid
     .toReversed();
   const fit = prefersPrimary === true ? [...able, ...current] : [...current, ...able];
   const best = fit.find(({ member }) => member.name !== avoid) ?? fit[0];
-  const source = wish.member ?? (best ?? (primary.length === 0 ? standbys.at(-1) : undefined))?.member;
+  const source = request.member ?? (best ?? (primary.length === 0 ? standbys.at(-1) : undefined))?.member;
   const withoutPrimary = following == null ? null : noPrimary(snapshot, "for pgBackRest to back up");
   if (source !== undefined)
     return (statusOf(snapshot, source.id)?.backupTool === "pgbackrest" ? withoutPrimary : null) ?? ok(source);

@@ -34,7 +34,7 @@ export type Occasion =
   /** The return to the preferred zone. Nobody has asked for it, so no defect is worth it. */
   | "return";
 
-export interface Wish {
+export interface TargetRequest {
   readonly occasion: Occasion;
   /** Absent: all other members with PostgreSQL. */
   readonly among?: readonly Member[];
@@ -58,7 +58,11 @@ interface Objection {
 }
 
 /** Of the members without an objection: the preferred one, then the one with the most WAL. */
-export function chooseTarget(view: ClusterView, reign: Reign, { occasion, among, id }: Wish): Choice {
+export function chooseTarget(
+  view: ClusterView,
+  reign: Reign,
+  { occasion, among, id }: TargetRequest,
+): Choice {
   const { state, handOver } = view;
   const members = among ?? dataMembers(state).filter((member) => member.id !== reign.primaryId);
   const looked = members.map((member) => ({

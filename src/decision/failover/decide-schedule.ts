@@ -6,22 +6,14 @@
  * early or late by as much. The command that starts it also removes the schedule, so two leaders cannot start it twice.
  */
 
-import type { MemberId } from "../../base/ids.ts";
 import { BY_PREFERRED_ZONE } from "../../cluster/failover/placement.ts";
-import { isSpare } from "../../cluster/failover/spare.ts";
-import {
-  type ClusterState,
-  memberById,
-  memberName,
-  type Reign,
-  type ScheduledSwitchover,
-} from "../../cluster/state.ts";
+import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { REASONS } from "../reasons.ts";
-import { chooseTarget, type Wish, whyExcluded } from "./choose-target.ts";
-import { askFirst } from "./hand-over.ts";
+import { chooseTarget, type TargetRequest, whyExcluded } from "./choose-target.ts";
+import { handOver } from "./hand-over.ts";
 
 /** After this delay it is cancelled: a switchover that was planned for the night must not happen when everybody works. */
 export const LATE_MS_MAX = 5 * 60_000;
@@ -42,29 +34,16 @@ export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): C
   const notNow = whyNoSwitchover(view, otherwise);
   if (notNow !== null && !isPatient) return giveUp(scheduled, notNow);
   if (notNow !== null) return otherwise.reason === "steady" ? hold("switchover-due", notNow) : null;
-  const { target, why } = chooseTarget(view, reign, wishOf(view.state, scheduled));
+  const { target, why } = chooseTarget(view, reign, requestOf(view.state, scheduled));
   if (target === null) return isPatient ? hold("switchover-due", why) : giveUp(scheduled, why);
-  const asking = askFirst(view, scheduled, target.id, (refusal) => giveUp(scheduled, refusal));
-  return asking ?? begin(view, reign, scheduled, target.id);
+  const begun = { id: scheduled.id, targetId: target.id, reason: "switchover-scheduled" } as const;
+  return handOver(view, reign, begun, (refusal) => giveUp(scheduled, refusal));
 }
 
-function wishOf({ members }: ClusterState, { id, targetId, by }: ScheduledSwitchover): Wish {
+function requestOf({ members }: ClusterState, { id, targetId, by }: ScheduledSwitchover): TargetRequest {
   if (targetId === null) return { id, occasion: "optional" };
   const among = members.filter((member) => member.id === targetId);
   return { id, occasion: by === BY_PREFERRED_ZONE ? "return" : "named", among };
-}
-
-function begin(
-  view: ClusterView,
-  reign: Reign,
-  { id }: ScheduledSwitchover,
-  targetId: MemberId,
-): ClusterDecision {
-  const outside = isSpare(view, reign, targetId) ? ({ isOutside: true } as const) : {};
-  return propose(
-    { kind: "begin-switchover", targetId, operationId: id, epoch: reign.epoch, scheduleId: id, ...outside },
-    "switchover-scheduled",
-  );
 }
 
 function giveUp({ id }: ScheduledSwitchover, reason: string): ClusterDecision {

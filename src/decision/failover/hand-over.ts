@@ -1,31 +1,37 @@
-/** The hook before-switchover on the primary's host, for a switchover that the leader begins. */
+/** Begins a switchover of the leader's own, once the hook before-switchover on the primary's host has agreed, if there is one. */
 
 import type { MemberId } from "../../base/ids.ts";
-import { memberName } from "../../cluster/state.ts";
-import { type ClusterDecision, hold } from "../cluster-decision.ts";
+import { isSpare } from "../../cluster/failover/spare.ts";
+import { memberName, type Reign } from "../../cluster/state.ts";
+import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import type { ClusterView } from "../cluster-view.ts";
+import type { Reason } from "../reasons.ts";
 
-/**
- * The question to the hook before-switchover. Null: there is no hook, or it has agreed.
- *
- * @param giveUp the decision if the hook refuses, with its message.
- */
-export function askFirst(
+/** @param giveUp the decision if the hook refuses, with its message. */
+export function handOver(
   view: ClusterView,
-  { id: scheduleId, primaryId }: { readonly id: string; readonly primaryId: MemberId },
-  targetId: MemberId,
+  reign: Reign,
+  { id, targetId, reason }: { readonly id: string; readonly targetId: MemberId; readonly reason: Reason },
   giveUp: (why: string) => ClusterDecision,
-): ClusterDecision | null {
-  if (view.observations.get(primaryId)?.status.hooks?.guardsSwitchover !== true) return null;
-  const { question, answer = null } = view.handOver ?? {};
-  if (question?.scheduleId !== scheduleId || question.targetId !== targetId)
-    return {
-      kind: "ask-hand-over",
-      question: { scheduleId, primaryId, targetId },
-      reason: "switchover-asking",
-    };
-  if (answer === null) return hold("switchover-asking", memberName(view.state, primaryId));
-  if (answer.ok) return null;
-  const name = memberName(view.state, primaryId);
-  return giveUp(`the hook before-switchover of ${name} refuses the switchover: ${answer.error}`);
+): ClusterDecision {
+  const { primaryId, epoch } = reign;
+  if (view.observations.get(primaryId)?.status.hooks?.guardsSwitchover === true) {
+    const { question, answer = null } = view.handOver ?? {};
+    if (question?.scheduleId !== id || question.targetId !== targetId)
+      return {
+        kind: "ask-hand-over",
+        question: { scheduleId: id, primaryId, targetId },
+        reason: "switchover-asking",
+      };
+    const name = memberName(view.state, primaryId);
+    if (answer === null) return hold("switchover-asking", name);
+    if (!answer.ok)
+      return giveUp(`the hook before-switchover of ${name} refuses the switchover: ${answer.error}`);
+  }
+  const scheduled = view.state.scheduledSwitchover?.id === id ? { scheduleId: id } : {};
+  const outside = isSpare(view, reign, targetId) ? ({ isOutside: true } as const) : {};
+  return propose(
+    { kind: "begin-switchover", targetId, operationId: id, epoch, ...scheduled, ...outside },
+    reason,
+  );
 }

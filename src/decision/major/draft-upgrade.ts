@@ -15,15 +15,9 @@ import { dataMembers } from "../cluster-view.ts";
 export function draftUpgrade(
   snapshot: ClusterSnapshot,
   { epoch, primaryId }: Reign,
-  {
-    to,
-    cloned,
-    wayBackMs,
-  }: { readonly to: number; readonly cloned: readonly Member[]; readonly wayBackMs: number },
-): Result<
-  { readonly plan: Omit<UpgradePlan, "goal">; readonly notes: readonly string[] },
-  readonly string[]
-> {
+  cloned: readonly Member[],
+  { to, wayBackMs }: { readonly to: number; readonly wayBackMs: number },
+): Result<{ readonly plan: Omit<UpgradePlan, "goal">; readonly notes: string[] }, readonly string[]> {
   const { state } = snapshot;
   const standbys = dataMembers(state).filter((member) => member.id !== primaryId && !cloned.includes(member));
   const from = isUnreachable(snapshot, primaryId) ? 0 : (statusOf(snapshot, primaryId)?.postgresMajor ?? 0);

@@ -26,7 +26,7 @@ import { isWritable, streamingOf } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
-import { askFirst } from "../failover/hand-over.ts";
+import { handOver } from "../failover/hand-over.ts";
 import { judgePrimary } from "../failover/suspicion.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
@@ -535,12 +535,8 @@ function restartPrimary(view: ClusterView, reign: Reign, restart: PlannedRestart
     return strategy === "auto"
       ? begin(view, restart, primaryId, "in-place", reign)
       : end(restart, "failed", `no standby can take over: ${why}`);
-  const asking = askFirst(view, { id, primaryId }, target.id, (refusal) => end(restart, "failed", refusal));
-  if (asking !== null) return asking;
-  return propose(
-    { kind: "begin-switchover", targetId: target.id, operationId: id, epoch },
-    "restart-by-switchover",
-  );
+  const giveUp = (refusal: string) => end(restart, "failed", refusal);
+  return handOver(view, reign, { id, targetId: target.id, reason: "restart-by-switchover" }, giveUp);
 }
 
 function begin(

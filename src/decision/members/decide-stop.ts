@@ -12,7 +12,7 @@ import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, isHeard, isHostAway, silentMs } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
 import { PATIENCE_MS, whyNoSwitchover } from "../failover/decide-schedule.ts";
-import { askFirst } from "../failover/hand-over.ts";
+import { handOver } from "../failover/hand-over.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { whyNotFollowing } from "../site/back-in-service.ts";
@@ -52,7 +52,7 @@ interface Stop {
 
 function decideStopping(view: ClusterView, reign: Reign, stop: Stop): ClusterDecision | null {
   const { operation, member } = stop;
-  if (reign.primaryId === member.id) return handOver(view, reign, stop);
+  if (reign.primaryId === member.id) return stopPrimary(view, reign, stop);
   // It is about to hand the leadership over, and the next leader ends this.
   const isLeader = member.id === view.selfId && isHostAway(view.state, member.id) && hasOtherVoter(view);
   if (isLeader) return null;
@@ -70,7 +70,11 @@ function hasOtherVoter(view: ClusterView): boolean {
 }
 
 /** The primary stops only after another member has taken over. That is tried once in an epoch. */
-function handOver(view: ClusterView, reign: Reign, { operation, otherwise }: Stop): ClusterDecision | null {
+function stopPrimary(
+  view: ClusterView,
+  reign: Reign,
+  { operation, otherwise }: Stop,
+): ClusterDecision | null {
   const { primaryId, epoch } = reign;
   if (view.state.switchover !== null) return null;
   const giveUp = (why: string) =>
@@ -87,12 +91,7 @@ function handOver(view: ClusterView, reign: Reign, { operation, otherwise }: Sto
   if (trouble !== null) return otherwise.reason === "steady" ? hold("stop-waiting", trouble) : null;
   const { target, why } = chooseTarget(view, reign, { id, occasion: "needed" });
   if (target === null) return isPatient ? hold("stop-waiting", why) : giveUp(why);
-  const asking = askFirst(view, { id, primaryId }, target.id, giveUp);
-  if (asking !== null) return asking;
-  return propose(
-    { kind: "begin-switchover", targetId: target.id, operationId: id, epoch },
-    "stop-by-switchover",
-  );
+  return handOver(view, reign, { id, targetId: target.id, reason: "stop-by-switchover" }, giveUp);
 }
 
 function decideStarting(

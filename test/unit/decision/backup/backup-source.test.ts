@@ -1,6 +1,6 @@
 /** Which member makes a backup if none is named. */
 import { expect, test } from "bun:test";
-import { chooseSource, type SourceWish } from "../../../../src/decision/backup/choose-source.ts";
+import { chooseSource, type SourceRequest } from "../../../../src/decision/backup/choose-source.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { clusterState, id, observation, primary, standby } from "../../../support/situation.ts";
 
@@ -12,7 +12,7 @@ function chosen(
   m3: Postgres,
   delayed: readonly string[] = [],
   m1: Postgres = primary(1, []),
-  { tools = {}, ...request }: SourceWish & { tools?: Record<string, "none" | "pgbackrest"> } = {},
+  { tools = {}, ...request }: SourceRequest & { tools?: Record<string, "none" | "pgbackrest"> } = {},
 ): string {
   const state = clusterState();
   const delays = Object.fromEntries(delayed.map((name) => [name, { delayMs: 3_600_000 }]));

@@ -159,7 +159,11 @@ describe("explainLoss()", () => {
       return ask([], fenced, { m2: { postgres: pledgedStandby(100) } }, { voterIds: [id("m2")] });
     };
     const tags = { failoverPriority: 0, isNoFailover: true };
-    expect(left({ tags })).toMatchObject({ reason: "standbys-not-eligible", detail: "m2", offer: null });
+    expect(left({ tags })).toMatchObject({
+      reason: "standbys-not-eligible",
+      detail: "m2; missing: m1, m3",
+      offer: null,
+    });
     expect(left({ isLeaving: true })).toMatchObject({ reason: "waiting-for-pledges", offer: null });
   });
 

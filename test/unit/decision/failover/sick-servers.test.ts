@@ -9,7 +9,7 @@ import type { RefusalCause } from "../../../../src/cluster/status/refusal.ts";
 import { hold } from "../../../../src/decision/cluster-decision.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { FIT_MS_MAX, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
-import { chooseTarget, type Wish } from "../../../../src/decision/failover/choose-target.ts";
+import { chooseTarget, type TargetRequest } from "../../../../src/decision/failover/choose-target.ts";
 import { decideSchedule } from "../../../../src/decision/failover/decide-schedule.ts";
 import {
   clusterState,
@@ -206,7 +206,7 @@ describe("a standby whose host lacks something", () => {
       m2: { postgres: standby(), more: having("library") },
       m3: { postgres: standby(), more: refusing("fault") },
     });
-    const target = (wish: Wish) => chooseTarget(view, reign(), wish).target?.name ?? null;
+    const target = (request: TargetRequest) => chooseTarget(view, reign(), request).target?.name ?? null;
     const named = (name: string) =>
       target({ occasion: "named", among: view.state.members.filter((each) => each.name === name) });
     expect([target({ occasion: "needed" }), named("m2")]).toEqual(["m2", "m2"]);
