@@ -1,7 +1,8 @@
-import { BACKUPS } from "../../cluster/backup/calls.ts";
 import { affectedBy } from "../../cluster/backup/faults.ts";
 import { FAULT_KINDS } from "../../cluster/backup/job-records.ts";
+import { dataMembers } from "../../decision/cluster-view.ts";
 import { planBackup } from "../../dispatch/plan-backup.ts";
+import { listBackups } from "../../dispatch/plan-rehearsal.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -55,12 +56,9 @@ export const backupRoutes = [
 
 async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
   const snapshot = readSnapshot(ports);
-  const members = snapshot.state.members.filter(({ kind }) => kind === "data");
-  const answers = await Promise.all(
-    members.map(async ({ id, name }) => {
-      const answer = await ports.ask(id, BACKUPS, { isNew: false });
-      return { name, report: answer.ok ? answer.value : null, error: answer.ok ? null : answer.error };
-    }),
+  const answers = (await listBackups(ports, dataMembers(snapshot.state))).map(
+    ({ member: { name }, answer }) =>
+      answer.ok ? { name, report: answer.value, error: null } : { name, report: null, error: answer.error },
   );
   const all = answers.flatMap(({ name, report }) =>
     (report?.backups ?? []).map((backup) => ({ backup, seenBy: name, directory: report?.directory ?? "" })),

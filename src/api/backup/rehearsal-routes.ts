@@ -1,4 +1,4 @@
-import { type Static, t } from "elysia";
+import { t } from "elysia";
 import { memberName } from "../../cluster/state.ts";
 import { planRehearsal } from "../../dispatch/plan-rehearsal.ts";
 import { onHost } from "../http/endpoint.ts";
@@ -25,8 +25,6 @@ const BegunRehearsalSchema = t.Object(
   },
   { title: "BegunRehearsal" },
 );
-
-export type BegunRehearsal = Static<typeof BegunRehearsalSchema>;
 
 export const rehearsalRoutes = [
   onHost("POST /v1/rehearsals", {

@@ -43,7 +43,7 @@ export const switchoverRoutes = [
           "a scheduled switchover goes to a named member, or else to the preferred zone if it can",
         );
       if (interrupt) throw contradiction("interrupt", "a scheduled switchover interrupts no transaction");
-      return schedule(ports, snapshot, id, { to, at });
+      return schedule(snapshot, id, { to, at });
     },
     show(call, id) {
       const scheduled = describeScheduled(call.state);
@@ -95,7 +95,6 @@ function listScheduled({ state }: ClusterSnapshot): ScheduledSwitchoverDocument[
 
 /** The target's state is checked at the scheduled time. Null: this request has scheduled it before. */
 function schedule(
-  ports: ApiPorts,
   snapshot: ClusterSnapshot,
   scheduleId: string,
   { to, at }: { readonly to: string | undefined; readonly at: string },
@@ -103,7 +102,7 @@ function schedule(
   if (snapshot.state.scheduledSwitchover?.id === scheduleId) return null;
   const reign = requireReign(snapshot, "to change");
   const dueAtMs = requireInstant(at);
-  if (dueAtMs <= ports.clock.wallMs()) throw timePassed();
+  if (dueAtMs <= snapshot.nowWallMs) throw timePassed();
   const target = to === undefined ? null : namedMember(snapshot.state, to);
   if (target !== null) {
     const choice = chooseTarget(viewOf(snapshot), reign, { occasion: "later", among: [target] });
