@@ -46,7 +46,17 @@ export const LAYERS: readonly Layer[] = [
   { folder: "dispatch", mayImport: ["decision", "cluster", "base"], owns: [] },
   {
     folder: "agent",
-    mayImport: ["dispatch", "decision", "raft", "postgres", "supervisor", "outside", "disk", "cluster", "base"],
+    mayImport: [
+      "dispatch",
+      "decision",
+      "raft",
+      "postgres",
+      "supervisor",
+      "outside",
+      "disk",
+      "cluster",
+      "base",
+    ],
     owns: [],
   },
   {
