@@ -24,6 +24,13 @@ const WAYS: readonly Way[] = [
     },
   },
   { name: "psql", pattern: /"psql"|\/psql["`]/, owner: "src/postgres/psql.ts", exceptions: {} },
+  {
+    name: "an HTTP request",
+    // A method of that name has a typed parameter, or is a server's handler.
+    pattern: /(?<![.#\w]|async )(?:Bun\.|globalThis\.)?fetch\((?!\w+: )|from "node:https?"/,
+    owner: "src/outside/http.ts",
+    exceptions: { "src/console/client/request.ts": "it runs in the browser" },
+  },
 ];
 
 const sources = readTypeScript("src");
