@@ -5,13 +5,10 @@
  */
 
 import { unreachable } from "../base/assert.ts";
-import type { Clock } from "../base/clock.ts";
 import type { LogIndex, MemberId, Term } from "../base/ids.ts";
-import type { Log } from "../base/log.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
 import type { Change } from "../cluster/command.ts";
-import type { Consensus } from "../cluster/consensus.ts";
 import type { ReturnWait } from "../cluster/failover/placement.ts";
 import type { Leading } from "../cluster/observation.ts";
 import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
@@ -40,14 +37,10 @@ import { REASONS, type Reason } from "../decision/reasons.ts";
 import { type LeaseGrant, LeaseGrants } from "./failover/lease-grants.ts";
 import { PortWatch, type PortWatchOptions } from "./failover/port-watch.ts";
 import { LeaderRest } from "./leader-rest.ts";
+import { leads, type OwnMember, propose } from "./own-member.ts";
 import { type Pause, WakeableLoop } from "./wakeable-loop.ts";
 
-export interface LeaderLoopOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Consensus;
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly newId: () => string;
+export interface LeaderLoopOptions extends Omit<OwnMember, "status"> {
   /** Gives a lease to this member itself. */
   readonly grantHere: (grant: LeaseGrant) => void;
   /** Runs the hook before-switchover on the primary's host. The error is its reason for a refusal. Never rejects. */
@@ -131,8 +124,7 @@ export class LeaderLoop {
   }
 
   #isLeading(): boolean {
-    const { role, isReady, leadingSinceMs } = this.#options.consensus.raft;
-    return role === "leader" && isReady && leadingSinceMs !== null;
+    return leads(this.#options) && this.#options.consensus.raft.leadingSinceMs !== null;
   }
 
   #noteLeader(): void {
@@ -299,12 +291,10 @@ export class LeaderLoop {
 
   /** @returns 0 if the command was applied (there may be more to do), otherwise a pause. */
   async #propose(change: Change): Promise<number> {
-    const { consensus, clock, log, newId } = this.#options;
-    const command = { id: newId(), atMs: clock.wallMs(), by: "leader", change };
-    const result = await consensus.propose(command, PROPOSE_DEADLINE_MS);
+    const result = await propose(this.#options, change, PROPOSE_DEADLINE_MS, "leader");
     if (result.kind === "applied" && result.outcome.ok) return 0;
     const why = result.kind === "applied" && !result.outcome.ok ? result.outcome.code : result.kind;
-    log.warn("cluster.proposal-refused", { change: change.kind, why });
+    this.#options.log.warn("cluster.proposal-refused", { change: change.kind, why });
     return LOOK_MS;
   }
 }

@@ -5,11 +5,7 @@
  * immediate stop may overtake it.
  */
 
-import type { Clock } from "../base/clock.ts";
-import type { MemberId } from "../base/ids.ts";
-import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
-import type { Consensus } from "../cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type {
   FencingState,
@@ -49,6 +45,7 @@ import {
   type WatchPrimary,
 } from "./local-status.ts";
 import { newsOf } from "./news.ts";
+import type { OwnMember } from "./own-member.ts";
 import type { HooksPort, LocalPostgres } from "./ports.ts";
 import { BackupCloneWatch } from "./replication/backup-clone-watch.ts";
 import { ReplayWatch } from "./replication/replay-watch.ts";
@@ -68,8 +65,7 @@ import { WakeableLoop } from "./wakeable-loop.ts";
 /** Fields of the member's status. One that is null or undefined is left out. */
 export type Reports = { readonly [Field in keyof MemberStatus]?: MemberStatus[Field] | null | undefined };
 
-export interface MemberLoopOptions {
-  readonly selfId: MemberId;
+export interface MemberLoopOptions extends Omit<OwnMember, "status" | "newId"> {
   readonly bootId: string;
   /** As in `MemberStatus`. */
   readonly life: number;
@@ -78,7 +74,6 @@ export interface MemberLoopOptions {
   readonly version: string;
   /** As in `MemberStatus`. */
   readonly release?: string;
-  readonly consensus: Consensus;
   /** What this member decides for the cluster while it leads. */
   readonly leading: () => MemberStatus["leading"];
   /** Null: a witness. */
@@ -87,8 +82,6 @@ export interface MemberLoopOptions {
   readonly hooks: HooksPort | null;
   /** The parts of the status that others find out. */
   readonly reports: () => readonly Reports[];
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** How often to look while nothing happens. Events wake the loop at once. */

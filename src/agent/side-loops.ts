@@ -11,6 +11,7 @@ import type { Consensus } from "../cluster/consensus.ts";
 import { isOpen, type MemberStatus } from "../cluster/observation.ts";
 import { maskedText } from "../cluster/spec/secrets.ts";
 import type { Reports } from "./member-loop.ts";
+import type { OwnMember } from "./own-member.ts";
 import { FOR_EVER, type Pause, WakeableLoop } from "./wakeable-loop.ts";
 
 /** Each of its functions may throw. */
@@ -29,13 +30,13 @@ export interface SideLoop {
   close?(): Promise<void> | void;
   /** A turn that runs at the stop is interrupted by an early `close`, or left to itself. Absent: it is waited for. */
   readonly atStop?: "interrupt" | "leave";
-  /** The pause after a failure doubles from the first to the last. Absent: `RETRY_MS`. */
-  readonly retryMs?: readonly [first: number, last: number];
+  /** The pause after a failure is this one, or doubles from the first to the last. Absent: `RETRY_MS`. */
+  readonly retryMs?: number | readonly [first: number, last: number];
   /** It fails whenever the local PostgreSQL does. That has warnings of its own, so this loop has none meanwhile. */
   readonly needsPostgres?: boolean;
   /** It reports `driver.failure` in a warning of its own, and the log has this event in place of `loop.failed`. */
   readonly failureEvent?: string;
-  /** For a loop that needs it: starts as `UNDRIVEN`, and its driver puts itself here. */
+  /** Its driver puts itself here. */
   driver?: Driver;
 }
 
@@ -48,7 +49,16 @@ export interface Driver {
   guard(work: Promise<void>): Promise<void>;
 }
 
-export const UNDRIVEN: Driver = { failure: null, wake: () => {}, guard: (work) => work };
+/** What a side loop with a state of its own begins with. */
+export abstract class LoopBase<Options = OwnMember> {
+  /** Does nothing until the loop is added to `SideLoops`. */
+  driver: Driver = { failure: null, wake: () => {}, guard: (work) => work };
+  protected readonly options: Options;
+
+  constructor(options: Options) {
+    this.options = options;
+  }
+}
 
 type Parts = { readonly clock: Clock; readonly log: Log };
 
@@ -172,7 +182,8 @@ export class LoopDriver implements Driver {
       this.#fail(error);
     }
     if (pause === null || this.#hasFailed) {
-      const [firstMs, lastMs] = this.loop.retryMs ?? RETRY_MS;
+      const { retryMs = RETRY_MS } = this.loop;
+      const [firstMs, lastMs] = typeof retryMs === "number" ? [retryMs, retryMs] : retryMs;
       this.#hasFailed = false;
       this.#retryMs = Math.min(lastMs, Math.max(firstMs, 2 * this.#retryMs));
       // It does not rest meanwhile: only a turn ends a failure.

@@ -11,6 +11,8 @@ import { LeaderLoop } from "../agent/leader-loop.ts";
 import { feedUpgrade } from "../agent/major/feed-upgrade.ts";
 import { MemberLoop, type MemberLoopOptions } from "../agent/member-loop.ts";
 import { addressLoop, REPORT_METHOD } from "../agent/members/address-loop.ts";
+import { noteCloning, noteForRecord } from "../agent/members/note-for-record.ts";
+import type { OwnMember } from "../agent/own-member.ts";
 import { type Drain, drainPoolers } from "../agent/pooler/drain-poolers.ts";
 import type { SideLoop, SideLoops } from "../agent/side-loops.ts";
 import { RoomWatch } from "../agent/status/room-watch.ts";
@@ -28,49 +30,41 @@ import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import { memberById, memberName } from "../cluster/state.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
 import { isPortRefusing } from "../peer/port-refusal.ts";
-import { readUnloggedTables } from "../postgres/failover/unlogged-tables.ts";
-import { readCodeAuthors } from "../postgres/major/code-authors.ts";
 import { storePaths } from "../store/marker.ts";
 import { hostTime } from "../supervisor/process/host-time.ts";
 import { statePaths } from "../supervisor/state-directory.ts";
-import { sealForBackup } from "./backup/seal-for-backup.ts";
+import type { MemberConfig } from "./config/config.ts";
 import { formatHostPort } from "./config/host-port.ts";
 import { Hooks } from "./failover/hooks.ts";
 import { apiTls } from "./identity/api-certificate.ts";
 import { CertificateKeeper } from "./identity/certificate-keeper.ts";
 import type { ClientCertificateListener } from "./identity/client-certificate-listener.ts";
 import type { OwnCertificateFiles } from "./identity/own-certificate.ts";
-import { linkSupervisor, ownPostgres, ownSettingsHere, supervisorStart } from "./local-postgres.ts";
-import { declareLoops, type LoopParts } from "./loops.ts";
+import { linkSupervisor, ownPostgres, supervisorStart } from "./local-postgres.ts";
+import { type DeclaredLoops, declareLoops, type LoopParts } from "./loops.ts";
 import { answerMember, askFrom, type CalledMember } from "./member-calls.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
 import { beginIncarnation } from "./members/incarnation.ts";
 import { readMemberTls } from "./members/member-files.ts";
 import { keepName } from "./members/member-name.ts";
 import { hostsOf, namedAddressesOf } from "./members/membership.ts";
-import { noteCloning, noteForRecord, proposeFound } from "./members/note-for-record.ts";
 import { reportFor } from "./members/report-addresses.ts";
 import { noteUpgrade } from "./members/upgraded-at.ts";
 import { hostGauges } from "./monitoring/host-gauges.ts";
 import { memberFile } from "./monitoring/member-sources.ts";
 import { readersOf } from "./own-tls/files.ts";
 import { newId, systemRandom } from "./process/system-random.ts";
-import type { OutageWatch } from "./status/outage-watch.ts";
-import { surveyHost } from "./status/survey-host.ts";
 import type { SupervisorLink } from "./supervisor-link.ts";
 
 /** Certificates can wait: it is asked again at their next look. */
 const UP_TO_DATE_DEADLINE_MS = 2_000;
 const PASSWORD_DEADLINE_MS = 5_000;
 
-export interface ControlPlane extends CalledMember {
-  readonly roomWatch: RoomWatch;
-  readonly outageWatch: OutageWatch;
+export interface ControlPlane extends CalledMember, DeclaredLoops {
   readonly certificates: CertificateKeeper;
   readonly consensus: MemberConsensus;
   readonly memberLoop: MemberLoop;
   readonly leaderLoop: LeaderLoop;
-  readonly loops: readonly SideLoop[];
   readonly ask: Ask;
   /** Before this process ends, since its host may be going down: poolers send their readers to another server. */
   readonly sendReadersAway: () => Promise<void>;
@@ -132,12 +126,12 @@ async function startLoops(
   if (!shown.ok) throw new CannotStart(shown.error);
   const trusting =
     certificateListener && openClientCertificateListener(certificateListener, consensus, material);
+  const self: OwnMember = { selfId: memberId, consensus, status: () => memberLoop.status, newId, clock, log };
   const memberVerifier = () => ownTls?.verifier ?? null;
   const tellReplayFreed = (freed: FreedReplay): void => {
     log.warn("member.replay-freed", { how: freed.how, sessions: freed.sessions.join(", ") });
-    void noteForRecord(consensus, { kind: "note-replay-freed", memberId, ...freed }, clock.wallMs(), log);
+    void noteForRecord(self, { kind: "note-replay-freed", memberId, ...freed });
   };
-  const tellCloning = (words: string) => noteCloning(consensus, memberId, words, clock.wallMs(), log);
   const closePrimaryWal = (): void => {
     const primaryId = consensus.state.reign?.primaryId;
     if (primaryId === undefined) return;
@@ -151,27 +145,21 @@ async function startLoops(
       : {
           ...ownPostgres(config.postgres, supervisor, { clock, memberVerifier }),
           tellReplayFreed,
-          tellCloning,
+          tellCloning: (words: string) => noteCloning(self, words),
           closePrimaryWal,
           feedUpgrade: (feed: Parameters<typeof feedUpgrade>[2]) => feedUpgrade(supervisor, ask, feed),
-          drainPoolers: (drain: Drain) =>
-            drainPoolers({ selfId: memberId, consensus, ask, newId, clock, log }, drain),
+          drainPoolers: (drain: Drain) => drainPoolers({ ...self, ask }, drain),
         };
   supervisor?.onEvent((event) => {
     if (event.kind !== "changed-by-hand") return;
     const { place, names, isLeft } = event;
-    const change = { kind: "note-drift", memberId, place, names, isLeft } as const;
-    void noteForRecord(consensus, change, clock.wallMs(), log);
+    void noteForRecord(self, { kind: "note-drift", memberId, place, names, isLeft });
   });
   let isEnding = false;
-  const hooks = makeHooks(options, consensus, memberId);
-  const roomWatch = watchRoom(options, consensus);
+  const hooks = makeHooks(config, self);
+  const roomWatch = watchRoom(config, self);
   const leaderLoop = new LeaderLoop({
-    selfId: memberId,
-    consensus,
-    clock,
-    log,
-    newId,
+    ...self,
     grantHere: (grant) => takeLease(memberLoop, grant, log),
     isRefusing: isPortRefusing,
     mayHandOver: async (primaryId, targetId) => {
@@ -181,11 +169,10 @@ async function startLoops(
     },
   });
   const memberLoop: MemberLoop = new MemberLoop({
-    selfId: memberId,
+    ...self,
     bootId: newId(),
     ...beginIncarnationOf(options),
     version,
-    consensus,
     leading: () => leaderLoop.decision,
     local,
     hooks,
@@ -198,86 +185,42 @@ async function startLoops(
         isNoLoadBalance: config.balancing.isExcluded || isEnding || undefined,
       },
     ],
-    clock,
-    log,
   });
   const ownTls: OwnTlsKeeper | null =
     local === null
       ? null
       : new OwnTlsKeeper({
-          selfId: memberId,
+          ...self,
           files: config.postgres?.ownTls == null ? null : readersOf(config.postgres.ownTls),
-          consensus,
           supervisor: local.supervisor,
-          postgres: () => memberLoop.status?.postgres ?? null,
           keepPassword: (verifier) => local.probe.keepMemberPassword(verifier, PASSWORD_DEADLINE_MS),
-          propose: (change) => proposeFound(consensus, memberId, clock.wallMs(), change, log),
-          clock,
-          log,
         });
   await ownTls?.prepare();
-  const {
-    loops: declared,
-    catalogLoop,
-    notifier,
-    pooler,
-    retention,
-    outageWatch,
-  } = declareLoops(options, {
-    selfId: memberId,
-    consensus,
-    memberLoop,
+  const declared = declareLoops(config, {
+    self,
+    wakeMember: () => memberLoop.wake(),
     asOwner: dependencies.asOwner,
     local,
     ask: (...call) => ask(...call),
   });
-  const called: CalledMember = {
-    memberId,
-    state: () => consensus.state,
-    memberName: config.name,
-    backupTool: local?.backupTool ?? null,
-    rehearsalDir: config.postgres?.rehearsalDir ?? null,
-    sealState: () => sealForBackup(consensus, clock, log),
-    supervisor,
-    probe: local?.probe ?? null,
-    postgres: () => memberLoop.status?.postgres,
-    codeAuthors:
-      local === null
-        ? null
-        : (deadlineMs) => readCodeAuthors({ ...local.settings, clock }, local.probe.home, deadlineMs),
-    unloggedTables:
-      local === null
-        ? null
-        : (deadlineMs) => readUnloggedTables({ ...local.settings, clock }, local.probe.home, deadlineMs),
-    ownSettings: ownSettingsHere(config.postgres),
-    hooks,
-    catalogLoop,
-    notifier,
-    pooler,
-    retention,
-    supportFile: (name) =>
-      memberFile(name, options, {
-        consensus,
-        supervisor,
-        probe: local?.probe ?? null,
-        view: dependencies.view,
-      }),
-    survey: (pingMs) => surveyHost({ memberId, consensus, roomWatch }, pingMs),
-  };
-  const ask: Ask = askFrom(consensus, called);
-  const gauges = hostGauges({ memberId, consensus, roomWatch, probe: called.probe, ask, clock, log });
+  const probe = local?.probe ?? null;
+  const supportFile: CalledMember["supportFile"] = (name) =>
+    memberFile(name, options, { consensus, supervisor, probe, view: dependencies.view });
+  const called = { ...self, ...declared, config, supervisor, local, hooks, roomWatch, supportFile };
+  const ask: Ask = askFrom(called);
+  const gauges = hostGauges({ ...self, roomWatch, probe, ask });
   consensus.onCall(async (from, method, payload) => {
-    if (method === REPORT_METHOD) return reportFor({ consensus, clock, newId }, from, payload);
+    if (method === REPORT_METHOD) return reportFor(self, from, payload);
     if (method !== LEASE_METHOD) return answerMember(called, method, payload);
     await memberLoop.takeLease(parseLeaseGrant(payload));
     return {};
   });
   keepName(config.dataDir, memberById(consensus.state, memberId)?.name ?? config.name, log);
-  const addresses = addressLoop({ consensus, memberId, named: namedAddressesOf(config), clock, log, newId });
+  const addresses = addressLoop(self, namedAddressesOf(config));
   syslogForwarder?.attach(consensus, memberId);
   const reports = () => ({ certificates: ownTls?.addTo(certificates.status) ?? certificates.status });
   const loops = [
-    ...declared,
+    ...declared.loops,
     trusting,
     addresses,
     certificates,
@@ -307,8 +250,6 @@ async function startLoops(
     measureHost: gauges.measure,
     consensus,
     certificates,
-    roomWatch,
-    outageWatch,
     memberLoop,
     leaderLoop,
     loops,
@@ -410,20 +351,14 @@ function keepCertificates(
   });
 }
 
-function watchRoom(
-  { config: { dataDir, postgres }, clock, log }: MemberProcessOptions,
-  consensus: MemberConsensus,
-): RoomWatch {
+function watchRoom({ dataDir, postgres }: MemberConfig, self: OwnMember): RoomWatch {
   const paths = postgres === null ? null : statePaths(postgres.dataDir);
   const backups = postgres?.backupTool?.kind === "pg_basebackup" ? postgres.backupTool.directory : null;
-  return new RoomWatch({ own: dataDir, postgres: paths, backups }, consensus, clock, log);
+  return new RoomWatch({ ...self, paths: { own: dataDir, postgres: paths, backups } });
 }
 
-function makeHooks(
-  { config, clock, log }: MemberProcessOptions,
-  consensus: MemberConsensus,
-  memberId: MemberId,
-): Hooks | null {
+function makeHooks(config: MemberConfig, self: OwnMember): Hooks | null {
+  const { selfId: memberId, consensus, clock, log } = self;
   if (config.hooks === null || config.postgres === null) return null;
   return new Hooks({
     config: config.hooks,
@@ -433,10 +368,8 @@ function makeHooks(
     toldRoleFile: join(config.dataDir, "told-role"),
     place: `${hostTime().bootId} ${readlinkSync("/proc/self/ns/net")}`,
     toldChangesFile: join(config.dataDir, "told-changes"),
-    onResult: ({ hook, isOk, attempts, detail }) => {
-      const change = { kind: "note-hook", memberId, hook, isOk, attempts, detail } as const;
-      void noteForRecord(consensus, change, clock.wallMs(), log);
-    },
+    onResult: ({ hook, isOk, attempts, detail }) =>
+      void noteForRecord(self, { kind: "note-hook", memberId, hook, isOk, attempts, detail }),
     clock,
     log,
   });

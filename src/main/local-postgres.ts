@@ -4,10 +4,13 @@ import { accessSync, constants } from "node:fs";
 import type { LocalPostgres } from "../agent/ports.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { BackupTool } from "../cluster/backup/backup-tool.ts";
+import type { UnloggedTables } from "../cluster/failover/unlogged-tables.ts";
 import type { IdAges } from "../cluster/status/obstacles.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import { askForSign } from "../peer/sign-of-life.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
+import { readUnloggedTables } from "../postgres/failover/unlogged-tables.ts";
+import { readCodeAuthors } from "../postgres/major/code-authors.ts";
 import { hashSettings } from "../postgres/parameters/render-config.ts";
 import { PoolerRole } from "../postgres/pooler/pooler-role.ts";
 import { Probe, type ProbeOptions } from "../postgres/probe.ts";
@@ -86,6 +89,8 @@ export interface OwnPostgres extends LocalPostgres {
   readonly poolerRole: PoolerRole;
   readonly linkRole: LinkRole;
   readonly idAges: () => Promise<IdAges>;
+  readonly unloggedTables: (deadlineMs: number) => Promise<UnloggedTables>;
+  readonly codeAuthors: (deadlineMs: number) => Promise<readonly string[]>;
   readonly backupTool: BackupTool | null;
 }
 
@@ -107,6 +112,8 @@ export function ownPostgres(
     poolerRole: new PoolerRole({ ...place, home }),
     linkRole: new LinkRole({ ...place, home }),
     idAges: () => readIdAges(place, probe.home),
+    unloggedTables: (deadlineMs) => readUnloggedTables(place, probe.home, deadlineMs),
+    codeAuthors: (deadlineMs) => readCodeAuthors(place, probe.home, deadlineMs),
     settings,
     hashSettings,
     askForSign,
@@ -118,18 +125,15 @@ function localSettings({ listen, socketDir }: PostgresConfig): LocalPostgres["se
   return { listenAddresses: listen.host, port: listen.port, socketDirectory: socketDir };
 }
 
-/** Says what guacamole would set on this host. Null: it has no PostgreSQL. */
-export function ownSettingsHere(postgres: PostgresConfig | null): (() => OwnSettings) | null {
-  if (postgres === null) return null;
-  return () => {
-    const paths = statePaths(postgres.dataDir);
-    const places = { ...usualPlaces(postgres.dataDir, majorOfData(postgres.dataDir) ?? 0, false), ...paths };
-    const own = ownSettingsOf(localSettings(postgres), places);
-    return {
-      ...own,
-      whyNoPort: tryPort(postgres.listen)?.code ?? null,
-      canMakeSocket: mayWrite(postgres.socketDir),
-    };
+/** What guacamole would set on this host. */
+export function ownSettingsHere(postgres: PostgresConfig): OwnSettings {
+  const paths = statePaths(postgres.dataDir);
+  const places = { ...usualPlaces(postgres.dataDir, majorOfData(postgres.dataDir) ?? 0, false), ...paths };
+  const own = ownSettingsOf(localSettings(postgres), places);
+  return {
+    ...own,
+    whyNoPort: tryPort(postgres.listen)?.code ?? null,
+    canMakeSocket: mayWrite(postgres.socketDir),
   };
 }
 

@@ -6,9 +6,8 @@ import { JobLoop } from "../agent/backup/job-loop.ts";
 import { RetentionHost } from "../agent/backup/retention-host.ts";
 import { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import { FormerMembers } from "../agent/former-members.ts";
-import type { MemberLoop } from "../agent/member-loop.ts";
 import { WarningWatch } from "../agent/monitoring/warning-watch.ts";
-import { snapshotOf } from "../agent/monitoring/watcher.ts";
+import { type OwnMember, snapshotOf } from "../agent/own-member.ts";
 import { endLeftPooler } from "../agent/pooler/left-pooler.ts";
 import { PoolerLoop, type Route } from "../agent/pooler/pooler-loop.ts";
 import { PoolerRoleLoop } from "../agent/pooler/pooler-role-loop.ts";
@@ -27,29 +26,23 @@ import { DatabaseWatch } from "../agent/status/database-watch.ts";
 import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
 import { exchangeWith } from "../api/site/link-client.ts";
 import { findWarnings } from "../api/status/warnings.ts";
-import type { MemberId } from "../base/ids.ts";
-import type { Change } from "../cluster/command.ts";
-import type { Consensus } from "../cluster/consensus.ts";
 import type { Ask } from "../cluster/host-calls.ts";
 import { planBackup } from "../dispatch/plan-backup.ts";
 import { planRehearsal } from "../dispatch/plan-rehearsal.ts";
 import type { FounderOptions } from "../founding/founder.ts";
 import { whyUnresolved } from "../postgres/resolve-name.ts";
 import { checkedWalFile } from "./backup/checked-wal-file.ts";
+import type { MemberConfig } from "./config/config.ts";
 import { kubernetesLoops } from "./kubernetes/kubernetes-loops.ts";
 import type { OwnPostgres } from "./local-postgres.ts";
 import type { CalledMember } from "./member-calls.ts";
-import type { MemberProcessOptions } from "./member-options.ts";
-import { proposeFound } from "./members/note-for-record.ts";
 import { Notifier } from "./monitoring/notifier.ts";
 import { AccessKeeper } from "./pooler/access-keeper.ts";
-import { newId } from "./process/system-random.ts";
 import { OutageWatch } from "./status/outage-watch.ts";
 
 export interface LoopParts {
-  readonly selfId: MemberId;
-  readonly consensus: Consensus;
-  readonly memberLoop: MemberLoop;
+  readonly self: OwnMember;
+  readonly wakeMember: () => void;
   /** Null: a witness. */
   readonly local: OwnPostgres | null;
   readonly ask: Ask;
@@ -57,100 +50,74 @@ export interface LoopParts {
   readonly asOwner: FounderOptions["asOwner"];
 }
 
+/** Beside the list, those of it that others ask. */
+export interface DeclaredLoops
+  extends Pick<CalledMember, "catalogLoop" | "notifier" | "pooler" | "retention"> {
+  readonly loops: readonly SideLoop[];
+  readonly outageWatch: OutageWatch;
+}
+
 /** Those of a witness, or of a member with data. `SideLoops` runs them. */
 export function declareLoops(
-  { config, clock, log }: MemberProcessOptions,
-  { selfId, consensus, memberLoop, local, ask, asOwner }: LoopParts,
-): {
-  readonly loops: readonly SideLoop[];
-  readonly catalogLoop: CatalogLoop | null;
-  readonly notifier: Notifier | null;
-  readonly pooler: PoolerLoop | null;
-  readonly retention: CalledMember["retention"];
-  readonly outageWatch: OutageWatch;
-} {
-  const common = { selfId, consensus, status: () => memberLoop.status, newId, clock, log };
-  const notifier = config.notify === null ? null : new Notifier(common, config.notify, config);
+  config: MemberConfig,
+  { self, wakeMember, local, ask, asOwner }: LoopParts,
+): DeclaredLoops {
+  const notifier = config.notify === null ? null : new Notifier(self, config.notify, config);
   const retention = {
-    loop: new RetentionLoop({ ...common, ask }),
-    host: local === null ? null : new RetentionHost({ ...local, consensus, clock }),
+    loop: new RetentionLoop({ ...self, ask }),
+    host: local === null ? null : new RetentionHost({ ...self, ...local }),
   };
-  const outageWatch = new OutageWatch(common);
-  const dispatcher = { ...common, ask, snapshot: () => snapshotOf(common) };
+  const outageWatch = new OutageWatch(self);
+  const dispatcher = { ...self, ask, snapshot: () => snapshotOf(self) };
   const ofEveryMember = [
     outageWatch,
     retention.loop,
     new JobLoop({
-      ...common,
+      ...self,
       planJob: async (job, request) => (job === "backup" ? planBackup : planRehearsal)(dispatcher, request),
     }),
-    new WarningWatch(common, findWarnings),
-    new LinkLoop({ ...common, exchange: exchangeWith.bind(null, config.siteRoute) }),
+    new WarningWatch({ ...self, findWarnings }),
+    new LinkLoop({ ...self, exchange: exchangeWith.bind(null, config.siteRoute) }),
     ...(notifier?.loops ?? []),
-    ...(config.kubernetes === null ? [] : kubernetesLoops(common, config.kubernetes, asOwner)),
+    ...(config.kubernetes === null ? [] : kubernetesLoops(self, config.kubernetes, asOwner)),
   ];
-  if (local === null) {
-    const obstacles = new ObstacleWatch({ ...common, whyUnresolved, local: null });
-    return {
-      loops: [...ofEveryMember, ...obstacles.loops],
-      catalogLoop: null,
-      notifier,
-      pooler: null,
-      retention,
-      outageWatch,
-    };
-  }
+  const asked = { notifier, retention, outageWatch };
+  const obstacles = new ObstacleWatch({ ...self, whyUnresolved, local }).loops;
+  if (local === null)
+    return { ...asked, loops: [...ofEveryMember, ...obstacles], catalogLoop: null, pooler: null };
   const { supervisor, probe, backupTool, newCatalog } = local;
-  const propose = (change: Change) => proposeFound(consensus, selfId, clock.wallMs(), change, log);
-  const isPrimary = () => catalogLoop.isPrimary;
-  // These two read each other.
-  const subscriptionWatch = new SubscriptionWatch({ ...common, catalog: newCatalog(), isPrimary });
-  const catalogLoop: CatalogLoop = new CatalogLoop({
-    ...common,
-    catalog: newCatalog(),
-    postgres: () => memberLoop.status?.postgres ?? null,
-    noteInForce: (revision) => propose({ kind: "note-declared", revision }),
-    declare: (generation, changes) => propose({ kind: "declare", generation, changes }),
-    watch: () => subscriptionWatch,
-  });
+  const subscriptionWatch = new SubscriptionWatch({ ...self, catalog: newCatalog() });
+  const catalogLoop = new CatalogLoop({ ...self, catalog: newCatalog(), watch: subscriptionWatch });
   const host = config.pooler;
-  const access = new AccessKeeper({ ...common, supervisor, dataDirectory: config.dataDir });
+  const access = new AccessKeeper({ ...self, supervisor, dataDirectory: config.dataDir });
   const accessFor = (route: Route) => access.accessFor(route);
-  const pooler = host === null ? null : new PoolerLoop({ ...common, supervisor, host, accessFor });
+  const pooler = host === null ? null : new PoolerLoop({ ...self, supervisor, host, accessFor });
   const archive = new ArchiveLoop({
-    ...common,
+    ...self,
     supervisor,
     archiver: (deadlineMs) => probe.archiver(deadlineMs),
     backupTool,
-    checkedStore: checkedWalFile(config.dataDir, log),
+    checkedStore: checkedWalFile(config.dataDir, self.log),
   });
   const loops = [
     ...ofEveryMember,
     pooler ?? endLeftPooler(supervisor),
-    new PoolerRoleLoop({ ...common, hasPooler: host !== null, role: local.poolerRole, isPrimary, propose }),
-    new LinkRoleLoop({ ...common, role: local.linkRole, isPrimary }),
-    new SourceWatch({ ...common, supervisor, onNews: () => memberLoop.wake() }),
-    new BreakGlassLoop({ ...common, supervisor, roles: local.breakGlassRoles }),
+    new PoolerRoleLoop({ ...self, hasPooler: host !== null, role: local.poolerRole }),
+    new LinkRoleLoop({ ...self, role: local.linkRole }),
+    new SourceWatch({ ...self, supervisor, onNews: wakeMember }),
+    new BreakGlassLoop({ ...self, supervisor, roles: local.breakGlassRoles }),
     archive,
     archive.check,
-    new HostOperationsLoop({ ...common, supervisor, backupTool }),
-    new SlotLoop({ ...common, server: probe }),
-    new LogicalSlotLoop({ ...common, server: probe }),
-    ...new ObstacleWatch({ ...common, whyUnresolved, local }).loops,
+    new HostOperationsLoop({ ...self, supervisor, backupTool }),
+    new SlotLoop({ ...self, server: probe }),
+    new LogicalSlotLoop({ ...self, server: probe }),
+    ...obstacles,
     catalogLoop,
-    new PowerfulRolesLoop({
-      ...common,
-      catalog: newCatalog(),
-      isPrimary,
-      record: (roles) => propose({ kind: "record-powerful-roles", roles }),
-    }),
+    new PowerfulRolesLoop({ ...self, catalog: newCatalog() }),
     subscriptionWatch,
-    new FormerMembers({
-      ...common,
-      endSessions: (names, deadlineMs) => probe.endSessionsOf(names, deadlineMs),
-    }),
-    new CrowdWatch({ ...common, server: probe }),
-    new DatabaseWatch({ ...common, server: probe }),
+    new FormerMembers({ ...self, server: probe }),
+    new CrowdWatch({ ...self, server: probe }),
+    new DatabaseWatch({ ...self, server: probe }),
   ];
-  return { loops, catalogLoop, notifier, pooler, retention, outageWatch };
+  return { ...asked, loops, catalogLoop, pooler };
 }

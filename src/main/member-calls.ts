@@ -2,17 +2,14 @@
 
 import type { RetentionHost } from "../agent/backup/retention-host.ts";
 import type { RetentionLoop } from "../agent/backup/retention-loop.ts";
+import type { OwnMember } from "../agent/own-member.ts";
 import type { PoolerLoop } from "../agent/pooler/pooler-loop.ts";
 import type { CatalogLoop } from "../agent/roles/catalog-loop.ts";
 import { sourceQuestion } from "../agent/site/source-watch.ts";
-import type { MemberId } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok } from "../base/result.ts";
 import { within } from "../base/within.ts";
-import { type BackupTool, toolFields } from "../cluster/backup/backup-tool.ts";
-import type { SealedState } from "../cluster/backup/state-keys.ts";
-import type { Consensus } from "../cluster/consensus.ts";
-import type { UnloggedTables } from "../cluster/failover/unlogged-tables.ts";
+import { toolFields } from "../cluster/backup/backup-tool.ts";
 import { trusted } from "../cluster/host-call.ts";
 import {
   type AnswerOf,
@@ -22,44 +19,32 @@ import {
   type RequestOf,
 } from "../cluster/host-calls.ts";
 import type { SupportFile, SupportFileName } from "../cluster/monitoring/support-files.ts";
-import { isOpen, type PostgresStatus } from "../cluster/observation.ts";
+import { isOpen } from "../cluster/observation.ts";
 import { judgeSource } from "../cluster/site/judge-source.ts";
-import type { ClusterState } from "../cluster/state.ts";
-import type { HostSurvey } from "../cluster/status/host-survey.ts";
-import type { OwnSettings } from "../cluster/takeover/host.ts";
-import type { Probe } from "../postgres/probe.ts";
 import { ask } from "../supervisor/socket/ask.ts";
 import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type { RequestOfKind, SupervisorRequest } from "../supervisor/socket/protocol.ts";
+import { sealForBackup } from "./backup/seal-for-backup.ts";
+import type { MemberConfig } from "./config/config.ts";
 import type { Hooks } from "./failover/hooks.ts";
+import { type OwnPostgres, ownSettingsHere } from "./local-postgres.ts";
 import type { Notifier } from "./monitoring/notifier.ts";
 import { systemClock } from "./process/system-clock.ts";
+import { type SurveyedHost, surveyHost } from "./status/survey-host.ts";
 import type { SupervisorLink } from "./supervisor-link.ts";
 
 /** What a member answers from. Null: it has none. */
-export interface CalledMember {
-  readonly memberId: MemberId;
-  readonly state: () => ClusterState;
+export interface CalledMember extends OwnMember {
+  readonly config: Pick<MemberConfig, "name" | "postgres">;
   readonly supervisor: SupervisorLink | null;
-  readonly probe: Probe | null;
-  /** As of the member's last look. */
-  readonly postgres: () => PostgresStatus | undefined;
-  readonly unloggedTables: ((deadlineMs: number) => Promise<UnloggedTables>) | null;
-  readonly codeAuthors: ((deadlineMs: number) => Promise<readonly string[]>) | null;
-  readonly ownSettings: (() => OwnSettings) | null;
+  readonly local: OwnPostgres | null;
   readonly catalogLoop: CatalogLoop | null;
   readonly hooks: Hooks | null;
   readonly notifier: Notifier | null;
   readonly pooler: PoolerLoop | null;
-  readonly memberName: string;
-  /** Null: this host makes no backups. */
-  readonly backupTool: BackupTool | null;
-  /** Null: rehearsals are made beside the data. */
-  readonly rehearsalDir: string | null;
   readonly retention: { readonly loop: RetentionLoop; readonly host: RetentionHost | null } | null;
-  readonly sealState: () => Promise<{ readonly state?: SealedState }>;
+  readonly roomWatch: SurveyedHost["roomWatch"];
   readonly supportFile: (name: SupportFileName) => Promise<SupportFile>;
-  readonly survey: (pingMs: number) => Promise<HostSurvey>;
 }
 
 /** `deadlineMs` is the call's. @throws {Error} that says why there is no answer. */
@@ -74,8 +59,9 @@ const WAY_BACK_MS = 1_000;
 
 const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, AnswerOf<Method>> } = {
   backups: async (called, { isNew, ...operation }, deadlineMs) => {
-    const { backupTool: tool, memberName: member } = called;
-    if (tool === null || called.supervisor === null) {
+    const { config, local, consensus, clock, log } = called;
+    const tool = local?.backupTool ?? null;
+    if (tool === null) {
       if (isNew)
         throw new Error(
           "its configuration names no directory for backups (postgres.backup-dir), and no other tool (backup.tool)",
@@ -86,10 +72,10 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
       isNew === true
         ? {
             ...operation,
-            ...(await called.sealState()),
+            ...(await sealForBackup(consensus, clock, log)),
             kind: "make-backup",
             ...toolFields(tool),
-            member,
+            member: config.name,
           }
         : { kind: "list-backups", ...toolFields(tool) };
     return (await inTime(askSupervisor(called, question), deadlineMs)).backups;
@@ -99,10 +85,11 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     requirePostgres(retention?.host ?? null).take(step, expiryId),
   expire: ({ retention }, { isDryRun, retention: tried }) =>
     requirePostgres(retention).loop.report(isDryRun, tried),
-  prepare: ({ probe }, { what, point }, deadlineMs) =>
-    requirePostgres(probe).prepare(what, deadlineMs - WAY_BACK_MS, point),
+  prepare: ({ local }, { what, point }, deadlineMs) =>
+    requirePostgres(local).probe.prepare(what, deadlineMs - WAY_BACK_MS, point),
   rehearsal: async (called, question) => {
-    const { rehearsalDir: directory, memberName: member } = called;
+    const { name: member, postgres } = called.config;
+    const directory = postgres?.rehearsalDir ?? null;
     const place = directory === null ? {} : { place: { directory, member } };
     return (await askSupervisor(called, { ...question, ...place })).rehearsal;
   },
@@ -117,8 +104,8 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     if (called.supervisor === null) return [];
     return (await askSupervisor(called, { kind: "list-forks" })).forks;
   },
-  "unlogged-tables": ({ unloggedTables }, _request, deadlineMs) =>
-    requirePostgres(unloggedTables)(deadlineMs - WAY_BACK_MS),
+  "unlogged-tables": ({ local }, _request, deadlineMs) =>
+    requirePostgres(local).unloggedTables(deadlineMs - WAY_BACK_MS),
   "before-switchover": async ({ hooks }, { to }) => {
     const result = hooks === null ? ok(null) : await hooks.beforeSwitchover(to);
     return result.ok ? null : result.error;
@@ -132,16 +119,17 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   },
 
   "survey-source": async (called, { source }) => {
-    const state = called.state();
+    const { state } = called.consensus;
     const question = { ...sourceQuestion(state, source), wantsFacts: true } as const;
     const { sourceLook: look, sourceFacts } = await askSupervisor(called, question);
     if (look.primary === null || sourceFacts === undefined) return { ...look, objections: [], notices: [] };
     return { ...look, ...judgeSource(state, source, look.primary, sourceFacts) };
   },
   "wal-end": async (called, _request, deadlineMs) => {
-    const last = called.postgres();
+    const last = called.status()?.postgres;
     // SQL is fresher, where there is a session.
-    const asked = last?.kind === "standby" && !isOpen(last) ? last : await called.probe?.look(deadlineMs / 2);
+    const asked =
+      last?.kind === "standby" && !isOpen(last) ? last : await called.local?.probe.look(deadlineMs / 2);
     const seen = asked?.kind === "closed" ? last : asked;
     if (seen?.kind !== "standby" || seen.isReplayingOwnWal === true) return null;
     const end = { timeline: seen.timeline, lsn: seen.receivedLsn };
@@ -149,8 +137,8 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     return { ...end, isShutdown };
   },
 
-  "code-authors": ({ codeAuthors }, _request, deadlineMs) =>
-    requirePostgres(codeAuthors)(deadlineMs - WAY_BACK_MS),
+  "code-authors": ({ local }, _request, deadlineMs) =>
+    requirePostgres(local).codeAuthors(deadlineMs - WAY_BACK_MS),
   "read-upgraded": async (called, request) =>
     (await askSupervisor(called, { ...request, kind: "read-upgraded" })).piece,
 
@@ -168,12 +156,12 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
 
   "support-file": ({ supportFile }, { name }) => supportFile(name),
 
-  "survey-host": ({ survey }, _request, deadlineMs) => survey(deadlineMs / 2),
+  "survey-host": (called, _request, deadlineMs) => surveyHost(called, deadlineMs / 2),
 
   "describe-machine": async (called) => (await askSupervisor(called, { kind: "describe-machine" })).machine,
   "read-settings": async (called, { names }, deadlineMs) => {
     const [settings, { look }] = await Promise.all([
-      requirePostgres(called.probe).settings(names, deadlineMs / 2),
+      requirePostgres(called.local).probe.settings(names, deadlineMs / 2),
       askSupervisor(called, { kind: "look", isPatient: true }),
     ]);
     const { takenOut = [], rewritten = [] } = look;
@@ -190,7 +178,7 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
 
   "describe-host": async (called, needs) => {
     const { host } = await askSupervisor(called, { ...needs, kind: "describe-host" });
-    return called.ownSettings === null ? host : { ...host, own: called.ownSettings() };
+    return { ...host, own: ownSettingsHere(requirePostgres(called.config.postgres)) };
   },
   "describe-existing": async (called) =>
     (await askSupervisor(called, { kind: "describe-existing" })).existing,
@@ -201,12 +189,12 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
 };
 
 /** Makes calls for this member. One to itself takes the same steps, without the network. */
-export function askFrom(consensus: Pick<Consensus, "call">, self: CalledMember): Ask {
+export function askFrom(self: CalledMember): Ask {
   return async (memberId, { method, deadlineMs, answer, answerField }, request) => {
     try {
-      const sent = await (memberId === self.memberId
+      const sent = await (memberId === self.selfId
         ? answerMember(self, method, request)
-        : consensus.call(memberId, method, request, deadlineMs));
+        : self.consensus.call(memberId, method, request, deadlineMs));
       return ok(
         answer(answerField === undefined ? sent : trusted<Record<string, unknown>>(sent)[answerField]),
       );

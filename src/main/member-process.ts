@@ -166,7 +166,7 @@ export class MemberProcess {
       await stopLoops(plane, this.#sideLoops);
       await plane.consensus.close();
       plane.supervisor?.close();
-      await plane.probe?.close();
+      await plane.local?.probe.close();
     }
     if (this.#lock !== null) closeSync(this.#lock);
   }
@@ -301,16 +301,9 @@ export class MemberProcess {
       signal: this.#startingPlane.signal,
     });
     this.#plane = await this.#planeStart;
-    const { supervisor, consensus, memberLoop } = this.#plane;
+    const { supervisor, consensus, memberLoop, clock } = this.#plane;
     if (supervisor === null || this.#startingPlane.signal.aborted) return;
-    const { clock, log } = this.#options;
-    this.#stranded = new StrandedWatch({
-      consensus,
-      status: () => memberLoop.status,
-      supervisor,
-      clock,
-      log,
-    });
+    this.#stranded = new StrandedWatch({ ...this.#plane, supervisor });
     this.#healthRelay = new HealthRelay({
       supervisor,
       listener: defined(this.#listener, "the API listens before the control plane starts"),

@@ -133,6 +133,8 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
     breakGlassRoles: counted(clock, "SQL", { look: [] }),
     poolerRole: counted(clock, "SQL", { keep: false, close: undefined }),
     linkRole: counted(clock, "SQL", { drop: false }),
+    unloggedTables: () => Promise.reject(new Error("nobody asks at rest")),
+    codeAuthors: async () => [],
     idAges: async () => {
       clock.count("SQL idAges");
       return { transaction: young, multixact: young, holder: null };

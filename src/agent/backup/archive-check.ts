@@ -3,9 +3,7 @@
  * its record, and go on from there if it falls to them. The decisions are in `decision/backup/check-archive.ts`.
  */
 
-import type { Clock } from "../../base/clock.ts";
 import { isSameJson } from "../../base/json-hash.ts";
-import type { Log } from "../../base/log.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type ArchiveStatus, historyFileName } from "../../cluster/backup/archive.ts";
@@ -20,7 +18,6 @@ import {
 } from "../../cluster/backup/checked-wal.ts";
 import { unaffectedBy } from "../../cluster/backup/faults.ts";
 import { givenUpTimeline, laterThan } from "../../cluster/backup/histories.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { memberName } from "../../cluster/state.ts";
@@ -41,7 +38,8 @@ import {
 } from "../../decision/backup/check-archive.ts";
 import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts";
 import { type Askable, ask } from "../../supervisor/socket/ask.ts";
-import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import type { OwnMember } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 /** Keeps the record through a restart of all members. */
@@ -52,8 +50,7 @@ export interface CheckedWalStore {
 }
 
 /** What the check needs of its member. */
-export interface ArchiveCheckOptions {
-  readonly consensus: Pick<Consensus, "state" | "observations">;
+export interface ArchiveCheckOptions extends OwnMember {
   readonly supervisor: Askable;
   /** The size of a WAL file. Null: nothing is archived. */
   readonly segmentBytes: () => number | null;
@@ -62,9 +59,6 @@ export interface ArchiveCheckOptions {
   /** Null: this host makes no backups. */
   readonly backupTool: BackupTool | null;
   readonly checkedStore: CheckedWalStore;
-  readonly status: () => MemberStatus | null;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 const TURN_MS = 1_000;
@@ -83,15 +77,13 @@ const UNABLE_MS = 60_000;
 const NO_LOOKS: Looks = { first: null, other: null, failedAtMs: null };
 
 /** Runs on every member with data. No turn waits for the archive or for the storage of backups: both may hang. */
-export class ArchiveCheck implements SideLoop {
+export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideLoop {
   readonly name = "archive-check";
-  driver = UNDRIVEN;
-  readonly #options: ArchiveCheckOptions;
-  #checked: CheckedWal | null;
-  #stored: CheckedWal | null;
+  #checked = this.options.checkedStore.read();
+  #stored = this.#checked;
   #looks = NO_LOOKS;
   /** Oldest first. Null: not known. */
-  #backups: readonly Backup[] | null;
+  #backups: readonly Backup[] | null = this.options.backupTool === null ? [] : null;
   /** By the monotonic clock. These two are infinite while a request is open. */
   #listAtMs = Number.NEGATIVE_INFINITY;
   #fetchAtMs = Number.NEGATIVE_INFINITY;
@@ -105,13 +97,6 @@ export class ArchiveCheck implements SideLoop {
   #listedMark = "";
   #status: CheckStatus | null = null;
 
-  constructor(options: ArchiveCheckOptions) {
-    this.#options = options;
-    this.#checked = options.checkedStore.read();
-    this.#stored = this.#checked;
-    this.#backups = options.backupTool === null ? [] : null;
-  }
-
   /** Null: there is no archive. */
   get status(): CheckStatus | null {
     return this.#status;
@@ -119,15 +104,15 @@ export class ArchiveCheck implements SideLoop {
 
   turn(): Pause {
     const delayMs = this.look();
-    const hasArchive = () => this.#options.segmentBytes() !== null;
+    const hasArchive = () => this.options.segmentBytes() !== null;
     return hasArchive() ? delayMs : { until: hasArchive };
   }
 
   /** @returns milliseconds until the next turn. */
   look(): number {
-    const { consensus, clock, backupTool } = this.#options;
-    const segmentBytes = this.#options.segmentBytes();
-    const own = this.#options.status();
+    const { consensus, clock, backupTool } = this.options;
+    const segmentBytes = this.options.segmentBytes();
+    const own = this.options.status();
     if (segmentBytes === null) this.#status = null;
     // During a promotion the history is not known, and what was said before stands.
     const history = consensus.state.reign?.lineage ?? null;
@@ -141,7 +126,7 @@ export class ArchiveCheck implements SideLoop {
     const isOutdated = this.#backups !== null && expiry?.backups === null && expiry.id !== this.#listedAfter;
     if (made?.id !== this.#madeId || isOutdated) this.#isListOld = true;
     this.#madeId = made?.id;
-    const isOld = this.#isListOld || this.#options.tablespaceMark() !== this.#listedMark;
+    const isOld = this.#isListOld || this.options.tablespaceMark() !== this.#listedMark;
     const isListDue = nowMs >= this.#listAtMs || (isOld && Number.isFinite(this.#listAtMs));
     if (backupTool !== null && isListDue) void this.driver.guard(this.#list(backupTool));
     const others = [...consensus.observations.values()].filter(
@@ -183,7 +168,7 @@ export class ArchiveCheck implements SideLoop {
 
   /** Null: there is no command, or the record is of others and this process has not had an answer yet. */
   #check(own: MemberStatus, known: Omit<CheckView, "checked" | "end">, nowMs: number): RestoreVerdict | null {
-    const { state, observations } = this.#options.consensus;
+    const { state, observations } = this.options.consensus;
     const primaryId = state.reign?.primaryId ?? own.memberId;
     const archive = (primaryId === own.memberId ? own : observations.get(primaryId)?.status)?.archive;
     const { end, latest } = endOfArchive(archive, known);
@@ -201,7 +186,7 @@ export class ArchiveCheck implements SideLoop {
   }
 
   async #fetch({ file, why }: CheckStep, view: CheckView, restoreCommand: string, member: string) {
-    const { supervisor, clock, log } = this.#options;
+    const { supervisor, clock, log } = this.options;
     const wal = nameOf(file, view);
     const beganAtMs = clock.nowMs();
     this.#fetchAtMs = Number.POSITIVE_INFINITY;
@@ -237,11 +222,11 @@ export class ArchiveCheck implements SideLoop {
   }
 
   async #list(tool: BackupTool): Promise<void> {
-    const { supervisor, clock, log } = this.#options;
+    const { supervisor, clock, log } = this.options;
     this.#listAtMs = Number.POSITIVE_INFINITY;
     this.#isListOld = false;
-    const { expiry } = this.#options.consensus.state;
-    const mark = this.#options.tablespaceMark();
+    const { expiry } = this.options.consensus.state;
+    const mark = this.options.tablespaceMark();
     try {
       this.#backups = (await ask(supervisor, { kind: "list-backups", ...toolFields(tool) })).backups.backups;
     } catch (error) {
@@ -262,10 +247,10 @@ export class ArchiveCheck implements SideLoop {
     if (checked === null || checked === this.#stored) return;
     this.#stored = checked;
     try {
-      this.#options.checkedStore.write(checked);
+      this.options.checkedStore.write(checked);
     } catch (error) {
       // The other members have it, and at worst files are fetched once more.
-      this.#options.log.warn("archive.check-not-kept", { error: messageOf(error) });
+      this.options.log.warn("archive.check-not-kept", { error: messageOf(error) });
     }
   }
 }

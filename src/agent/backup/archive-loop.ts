@@ -3,9 +3,7 @@
  * members before it had not. The decisions are `decideArchive`'s.
  */
 
-import type { Clock } from "../../base/clock.ts";
 import type { TimelineId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import {
   type ArchiverReport,
   type ArchiveStatus,
@@ -16,7 +14,6 @@ import {
 } from "../../cluster/backup/archive.ts";
 import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import { recordedAncestors } from "../../cluster/backup/histories.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import {
@@ -30,39 +27,39 @@ import { decideUnarchived } from "../../decision/backup/decide-unarchived.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { MessageKind } from "../../supervisor/socket/messages.ts";
 import type { RequestOfKind, SupervisorRequest } from "../../supervisor/socket/protocol.ts";
+import type { OwnMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import { ArchiveCheck, type CheckedWalStore } from "./archive-check.ts";
 import { ForeignTimelineWatch } from "./foreign-timeline-watch.ts";
 import { skippedHistories, TimelineGaps } from "./timeline-gaps.ts";
 
-export interface ArchiveLoopOptions {
-  readonly consensus: Consensus;
+export interface ArchiveLoopOptions extends OwnMember {
   readonly supervisor: SupervisorPort;
   /** Null: nothing is archived. */
   readonly archiver: (deadlineMs: number) => Promise<ArchiverReport | null>;
   /** Null: this host makes no backups. */
   readonly backupTool: BackupTool | null;
   readonly checkedStore: CheckedWalStore;
-  readonly status: () => MemberStatus | null;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 const TURN_MS = 1_000;
 const DEADLINE_MS = 2_000;
 const CONFLICTS_TOLD = 5;
 
-export class ArchiveLoop implements SideLoop {
+export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoop {
   readonly name = "archive";
   readonly needsPostgres = true;
-  readonly retryMs = [TURN_MS, TURN_MS] as const;
+  readonly retryMs = TURN_MS;
   readonly reports = () => ({ archive: this.status });
-  readonly #options: ArchiveLoopOptions;
   /** A loop of its own. */
-  readonly check: ArchiveCheck;
-  #foreign: ForeignTimelineWatch;
+  readonly check = new ArchiveCheck({
+    ...this.options,
+    segmentBytes: () => this.#segmentBytes,
+    tablespaceMark: () => this.#tablespaceMark,
+  });
+  #foreign = this.#watchForeign();
   /** The identifier of the data whose archive all below is about. Null: no server was seen yet. */
   #system: string | null = null;
   /** Null: nothing is archived. */
@@ -82,24 +79,13 @@ export class ArchiveLoop implements SideLoop {
   #settledTimeline: TimelineId | null = null;
   /** There may be WAL that this member had not archived as a primary. */
   #hasUnarchived = true;
-  #gaps: TimelineGaps;
+  #gaps = this.#watchGaps();
   #triedAtMs = new Map<string, number>();
   /** The archive has another file under the name of one of these: the gap stays. */
   #hasConflict = false;
   /** As in `ArchiveStatus`. */
   #filled: Pick<ArchiveStatus, "fromWal" | "filledBefore"> | null = null;
   #kind: string | null = null;
-
-  constructor(options: ArchiveLoopOptions) {
-    this.#options = options;
-    this.#foreign = this.#watchForeign();
-    this.#gaps = this.#watchGaps();
-    this.check = new ArchiveCheck({
-      ...options,
-      segmentBytes: () => this.#segmentBytes,
-      tablespaceMark: () => this.#tablespaceMark,
-    });
-  }
 
   /** Null: there is no archive, or nothing is known yet. */
   get status(): ArchiveStatus | null {
@@ -109,7 +95,7 @@ export class ArchiveLoop implements SideLoop {
   }
 
   async turn(): Promise<Pause> {
-    const { status } = this.#options;
+    const { status } = this.options;
     const { postgres, instance } = status() ?? {};
     const isOtherServer = () => status()?.postgres.kind !== postgres?.kind || status()?.instance !== instance;
     if (postgres?.kind !== "primary" && postgres?.kind !== "standby") return { until: isOtherServer };
@@ -119,7 +105,7 @@ export class ArchiveLoop implements SideLoop {
     // Only a start as another than before leaves some behind.
     this.#hasUnarchived ||= postgres.kind !== this.#kind;
     this.#kind = postgres.kind;
-    const archiver = await this.#options.archiver(DEADLINE_MS);
+    const archiver = await this.options.archiver(DEADLINE_MS);
     const before = this.#segmentBytes;
     this.#segmentBytes = archiver?.segmentBytes ?? null;
     this.#tablespaceMark = archiver?.tablespaceMark ?? "";
@@ -135,12 +121,12 @@ export class ArchiveLoop implements SideLoop {
 
   /** An upgrade or its rollback has replaced that data. */
   #isLeft(system: string | null): boolean {
-    return system !== null && this.#options.consensus.state.formerSystems?.includes(system) === true;
+    return system !== null && this.options.consensus.state.formerSystems?.includes(system) === true;
   }
 
   /** What members say of the archive of the present data. One that is silent may have spoken of another major's last. */
   #reports(): readonly MemberStatus[] {
-    const { state, observations } = this.#options.consensus;
+    const { state, observations } = this.options.consensus;
     const isPresent = ({ postgres }: MemberStatus) =>
       state.formerSystems === undefined ||
       ("systemIdentifier" in postgres && postgres.systemIdentifier === state.systemIdentifier);
@@ -149,7 +135,7 @@ export class ArchiveLoop implements SideLoop {
 
   #watchForeign(): ForeignTimelineWatch {
     return new ForeignTimelineWatch({
-      ...this.#options,
+      ...this.options,
       ask: async (wal, restoreCommand) =>
         (await this.#ask({ kind: "ask-archive", wal, restoreCommand })).archived,
       countAsArchived: (wal) => this.#ask({ kind: "mark-wal", wal, as: "archived" }),
@@ -158,7 +144,7 @@ export class ArchiveLoop implements SideLoop {
 
   #watchGaps(): TimelineGaps {
     return new TimelineGaps({
-      ...this.#options,
+      ...this.options,
       isInArchive: async (wal, restoreCommand) =>
         (await this.#ask({ kind: "ask-archive", wal, restoreCommand })).archived !== "absent",
       mark: (wal, as) => this.#ask({ kind: "mark-wal", wal, as }),
@@ -167,7 +153,7 @@ export class ArchiveLoop implements SideLoop {
 
   /** @returns the history files of the numbers that this timeline's history has skipped. */
   async #closeGaps(archiver: ArchiverReport, timeline: TimelineId): Promise<readonly string[]> {
-    const lineage = this.#options.consensus.state.reign?.lineage;
+    const lineage = this.options.consensus.state.reign?.lineage;
     const restoreCommand = this.#restoreCommand();
     if (lineage?.timeline !== timeline || restoreCommand === null) return [];
     const skipped = skippedHistories(lineage, null);
@@ -198,7 +184,7 @@ export class ArchiveLoop implements SideLoop {
   }
 
   async #lookAsStandby(archiver: ArchiverReport): Promise<void> {
-    const { consensus } = this.#options;
+    const { consensus } = this.options;
     const { reign } = consensus.state;
     const primary = this.#reports().find(({ memberId }) => memberId === reign?.primaryId);
     const archive = primary?.postgres.kind === "primary" ? primary.archive : undefined;
@@ -224,7 +210,7 @@ export class ArchiveLoop implements SideLoop {
 
   /** What this member had not archived when it was primary, and the present primary had removed. */
   async #settleUnarchived(archive: ArchiveStatus, { command }: ArchiverReport): Promise<void> {
-    const { consensus, clock, log } = this.#options;
+    const { consensus, clock, log } = this.options;
     const { lineage = null } = consensus.state.reign ?? {};
     const { fromWal = null } = archive;
     if (this.#filled?.filledBefore !== fromWal) this.#filled = null;
@@ -312,7 +298,7 @@ export class ArchiveLoop implements SideLoop {
 
   /** @returns the files of which the archive has others. */
   async #settle(files: readonly InheritedFile[], archiver: ArchiverReport): Promise<readonly string[]> {
-    const { clock, log } = this.#options;
+    const { clock, log } = this.options;
     const isListed = new Set(files.map(({ wal }) => wal));
     for (const wal of this.#trials.keys()) if (!isListed.has(wal)) this.#trials.delete(wal);
     const restoreCommand = this.#restoreCommand();
@@ -336,11 +322,11 @@ export class ArchiveLoop implements SideLoop {
   }
 
   #restoreCommand(): string | null {
-    return restoreCommandOf(this.#options.consensus.state.spec) || null;
+    return restoreCommandOf(this.options.consensus.state.spec) || null;
   }
 
   async #tell(noted: NotedArchive | null): Promise<void> {
-    const { state } = this.#options.consensus;
+    const { state } = this.options.consensus;
     const lastAncestors =
       noted?.lastWal == null ? null : recordedAncestors(state, timelineOfWal(noted.lastWal));
     const archive = noted === null || lastAncestors === null ? noted : { ...noted, lastAncestors };
@@ -351,7 +337,7 @@ export class ArchiveLoop implements SideLoop {
   }
 
   #ask<Kind extends MessageKind>(request: RequestOfKind<Kind>) {
-    return ask(this.#options.supervisor, request);
+    return ask(this.options.supervisor, request);
   }
 }
 

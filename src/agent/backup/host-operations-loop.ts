@@ -1,51 +1,39 @@
 /** Records the progress and the end of this host's backups and restores, and passes cancellations on. It sleeps while none runs. */
 
-import type { Clock } from "../../base/clock.ts";
-import type { MemberId } from "../../base/ids.ts";
 import { type BackupTool, toolFields } from "../../cluster/backup/backup-tool.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { isHostOperation } from "../../cluster/history/operation-kind.ts";
-import { memberName, type Operation } from "../../cluster/state.ts";
+import type { Operation } from "../../cluster/state.ts";
 import { followHostOperation, type HostOperationView } from "../../decision/backup/follow-host-operation.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
+import { type OwnMember, propose } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 
-export interface HostOperationsLoopOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Consensus;
+export interface HostOperationsLoopOptions extends OwnMember {
   readonly supervisor: SupervisorPort;
   /** Null: this host makes no backups. */
   readonly backupTool: BackupTool | null;
-  readonly newId: () => string;
-  readonly clock: Clock;
 }
 
 const TURN_MS = 500;
 const IDLE_MS = 3_600_000;
 const DEADLINE_MS = 5_000;
 
-export class HostOperationsLoop implements SideLoop {
+export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> implements SideLoop {
   readonly name = "host-operations";
   readonly needsPostgres = true;
-  readonly reports = () => ({ backupTool: this.#options.backupTool?.kind ?? ("none" as const) });
-  driver = UNDRIVEN;
-  readonly #options: HostOperationsLoopOptions;
+  readonly reports = () => ({ backupTool: this.options.backupTool?.kind ?? ("none" as const) });
   /** By the id of a running operation. */
   readonly #times = new Map<string, { readonly seenAtMs: number; toldAtMs: number }>();
   /** Cancelled operations that have ended, and whose work the supervisor was told to stop. */
   readonly #stopped = new Set<string>();
-
-  constructor(options: HostOperationsLoopOptions) {
-    this.#options = options;
-  }
 
   wakesOn(): string {
     return `${this.#running().at(-1)?.id} ${this.#cancelled().at(-1)?.id}`;
   }
 
   #running(): readonly Operation[] {
-    const { consensus, selfId } = this.#options;
+    const { consensus, selfId } = this.options;
     return consensus.state.operations.filter(
       ({ kind, status, memberId }) => status === "running" && memberId === selfId && isHostOperation(kind),
     );
@@ -53,7 +41,7 @@ export class HostOperationsLoop implements SideLoop {
 
   /** Also those that the leader has ended since, because this member was away: its supervisor may still be at work. */
   #cancelled(): readonly Operation[] {
-    const { consensus, selfId } = this.#options;
+    const { consensus, selfId } = this.options;
     return consensus.state.operations.filter(
       ({ id, memberId, cancelledBy }) =>
         cancelledBy !== undefined && memberId === selfId && !this.#stopped.has(id),
@@ -62,7 +50,7 @@ export class HostOperationsLoop implements SideLoop {
 
   /** While the operation runs it is said at each turn: the request for the work may still be on its way. */
   async #cancel({ id, status }: Operation): Promise<void> {
-    const answer = await this.#options.supervisor.request({ kind: "cancel-work", operationId: id });
+    const answer = await this.options.supervisor.request({ kind: "cancel-work", operationId: id });
     if (status !== "running") this.#stopped.add(id);
     if (!answer.ok) throw new Error(answer.message);
   }
@@ -76,7 +64,7 @@ export class HostOperationsLoop implements SideLoop {
   }
 
   async #follow(operation: Operation): Promise<void> {
-    const { consensus, selfId, clock, newId } = this.#options;
+    const { consensus, clock } = this.options;
     const nowMs = clock.nowMs();
     const times = this.#times.get(operation.id) ?? { seenAtMs: nowMs, toldAtMs: nowMs };
     this.#times.set(operation.id, times);
@@ -89,15 +77,14 @@ export class HostOperationsLoop implements SideLoop {
     });
     if (change === null) return;
     times.toldAtMs = nowMs;
-    const by = memberName(consensus.state, selfId);
-    const result = await consensus.propose({ id: newId(), atMs: clock.wallMs(), by, change }, DEADLINE_MS);
+    const result = await propose(this.options, change, DEADLINE_MS);
     if (result.kind !== "applied") throw new Error(result.reason);
   }
 
   async #reportsOf({
     kind,
   }: Operation): Promise<Pick<HostOperationView, "backups" | "restore" | "rehearsal">> {
-    const { supervisor, backupTool: tool } = this.#options;
+    const { supervisor, backupTool: tool } = this.options;
     const none = { backups: null, restore: null, rehearsal: null };
     if (kind === "backup" && tool !== null) {
       const { backups } = await ask(supervisor, {

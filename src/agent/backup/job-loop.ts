@@ -1,14 +1,10 @@
 /** On the leader: begins backups and rehearsals when they are due. It sleeps while the spec has no schedule, and no backup is owed. */
 
-import type { Clock } from "../../base/clock.ts";
-import type { MemberId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err } from "../../base/result.ts";
 import { schedulesOf } from "../../cluster/backup/backups-spec.ts";
 import { type DueRun, JOBS, type Job, SCHEDULE } from "../../cluster/backup/job-records.ts";
 import type { Change } from "../../cluster/command.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { heardStatus } from "../../cluster/monitoring/hearing.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberById } from "../../cluster/state.ts";
@@ -16,17 +12,13 @@ import { decideJob, gapOf } from "../../decision/backup/decide-job.ts";
 import type { Decided } from "../../decision/refused.ts";
 import type { PlannedJob } from "../../dispatch/dispatcher.ts";
 import type { BackupChoice } from "../../dispatch/plan-backup.ts";
-import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import { leads, type OwnMember, propose } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface JobLoopOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Consensus;
+export interface JobLoopOptions extends OwnMember {
   /** The same way as for a request. Changes nothing. */
   readonly planJob: (job: Job, request: BackupChoice) => Promise<Decided<PlannedJob>>;
-  readonly newId: () => string;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 const HELD_MS = 1_000;
@@ -36,35 +28,29 @@ const LOOK_MS_MAX = 10_000;
 const GAP_MS = 25_000;
 const DEADLINE_MS = 5_000;
 
-export class JobLoop implements SideLoop {
+export class JobLoop extends LoopBase<JobLoopOptions> implements SideLoop {
   readonly name = "schedule";
-  driver = UNDRIVEN;
-  readonly #options: JobLoopOptions;
   #gap: { readonly wal: string; readonly sinceMs: number } | null = null;
   /** By job: the last operation that this process has passed to its member. */
   readonly #passed = new Map<Job, string>();
   /** Jobs whose members are being asked. That may take a minute, and holds up neither the other job nor the member's end. */
   readonly #busy = new Set<Job>();
 
-  constructor(options: JobLoopOptions) {
-    this.#options = options;
-  }
-
   wakesOn(): string {
-    return this.#isInCharge() ? `${this.#options.consensus.appliedIndex}` : "";
+    return this.#isInCharge() ? `${this.options.consensus.appliedIndex}` : "";
   }
 
   #isInCharge(): boolean {
-    const { raft, state } = this.#options.consensus;
+    const { state } = this.options.consensus;
     const { backups } = state.spec;
     const isScheduled = backups !== undefined && JOBS.some((job) => schedulesOf(backups, job).length > 0);
     const isWanted = isScheduled || state.jobs?.backup?.isOwed === true;
-    return isWanted && state.following == null && raft.role === "leader" && raft.isReady;
+    return isWanted && state.following == null && leads(this.options);
   }
 
   turn(): Pause {
     if (!this.#isInCharge()) return { until: () => this.#isInCharge() };
-    const { consensus, selfId, clock } = this.#options;
+    const { consensus, selfId, clock } = this.options;
     const { state, observations } = consensus;
     const hearing = { selfId, state, observations, nowMs: clock.nowMs() };
     const statuses = state.members.flatMap(({ id }) => heardStatus(hearing, id) ?? []);
@@ -83,7 +69,7 @@ export class JobLoop implements SideLoop {
   }
 
   #lastingGap(statuses: readonly MemberStatus[]): string | null {
-    const { consensus, clock } = this.#options;
+    const { consensus, clock } = this.options;
     const wal = gapOf({ state: consensus.state, statuses });
     if (wal !== (this.#gap?.wal ?? null)) this.#gap = wal === null ? null : { wal, sinceMs: clock.nowMs() };
     return this.#gap !== null && clock.nowMs() - this.#gap.sinceMs >= GAP_MS ? wal : null;
@@ -96,7 +82,7 @@ export class JobLoop implements SideLoop {
 
   /** If no member can do it, that is an operation that has failed: so it has its event and its warning, and is tried again. */
   async #begin(job: Job, run: DueRun): Promise<void> {
-    const { consensus, selfId, planJob, newId, log } = this.#options;
+    const { consensus, selfId, planJob, newId, log } = this.options;
     const planned = await planJob(job, {
       type: run.type,
       avoid: consensus.state.jobs?.[job]?.turn?.failure?.member,
@@ -110,7 +96,7 @@ export class JobLoop implements SideLoop {
   }
 
   #runs(job: Job) {
-    const { jobs, operations } = this.#options.consensus.state;
+    const { jobs, operations } = this.options.consensus.state;
     return operations.find(({ id, status }) => id === jobs?.[job]?.turn?.operationId && status === "running");
   }
 
@@ -122,7 +108,7 @@ export class JobLoop implements SideLoop {
   }
 
   async #passAgain(job: Job): Promise<void> {
-    const { consensus, planJob } = this.#options;
+    const { consensus, planJob } = this.options;
     const [operation, type] = [this.#runs(job), consensus.state.jobs?.[job]?.turn?.type];
     if (operation === undefined) return;
     const member = memberById(consensus.state, operation.memberId);
@@ -146,11 +132,7 @@ export class JobLoop implements SideLoop {
   }
 
   async #propose(change: Change): Promise<void> {
-    const { consensus, newId, clock } = this.#options;
-    const result = await consensus.propose(
-      { id: newId(), atMs: clock.wallMs(), by: SCHEDULE, change },
-      DEADLINE_MS,
-    );
+    const result = await propose(this.options, change, DEADLINE_MS, SCHEDULE);
     if (result.kind !== "applied") throw new Error(result.reason);
     if (!result.outcome.ok) throw new Error(result.outcome.code);
   }

@@ -2,17 +2,13 @@
  * One removal. It is in the log before any file goes, and its end records what is gone by a new list. Backups go first, so that none is
  * ever listed without its WAL.
  */
+
 import { positionInName } from "../../base/wal-names.ts";
 import { REMOVE_OLD } from "../../cluster/backup/calls.ts";
 import type { Hindrance, RemovalStep, StepResult } from "../../cluster/backup/expiry.ts";
 import type { Change } from "../../cluster/command.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
+import { propose } from "../own-member.ts";
 import { type Store, type Survey, type SurveyOptions, surveyStorage } from "./survey-storage.ts";
-
-export interface RemovalOptions extends SurveyOptions {
-  readonly consensus: Pick<Consensus, "state" | "observations" | "propose">;
-  readonly newId: () => string;
-}
 
 const PROPOSE_MS = 10_000;
 
@@ -28,10 +24,10 @@ export function hasWork(survey: Survey): boolean {
 
 export class Removal {
   readonly failures: Hindrance[] = [];
-  readonly #options: RemovalOptions;
+  readonly #options: SurveyOptions;
   #isPutOff = false;
 
-  constructor(options: RemovalOptions) {
+  constructor(options: SurveyOptions) {
     this.#options = options;
   }
 
@@ -104,11 +100,7 @@ export class Removal {
 
   /** False: the state has changed meanwhile, or this member leads no more. The next turn looks again. */
   async #commit(change: Change): Promise<boolean> {
-    const { consensus, newId, clock } = this.#options;
-    const result = await consensus.propose(
-      { id: newId(), atMs: clock.wallMs(), by: "leader", change },
-      PROPOSE_MS,
-    );
+    const result = await propose(this.#options, change, PROPOSE_MS, "leader");
     return result.kind === "applied" && result.outcome.ok;
   }
 }

@@ -1,17 +1,15 @@
 /** A member's part in a removal: it passes the leader's questions on to its supervisor. */
-import type { Clock } from "../../base/clock.ts";
+
 import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import type { HostStorage, RemovalStep, StepResult } from "../../cluster/backup/expiry.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { afterReading, type SteadyClock } from "../../decision/backup/steady-clock.ts";
 import { type Askable, ask } from "../../supervisor/socket/ask.ts";
+import type { OwnMember } from "../own-member.ts";
 
-export interface RetentionHostOptions {
-  readonly consensus: Pick<Consensus, "state" | "barrier">;
+export interface RetentionHostOptions extends OwnMember {
   readonly supervisor: Askable;
   /** Null: this host makes no backups. */
   readonly backupTool: BackupTool | null;
-  readonly clock: Clock;
 }
 
 const BARRIER_MS = 5_000;

@@ -1,20 +1,14 @@
 /** The leader removes what the retention lets go, for all hosts. Without a retention, and on the other members, it takes no turn. */
 
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import type { ExpiryReport, Hindrance, RetentionTrouble } from "../../cluster/backup/expiry.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
-import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import { leads } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
-import { hasWork, Removal, type RemovalOptions } from "./removal.ts";
-import { type Survey, surveyStorage } from "./survey-storage.ts";
-
-export interface RetentionLoopOptions extends RemovalOptions {
-  readonly consensus: Consensus;
-  readonly log: Log;
-}
+import { hasWork, Removal } from "./removal.ts";
+import { type Survey, type SurveyOptions, surveyStorage } from "./survey-storage.ts";
 
 const SOON_MS = 1_000;
 /** Each turn lists the backups on every host, and a storage may charge for that. */
@@ -24,14 +18,12 @@ const HELD_MS_TOLD = 6 * 3_600_000;
 /** A request waits so long for its removal, which then goes on. */
 const ANSWER_MS = 20_000;
 
-export class RetentionLoop implements SideLoop {
+export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
   readonly name = "retention";
-  readonly retryMs = [LATE_MS, LATE_MS] as const;
+  readonly retryMs = LATE_MS;
   /** A removal that runs is left to the supervisors, and to the next leader. */
   readonly atStop = "leave";
   readonly reports = () => ({ retention: this.status });
-  driver = UNDRIVEN;
-  readonly #options: RetentionLoopOptions;
   #isStopped = false;
   #round: Promise<Pause> | null = null;
   #failures: readonly Hindrance[] = [];
@@ -40,10 +32,6 @@ export class RetentionLoop implements SideLoop {
   #heldSince = new Map<string, number>();
   #news = { text: "", atMs: 0 };
   #status: readonly RetentionTrouble[] = [];
-
-  constructor(options: RetentionLoopOptions) {
-    this.#options = options;
-  }
 
   /** Null: nothing is wrong, or another member leads. */
   get status(): readonly RetentionTrouble[] | null {
@@ -56,7 +44,7 @@ export class RetentionLoop implements SideLoop {
 
   /** What stays and what goes, after a removal unless `isDryRun`. `tried` stands in for the spec's retention in the report. @throws {Error} if this member does not lead. */
   async report(isDryRun: boolean, tried?: Retention): Promise<ExpiryReport> {
-    const { consensus, clock } = this.#options;
+    const { consensus, clock } = this.options;
     if (!this.#isActive(tried)) throw new Error("it does not lead, or knows no retention");
     if (!isDryRun) {
       const answered = new AbortController();
@@ -67,7 +55,7 @@ export class RetentionLoop implements SideLoop {
       this.driver.wake();
     }
     const wasRunning = consensus.state.expiry?.backups != null;
-    const survey = await surveyStorage(this.#options, tried);
+    const survey = await surveyStorage(this.options, tried);
     const { backups, cut, holds, obstacle, withOldWal, doubts, isComplete } = survey;
     const isRunning = wasRunning || consensus.state.expiry?.backups != null;
     const all = [...holds, ...(obstacle === null ? [] : [obstacle]), ...unsetWalDirectory(survey)];
@@ -85,15 +73,15 @@ export class RetentionLoop implements SideLoop {
   }
 
   #isActive(tried?: Retention): boolean {
-    const { raft, state } = this.#options.consensus;
+    const { state } = this.options.consensus;
     const hasTask = (tried ?? state.spec.backups?.retention) !== undefined || state.expiry?.backups != null;
-    return hasTask && raft.role === "leader" && raft.isReady && !this.#isStopped;
+    return hasTask && leads(this.options) && !this.#isStopped;
   }
 
   /** Changes with the settings, with the primary, and at the end of each operation. */
   wakesOn(): string {
     if (!this.#isActive()) return "";
-    const { generation, reign, operations } = this.#options.consensus.state;
+    const { generation, reign, operations } = this.options.consensus.state;
     const running = operations.filter(({ status }) => status === "running").map(({ id }) => id);
     return `${generation} ${reign?.lineage?.timeline} ${operations.at(-1)?.id} ${running}`;
   }
@@ -108,7 +96,7 @@ export class RetentionLoop implements SideLoop {
   #once(): Promise<Pause> {
     this.#round ??= this.#look()
       .catch((error: unknown) => {
-        this.#options.log.error("retention.failed", { error: messageOf(error) });
+        this.options.log.error("retention.failed", { error: messageOf(error) });
         this.#status = [{ code: "expiry-failed", why: messageOf(error), remedy: "See the leader's log." }];
         return LATE_MS;
       })
@@ -119,11 +107,11 @@ export class RetentionLoop implements SideLoop {
   }
 
   async #look(): Promise<Pause> {
-    const { consensus, clock, log } = this.#options;
+    const { consensus, clock, log } = this.options;
     const text = this.wakesOn();
     if (text !== this.#news.text) this.#news = { text, atMs: clock.nowMs() };
-    const survey = await surveyStorage(this.#options);
-    const removal = new Removal(this.#options);
+    const survey = await surveyStorage(this.options);
+    const removal = new Removal(this.options);
     const isOpen = survey.state.expiry?.backups != null;
     if (isOpen) await removal.end(survey);
     else if (hasWork(survey)) await removal.run(survey);
@@ -144,7 +132,7 @@ export class RetentionLoop implements SideLoop {
   }
 
   #note(survey: Survey): void {
-    const nowMs = this.#options.clock.nowMs();
+    const nowMs = this.options.clock.nowMs();
     this.#heldSince = new Map(survey.holds.map(({ kept }) => [kept, this.#heldSince.get(kept) ?? nowMs]));
     const held = survey.holds.filter(
       ({ kept }) => nowMs - (this.#heldSince.get(kept) ?? nowMs) >= HELD_MS_TOLD,

@@ -1,20 +1,16 @@
 /** Asks every host for its backups and its work, and decides what goes. It changes nothing. */
-import type { Clock } from "../../base/clock.ts";
+
 import type { MemberId } from "../../base/ids.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import { REMOVE_OLD, STORAGE } from "../../cluster/backup/calls.ts";
 import type { BackupStore, Hindrance } from "../../cluster/backup/expiry.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
-import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { decideRetention, type RetentionDecision } from "../../decision/backup/decide-retention.ts";
+import type { OwnMember } from "../own-member.ts";
 
-export interface SurveyOptions {
-  readonly consensus: Pick<Consensus, "state" | "observations">;
+export interface SurveyOptions extends OwnMember {
   readonly ask: Ask;
-  readonly status: () => MemberStatus | null;
-  readonly clock: Clock;
 }
 
 export interface Store extends BackupStore {

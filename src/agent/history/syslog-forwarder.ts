@@ -14,7 +14,7 @@ import type { Consensus, StoredEvent } from "../../cluster/consensus.ts";
 import type { SyslogStatus } from "../../cluster/history/syslog-status.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { writeWhole } from "../../disk/durable-file.ts";
-import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import {
   formatLocalSyslog,
   formatSyslog,
@@ -61,14 +61,12 @@ interface Source {
   readonly memberId: MemberId;
 }
 
-export class SyslogForwarder implements SideLoop {
+export class SyslogForwarder extends LoopBase<SyslogForwarderOptions> implements SideLoop {
   readonly name = "syslog";
   readonly failureEvent = "audit.syslog-away";
   readonly retryMs = [500, 15_000] as const;
   readonly atStop = "interrupt";
   readonly reports = () => ({ syslog: this.status });
-  driver = UNDRIVEN;
-  readonly #options: SyslogForwarderOptions;
   readonly #waiting: AuditRecord[] = [];
   #source: Source | null = null;
   #appliedIndex = 0;
@@ -80,13 +78,9 @@ export class SyslogForwarder implements SideLoop {
   #lost = 0;
   #lostTold = 0;
 
-  constructor(options: SyslogForwarderOptions) {
-    this.#options = options;
-  }
-
   get status(): SyslogStatus {
     return {
-      target: this.#options.target,
+      target: this.options.target,
       problem: this.driver.failure?.problem ?? null,
       waiting: this.#waiting.length,
       lost: this.#lost,
@@ -138,7 +132,7 @@ export class SyslogForwarder implements SideLoop {
     const lost = this.#lost;
     if (lost === this.#lostTold) return;
     await this.#send("audit.lost", "error", {
-      at: new Date(this.#options.clock.wallMs()).toISOString(),
+      at: new Date(this.options.clock.wallMs()).toISOString(),
       lost: lost - this.#lostTold,
     });
     this.#lostTold = lost;
@@ -187,14 +181,14 @@ export class SyslogForwarder implements SideLoop {
     try {
       return await consensus.readEvents(afterId, EVENTS_AT_ONCE);
     } catch (error) {
-      this.#options.log.debug("audit.not-read", { error: String(error) });
+      this.options.log.debug("audit.not-read", { error: String(error) });
       return [];
     }
   }
 
   async #sendChange(event: StoredEvent, { consensus, memberId }: Source): Promise<void> {
     if (event.audit?.member !== memberId) return;
-    const record = this.#options.describeChange(event, consensus.state);
+    const record = this.options.describeChange(event, consensus.state);
     await this.#send("audit.change", "notice", record);
   }
 
@@ -203,7 +197,7 @@ export class SyslogForwarder implements SideLoop {
     severity: SyslogSeverity,
     content: AuditRecord | { readonly at: string; readonly lost: number },
   ): Promise<void> {
-    const { target, facility, open, hostName, version, processId } = this.#options;
+    const { target, facility, open, hostName, version, processId } = this.options;
     this.#link ??= await open();
     if (this.#isStopped) throw new Error("the member is being stopped");
     const format = target.startsWith("unix:") ? formatLocalSyslog : formatSyslog;
@@ -225,7 +219,7 @@ export class SyslogForwarder implements SideLoop {
 
   /** The position of another member in this directory does not count, nor does an event that is gone or does not exist yet. */
   async #readSent({ consensus, memberId }: Source): Promise<number> {
-    const [id = "", text = ""] = readWords(this.#options.sentFile);
+    const [id = "", text = ""] = readWords(this.options.sentFile);
     const upTo = Number(text);
     if (id !== memberId || !Number.isSafeInteger(upTo) || upTo < 1) return 0;
     const next = await consensus.readEvents(upTo - 1, 1);
@@ -234,10 +228,10 @@ export class SyslogForwarder implements SideLoop {
 
   #keepSent({ memberId }: Source): void {
     try {
-      writeWhole(this.#options.sentFile, `${memberId} ${this.#sentUpTo}\n`, 0o600);
+      writeWhole(this.options.sentFile, `${memberId} ${this.#sentUpTo}\n`, 0o600);
     } catch (error) {
       // It is sent once more after a restart.
-      this.#options.log.warn("audit.syslog-not-kept", { error: String(error) });
+      this.options.log.warn("audit.syslog-not-kept", { error: String(error) });
     }
   }
 }

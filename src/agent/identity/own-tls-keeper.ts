@@ -5,13 +5,8 @@
  * supervisor uses the owner's files only together with it.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import type { MemberId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, type Result } from "../../base/result.ts";
-import type { Change } from "../../cluster/command.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { Clients, Shown } from "../../cluster/identity/own-files.ts";
 import {
@@ -20,21 +15,21 @@ import {
   type OwnTls,
   type OwnTlsInUse,
 } from "../../cluster/identity/own-tls.ts";
-import type { CertificatesStatus, PostgresStatus } from "../../cluster/observation.ts";
+import type { CertificatesStatus } from "../../cluster/observation.ts";
 import { memberById } from "../../cluster/state.ts";
 import { memberPasswordOf, memberVerifierOf } from "../../postgres/member-password.ts";
-import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import { proposeFound } from "../members/note-for-record.ts";
+import { type OwnMember, reigns } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { listProblems, ownTlsProblems } from "./own-tls-problems.ts";
 import { whyClientsWait, whyShownWaits } from "./own-tls-validity.ts";
 
-export interface OwnTlsKeeperOptions {
-  readonly selfId: MemberId;
+export interface OwnTlsKeeperOptions extends OwnMember {
   /** Null: this host's file names nothing. Each function reads its files, and is null where none are named. */
   readonly files: {
     readonly shown: (() => Result<Shown, string>) | null;
     readonly clients: (() => Result<Clients, string>) | null;
   } | null;
-  readonly consensus: Pick<Consensus, "state">;
   readonly supervisor: {
     /** If there is no supervisor now, the next one gets it. */
     offerOwnTls(own: OwnTls): Promise<Result<void, string>>;
@@ -43,13 +38,8 @@ export interface OwnTlsKeeperOptions {
     /** Null: none has answered yet. Undefined: it is of an older release. */
     readonly ownTls: OwnTlsInUse | null | undefined;
   };
-  readonly postgres: () => PostgresStatus | null;
   /** Gives the members' role this verifier, unless it has it. Rejects if it cannot. */
   readonly keepPassword: (verifier: string) => Promise<void>;
-  /** Never rejects. */
-  readonly propose: (change: Change) => Promise<void>;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** How soon a changed file is noticed. */
@@ -61,12 +51,10 @@ const PASSWORD_EVERY_MS = 1_000;
 const IDLE_MS = 3_600_000;
 const OUTDATED = "PostgreSQL's certificates or the members' password are not up to date";
 
-export class OwnTlsKeeper implements SideLoop {
+export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideLoop {
   readonly name = "postgres-tls";
   readonly failureEvent = "certificate.not-taken";
-  readonly retryMs = [PASSWORD_EVERY_MS, PASSWORD_EVERY_MS] as const;
-  driver = UNDRIVEN;
-  readonly #options: OwnTlsKeeperOptions;
+  readonly retryMs = PASSWORD_EVERY_MS;
   /** The last usable contents. Null: there were none in this process. */
   #shown: Shown | null = null;
   #clients: Clients | null = null;
@@ -75,10 +63,6 @@ export class OwnTlsKeeper implements SideLoop {
   readonly #trials = new Map<string, { readonly text: string; readonly refusal: string | null }>();
   #known: { readonly password: string; readonly verifier: string } | null = null;
 
-  constructor(options: OwnTlsKeeperOptions) {
-    this.#options = options;
-  }
-
   /** What the members' role must have. Null: nobody asks for a password. */
   get verifier(): string | null {
     return this.#isNeeded ? (this.#known?.verifier ?? null) : null;
@@ -86,8 +70,8 @@ export class OwnTlsKeeper implements SideLoop {
 
   /** The status of the member's other certificates, with that of these. */
   addTo(status: CertificatesStatus | null): CertificatesStatus | null {
-    if (status === null || (!this.#isNeeded && this.#options.files === null)) return status;
-    const { files, consensus, supervisor, clock } = this.#options;
+    if (status === null || (!this.#isNeeded && this.options.files === null)) return status;
+    const { files, consensus, supervisor, clock } = this.options;
     const inUse = supervisor.ownTls;
     const wallMs = clock.wallMs();
     const { failure } = this.driver;
@@ -105,12 +89,12 @@ export class OwnTlsKeeper implements SideLoop {
   async prepare(): Promise<void> {
     // The first turn tries again.
     await this.#offer().catch((error: unknown) =>
-      this.#options.log.warn(this.failureEvent, { problem: messageOf(error) }),
+      this.options.log.warn(this.failureEvent, { problem: messageOf(error) }),
     );
   }
 
   wakesOn(): string {
-    const { consensus, selfId } = this.#options;
+    const { consensus, selfId } = this.options;
     const { state } = consensus;
     const { featureLevel, clusterId, removed, authority, reign } = state;
     const self = memberById(state, selfId);
@@ -126,26 +110,21 @@ export class OwnTlsKeeper implements SideLoop {
   }
 
   get #change() {
-    const { selfId, files } = this.#options;
+    const { selfId, files } = this.options;
     return { kind: "ask-password", memberId: selfId, isAsked: files !== null } as const;
   }
 
   /** Members of older releases know no password. */
   get #isPossible(): boolean {
-    const { consensus, selfId } = this.#options;
+    const { consensus, selfId } = this.options;
     return (
       isUnderstoodByAll(consensus.state, this.#change) && memberById(consensus.state, selfId) !== undefined
     );
   }
 
   get #isNeeded(): boolean {
-    const { files, consensus } = this.#options;
+    const { files, consensus } = this.options;
     return isPasswordAsked(consensus.state) || (files !== null && this.#isPossible);
-  }
-
-  get #isPrimary(): boolean {
-    const { reign } = this.#options.consensus.state;
-    return reign?.primaryId === this.#options.selfId && reign.fence === null;
   }
 
   async turn(): Promise<number> {
@@ -153,13 +132,13 @@ export class OwnTlsKeeper implements SideLoop {
     // First: the standbys connect again as soon as it is agreed.
     const isKept = await this.#keepPassword();
     if (!(await this.#agree()) || !isKept) return SOON_MS;
-    if (this.#isNeeded && this.#isPrimary) return PASSWORD_EVERY_MS;
-    return this.#isNeeded || this.#options.files !== null ? LOOK_EVERY_MS : IDLE_MS;
+    if (this.#isNeeded && reigns(this.options)) return PASSWORD_EVERY_MS;
+    return this.#isNeeded || this.options.files !== null ? LOOK_EVERY_MS : IDLE_MS;
   }
 
   /** Every supervisor has the password at all times, so that it is there when a server begins to ask for it. */
   async #offer(): Promise<void> {
-    const { files, consensus, supervisor } = this.#options;
+    const { files, consensus, supervisor } = this.options;
     await this.#read();
     if (!this.#isPossible) return;
     const password = memberPasswordOf(consensus.state);
@@ -177,7 +156,7 @@ export class OwnTlsKeeper implements SideLoop {
   }
 
   async #read(): Promise<void> {
-    const { files, clock, log } = this.#options;
+    const { files, clock, log } = this.options;
     if (files === null || clock.nowMs() < this.#readAtMs + LOOK_EVERY_MS - SOON_MS) return;
     const shown = files.shown === null ? null : await this.#tried("shown", files.shown(), whyShownWaits);
     const clients =
@@ -211,32 +190,32 @@ export class OwnTlsKeeper implements SideLoop {
     const own = { [part]: read.value };
     const text = JSON.stringify(own);
     const known = this.#trials.get(part);
-    const refusal = known?.text === text ? known.refusal : await this.#options.supervisor.whyRefused(own);
+    const refusal = known?.text === text ? known.refusal : await this.options.supervisor.whyRefused(own);
     this.#trials.set(part, { text, refusal });
     if (refusal !== null) return err(`it would not start with the new files: ${refusal}`);
     // After the trial: with its answer the supervisor has said what is in use.
-    const { supervisor, clock } = this.#options;
+    const { supervisor, clock } = this.options;
     const why = whyWaits(read.value, supervisor.ownTls ?? NO_OWN_TLS, clock.wallMs());
     return why === null ? read : err(why);
   }
 
   /** At each look: a restore brings an older password back, and so may a person. @returns false while this member is about to be primary. */
   async #keepPassword(): Promise<boolean> {
-    const { postgres, keepPassword } = this.#options;
+    const { status, keepPassword } = this.options;
     const { verifier } = this;
-    if (verifier === null || !this.#isPrimary) return true;
-    if (postgres()?.kind !== "primary") return false;
+    if (verifier === null || !reigns(this.options)) return true;
+    if (status()?.postgres.kind !== "primary") return false;
     await keepPassword(verifier);
     return true;
   }
 
   /** @returns whether the cluster state says what this host needs, or cannot say it. */
   async #agree(): Promise<boolean> {
-    const { consensus, selfId, supervisor, propose } = this.#options;
+    const { consensus, selfId, supervisor } = this.options;
     const change = this.#change;
     const isAgreed = (memberById(consensus.state, selfId)?.asksPassword === true) === change.isAsked;
     if (isAgreed || !this.#isPossible) return true;
-    if (supervisor.ownTls != null) await propose(change);
+    if (supervisor.ownTls != null) await proposeFound(this.options, change);
     return false;
   }
 }

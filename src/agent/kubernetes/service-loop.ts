@@ -9,15 +9,18 @@ import {
   type Slice,
   type SliceView,
 } from "../../decision/kubernetes/decide-slice.ts";
-import { snapshotOf, type Watcher } from "../monitoring/watcher.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { leads, type OwnMember, snapshotOf } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import { hintOn, type KubernetesApi, type KubernetesFailure } from "./kubernetes-port.ts";
 import { forgetCommand, readSlice, type Services, withSlice } from "./slice-object.ts";
 
-export interface ServiceLoopOptions extends Watcher {
+export interface ServiceLoopOptions extends OwnMember {
   readonly api: KubernetesApi;
   readonly services: Services;
+  readonly role: ServiceRole;
+  /** The name of the one that it keeps. */
+  readonly service: string;
 }
 
 /** Somebody else may change the slice. */
@@ -27,31 +30,23 @@ const RETRY_MS = 1_000;
 const FAILURES_UNTOLD = 2;
 const UNSEEN: Slice = { stamp: null, endpoints: [] };
 
-export class ServiceLoop implements SideLoop {
-  readonly name: string;
-  readonly #options: ServiceLoopOptions;
-  readonly #role: ServiceRole;
-  readonly #name: string;
+export class ServiceLoop extends LoopBase<ServiceLoopOptions> implements SideLoop {
+  readonly name = `service-${this.options.service}`;
   /** As Kubernetes last showed it to this leader. Null: it has not. */
   #seen: Slice | null = null;
   #failures = 0;
   #problem: { readonly why: string; readonly hint: string } | null = null;
 
-  constructor(options: ServiceLoopOptions, role: ServiceRole, name: string) {
-    this.name = `service-${name}`;
-    this.#options = options;
-    this.#role = role;
-    this.#name = name;
-  }
-
   wakesOn(): string {
-    return this.#leads() ? JSON.stringify(decideSlice(this.#view(), this.#role, this.#seen ?? UNSEEN)) : "";
+    return leads(this.options)
+      ? JSON.stringify(decideSlice(this.#view(), this.options.role, this.#seen ?? UNSEEN))
+      : "";
   }
 
   get troubles(): readonly KubernetesTrouble[] {
-    if (this.#problem === null || !this.#leads()) return [];
+    if (this.#problem === null || !leads(this.options)) return [];
     const { why, hint } = this.#problem;
-    const about = this.#name;
+    const about = this.options.service;
     const primary = this.#missedPrimary();
     return primary === null
       ? [{ about, text: `The Service ${about} would not follow a change of the cluster: ${why}.`, hint }]
@@ -68,36 +63,31 @@ export class ServiceLoop implements SideLoop {
   /** Its name, unless this is the standbys' Service, or the slice was last seen with its address. */
   #missedPrimary(): string | null {
     const { state, observations } = this.#view();
-    if (this.#role !== "primary" || state.reign === null) return null;
+    if (this.options.role !== "primary" || state.reign === null) return null;
     const name = memberName(state, state.reign.primaryId);
     const ip = observations.get(state.reign.primaryId)?.status.pod?.ip;
     const isNamed = this.#seen?.endpoints.some((each) => each.name === name && each.ip === (ip ?? each.ip));
     return isNamed === true ? null : name;
   }
 
-  #leads(): boolean {
-    const { role, isReady } = this.#options.consensus.raft;
-    return role === "leader" && isReady;
-  }
-
   #view(): SliceView {
-    const snapshot = snapshotOf(this.#options);
+    const snapshot = snapshotOf(this.options);
     return { ...snapshot, term: snapshot.raft.term, isWritable: writability(snapshot).isWritable };
   }
 
   async turn(): Promise<Pause> {
-    if (!this.#leads()) {
+    if (!leads(this.options)) {
       [this.#seen, this.#failures, this.#problem] = [null, 0, null];
-      return { until: () => this.#leads() };
+      return { until: () => leads(this.options) };
     }
-    const found = await this.#options.api.get("EndpointSlice", this.#name);
+    const found = await this.options.api.get("EndpointSlice", this.options.service);
     if (!found.ok) return this.#refused(found.error);
     this.#seen = readSlice(found.value);
     // Decided after the read, so that the view is at least as new as the slice's, or the term shows that it is not.
-    if (!this.#leads()) return 0;
-    const decision = decideSlice(this.#view(), this.#role, this.#seen);
+    if (!leads(this.options)) return 0;
+    const decision = decideSlice(this.#view(), this.options.role, this.#seen);
     if (decision.reason === "other-cluster" || decision.reason === "newer-leader") {
-      const forget = forgetCommand(this.#options.services, found.value);
+      const forget = forgetCommand(this.options.services, found.value);
       const why =
         decision.reason === "other-cluster"
           ? `it belongs to another cluster, whose member ${decision.writer} wrote it`
@@ -106,11 +96,11 @@ export class ServiceLoop implements SideLoop {
       return this.#failed(why, `Each cluster needs its own Services. If only this one is left: '${forget}'.`);
     }
     if (decision.reason === "differs") {
-      const written = await this.#options.api.replace(withSlice(found.value, decision.slice));
+      const written = await this.options.api.replace(withSlice(found.value, decision.slice));
       if (!written.ok) return this.#refused(written.error);
       this.#seen = readSlice(written.value);
       const pods = this.#seen.endpoints.map(({ name }) => name);
-      this.#options.log.info("kubernetes.service-written", { service: this.#name, pods });
+      this.options.log.info("kubernetes.service-written", { service: this.options.service, pods });
     }
     [this.#failures, this.#problem] = [0, null];
     return LOOK_MS;
@@ -126,7 +116,7 @@ export class ServiceLoop implements SideLoop {
     this.#failures += 1;
     if (this.#failures <= FAILURES_UNTOLD) return RETRY_MS;
     if (why !== this.#problem?.why)
-      this.#options.log.warn("kubernetes.service-not-kept", { service: this.#name, why });
+      this.options.log.warn("kubernetes.service-not-kept", { service: this.options.service, why });
     this.#problem = { why, hint };
     return RETRY_MS;
   }

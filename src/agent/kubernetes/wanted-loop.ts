@@ -5,14 +5,15 @@ import { type KubernetesTrouble, namesOf, type WantedPods } from "../../cluster/
 import { type ClusterSpec, DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { decideShrink } from "../../decision/kubernetes/decide-shrink.ts";
-import { snapshotOf, type Watcher } from "../monitoring/watcher.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { leads, type OwnMember, snapshotOf } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import { hintOn, type KubernetesApi, type KubernetesObject } from "./kubernetes-port.ts";
 import { textIn, wantedPodsIn } from "./wanted-secret.ts";
 
-export interface WantedLoopOptions extends Watcher {
+export interface WantedLoopOptions extends OwnMember {
   readonly api: KubernetesApi;
+  readonly secretName: string;
   /** Sends a request to this member's own API. */
   readonly asOwner: (
     method: "POST" | "PUT" | "DELETE",
@@ -34,37 +35,27 @@ const SPEC_RETRY_MS = 60_000;
 const APPLIED_ANNOTATION = "guacamole/applied";
 const SECTIONS_ANNOTATION = "guacamole/sections";
 
-export class WantedLoop implements SideLoop {
+export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop {
   readonly name = "helm-chart";
-  readonly retryMs = [LOOK_MS, LOOK_MS] as const;
-  readonly #options: WantedLoopOptions;
-  readonly #name: string;
+  readonly retryMs = LOOK_MS;
   #troubles: readonly Trouble[] = [];
   #wasUnread = false;
   /** Sections that were applied, and that the Secret may not name yet. */
   #unnoted: readonly string[] = [];
   #refused: { readonly attempt: string; readonly untilMs: number; readonly trouble: Trouble } | null = null;
 
-  constructor(options: WantedLoopOptions, name: string) {
-    this.#options = options;
-    this.#name = name;
-  }
-
   get troubles(): readonly KubernetesTrouble[] {
-    return this.#leads() ? this.#troubles.map((each) => ({ ...each, about: this.#name })) : [];
-  }
-
-  #leads(): boolean {
-    const { role, isReady } = this.#options.consensus.raft;
-    return role === "leader" && isReady;
+    return leads(this.options)
+      ? this.#troubles.map((each) => ({ ...each, about: this.options.secretName }))
+      : [];
   }
 
   async turn(): Promise<Pause> {
-    if (!this.#leads()) {
+    if (!leads(this.options)) {
       [this.#troubles, this.#refused, this.#unnoted] = [[], null, []];
-      return { until: () => this.#leads() };
+      return { until: () => leads(this.options) };
     }
-    const found = await this.#options.api.get("Secret", this.#name);
+    const found = await this.options.api.get("Secret", this.options.secretName);
     const wasUnread = this.#wasUnread;
     this.#wasUnread = !found.ok;
     if (!found.ok) {
@@ -79,7 +70,7 @@ export class WantedLoop implements SideLoop {
           isBusy: false,
           troubles: [
             {
-              text: `In the Secret ${this.#name}, ${pods.error}.`,
+              text: `In the Secret ${this.options.secretName}, ${pods.error}.`,
               hint: "Correct it: no member is removed until then.",
             },
           ],
@@ -94,7 +85,7 @@ export class WantedLoop implements SideLoop {
     namespace: string,
   ): Promise<{ readonly isBusy: boolean; readonly troubles: readonly Trouble[] }> {
     if (wanted === null) return { isBusy: false, troubles: [] };
-    const snapshot = snapshotOf(this.#options);
+    const snapshot = snapshotOf(this.options);
     const step = decideShrink(snapshot, wanted);
     const stuck = (why: string) => ({
       isBusy: false,
@@ -115,14 +106,14 @@ export class WantedLoop implements SideLoop {
       case "primary-surplus": {
         const refusals: string[] = [];
         for (const to of step.successors) {
-          const begun = await this.#options.asOwner("POST", "/v1/switchover", { to });
+          const begun = await this.options.asOwner("POST", "/v1/switchover", { to });
           if (begun.ok) return { isBusy: true, troubles: [] };
           refusals.push(begun.error.why);
         }
         return stuck(`one of them is the primary. ${refusals[0]}`);
       }
       case "surplus": {
-        const begun = await this.#options.asOwner("DELETE", `/v1/members/${step.name}`, {});
+        const begun = await this.options.asOwner("DELETE", `/v1/members/${step.name}`, {});
         return begun.ok ? { isBusy: true, troubles: [] } : stuck(begun.error.why);
       }
     }
@@ -130,7 +121,7 @@ export class WantedLoop implements SideLoop {
 
   /** The note on the Secret is conditional, so it never covers a spec that came meanwhile. */
   async #applySpec(secret: KubernetesObject): Promise<Trouble | null> {
-    const { consensus, clock, log } = this.#options;
+    const { consensus, clock, log } = this.options;
     const text = textIn(secret, "spec.yaml");
     const { metadata } = secret;
     const former = [...(metadata.annotations?.[SECTIONS_ANNOTATION]?.match(/\w+/g) ?? []), ...this.#unnoted];
@@ -156,13 +147,13 @@ export class WantedLoop implements SideLoop {
             text: `The chart's spec is refused: ${applied.error.why}`,
             hint: "Nothing of it was applied, and it is tried again each minute. If it is wrong, correct the value 'spec', and run 'helm upgrade'.",
           });
-    log.info("kubernetes.spec-applied", { secret: this.#name });
+    log.info("kubernetes.spec-applied", { secret: this.options.secretName });
     const annotations = {
       ...metadata.annotations,
       [APPLIED_ANNOTATION]: mark,
       [SECTIONS_ANNOTATION]: applied.value.join(),
     };
-    const noted = await this.#options.api.replace({ ...secret, metadata: { ...metadata, annotations } });
+    const noted = await this.options.api.replace({ ...secret, metadata: { ...metadata, annotations } });
     this.#unnoted = noted.ok ? [] : applied.value;
     if (noted.ok || noted.error.status === 409) return null;
     return waitWith(SPEC_RETRY_MS, {
@@ -173,19 +164,19 @@ export class WantedLoop implements SideLoop {
 
   /** @param former sections of the spec before; those that have left get their defaults. @returns the sections of this one. */
   async #put(text: string | null, former: readonly string[]): Promise<Result<readonly string[], Refusal>> {
-    const sections = text === null ? ok({}) : this.#options.parseSpec(text);
+    const sections = text === null ? ok({}) : this.options.parseSpec(text);
     if (!sections.ok) return err({ status: 400, why: sections.error });
-    const plain = this.#options.consensus.state.featureLevel >= 7 ? NEW_CLUSTER_SPEC : DEFAULT_SPEC;
+    const plain = this.options.consensus.state.featureLevel >= 7 ? NEW_CLUSTER_SPEC : DEFAULT_SPEC;
     const defaults = former.map((key) => [key, plain[key as keyof ClusterSpec] ?? null]);
     const body = { ...Object.fromEntries(defaults), ...sections.value };
-    const applied = await this.#options.asOwner("PUT", "/v1/spec?declare=true&keepArchive=true", body);
+    const applied = await this.options.asOwner("PUT", "/v1/spec?declare=true&keepArchive=true", body);
     return applied.ok ? ok(Object.keys(sections.value)) : applied;
   }
 
   #tell(troubles: readonly Trouble[]): void {
     for (const { text } of troubles)
       if (!this.#troubles.some((told) => told.text === text))
-        this.#options.log.warn("kubernetes.not-as-wanted", { why: text });
+        this.options.log.warn("kubernetes.not-as-wanted", { why: text });
     this.#troubles = troubles;
   }
 }

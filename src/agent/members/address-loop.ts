@@ -3,13 +3,11 @@
  * they answer over its own connection. If the leader has moved too, neither finds the other: then somebody in between reports for it.
  */
 
-import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
-import type { Consensus, ProposeResult } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { MemberAddresses } from "../../cluster/member.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
+import { type OwnMember, type Proposer, propose } from "../own-member.ts";
 import type { SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
@@ -20,25 +18,16 @@ const RETRY_MS = 1_000;
 /** Asks another member to report the caller's addresses. */
 export const REPORT_METHOD = "report-addresses";
 
-export interface Proposing {
-  readonly consensus: Consensus;
-  readonly clock: Clock;
-  readonly newId: () => string;
-}
-
-interface Reporting extends Proposing {
-  readonly memberId: MemberId;
-  /** By this host's file. Other addresses stay as they are. */
-  readonly named: Partial<MemberAddresses>;
-  readonly log: Log;
-}
-
 /** A report of this host from before a second move can be agreed late, and is then corrected. But two copies of a host must not go on for ever. */
 const REPORTS_MAX = 5;
 
-/** Reports the addresses whenever the cluster has others, a few times per start of the process. */
-export function addressLoop({ memberId, named, log, ...proposing }: Reporting): SideLoop {
-  const { consensus } = proposing;
+/**
+ * Reports the addresses whenever the cluster has others, a few times per start of the process.
+ *
+ * @param named by this host's file. Other addresses stay as they are.
+ */
+export function addressLoop(self: OwnMember, named: Partial<MemberAddresses>): SideLoop {
+  const { selfId: memberId, consensus, log } = self;
   let reports = 0;
   const due = (): MemberAddresses | null => {
     const member = memberById(consensus.state, memberId);
@@ -57,24 +46,23 @@ export function addressLoop({ memberId, named, log, ...proposing }: Reporting): 
       await Promise.allSettled([consensus.call(null, REPORT_METHOD, addresses, DEADLINE_MS)]);
       return RETRY_MS;
     }
-    const kind = await proposeMove(proposing, memberId, addresses);
-    if (kind !== "applied") throw new Error(`the leader did not take the addresses: ${kind}`);
+    await proposeMove(self, memberId, addresses);
     reports += 1;
     log.info("member.moved", { ...addresses });
     return 0;
   };
-  return { name: "addresses", retryMs: [RETRY_MS, RETRY_MS], atStop: "leave", turn };
+  return { name: "addresses", retryMs: RETRY_MS, atStop: "leave", turn };
 }
 
-/** Tries once to have the addresses agreed. */
-export async function proposeMove(
-  { consensus, clock, newId }: Proposing,
-  memberId: MemberId,
-  addresses: MemberAddresses,
-): Promise<ProposeResult["kind"]> {
-  const by = memberName(consensus.state, memberId);
-  const command = { id: newId(), atMs: clock.wallMs(), by, change: moveOf(memberId, addresses) };
-  return (await consensus.propose(command, DEADLINE_MS)).kind;
+/** Tries once to have the addresses agreed, in the name of that member. @throws {Error} if they were not. */
+export async function proposeMove(self: Proposer, id: MemberId, addresses: MemberAddresses): Promise<void> {
+  const { kind } = await propose(
+    self,
+    moveOf(id, addresses),
+    DEADLINE_MS,
+    memberName(self.consensus.state, id),
+  );
+  if (kind !== "applied") throw new Error(`the leader did not take the addresses: ${kind}`);
 }
 
 function moveOf(memberId: MemberId, addresses: MemberAddresses) {

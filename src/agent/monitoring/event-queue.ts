@@ -4,8 +4,9 @@ import type { ClusterEvent } from "../../cluster/command.ts";
 import type { Notification } from "../../cluster/monitoring/notification.ts";
 import { deliveredUpTo, NOTIFYING_LEVEL } from "../../cluster/monitoring/receivers.ts";
 import { isSender } from "../../decision/monitoring/decide-senders.ts";
+import { CONSENSUS_DEADLINE_MS, record } from "../members/note-for-record.ts";
+import { type OwnMember, snapshotOf } from "../own-member.ts";
 import type { Wording } from "./receiver.ts";
-import { CONSENSUS_DEADLINE_MS, record, snapshotOf, type Watcher } from "./watcher.ts";
 
 /** A notification, and what to do once it is accepted. */
 export interface Due {
@@ -18,7 +19,7 @@ const EVENTS_AT_ONCE = 500;
 const PASSED_OVER_MAX = 1_000;
 
 export class EventQueue {
-  readonly #watcher: Watcher;
+  readonly #self: OwnMember;
   readonly #receiverId: string;
   readonly #wording: Wording;
   /** The last event that this member has sent, and the last that it has sent or passed over. */
@@ -27,23 +28,23 @@ export class EventQueue {
   /** At this index of the log nothing was left. */
   #emptyAt: number | null = null;
 
-  constructor(watcher: Watcher, receiverId: string, wording: Wording) {
-    this.#watcher = watcher;
+  constructor(self: OwnMember, receiverId: string, wording: Wording) {
+    this.#self = self;
     this.#receiverId = receiverId;
     this.#wording = wording;
   }
 
   /** Whether `next` has something to do. */
   get hasWork(): boolean {
-    const { appliedIndex, raft, state } = this.#watcher.consensus;
+    const { appliedIndex, raft, state } = this.#self.consensus;
     if (appliedIndex === this.#emptyAt || raft.leaderId === null || state.featureLevel < NOTIFYING_LEVEL)
       return false;
-    return isSender(snapshotOf(this.#watcher), this.#receiverId);
+    return isSender(snapshotOf(this.#self), this.#receiverId);
   }
 
   /** Null: nothing is to be sent now. @throws {Error} if the events cannot be read. */
   async next(): Promise<Due | null> {
-    const { consensus } = this.#watcher;
+    const { consensus } = this.#self;
     // A member that has been away would send what others have sent meanwhile.
     if (!this.hasWork || (await consensus.barrier(CONSENSUS_DEADLINE_MS)).kind !== "reached") return null;
     const { appliedIndex, state } = consensus;
@@ -62,7 +63,7 @@ export class EventQueue {
 
   async #find(): Promise<Due | null> {
     for (;;) {
-      const events = await this.#watcher.consensus.readEvents(this.#handledId, EVENTS_AT_ONCE);
+      const events = await this.#self.consensus.readEvents(this.#handledId, EVENTS_AT_ONCE);
       for (const event of events) {
         if (event.id > this.#handledId + 1) return this.#lost(this.#handledId + 1, event.id - 1);
         if (this.#wording.isChosen(event)) return this.#due(String(event.id), event, event.id);
@@ -79,12 +80,12 @@ export class EventQueue {
       count,
       hint: "'guacamole status' and 'guacamole history' show what is wrong now, and each failover.",
     };
-    const event = { name: "notifications.lost", atMs: this.#watcher.clock.wallMs(), message, fields };
+    const event = { name: "notifications.lost", atMs: this.#self.clock.wallMs(), message, fields };
     return this.#due(`lost-${firstId}`, event, lastId);
   }
 
   #due(key: string, event: ClusterEvent, eventId: number): Due {
-    const snapshot = snapshotOf(this.#watcher);
+    const snapshot = snapshotOf(this.#self);
     return {
       notification: this.#wording.notificationOf(`${snapshot.state.clusterId}_${key}`, snapshot, event),
       noteSent: async () => {
@@ -96,13 +97,13 @@ export class EventQueue {
   }
 
   #record(eventId: number): Promise<boolean> {
-    return record(this.#watcher, { kind: "note-delivery", receiverId: this.#receiverId, eventId });
+    return record(this.#self, { kind: "note-delivery", receiverId: this.#receiverId, eventId });
   }
 
   /** Where a new receiver begins. */
   async #newestId(): Promise<number> {
     for (let id = 0; ; ) {
-      const newest = (await this.#watcher.consensus.readEvents(id, EVENTS_AT_ONCE)).at(-1);
+      const newest = (await this.#self.consensus.readEvents(id, EVENTS_AT_ONCE)).at(-1);
       if (newest === undefined) return id;
       id = newest.id;
     }

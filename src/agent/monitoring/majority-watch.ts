@@ -8,17 +8,17 @@ import type { OpenWarning } from "../../cluster/monitoring/open-warnings.ts";
 import { decideWarnings } from "../../decision/monitoring/decide-warnings.ts";
 import { leaderlessWarning } from "../../decision/monitoring/watched-warnings.ts";
 import { writeWhole } from "../../disk/durable-file.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { type OwnMember, snapshotOf } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import type { Wording } from "./receiver.ts";
-import { snapshotOf, type Watcher } from "./watcher.ts";
 
 interface Kept {
   readonly open: readonly OpenWarning[];
   readonly waiting: readonly { readonly receiverId: string; readonly notification: Notification }[];
 }
 
-export interface MajorityWatchOptions {
+export interface MajorityWatchOptions extends OwnMember {
   readonly file: string;
   readonly receiverIds: readonly string[];
   readonly wording: Wording;
@@ -28,18 +28,10 @@ const LOOK_MS = 1_000;
 /** With more, the oldest are dropped: the newest say how things are. */
 const WAITING_MAX = 100;
 
-export class MajorityWatch implements SideLoop {
+export class MajorityWatch extends LoopBase<MajorityWatchOptions> implements SideLoop {
   readonly name = "majority";
-  readonly #watcher: Watcher;
-  readonly #options: MajorityWatchOptions;
-  #kept: Kept;
+  #kept = this.#read();
   #differsSinceMs: ReadonlyMap<string, number> = new Map();
-
-  constructor(watcher: Watcher, options: MajorityWatchOptions) {
-    this.#watcher = watcher;
-    this.#options = options;
-    this.#kept = this.#read();
-  }
 
   /** The oldest that this receiver lacks. Null: none. */
   waitingFor(id: string): Notification | null {
@@ -54,13 +46,13 @@ export class MajorityWatch implements SideLoop {
   }
 
   turn(): Pause {
-    const { consensus, clock } = this.#watcher;
+    const { consensus, clock } = this.options;
     const isLeaderless = () => consensus.raft.leaderId === null;
-    const snapshot = snapshotOf(this.#watcher);
+    const snapshot = snapshotOf(this.options);
     const { begun, ended, differsSinceMs } = decideWarnings({
       open: this.#kept.open,
       found: isLeaderless()
-        ? [leaderlessWarning(snapshot, this.#options.wording.describeLostMajority(snapshot))]
+        ? [leaderlessWarning(snapshot, this.options.wording.describeLostMajority(snapshot))]
         : [],
       canTell: () => true,
       differsSinceMs: this.#differsSinceMs,
@@ -78,8 +70,8 @@ export class MajorityWatch implements SideLoop {
   }
 
   #tell(event: ClusterEvent, open: Kept["open"]): void {
-    const { receiverIds, wording } = this.#options;
-    const notification = wording.notificationOf(this.#watcher.newId(), snapshotOf(this.#watcher), event);
+    const { receiverIds, wording } = this.options;
+    const notification = wording.notificationOf(this.options.newId(), snapshotOf(this.options), event);
     const added = wording.isChosen(event)
       ? receiverIds.map((receiverId) => ({ receiverId, notification }))
       : [];
@@ -89,15 +81,15 @@ export class MajorityWatch implements SideLoop {
   #keep(kept: Kept): void {
     this.#kept = kept;
     try {
-      writeWhole(this.#options.file, JSON.stringify(kept), 0o600);
+      writeWhole(this.options.file, JSON.stringify(kept), 0o600);
     } catch (error) {
       // It is sent all the same, unless the member restarts first.
-      this.#watcher.log.warn("notify.not-kept", { error: String(error) });
+      this.options.log.warn("notify.not-kept", { error: String(error) });
     }
   }
 
   #read(): Kept {
-    const { file, receiverIds } = this.#options;
+    const { file, receiverIds } = this.options;
     try {
       if (existsSync(file)) {
         const { open, waiting } = parseJson(readFileSync(file, "utf8")) as Kept;
@@ -107,7 +99,7 @@ export class MajorityWatch implements SideLoop {
         };
       }
     } catch (error) {
-      this.#watcher.log.warn("notify.not-read", { file, error: String(error) });
+      this.options.log.warn("notify.not-read", { file, error: String(error) });
     }
     return { open: [], waiting: [] };
   }

@@ -5,32 +5,27 @@ import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { forgottenReceivers } from "../../decision/monitoring/decide-senders.ts";
 import { decideWarnings } from "../../decision/monitoring/decide-warnings.ts";
 import { canTell, type FoundWarning, watchedWarnings } from "../../decision/monitoring/watched-warnings.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { record } from "../members/note-for-record.ts";
+import { leads, type OwnMember, snapshotOf } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
-import { record, snapshotOf, type Watcher } from "./watcher.ts";
 
-/** The warnings that `status` shows, in the API's words. */
-type FindWarnings = (snapshot: ClusterSnapshot) => readonly FoundWarning[];
+export interface WarningWatchOptions extends OwnMember {
+  /** The warnings that `status` shows, in the API's words. */
+  readonly findWarnings: (snapshot: ClusterSnapshot) => readonly FoundWarning[];
+}
 
 const LOOK_MS = 5_000;
 /** While a warning is about to begin or end: two short troubles must not pass for a long one. */
 const CLOSE_LOOK_MS = 1_000;
 
-export class WarningWatch implements SideLoop {
+export class WarningWatch extends LoopBase<WarningWatchOptions> implements SideLoop {
   readonly name = "warnings";
-  readonly retryMs = [LOOK_MS, LOOK_MS] as const;
-  readonly #watcher: Watcher;
-  readonly #findWarnings: FindWarnings;
+  readonly retryMs = LOOK_MS;
   #differsSinceMs: ReadonlyMap<string, number> = new Map();
 
-  constructor(watcher: Watcher, findWarnings: FindWarnings) {
-    this.#findWarnings = findWarnings;
-    this.#watcher = watcher;
-  }
-
   #isInCharge(): boolean {
-    const { raft, state } = this.#watcher.consensus;
-    return raft.role === "leader" && raft.isReady && state.featureLevel >= NOTIFYING_LEVEL;
+    return leads(this.options) && this.options.consensus.state.featureLevel >= NOTIFYING_LEVEL;
   }
 
   async turn(): Promise<Pause> {
@@ -43,8 +38,8 @@ export class WarningWatch implements SideLoop {
   }
 
   async #look(): Promise<void> {
-    const snapshot = snapshotOf(this.#watcher);
-    const found = watchedWarnings(snapshot, this.#findWarnings(snapshot));
+    const snapshot = snapshotOf(this.options);
+    const found = watchedWarnings(snapshot, this.options.findWarnings(snapshot));
     const { begun, ended, differsSinceMs } = decideWarnings({
       open: snapshot.state.openWarnings ?? [],
       found,
@@ -55,9 +50,9 @@ export class WarningWatch implements SideLoop {
     this.#differsSinceMs = differsSinceMs;
     const keys = ended.map(({ code, member, about }) => ({ code, member, about }));
     if (begun.length + ended.length > 0)
-      await record(this.#watcher, { kind: "note-warnings", begun, ended: keys });
+      await record(this.options, { kind: "note-warnings", begun, ended: keys });
     const [receiverId] = forgottenReceivers(snapshot);
     if (receiverId !== undefined)
-      await record(this.#watcher, { kind: "note-delivery", receiverId, eventId: null });
+      await record(this.options, { kind: "note-delivery", receiverId, eventId: null });
   }
 }

@@ -1,11 +1,9 @@
 /** Carries out `drain-poolers`: before this member's PostgreSQL stops, every pooler leaves it. */
-import type { Clock } from "../../base/clock.ts";
+
 import type { MemberId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { within } from "../../base/within.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
 import { DRAIN_POOLER, type DrainRequest, RESUME_POOLER } from "../../cluster/pooler/calls.ts";
 import { LEAVE_MS_MIN } from "../../cluster/pooler/pooler.ts";
@@ -18,16 +16,12 @@ import {
   noteOfStop,
   plannedStopOf,
 } from "../../decision/pooler/planned-stop.ts";
+import { type OwnMember, propose } from "../own-member.ts";
 
 export type Drain = Extract<Action, { readonly kind: "drain-poolers" }>;
 
-export interface DrainParts {
-  readonly selfId: MemberId;
-  readonly consensus: Consensus;
+export interface DrainParts extends Omit<OwnMember, "status"> {
   readonly ask: Ask;
-  readonly newId: () => string;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** Each attempt holds all clients, so there are few. Between two, the clients that were held catch up. */
@@ -94,25 +88,21 @@ async function drainOne(
 }
 
 /** The stop does not wait for it. */
-function note({ selfId, consensus, newId, clock, log }: DrainParts, message: string): void {
+function note(parts: DrainParts, message: string): void {
+  const { selfId, consensus, log } = parts;
   log.warn("pooler.not-drained", { message });
   const change = noteOfStop(consensus.state, selfId, message);
   if (change === null) return;
-  const by = memberName(consensus.state, selfId);
-  consensus
-    .propose({ id: newId(), atMs: clock.wallMs(), by, change }, PROPOSAL_MS)
-    .catch((error: unknown) => log.warn("member.not-recorded", { what: change.kind, why: messageOf(error) }));
+  propose(parts, change, PROPOSAL_MS).catch((error: unknown) =>
+    log.warn("member.not-recorded", { what: change.kind, why: messageOf(error) }),
+  );
 }
 
-async function giveUp(
-  { selfId, consensus, newId, clock }: DrainParts,
-  stopId: string,
-  holdUps: readonly HoldUp[],
-): Promise<void> {
+async function giveUp(parts: DrainParts, stopId: string, holdUps: readonly HoldUp[]): Promise<void> {
+  const { consensus } = parts;
   const change = giveUpStop(consensus.state, stopId, holdUps);
   if (change === null) return;
-  const by = memberName(consensus.state, selfId);
-  await consensus.propose({ id: newId(), atMs: clock.wallMs(), by, change }, PROPOSAL_MS);
+  await propose(parts, change, PROPOSAL_MS);
   if (plannedStopOf(consensus.state) === stopId)
     throw new Error(`PostgreSQL is not stopped while these run: ${describeHoldUps(holdUps)}`);
 }

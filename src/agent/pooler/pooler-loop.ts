@@ -1,12 +1,9 @@
 /** Tells the supervisor where this host's pooler leads, and when it pauses. It is a loop of its own, so that no failover waits for it. */
 
-import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { hashJson } from "../../base/json-hash.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Result } from "../../base/result.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import { accessInForce, givenAccess } from "../../cluster/hba/hba-own.ts";
 import type { DrainRequest, PauseRequest } from "../../cluster/pooler/calls.ts";
@@ -27,18 +24,15 @@ import { decidePooler, type PoolerDecision } from "../../decision/pooler/decide-
 import { ask } from "../../supervisor/socket/ask.ts";
 import { deadlineMsOf } from "../../supervisor/socket/messages.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
+import type { OwnMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 
-export interface PoolerLoopOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Consensus;
+export interface PoolerLoopOptions extends OwnMember {
   readonly supervisor: SupervisorPort;
   readonly host: PoolerHost;
   /** Called at each turn, also in a failover. The error says why the pooler cannot run. */
   readonly accessFor: (route: Route) => Promise<Result<PoolerAccess, string>>;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 export type Route = Pick<PoolerDecision, "primaryId" | "standbyId">;
@@ -51,13 +45,11 @@ const STARTING_MS = 100;
 /** A report counts for at least so long. A supervisor is replaced in less, and PgBouncer serves meanwhile. */
 const REPORT_MS_MIN = 5_000;
 
-export class PoolerLoop implements SideLoop {
+export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop {
   readonly name = "pooler";
   readonly failureEvent = "pooler.not-kept";
-  readonly retryMs = [TELL_MS, TELL_MS] as const;
+  readonly retryMs = TELL_MS;
   readonly reports = () => ({ pooler: this.status });
-  driver = UNDRIVEN;
-  readonly #options: PoolerLoopOptions;
   #asked: PauseRequest | null = null;
   #decided: PoolerDecision | null = null;
   #report: PoolerReport | null = null;
@@ -65,13 +57,9 @@ export class PoolerLoop implements SideLoop {
   /** This process has had all of the log once. Before that, its supervisor may know a later primary. */
   #isInformed = false;
 
-  constructor(options: PoolerLoopOptions) {
-    this.#options = options;
-  }
-
   /** Null: the supervisor has not answered lately. */
   get report(): PoolerReport | null {
-    const { clock, consensus } = this.#options;
+    const { clock, consensus } = this.options;
     if (this.#report === null) return null;
     // The supervisor's thread for the pooler stands still with its host, and with its disk.
     const { hostMs, diskMs } = patienceOf(consensus.state.spec);
@@ -91,11 +79,11 @@ export class PoolerLoop implements SideLoop {
     const { settingsId, pools, counts, ...seen } = this.report ?? UNSEEN;
     const { failure } = this.driver;
     const problem = failure === null ? {} : { problem: failure.problem };
-    return { ...seen, address: this.#options.host.advertise, ...problem };
+    return { ...seen, address: this.options.host.advertise, ...problem };
   }
 
   wakesOn(): string {
-    const { generation, authority, removed } = this.#options.consensus.state;
+    const { generation, authority, removed } = this.options.consensus.state;
     // The last two change how the pooler logs in.
     return JSON.stringify([generation, this.#decide(), authority.certificatePem, removed?.at(-1)?.id]);
   }
@@ -106,7 +94,7 @@ export class PoolerLoop implements SideLoop {
     this.driver.wake();
     const paused = pause === undefined ? {} : { pauseId: pause.id };
     const question = { kind: "drain-pooler", server: this.#serverOf(memberId), withinMs, ...paused } as const;
-    return (await ask(this.#options.supervisor, question)).running;
+    return (await ask(this.options.supervisor, question)).running;
   }
 
   /** Answers `RESUME_POOLER`. */
@@ -116,7 +104,7 @@ export class PoolerLoop implements SideLoop {
   }
 
   #decide(): PoolerDecision | null {
-    const { consensus, selfId, clock } = this.#options;
+    const { consensus, selfId, clock } = this.options;
     const { state, appliedIndex, observations } = consensus;
     const standbyId = this.#decided?.standbyId ?? null;
     const nowMs = clock.nowMs();
@@ -134,7 +122,7 @@ export class PoolerLoop implements SideLoop {
 
   /** @returns why the pooler is not told what it should be. Null: it is. */
   async #tell(): Promise<string | null> {
-    const { consensus, accessFor, log } = this.#options;
+    const { consensus, accessFor, log } = this.options;
     if (!this.#isInformed) {
       await this.#keep({ kind: "describe-pooler" });
       this.#isInformed = (await consensus.barrier(BARRIER_MS)).kind === "reached";
@@ -157,11 +145,11 @@ export class PoolerLoop implements SideLoop {
   }
 
   #settingsFor({ primaryId, standbyId }: Route, access: PoolerAccess): PoolerSettings {
-    const { state } = this.#options.consensus;
+    const { state } = this.options.consensus;
     // The supervisor alone cannot work out the rules of another primary.
     const isAlike = accessInForce(state).hba.every(({ members }) => members === undefined);
     return {
-      host: this.#options.host,
+      host: this.options.host,
       spec: poolerOf(state.spec),
       primary: this.#serverOf(primaryId),
       standby: this.#serverOf(standbyId),
@@ -174,17 +162,17 @@ export class PoolerLoop implements SideLoop {
   }
 
   #serverOf(id: MemberId): PooledServer {
-    const { state } = this.#options.consensus;
+    const { state } = this.options.consensus;
     return { ...upstreamOf(state, id), member: memberName(state, id) };
   }
 
   async #keep(question: SupervisorRequest<"keep-pooler" | "describe-pooler">): Promise<void> {
-    const { pooler: report } = await ask(this.#options.supervisor, question);
+    const { pooler: report } = await ask(this.options.supervisor, question);
     // A new supervisor calls the PgBouncer that it has found `starting` until its first query.
     const isFound =
       report.state === "starting" && report.counts.crashes === 0 && this.report?.state === "serving";
     this.#report = isFound ? { ...report, state: "serving" } : report;
-    if (!isFound) this.#reportedAtMs = this.#options.clock.nowMs();
+    if (!isFound) this.#reportedAtMs = this.options.clock.nowMs();
   }
 }
 

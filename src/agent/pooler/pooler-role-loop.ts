@@ -3,51 +3,37 @@
  * log in with: a restore takes it away, and so may a person.
  */
 
-import type { MemberId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
-import type { Change } from "../../cluster/command.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
 import { memberById } from "../../cluster/state.ts";
 import { memberVerifierOf, poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { PoolerRole } from "../../postgres/pooler/pooler-role.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { proposeFound } from "../members/note-for-record.ts";
+import { type OwnMember, servesWrites } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface PoolerRoleLoopOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Pick<Consensus, "state">;
+export interface PoolerRoleLoopOptions extends OwnMember {
   /** By this host's file. */
   readonly hasPooler: boolean;
   readonly role: Pick<PoolerRole, "keep" | "drop" | "close">;
-  /** This member reigns, and its PostgreSQL takes writes. */
-  readonly isPrimary: () => boolean;
-  /** Never rejects. */
-  readonly propose: (change: Change) => Promise<void>;
-  readonly log: Log;
 }
 
 const LOOK_MS = 5_000;
 const RETRY_MS = 1_000;
 
-export class PoolerRoleLoop implements SideLoop {
+export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements SideLoop {
   readonly name = "pooler-role";
   readonly needsPostgres = true;
-  readonly retryMs = [RETRY_MS, RETRY_MS] as const;
+  readonly retryMs = RETRY_MS;
   /** A turn may be waiting for a server that hangs. */
   readonly atStop = "interrupt";
-  readonly #options: PoolerRoleLoopOptions;
   #known: { readonly password: string; readonly verifier: string } | null = null;
   /** The cluster has had a pooler while this process ran, so the role may be left. */
   #mayExist = false;
 
-  constructor(options: PoolerRoleLoopOptions) {
-    this.#options = options;
-  }
-
   wakesOn(): string {
-    const { state } = this.#options.consensus;
+    const { state } = this.options.consensus;
     const { clusterId, removed, authority, link } = state;
     return needsPoolerRole(state)
       ? [clusterId, removed?.at(-1)?.id, authority.certificatePem, link?.other?.clusterId].join()
@@ -55,30 +41,30 @@ export class PoolerRoleLoop implements SideLoop {
   }
 
   close(): Promise<void> {
-    return this.#options.role.close();
+    return this.options.role.close();
   }
 
   get #change() {
-    const { selfId, hasPooler } = this.#options;
+    const { selfId, hasPooler } = this.options;
     return { kind: "note-pooler", memberId: selfId, hasPooler } as const;
   }
 
   get #isNoteOwed(): boolean {
-    const { consensus, selfId, hasPooler } = this.#options;
+    const { consensus, selfId, hasPooler } = this.options;
     const self = memberById(consensus.state, selfId);
     const isNoted = self === undefined || (self.hasPooler === true) === hasPooler;
     return !isNoted && isUnderstoodByAll(consensus.state, this.#change);
   }
 
   get #isKeeper(): boolean {
-    return this.#mayExist && this.#options.isPrimary();
+    return this.#mayExist && servesWrites(this.options);
   }
 
   async turn(): Promise<Pause> {
-    const { consensus, role, propose } = this.#options;
+    const { consensus, role } = this.options;
     // Also before the note, which may be of the last pooler.
     this.#mayExist ||= needsPoolerRole(consensus.state);
-    if (this.#isNoteOwed) await propose(this.#change);
+    if (this.#isNoteOwed) await proposeFound(this.options, this.#change);
     this.#mayExist ||= needsPoolerRole(consensus.state);
     if (this.#isKeeper) await this.#keep();
     else if (this.#mayExist) await role.close();
@@ -87,7 +73,7 @@ export class PoolerRoleLoop implements SideLoop {
   }
 
   async #keep(): Promise<void> {
-    const { consensus, role, log } = this.#options;
+    const { consensus, role, log } = this.options;
     if (!needsPoolerRole(consensus.state)) {
       await role.drop();
       this.#mayExist = false;

@@ -18,44 +18,35 @@ import {
   planFollowerSlots,
   planLogicalSlots,
 } from "../../decision/replication/plan-logical-slots.ts";
+import type { OwnMember } from "../own-member.ts";
 import type { LogicalSlotsPort } from "../ports.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
-import type { SlotLoopOptions } from "./slot-loop.ts";
 
-export interface LogicalSlotLoopOptions extends Omit<SlotLoopOptions, "server" | "log"> {
+export interface LogicalSlotLoopOptions extends OwnMember {
   readonly server: LogicalSlotsPort;
 }
 
 const TURN_MS = 2_000;
 const DEADLINE_MS = 2_000;
 
-export class LogicalSlotLoop implements SideLoop {
+export class LogicalSlotLoop extends LoopBase<LogicalSlotLoopOptions> implements SideLoop {
   readonly name = "logical-slots";
   readonly needsPostgres = true;
-  readonly retryMs = [TURN_MS, TURN_MS] as const;
-  readonly reports = () => ({ logical: this.status });
-  readonly #options: LogicalSlotLoopOptions;
+  readonly retryMs = TURN_MS;
+  readonly reports = () => ({ logical: this.#status });
+  /** Null: there is no logical replication, or nothing is known of its slots yet. */
   #status: LogicalStatus | null = null;
   /** Without logical replication, what is left of it is dropped once. */
   #mayHaveSlots = true;
 
-  constructor(options: LogicalSlotLoopOptions) {
-    this.#options = options;
-  }
-
-  /** Null: there is no logical replication, or nothing is known of its slots yet. */
-  get status(): LogicalStatus | null {
-    return this.#status;
-  }
-
   wakesOn(): string {
-    const { reign, generation } = this.#options.consensus.state;
+    const { reign, generation } = this.options.consensus.state;
     return `${generation} ${reign?.epoch} ${reign?.fence === null} ${reign?.lineage?.timeline}`;
   }
 
   async turn(): Promise<Pause> {
-    const isWanted = wantsLogicalSlots(this.#options.consensus.state);
+    const isWanted = wantsLogicalSlots(this.options.consensus.state);
     const primary = this.#primary();
     const isWatched = this.#isWatched();
     if ((!isWanted && !isWatched) || this.#follows()) this.#status = null;
@@ -74,38 +65,38 @@ export class LogicalSlotLoop implements SideLoop {
    * followed may have `wal_level = logical` from its source, and not in its spec.
    */
   #isWatched(): boolean {
-    const { consensus, status } = this.#options;
+    const { consensus, status } = this.options;
     const mayDecode =
       consensus.state.reign?.tookOverAt !== undefined || decodesOnDemand(status()?.postgresMajor ?? 0);
     return this.#primary() === null && mayDecode;
   }
 
   #follows(): boolean {
-    const { following, link } = this.#options.consensus.state;
+    const { following, link } = this.options.consensus.state;
     return following != null && link != null;
   }
 
   async #dropAll(): Promise<void> {
-    const { server } = this.#options;
+    const { server } = this.options;
     const seen = await server.logicalSlots(DEADLINE_MS);
     for (const step of planFollowerSlots(seen)) await server.changeSlot(step, DEADLINE_MS);
     this.#mayHaveSlots = seen.members.length > 0;
   }
 
   #hasWork(): boolean {
-    const postgres = this.#options.status()?.postgres;
+    const postgres = this.options.status()?.postgres;
     if (this.#follows())
       return (
         postgres?.kind === "standby" &&
         isOpen(postgres) &&
         (this.#mayHaveSlots || postgres.logicalSlots !== undefined)
       );
-    const isWanted = wantsLogicalSlots(this.#options.consensus.state);
+    const isWanted = wantsLogicalSlots(this.options.consensus.state);
     return (isWanted || this.#mayHaveSlots || this.#isWatched()) && this.#primary() !== undefined;
   }
 
   async #tend(isWanted: boolean, primary: readonly LogicalSlot[] | null): Promise<SeenLogicalSlots> {
-    const { server } = this.#options;
+    const { server } = this.options;
     const look = async (): Promise<LogicalSlotsView> => {
       const seen = await server.logicalSlots(DEADLINE_MS);
       const isAble = isWanted && whyNoCopies(seen.version) === null;
@@ -130,7 +121,7 @@ export class LogicalSlotLoop implements SideLoop {
   }
 
   #others(): readonly MemberId[] {
-    const { selfId, consensus } = this.#options;
+    const { selfId, consensus } = this.options;
     return consensus.state.members
       .filter(({ id, kind, isLeaving }) => id !== selfId && kind === "data" && isLeaving !== true)
       .map(({ id }) => id);
@@ -138,7 +129,7 @@ export class LogicalSlotLoop implements SideLoop {
 
   /** The slots on the primary. Null: it is here. Undefined: there is none, or PostgreSQL does not run here. */
   #primary(): readonly LogicalSlot[] | null | undefined {
-    const { selfId, consensus, status } = this.#options;
+    const { selfId, consensus, status } = this.options;
     const { reign } = consensus.state;
     const kind = status()?.postgres.kind;
     if (reign === null || reign.fence !== null) return undefined;
@@ -151,7 +142,7 @@ export class LogicalSlotLoop implements SideLoop {
 
   /** A standby lacks a slot that it should have, or has no complete copy yet. */
   #isCopyMissing({ slots }: LogicalStatus): boolean {
-    const { selfId, consensus } = this.#options;
+    const { selfId, consensus } = this.options;
     const kept = slots.filter(({ isKept }) => isKept);
     if (kept.length === 0) return false;
     return [...consensus.observations].some(([id, { status }]) => {

@@ -3,12 +3,9 @@
  * it: a failover goes on without slots, and they follow.
  */
 
-import type { MemberId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
-import { isOpen, type MemberStatus, type Observation } from "../../cluster/observation.ts";
+import { isOpen, type Observation } from "../../cluster/observation.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import {
   declaredSlots,
@@ -26,16 +23,13 @@ import {
   type SlotsView,
 } from "../../decision/replication/plan-slots.ts";
 import { retentionView } from "../../decision/replication/retention-view.ts";
+import type { OwnMember } from "../own-member.ts";
 import type { SlotsPort } from "../ports.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface SlotLoopOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Consensus;
+export interface SlotLoopOptions extends OwnMember {
   readonly server: SlotsPort;
-  readonly status: () => MemberStatus | null;
-  readonly log: Log;
 }
 
 const TURN_MS = 5_000;
@@ -49,12 +43,11 @@ function hasSlots(state: ClusterState): boolean {
   return slotNames(state).length + retainingMembers(state).length > 0;
 }
 
-export class SlotLoop implements SideLoop {
+export class SlotLoop extends LoopBase<SlotLoopOptions> implements SideLoop {
   readonly name = "slots";
   readonly needsPostgres = true;
-  readonly retryMs = [TURN_MS, TURN_MS] as const;
+  readonly retryMs = TURN_MS;
   readonly reports = () => ({ slots: this.#status });
-  readonly #options: SlotLoopOptions;
   /** Null: there is no such slot, or nothing is known yet. */
   #status: SlotsStatus | null = null;
   /** Slots for members may be left from before this member started, so it looks for them once even if none is wanted. */
@@ -64,26 +57,21 @@ export class SlotLoop implements SideLoop {
   /** Why the last step for a slot failed. */
   readonly #failures = new Map<string, string>();
 
-  constructor(options: SlotLoopOptions) {
-    this.#options = options;
-  }
-
   wakesOn(): string {
-    return String(this.#options.consensus.state.generation);
+    return String(this.options.consensus.state.generation);
   }
 
   async turn(): Promise<Pause> {
-    const { state } = this.#options.consensus;
+    const { state } = this.options.consensus;
     const names = slotNames(state);
     if (retainingMembers(state).length > 0) this.#mayRetain = true;
     if (names.length === 0 && !this.#mayRetain) {
       this.#status = null;
-      return { until: () => hasSlots(this.#options.consensus.state) };
+      return { until: () => hasSlots(this.options.consensus.state) };
     }
     const primary = this.#primary();
     if (primary === undefined) return { until: () => this.#primary() !== undefined };
-    const look = async () =>
-      this.#views(state, primary, await this.#options.server.slots(names, DEADLINE_MS));
+    const look = async () => this.#views(state, primary, await this.options.server.slots(names, DEADLINE_MS));
     const before = await look();
     const [declared] = before;
     this.#lost = primary === null && declared !== undefined ? lostSlots(this.#lost, declared) : [];
@@ -99,7 +87,7 @@ export class SlotLoop implements SideLoop {
 
   /** The declared slots, and those for members. */
   #views(state: ClusterState, positions: SlotsView["positions"], seen: SeenSlots): readonly SlotsView[] {
-    const { selfId, consensus } = this.#options;
+    const { selfId, consensus } = this.options;
     return [
       {
         declared: declaredSlots(state.spec),
@@ -122,7 +110,7 @@ export class SlotLoop implements SideLoop {
 
   /** The slots' positions on the primary. Null: it is here. Undefined: there is none, or PostgreSQL does not run here. */
   #primary(): ReadonlyMap<string, Lsn> | null | undefined {
-    const { selfId, consensus, status } = this.#options;
+    const { selfId, consensus, status } = this.options;
     const { reign } = consensus.state;
     const kind = status()?.postgres.kind;
     if (reign === null || reign.fence !== null) return undefined;
@@ -139,7 +127,7 @@ export class SlotLoop implements SideLoop {
 
   /** Of the members that may serve a slot's user one day: a delayed standby is never primary, and may be of a former history. */
   #others(): readonly (Observation | undefined)[] {
-    const { selfId, consensus } = this.#options;
+    const { selfId, consensus } = this.options;
     const { members, spec } = consensus.state;
     return members
       .filter(({ id, name, kind }) => id !== selfId && kind === "data" && delayOf(spec, name) === null)
@@ -152,7 +140,7 @@ export class SlotLoop implements SideLoop {
   }
 
   async #carryOut(step: SlotStep): Promise<void> {
-    const { server, log } = this.#options;
+    const { server, log } = this.options;
     try {
       await server.changeSlot(step, DEADLINE_MS);
       this.#failures.delete(step.name);

@@ -1,7 +1,5 @@
 /** Watches all subscriptions on the primary, also those that were made with SQL, for the warnings in `status`. */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { declaredSubscriptions } from "../../cluster/replication/paused-subscriptions.ts";
 import type {
   ExposedTable,
@@ -12,11 +10,11 @@ import type {
 import type { DatabaseSpec } from "../../cluster/roles/declared.ts";
 import { maskedText } from "../../cluster/spec/secrets.ts";
 import { errorIn, type Progress, progressAfter } from "../../decision/replication/subscription-progress.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { type OwnMember, servesWrites } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface SubscriptionWatchOptions {
-  readonly consensus: Consensus;
+export interface SubscriptionWatchOptions extends OwnMember {
   /** Each rejects if PostgreSQL cannot be asked. */
   readonly catalog: {
     /** @param declared for a thorough look, which asks each database and its publishers. */
@@ -26,8 +24,6 @@ export interface SubscriptionWatchOptions {
     logTail(): Promise<string>;
     close(): Promise<void>;
   };
-  readonly isPrimary: () => boolean;
-  readonly clock: Clock;
 }
 
 const LOOK_MS = 5_000;
@@ -35,21 +31,16 @@ const LOOK_MS = 5_000;
 const CALM_MS = 60_000;
 const ERROR_MAX = 300;
 
-export class SubscriptionWatch implements SideLoop {
+export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implements SideLoop {
   readonly name = "subscriptions";
   readonly needsPostgres = true;
-  readonly retryMs = [LOOK_MS, LOOK_MS] as const;
-  readonly #options: SubscriptionWatchOptions;
+  readonly retryMs = LOOK_MS;
   #progress = new Map<number, Progress>();
   /** By the last thorough look. */
   #exposed = new Map<number, ExposedTables | undefined>();
   #troubles: readonly SubscriptionTrouble[] = [];
   #lookedAtMs = Number.NEGATIVE_INFINITY;
   #thoroughAtMs = 0;
-
-  constructor(options: SubscriptionWatchOptions) {
-    this.#options = options;
-  }
 
   get troubles(): readonly SubscriptionTrouble[] {
     return this.#troubles;
@@ -61,11 +52,12 @@ export class SubscriptionWatch implements SideLoop {
   }
 
   close(): Promise<void> {
-    return this.#options.catalog.close();
+    return this.options.catalog.close();
   }
 
   async turn(): Promise<Pause> {
-    const { consensus, isPrimary, clock } = this.#options;
+    const { consensus, clock } = this.options;
+    const isPrimary = () => servesWrites(this.options);
     if (!isPrimary()) {
       this.#progress.clear();
       this.#troubles = [];
@@ -81,7 +73,7 @@ export class SubscriptionWatch implements SideLoop {
   }
 
   async #look(nowMs: number): Promise<void> {
-    const { catalog, consensus } = this.#options;
+    const { catalog, consensus } = this.options;
     const isThorough = nowMs >= this.#thoroughAtMs;
     if (isThorough) this.#thoroughAtMs = nowMs + CALM_MS;
     const samples = await catalog.sampleSubscriptions(

@@ -4,14 +4,9 @@
  */
 
 import { unreachable } from "../../base/assert.ts";
-import type { Clock } from "../../base/clock.ts";
-import type { MemberId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Change } from "../../cluster/command.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
-import type { MemberStatus } from "../../cluster/observation.ts";
 import {
   type BreakGlassRole,
   type BreakGlassStatus,
@@ -26,8 +21,9 @@ import {
   decideLocalAccess,
 } from "../../decision/roles/decide-break-glass.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
+import { type OwnMember, servesWrites } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
-import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 
 /** The break-glass roles on the local primary. Each method rejects on failure. */
 export interface BreakGlassRolesPort {
@@ -36,15 +32,9 @@ export interface BreakGlassRolesPort {
   close(role: string, onLeftBehind: (names: readonly string[]) => void): Promise<void>;
 }
 
-export interface BreakGlassLoopOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Consensus;
+export interface BreakGlassLoopOptions extends OwnMember {
   readonly supervisor: SupervisorPort;
   readonly roles: BreakGlassRolesPort;
-  /** The member's last status. Null: it has not looked yet. */
-  readonly status: () => MemberStatus | null;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** While a grant is open or has just ended. */
@@ -55,41 +45,31 @@ const CALM_MS = 10_000;
 const AGAIN_MS = 3_000;
 const NOTE_DEADLINE_MS = 10_000;
 
-export class BreakGlassLoop implements SideLoop {
+export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements SideLoop {
   readonly name = "break-glass";
   readonly needsPostgres = true;
-  readonly retryMs = [AGAIN_MS, AGAIN_MS] as const;
-  readonly reports = () => ({ breakGlass: this.status });
-  driver = UNDRIVEN;
-  readonly #options: BreakGlassLoopOptions;
+  readonly retryMs = AGAIN_MS;
+  readonly reports = () => ({ breakGlass: this.#status });
   /** When this member first knew each grant to be open, by the monotonic clock. */
   readonly #knownSinceMs = new Map<string, number>();
+  /** Null: there is nothing to report. */
   #status: BreakGlassStatus | null = null;
   /** This member is becoming primary, or is, and has not checked the roles in its data yet. */
   #isLookOwed = false;
   /** Roles that gained superuser power, by the break-glass role of that time. They must be reported. */
   readonly #leftBehind = new Map<string, readonly string[]>();
 
-  constructor(options: BreakGlassLoopOptions) {
-    this.#options = options;
-  }
-
-  /** This member's report. Null: there is nothing to report. */
-  get status(): BreakGlassStatus | null {
-    return this.#status;
-  }
-
   wakesOn(): string {
     // A grant's time begins when it becomes known, also during a long turn.
     this.#noteOpen();
-    const { breakGlass, reign } = this.#options.consensus.state;
+    const { breakGlass, reign } = this.options.consensus.state;
     // Only a promoted member has roles to look at. The others leave their supervisors to the failover.
-    const isPromoted = reign?.primaryId === this.#options.selfId && reign.lineage !== null;
+    const isPromoted = reign?.primaryId === this.options.selfId && reign.lineage !== null;
     return JSON.stringify([breakGlass, isPromoted && reign.epoch]);
   }
 
   #noteOpen(): void {
-    const { consensus, clock } = this.#options;
+    const { consensus, clock } = this.options;
     const { breakGlass = [] } = consensus.state;
     for (const grant of breakGlass)
       if (isOpen(grant) && !this.#knownSinceMs.has(grant.id)) this.#knownSinceMs.set(grant.id, clock.nowMs());
@@ -99,7 +79,7 @@ export class BreakGlassLoop implements SideLoop {
 
   async turn(): Promise<number> {
     this.#noteOpen();
-    const { breakGlass = [] } = this.#options.consensus.state;
+    const { breakGlass = [] } = this.options.consensus.state;
     try {
       const guarded = await this.#guarded();
       // A supervisor that does not know grants does not know records of local access either.
@@ -121,7 +101,7 @@ export class BreakGlassLoop implements SideLoop {
 
   /** Reports local access on this host to the cluster. The file of each record stays until that is committed. */
   async #noteLocalAccess(): Promise<void> {
-    const { consensus, selfId, log } = this.#options;
+    const { consensus, selfId, log } = this.options;
     try {
       const { told, changes } = decideLocalAccess(consensus.state, selfId, await this.#localAccess([]));
       if (told.length > 0) await this.#localAccess(told);
@@ -133,7 +113,7 @@ export class BreakGlassLoop implements SideLoop {
 
   /** Reported once, however often the removal of the role is tried. */
   async #noteLeftBehind(): Promise<void> {
-    const { consensus, selfId, clock, log } = this.#options;
+    const { consensus, selfId, clock, log } = this.options;
     const by = memberName(consensus.state, selfId);
     for (const [role, names] of this.#leftBehind) {
       const change = { kind: "note-powerful-roles", role, names } as const;
@@ -147,12 +127,12 @@ export class BreakGlassLoop implements SideLoop {
   }
 
   async #localAccess(told: readonly string[]): Promise<readonly LocalAccess[]> {
-    return (await ask(this.#options.supervisor, { kind: "list-local-access", told })).localAccess;
+    return (await ask(this.options.supervisor, { kind: "list-local-access", told })).localAccess;
   }
 
   /** With a fixed id, so that a repeated command takes effect once. */
   async #propose(change: Change): Promise<void> {
-    const { consensus, clock, log } = this.#options;
+    const { consensus, clock, log } = this.options;
     if (change.kind !== "note-local-access" || !isUnderstoodByAll(consensus.state, change)) return;
     const { id, what } = change.access;
     const asked = { address: null, request: `LOCAL break-glass ${what}` };
@@ -167,12 +147,12 @@ export class BreakGlassLoop implements SideLoop {
   }
 
   async #guarded(): Promise<readonly GuardedStatus[] | null> {
-    const response = await ask(this.#options.supervisor, { kind: "look", isPatient: true });
+    const response = await ask(this.options.supervisor, { kind: "look", isPatient: true });
     return response.look.breakGlass ?? null;
   }
 
   async #decide(guarded: readonly GuardedStatus[] | null): Promise<readonly BreakGlassStep[]> {
-    const { consensus, clock, roles } = this.#options;
+    const { consensus, clock, roles } = this.options;
     const nowMs = clock.nowMs();
     const view = {
       grants: consensus.state.breakGlass ?? [],
@@ -180,16 +160,9 @@ export class BreakGlassLoop implements SideLoop {
       knownMs: (id: string) => nowMs - (this.#knownSinceMs.get(id) ?? nowMs),
       nowWallMs: clock.wallMs(),
     };
-    const isPrimary = this.#isPrimary();
-    this.#isLookOwed = !isPrimary && consensus.state.reign?.primaryId === this.#options.selfId;
+    const isPrimary = servesWrites(this.options);
+    this.#isLookOwed = !isPrimary && consensus.state.reign?.primaryId === this.options.selfId;
     return decideBreakGlass({ ...view, isPrimary, roles: isPrimary ? await roles.look() : null });
-  }
-
-  #isPrimary(): boolean {
-    const { consensus, selfId, status } = this.#options;
-    const { reign } = consensus.state;
-    const isAppointed = reign?.primaryId === selfId && reign.fence === null;
-    return isAppointed && status()?.postgres.kind === "primary";
   }
 
   /** A failed step does not prevent the others. @returns what failed. */
@@ -207,7 +180,7 @@ export class BreakGlassLoop implements SideLoop {
   }
 
   async #perform(step: BreakGlassStep): Promise<void> {
-    const { supervisor, roles, log } = this.#options;
+    const { supervisor, roles, log } = this.options;
     switch (step.kind) {
       case "guard":
         await ask(supervisor, { kind: "guard-break-glass", grants: step.grants });

@@ -3,11 +3,8 @@
  * own loop, so that a catalog that is locked holds up nothing else.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Epoch, Generation, MemberId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
-import type { DeclaredStatus, PostgresStatus } from "../../cluster/observation.ts";
+import type { Epoch } from "../../base/ids.ts";
+import type { DeclaredStatus } from "../../cluster/observation.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
 import { heldSubscriptions, type SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
 import type { SubscriptionTrouble } from "../../cluster/replication/subscriptions.ts";
@@ -18,7 +15,6 @@ import type {
   DeclaredReport,
 } from "../../cluster/roles/catalog.ts";
 import {
-  type DeclaredChanges,
   type DeclaredSpec,
   databaseSpecOf,
   insideQuestions,
@@ -28,27 +24,16 @@ import { endedOverlaps } from "../../cluster/roles/login-pair.ts";
 import { withoutRemovedSlots } from "../../decision/replication/plan-declared-slots.ts";
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
+import { proposeFound } from "../members/note-for-record.ts";
+import { type OwnMember, reigns, servesWrites } from "../own-member.ts";
 import type { CatalogPort } from "../ports.ts";
-import type { SideLoop } from "../side-loops.ts";
+import type { SubscriptionWatch } from "../replication/subscription-watch.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface CatalogLoopOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Consensus;
+export interface CatalogLoopOptions extends OwnMember {
   readonly catalog: CatalogPort;
-  /** What this member's PostgreSQL is, as last seen; null: it was not looked at yet. */
-  readonly postgres: () => PostgresStatus | null;
-  /** Has it agreed that everything of this revision was in force: what differs later is drift. Never rejects. */
-  readonly noteInForce: (revision: number) => Promise<void>;
-  /** Commits a change of this generation's declaration. Never rejects. */
-  readonly declare: (generation: Generation, changes: DeclaredChanges) => Promise<void>;
-  /** What `SubscriptionWatch` has found. */
-  readonly watch: () => {
-    readonly troubles: readonly SubscriptionTrouble[];
-    readonly isAnyUnwell: boolean;
-  } | null;
-  readonly clock: Clock;
-  readonly log: Log;
+  readonly watch: Pick<SubscriptionWatch, "troubles" | "isAnyUnwell">;
 }
 
 /** How soon a change by hand is noticed. */
@@ -90,12 +75,11 @@ const IN_VAIN: CatalogFailure = {
 
 const NOTHING: DeclaredReport = { revision: null, problems: [], corrected: [] };
 
-export class CatalogLoop implements SideLoop {
+export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoop {
   readonly name = "declared-roles";
   readonly needsPostgres = true;
-  readonly retryMs = [PASSING_RETRY_MS, PASSING_RETRY_MS] as const;
+  readonly retryMs = PASSING_RETRY_MS;
   readonly reports = () => ({ declared: this.status });
-  readonly #options: CatalogLoopOptions;
   /** What was found when there was nothing to do any more: until one of the two changes, there is nothing again. */
   #settled: Settled | null = null;
   /** Everything that was said up to here was in force once: what differs now, somebody changed. */
@@ -109,10 +93,6 @@ export class CatalogLoop implements SideLoop {
   #paused: { readonly epoch: Epoch | undefined; readonly marked: readonly SubscriptionPlace[] } | null = null;
   #report = NOTHING;
 
-  constructor(options: CatalogLoopOptions) {
-    this.#options = options;
-  }
-
   /** What was found last; only while this member's PostgreSQL is primary. */
   get report(): DeclaredReport {
     return this.#report;
@@ -122,12 +102,9 @@ export class CatalogLoop implements SideLoop {
   get status(): DeclaredStatus | null {
     const { revision, problems } = this.#report;
     const marked = this.#paused?.marked ?? [];
-    const isDeclared = this.#options.consensus.state.spec.declared !== undefined;
-    const troubles = [...this.#unmetSubscriptions(), ...(this.#options.watch()?.troubles ?? [])].slice(
-      0,
-      TROUBLES_MAX,
-    );
-    if (!this.isPrimary || (!isDeclared && marked.length + troubles.length === 0)) return null;
+    const isDeclared = this.options.consensus.state.spec.declared !== undefined;
+    const troubles = [...this.#unmetSubscriptions(), ...this.options.watch.troubles].slice(0, TROUBLES_MAX);
+    if (!servesWrites(this.options) || (!isDeclared && marked.length + troubles.length === 0)) return null;
     const count = (state: DeclaredProblem["state"]) => problems.filter((each) => each.state === state).length;
     return {
       revision,
@@ -151,48 +128,43 @@ export class CatalogLoop implements SideLoop {
 
   /** What logical replication does on this primary now. Rejects if PostgreSQL does not answer. */
   replication(): Promise<ReplicationReport> {
-    const { consensus, catalog } = this.#options;
+    const { consensus, catalog } = this.options;
     return catalog.replication(consensus.state.spec.declared?.databases ?? {});
   }
 
   wakesOn(): string {
-    const { spec, reign } = this.#options.consensus.state;
+    const { spec, reign } = this.options.consensus.state;
     return `${spec.declared?.revision} ${reign?.epoch} ${reign?.fence === null}`;
   }
 
   close(): Promise<void> {
-    return this.#options.catalog.close();
-  }
-
-  /** This member reigns, and its PostgreSQL takes writes. */
-  get isPrimary(): boolean {
-    const { consensus, selfId, postgres } = this.#options;
-    const { reign } = consensus.state;
-    return reign?.primaryId === selfId && reign.fence === null && postgres()?.kind === "primary";
+    return this.options.catalog.close();
   }
 
   async turn(): Promise<Pause> {
-    const { consensus, selfId } = this.#options;
-    if (!this.isPrimary) {
+    const { consensus } = this.options;
+    if (!servesWrites(this.options)) {
       this.#paused = null;
       const isRestoredHere = () => {
         const { reign, restorePause } = consensus.state;
-        return reign?.primaryId === selfId && reign.fence === null && reign.epoch === restorePause?.epoch;
+        return reigns(this.options) && reign?.epoch === restorePause?.epoch;
       };
       await this.#rest();
-      return isRestoredHere() ? PROMOTION_MS : { until: () => this.isPrimary || isRestoredHere() };
+      return isRestoredHere()
+        ? PROMOTION_MS
+        : { until: () => servesWrites(this.options) || isRestoredHere() };
     }
     await this.#keepPaused();
     const { declared } = consensus.state.spec;
     if (declared === undefined) await this.#rest();
     const pauseMs = declared === undefined ? LOOK_MS : await this.#look(declared);
     const isIdle = declared === undefined && this.#paused?.marked.length === 0;
-    return isIdle ? { until: () => !this.isPrimary } : pauseMs;
+    return isIdle ? { until: () => !servesWrites(this.options) } : pauseMs;
   }
 
   /** Only a restore adds marks, and it begins a reign: where none is left, PostgreSQL is not asked again. */
   async #keepPaused(): Promise<void> {
-    const { consensus, catalog } = this.#options;
+    const { consensus, catalog } = this.options;
     const { reign, restorePause } = consensus.state;
     const epoch = reign?.epoch;
     if (this.#paused?.epoch === epoch && this.#paused?.marked.length === 0) return;
@@ -201,7 +173,7 @@ export class CatalogLoop implements SideLoop {
 
   /** @returns milliseconds until the next look. */
   async #look(declared: DeclaredSpec): Promise<number> {
-    const { catalog, clock, consensus } = this.#options;
+    const { catalog, clock, consensus } = this.options;
     const held = heldSubscriptions(consensus.state.restorePause, this.#paused?.marked ?? []);
     const { fingerprint, now } = await catalog.glance();
     const ended = endedOverlaps(declared, now);
@@ -214,7 +186,7 @@ export class CatalogLoop implements SideLoop {
     const inside = insideQuestions(declared);
     const nowMs = clock.nowMs();
     const isTroubled =
-      this.#options.watch()?.isAnyUnwell === true ||
+      this.options.watch.isAnyUnwell ||
       this.#report.problems.some(
         ({ what = "", state }) => state === "pending" || /^(?:subscription|logical slot) /.test(what),
       );
@@ -236,7 +208,7 @@ export class CatalogLoop implements SideLoop {
     const forgotten = withoutRemovedSlots(declared, this.#report.problems);
     const { generation, spec } = consensus.state;
     if (forgotten !== null && spec.declared?.revision === declared.revision)
-      await this.#options.declare(generation, forgotten);
+      await proposeFound(this.options, { kind: "declare", generation, changes: forgotten });
     return Math.max(PASSING_RETRY_MS, Math.min(LOOK_MS, this.#retryAtMs() - clock.nowMs()));
   }
 
@@ -261,7 +233,7 @@ export class CatalogLoop implements SideLoop {
     { steps }: CatalogPlan,
     declared: DeclaredSpec,
   ): { readonly due: readonly CatalogStep[]; readonly drifted: readonly CatalogStep[] } {
-    const { clock, consensus } = this.#options;
+    const { clock, consensus } = this.options;
     const keys = new Set(steps.map((step) => keyOf(step, declared)));
     for (const key of this.#failed.keys()) if (!keys.has(key)) this.#failed.delete(key);
     const isReported = declared.drift === "report";
@@ -281,7 +253,7 @@ export class CatalogLoop implements SideLoop {
   /** Time or a publisher made it due since the last look that found nothing to do: it was as it should be then. */
   #isNewlyDue({ dueAt, isUpkeep }: CatalogStep): boolean {
     // A recovery's epoch is its time. The data may have had later rotations than the recovered state knows, or a mirrored one.
-    const { epochFloor = 0, declaredUnsureAtMs = 0 } = this.#options.consensus.state;
+    const { epochFloor = 0, declaredUnsureAtMs = 0 } = this.options.consensus.state;
     const recoveredAt = new Date(Math.max(epochFloor, declaredUnsureAtMs)).toISOString();
     return isUpkeep === true || (dueAt !== undefined && dueAt > (this.#settled?.now ?? recoveredAt));
   }
@@ -292,7 +264,7 @@ export class CatalogLoop implements SideLoop {
       this.#done = new Set();
       return false;
     }
-    const { catalog, clock, log } = this.#options;
+    const { catalog, clock, log } = this.options;
     const isVain = (key: string) => this.#done.has(key) || (this.#times.get(key) ?? 0) >= 2;
     const vain = due.filter((step) => isVain(keyOf(step, declared)));
     const tried = due.filter((step) => !vain.includes(step));
@@ -321,7 +293,7 @@ export class CatalogLoop implements SideLoop {
 
   /** What was done, and what of it somebody had changed. */
   #tell(done: readonly CatalogStep[], declared: DeclaredSpec): void {
-    const { clock, log } = this.#options;
+    const { clock, log } = this.options;
     if (done.length === 0) return;
     const troubled = new Set(this.#report.problems.map(({ kind, name }) => `${kind} ${name}`));
     const drift = done.filter(
@@ -369,14 +341,16 @@ export class CatalogLoop implements SideLoop {
     };
   }
 
+  /** Has it agreed that everything of this revision was in force: what differs later is drift. */
   async #note({ drift, revision }: DeclaredSpec): Promise<void> {
-    const { consensus, noteInForce } = this.#options;
+    const { consensus } = this.options;
     const isDue = drift === "report" && (consensus.state.declaredInForce ?? 0) < revision;
-    if (isDue && this.#report.problems.every(({ state }) => state !== "pending")) await noteInForce(revision);
+    if (isDue && this.#report.problems.every(({ state }) => state !== "pending"))
+      await proposeFound(this.options, { kind: "note-declared", revision });
   }
 
   async #rest(): Promise<void> {
-    if (this.#report !== NOTHING) await this.#options.catalog.close();
+    if (this.#report !== NOTHING) await this.options.catalog.close();
     this.#settled = null;
     this.#inForce = 0;
     this.#done = new Set();

@@ -4,53 +4,44 @@
  */
 
 import { hashJson } from "../../base/json-hash.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
-import type { PowerfulRoles } from "../../cluster/roles/declared.ts";
 import { powerfulWithGroups } from "../../decision/roles/powerful-roles.ts";
+import { proposeFound } from "../members/note-for-record.ts";
+import { type OwnMember, servesWrites } from "../own-member.ts";
 import type { CatalogPort } from "../ports.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface PowerfulRolesLoopOptions {
-  readonly consensus: Consensus;
+export interface PowerfulRolesLoopOptions extends OwnMember {
   readonly catalog: Pick<CatalogPort, "glance" | "read" | "close">;
-  /** This member reigns, and its PostgreSQL takes writes. */
-  readonly isPrimary: () => boolean;
-  /** Has it agreed. Never rejects. */
-  readonly record: (roles: PowerfulRoles) => Promise<void>;
 }
 
 /** While a rule depends on it. */
 const ATTENTIVE_MS = 1_000;
 const CALM_MS = 60_000;
 
-export class PowerfulRolesLoop implements SideLoop {
+export class PowerfulRolesLoop extends LoopBase<PowerfulRolesLoopOptions> implements SideLoop {
   readonly name = "powerful-roles";
   readonly needsPostgres = true;
-  readonly retryMs = [ATTENTIVE_MS, ATTENTIVE_MS] as const;
-  readonly #options: PowerfulRolesLoopOptions;
+  readonly retryMs = ATTENTIVE_MS;
   /** Of the catalogs, and of what is declared, when what is agreed was seen to be right. */
   #settled: string | null = null;
   #isOpen = false;
 
-  constructor(options: PowerfulRolesLoopOptions) {
-    this.#options = options;
-  }
-
   wakesOn(): string {
-    const { spec, reign, featureLevel } = this.#options.consensus.state;
+    const { spec, reign, featureLevel } = this.options.consensus.state;
     return [spec.access?.revision, spec.declared?.revision, reign?.epoch, featureLevel].join(" ");
   }
 
   close(): Promise<void> {
-    return this.#options.catalog.close();
+    return this.options.catalog.close();
   }
 
   async turn(): Promise<Pause> {
-    const { consensus, catalog, isPrimary } = this.#options;
+    const { consensus, catalog } = this.options;
     const isWanted = () =>
-      isPrimary() && isUnderstoodByAll(consensus.state, { kind: "record-powerful-roles", roles: null });
+      servesWrites(this.options) &&
+      isUnderstoodByAll(consensus.state, { kind: "record-powerful-roles", roles: null });
     if (!isWanted()) {
       this.#settled = null;
       if (this.#isOpen) await catalog.close();
@@ -63,7 +54,7 @@ export class PowerfulRolesLoop implements SideLoop {
   }
 
   async #look(): Promise<void> {
-    const { consensus, catalog, record } = this.#options;
+    const { consensus, catalog } = this.options;
     const { fingerprint } = await catalog.glance();
     const { spec, powerfulRoles } = consensus.state;
     const seen = `${fingerprint} ${spec.declared?.revision}`;
@@ -72,6 +63,6 @@ export class PowerfulRolesLoop implements SideLoop {
     const isAgreed = powerfulRoles !== undefined && hashJson(roles) === hashJson(powerfulRoles);
     // What could not be agreed on is found again by the next look.
     this.#settled = isAgreed ? seen : null;
-    if (!isAgreed) await record(roles);
+    if (!isAgreed) await proposeFound(this.options, { kind: "record-powerful-roles", roles });
   }
 }

@@ -3,12 +3,9 @@
  * writing site's roles and rules. Without a link it sets no timer.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, type Result } from "../../base/result.ts";
 import type { Change } from "../../cluster/command.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import {
   authorOf,
   hasHeard,
@@ -23,7 +20,8 @@ import {
 import { reportOf } from "../../cluster/site/followed-reign.ts";
 import type { Link, LinkStatus } from "../../cluster/site/link.ts";
 import { mirrorHashOf, nextMirrorStep } from "../../cluster/site/mirror.ts";
-import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import { leads, type OwnMember, propose } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 /** Asks the member of the other site at this address, and gives up after the deadline. */
@@ -34,12 +32,8 @@ export type Exchange = (
   deadlineMs: number,
 ) => Promise<Result<SiteAnswer, SiteFailure>>;
 
-export interface LinkLoopOptions {
-  readonly consensus: Pick<Consensus, "state" | "raft" | "observations" | "propose">;
+export interface LinkLoopOptions extends OwnMember {
   readonly exchange: Exchange;
-  readonly newId: () => string;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 const CALM_MS = 1_000;
@@ -73,26 +67,20 @@ interface Contact {
   logged: string | null;
 }
 
-export class LinkLoop implements SideLoop {
+export class LinkLoop extends LoopBase<LinkLoopOptions> implements SideLoop {
   readonly name = "site-link";
   /** Requests that are under way end by their deadlines, and their answers are dropped. */
   readonly atStop = "leave";
   readonly reports = () => ({ link: this.status });
-  driver = UNDRIVEN;
-  readonly #options: LinkLoopOptions;
   /** Null: this member does not lead, or no site is linked. */
   #contact: Contact | null = null;
   #isStopped = false;
-
-  constructor(options: LinkLoopOptions) {
-    this.#options = options;
-  }
 
   /** The text changes when this member begins to lead. A loop that rests would wait for half a second first. */
   wakesOn(): string {
     const link = this.#link;
     if (link === null) return "";
-    const { state } = this.#options.consensus;
+    const { state } = this.options.consensus;
     return JSON.stringify([link.id, link.other?.clusterId, reportOf(state), state.generation]);
   }
 
@@ -105,7 +93,7 @@ export class LinkLoop implements SideLoop {
   get status(): LinkStatus | null {
     const contact = this.#contact;
     if (contact === null) return null;
-    const nowMs = this.#options.clock.nowMs();
+    const nowMs = this.options.clock.nowMs();
     const { last, sinceMs, failures, whyNotMirrored } = contact;
     const heardAgoMs = last === null ? null : Math.round(nowMs - last.atMs);
     if (nowMs - (last?.atMs ?? sinceMs) >= SILENT_MS) {
@@ -117,7 +105,7 @@ export class LinkLoop implements SideLoop {
       };
     }
     if (last === null) return { heardAgoMs, lagBytes: null, problem: null };
-    const [own, theirs] = [walOf(this.#options.consensus), last.word.wal];
+    const [own, theirs] = [walOf(this.options.consensus), last.word.wal];
     const [writer, follower] = own?.role === "writes" ? [own, theirs] : [theirs, own];
     if (writer?.role !== "writes") return { heardAgoMs, lagBytes: null, problem: whyNotMirrored };
     const isComparable = follower?.role === "streams" && follower.timeline === writer.timeline;
@@ -130,12 +118,11 @@ export class LinkLoop implements SideLoop {
 
   /** Null: there is none, or this member does not lead. */
   get #link(): Link | null {
-    const { state, raft } = this.#options.consensus;
-    return raft.role === "leader" && raft.isReady && !this.#isStopped ? (state.link ?? null) : null;
+    return leads(this.options) && !this.#isStopped ? (this.options.consensus.state.link ?? null) : null;
   }
 
   async turn(): Promise<Pause> {
-    const { consensus, clock } = this.#options;
+    const { consensus, clock } = this.options;
     const link = this.#link;
     const word = link === null ? null : wordOf(consensus);
     if (link?.other == null || word === null) {
@@ -172,13 +159,13 @@ export class LinkLoop implements SideLoop {
 
   /** The token is the password of the link's role until a site has used it, so an unused link goes when its token expires. */
   async #awaitUse({ id: linkId, expiresAtMs }: Link): Promise<Pause> {
-    const leftMs = (expiresAtMs ?? Number.POSITIVE_INFINITY) - this.#options.clock.wallMs();
+    const leftMs = (expiresAtMs ?? Number.POSITIVE_INFINITY) - this.options.clock.wallMs();
     if (leftMs <= 0) await this.#commit("leader", { kind: "remove-link", linkId, isUnused: true });
     return Math.min(REFUSED_MS, Math.max(CALM_MS, leftMs));
   }
 
   async #ask(contact: Contact, link: Link, address: string, word: SiteWord): Promise<void> {
-    const { clock } = this.#options;
+    const { clock } = this.options;
     contact.asking.set(address, clock.nowMs());
     const answer = await this.#exchange(link, address, word, EXCHANGE_MS);
     if (contact !== this.#contact) return;
@@ -203,7 +190,7 @@ export class LinkLoop implements SideLoop {
   }
 
   async #mirror(contact: Contact, address: string, hash: string | null): Promise<void> {
-    const { consensus } = this.#options;
+    const { consensus } = this.options;
     const link = this.#link;
     const word = wordOf(consensus);
     if (link === null || word === null) return;
@@ -234,26 +221,25 @@ export class LinkLoop implements SideLoop {
   }
 
   #exchange(...asked: Parameters<Exchange>): ReturnType<Exchange> {
-    return this.#options
+    return this.options
       .exchange(...asked)
       .catch((error: unknown) => err({ why: messageOf(error), isRefusal: false }));
   }
 
   /** @returns why it is not known to be committed. Null: it is. The next exchange brings the same news again. */
   async #commit(by: string, change: Change): Promise<string | null> {
-    const { consensus, newId, clock, log } = this.#options;
     try {
-      const result = await consensus.propose({ id: newId(), atMs: clock.wallMs(), by, change }, PROPOSAL_MS);
+      const result = await propose(this.options, change, PROPOSAL_MS, by);
       if (result.kind !== "applied") return result.reason;
       return result.outcome.ok ? null : result.outcome.code;
     } catch (error) {
-      log.warn("member.not-recorded", { what: change.kind, why: messageOf(error) });
+      this.options.log.warn("member.not-recorded", { what: change.kind, why: messageOf(error) });
       return messageOf(error);
     }
   }
 
   #logChange(contact: Contact): void {
-    const { log } = this.#options;
+    const { log } = this.options;
     const problem = this.status?.problem ?? null;
     if (problem === contact.logged) return;
     if (problem === null) log.info("link.well", {});

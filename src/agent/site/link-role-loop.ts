@@ -3,50 +3,40 @@
  * or a failover may bring it back.
  */
 
-import type { Log } from "../../base/log.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { memberVerifierOf } from "../../postgres/member-password.ts";
 import type { LinkRole } from "../../postgres/site/link-role.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { type OwnMember, servesWrites } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface LinkRoleLoopOptions {
-  readonly consensus: Pick<Consensus, "state">;
+export interface LinkRoleLoopOptions extends OwnMember {
   readonly role: Pick<LinkRole, "keep" | "drop" | "close">;
-  /** This member reigns, and its PostgreSQL takes writes. */
-  readonly isPrimary: () => boolean;
-  readonly log: Log;
 }
 
 /** A person may change the role. */
 const LOOK_MS = 30_000;
 
-export class LinkRoleLoop implements SideLoop {
+export class LinkRoleLoop extends LoopBase<LinkRoleLoopOptions> implements SideLoop {
   readonly name = "link-role";
   readonly needsPostgres = true;
   /** A turn may be waiting for a server that hangs. */
   readonly atStop = "interrupt";
-  readonly #options: LinkRoleLoopOptions;
   /** The `#goal` that was reached last. */
   #reached = "";
 
-  constructor(options: LinkRoleLoopOptions) {
-    this.#options = options;
-  }
-
   close(): Promise<void> {
-    return this.#options.role.close();
+    return this.options.role.close();
   }
 
   get #goal(): string {
-    const { reign, link } = this.#options.consensus.state;
+    const { reign, link } = this.options.consensus.state;
     return `${reign?.epoch} ${link?.secret}`;
   }
 
   async turn(): Promise<Pause> {
-    const { consensus, role, isPrimary, log } = this.#options;
-    const until = () => this.#goal !== this.#reached && isPrimary();
-    if (!isPrimary()) {
+    const { consensus, role, log } = this.options;
+    const until = () => this.#goal !== this.#reached && servesWrites(this.options);
+    if (!servesWrites(this.options)) {
       this.#reached = "";
       return { until };
     }

@@ -1,11 +1,8 @@
 /** Looks at the source of a cluster that follows, for the member's status. The head always does, the others only while a stream is missing. */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Epoch, MemberId } from "../../base/ids.ts";
+import type { Epoch } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
-import type { MemberStatus } from "../../cluster/observation.ts";
 import { sourceOf } from "../../cluster/site/followed-reign.ts";
 import type {
   Comparison,
@@ -22,18 +19,15 @@ import { streamingHead } from "../../decision/site/follow-source.ts";
 import { isHeadOfStranger, positionToCompare } from "../../decision/site/same-history.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
+import type { OwnMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface SourceWatchOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Pick<Consensus, "state" | "observations">;
-  readonly status: () => MemberStatus | null;
+export interface SourceWatchOptions extends OwnMember {
   readonly supervisor: Pick<SupervisorPort, "request">;
   /** The result has changed in more than positions. */
   readonly onNews: () => void;
-  readonly clock: Clock;
 }
 
 /** `calm`: the head, while it streams or copies. `searching`: the head, while it does not. `helping`: another member. */
@@ -50,27 +44,22 @@ export function sourceQuestion(
   };
 }
 
-export class SourceWatch implements SideLoop {
+export class SourceWatch extends LoopBase<SourceWatchOptions> implements SideLoop {
   readonly name = "source";
   /** A look changes nothing, and a silent host takes seconds. */
   readonly atStop = "leave";
   readonly reports = () => ({ source: this.status });
-  readonly #options: SourceWatchOptions;
   #status: SourceStatus | null = null;
   #lastFound: SourceStatus["lastFound"];
   #remembered: { readonly epoch: Epoch; readonly sightings: Sightings } | null = null;
 
-  constructor(options: SourceWatchOptions) {
-    this.#options = options;
-  }
-
   /** Null: this member does not look now. */
   get status(): SourceStatus | null {
-    return this.#options.consensus.state.following == null ? null : this.#status;
+    return this.options.consensus.state.following == null ? null : this.#status;
   }
 
   wakesOn(): string {
-    const { state } = this.#options.consensus;
+    const { state } = this.options.consensus;
     return state.following == null
       ? ""
       : JSON.stringify([state.following.epoch, this.#duty(), sourceOf(state)]);
@@ -78,7 +67,7 @@ export class SourceWatch implements SideLoop {
 
   /** Null: it need not look. */
   #duty(): keyof typeof PAUSES_MS | null {
-    const { consensus, selfId, status } = this.#options;
+    const { consensus, selfId, status } = this.options;
     const { following } = consensus.state;
     if (following == null) return null;
     const own = status();
@@ -97,7 +86,7 @@ export class SourceWatch implements SideLoop {
   }
 
   async turn(): Promise<Pause> {
-    const { state } = this.#options.consensus;
+    const { state } = this.options.consensus;
     const source = sourceOf(state);
     if (state.following == null || source === null || this.#duty() === null) {
       if (state.following == null) this.#lastFound = undefined;
@@ -109,7 +98,7 @@ export class SourceWatch implements SideLoop {
   }
 
   async #look(state: ClusterState, { epoch }: Following, source: Source): Promise<SourceStatus> {
-    const { status, clock, selfId } = this.#options;
+    const { status, clock, selfId } = this.options;
     // Before the look: the primary's position is then no older, so a lower one means that it was set back.
     const own = status();
     const lookedAtMs = clock.wallMs();
@@ -160,7 +149,7 @@ export class SourceWatch implements SideLoop {
       lsn: position.lsn,
     } as const;
     try {
-      return { ...position, likeness: (await ask(this.#options.supervisor, question)).likeness };
+      return { ...position, likeness: (await ask(this.options.supervisor, question)).likeness };
     } catch (error) {
       return { ...position, likeness: null, problem: messageOf(error) };
     }
@@ -176,7 +165,7 @@ export class SourceWatch implements SideLoop {
       })),
     });
     try {
-      return (await ask(this.#options.supervisor, sourceQuestion(state, source))).sourceLook;
+      return (await ask(this.options.supervisor, sourceQuestion(state, source))).sourceLook;
     } catch (error) {
       return notAsked(messageOf(error));
     }
@@ -185,7 +174,7 @@ export class SourceWatch implements SideLoop {
   #tell(status: SourceStatus | null): void {
     const isNews = gistOf(status) !== gistOf(this.#status);
     this.#status = status;
-    if (isNews) this.#options.onNews();
+    if (isNews) this.options.onNews();
   }
 }
 

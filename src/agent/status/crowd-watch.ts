@@ -1,27 +1,18 @@
 /** On the primary: tells when others leave members too few WAL senders or connections, and makes room for one that is kept out. */
 
-import type { Clock } from "../../base/clock.ts";
-import type { MemberId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
-import type { MemberStatus } from "../../cluster/observation.ts";
 import { type Crowd, type Crowding, crowdingOf } from "../../cluster/status/crowding.ts";
 import { type Claim, claimsOn, decideEvictions } from "../../decision/replication/make-room.ts";
-import type { SideLoop } from "../side-loops.ts";
+import type { OwnMember } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface CrowdWatchOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Pick<Consensus, "state" | "observations">;
-  readonly status: () => MemberStatus | null;
+export interface CrowdWatchOptions extends OwnMember {
   /** Each rejects if the server does not answer. */
   readonly server: {
     crowd(deadlineMs: number): Promise<Crowd>;
     /** False: that process is gone, or at work. */
     evict(pid: number, deadlineMs: number): Promise<boolean>;
   };
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 const TURN_MS = 5_000;
@@ -33,19 +24,14 @@ const SESSIONS_MS = 1_000;
 const REMEMBERED_MS = 1_500;
 const DEADLINE_MS = 1_000;
 
-export class CrowdWatch implements SideLoop {
+export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop {
   readonly name = "crowding";
   readonly needsPostgres = true;
-  readonly retryMs = [SESSIONS_MS, SESSIONS_MS] as const;
+  readonly retryMs = SESSIONS_MS;
   readonly reports = () => ({ crowding: this.#crowding });
-  readonly #options: CrowdWatchOptions;
   /** Null: there is room, or this is no primary. */
   #crowding: Crowding | null = null;
   #rewind: { readonly claim: Claim; readonly atMs: number } | null = null;
-
-  constructor(options: CrowdWatchOptions) {
-    this.#options = options;
-  }
 
   onChange(): void {
     this.#claims();
@@ -53,7 +39,7 @@ export class CrowdWatch implements SideLoop {
 
   /** Asked at each change in consensus, so that none is missed. */
   #claims(): readonly Claim[] {
-    const { selfId, consensus, clock } = this.#options;
+    const { selfId, consensus, clock } = this.options;
     const claims = claimsOn(consensus.state, consensus.observations, selfId);
     const claim = claims.find(({ of }) => of === "connection");
     if (claim !== undefined) this.#rewind = { claim, atMs: clock.nowMs() };
@@ -62,7 +48,7 @@ export class CrowdWatch implements SideLoop {
   }
 
   async turn(): Promise<Pause> {
-    const { selfId, consensus, status, server, log } = this.#options;
+    const { selfId, consensus, status, server, log } = this.options;
     const isPrimary = () => status()?.postgres.kind === "primary";
     const claims = () => this.#claims();
     if (!isPrimary()) {

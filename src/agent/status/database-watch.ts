@@ -1,25 +1,21 @@
 /** Tries each database of the local PostgreSQL now and then, so that a host's lack is known before a failover or a reader meets it. */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
-import { isOpen, type MemberStatus } from "../../cluster/observation.ts";
+import { isOpen } from "../../cluster/observation.ts";
 import {
   byWeight,
   type DatabasesStatus,
   type DatabaseTrouble,
   TROUBLES_MAX,
 } from "../../cluster/status/database-troubles.ts";
-import type { SideLoop } from "../side-loops.ts";
+import type { OwnMember } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 
-export interface DatabaseWatchOptions {
-  readonly consensus: Pick<Consensus, "observations">;
+export interface DatabaseWatchOptions extends OwnMember {
   /** Both reject if they learn nothing. */
   readonly server: {
     databases(deadlineMs: number): Promise<readonly string[]>;
     tryDatabase(name: string, deadlineMs: number): Promise<readonly DatabaseTrouble[]>;
   };
-  readonly status: () => MemberStatus | null;
-  readonly clock: Clock;
 }
 
 const TURN_MS = 1_000;
@@ -43,28 +39,23 @@ interface Due {
   readonly dueMs: number;
 }
 
-export class DatabaseWatch implements SideLoop {
+export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements SideLoop {
   readonly name = "databases";
   readonly needsPostgres = true;
-  readonly retryMs = [TURN_MS, TURN_MS] as const;
+  readonly retryMs = TURN_MS;
   readonly reports = () => ({ databases: this.#status });
-  readonly #options: DatabaseWatchOptions;
   /** What was found holds for the host, and outlives a restart of PostgreSQL. */
   #tried = new Map<string, Tried>();
   #listedAtMs = Number.NEGATIVE_INFINITY;
   /** Null: nothing is known yet. */
   #status: DatabasesStatus | null = null;
 
-  constructor(options: DatabaseWatchOptions) {
-    this.#options = options;
-  }
-
   wakesOn(): string {
     return this.#troubled().join("\n");
   }
 
   async turn(): Promise<number> {
-    const { server, clock, status } = this.#options;
+    const { server, clock, status } = this.options;
     if (!isOpen(status()?.postgres)) return TURN_MS;
     if (clock.nowMs() - this.#listedAtMs >= LIST_MS) await this.#list();
     const { name, dueMs } = this.#next();
@@ -77,7 +68,7 @@ export class DatabaseWatch implements SideLoop {
   }
 
   async #list(): Promise<void> {
-    const { server, clock } = this.#options;
+    const { server, clock } = this.options;
     this.#listedAtMs = clock.nowMs();
     const names = await server.databases(DEADLINE_MS);
     const never = { atMs: Number.NEGATIVE_INFINITY, troubles: null };
@@ -87,7 +78,7 @@ export class DatabaseWatch implements SideLoop {
 
   /** The databases with which any member has trouble. */
   #troubled(): readonly string[] {
-    const reports = [...this.#options.consensus.observations.values()].map(({ status }) => status.databases);
+    const reports = [...this.options.consensus.observations.values()].map(({ status }) => status.databases);
     const troubles = [this.#status, ...reports].flatMap((each) => each?.troubles ?? []);
     return troubles.filter(({ kind }) => kind !== "version").map(({ database }) => database);
   }

@@ -2,9 +2,10 @@
  * Tells the supervisor where this member answers load balancers, and what from: it does so where the member does not
  * (`supervisor/status/health-responder.ts`).
  */
+
 import type { Clock } from "../../base/clock.ts";
 import type { HealthNotice, HealthPlace } from "../../cluster/status/health-notice.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 
 export interface HealthRelayOptions {
   readonly supervisor: { shareHealth(place: HealthPlace, notice: HealthNotice): void };
@@ -20,27 +21,21 @@ const TELL_MS = 200;
 /** A member that does not come to know its own PostgreSQL says so itself after this time. */
 const START_MS_MAX = 10_000;
 
-export class HealthRelay implements SideLoop {
+export class HealthRelay extends LoopBase<HealthRelayOptions> implements SideLoop {
   readonly name = "health-relay";
-  readonly retryMs = [TELL_MS, TELL_MS] as const;
-  readonly #options: HealthRelayOptions;
-  readonly #startedAtMs: number;
+  readonly retryMs = TELL_MS;
+  readonly #startedAtMs = this.options.clock.nowMs();
   #built: { readonly sources: readonly unknown[]; readonly notice: HealthNotice } | null = null;
 
-  constructor(options: HealthRelayOptions) {
-    this.#options = options;
-    this.#startedAtMs = options.clock.nowMs();
-  }
-
   #notice(): HealthNotice {
-    const [built, sources] = [this.#built, this.#options.sources()];
+    const [built, sources] = [this.#built, this.options.sources()];
     if (built?.sources.every((each, index) => each === sources[index]) === true) return built.notice;
-    this.#built = { sources, notice: this.#options.health() };
+    this.#built = { sources, notice: this.options.health() };
     return this.#built.notice;
   }
 
   turn(): number {
-    const { supervisor, listener, clock } = this.#options;
+    const { supervisor, listener, clock } = this.options;
     const notice = this.#notice();
     const isPatient = clock.nowMs() - this.#startedAtMs < START_MS_MAX;
     const postgres = notice.view?.self?.postgres.kind;

@@ -2,10 +2,7 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { parseIpAddress } from "../../base/ip-network.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
-import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberById } from "../../cluster/state.ts";
 import {
   type IdAges,
@@ -16,14 +13,12 @@ import {
   wraparoundOf,
 } from "../../cluster/status/obstacles.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
+import type { OwnMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
-export interface ObstacleWatchOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Pick<Consensus, "state">;
-  readonly status: () => MemberStatus | null;
+export interface ObstacleWatchOptions extends OwnMember {
   /** Null: this host resolves the name. Never rejects. */
   readonly whyUnresolved: (host: string) => Promise<string | null>;
   /** Null: a witness. */
@@ -31,7 +26,6 @@ export interface ObstacleWatchOptions {
     readonly supervisor: Pick<SupervisorPort, "request">;
     readonly idAges: () => Promise<IdAges>;
   } | null;
-  readonly log: Log;
 }
 
 const TURN_MS = 2_000;
@@ -40,8 +34,7 @@ const NAMES_MS = 10_000;
 /** The margin of the warning lasts for hours on the busiest server. */
 const AGES_MS = 60_000;
 
-export class ObstacleWatch {
-  readonly #options: ObstacleWatchOptions;
+export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
   /** One for each question, because each can take seconds. The member's end waits for none, and so for no name server. */
   readonly loops: readonly SideLoop[] = [
     { name: "host-names", atStop: "leave", turn: () => this.#resolveNames() },
@@ -61,10 +54,6 @@ export class ObstacleWatch {
   #upstream: UpstreamRefusal | null = null;
   #wraparound: Wraparound | null = null;
 
-  constructor(options: ObstacleWatchOptions) {
-    this.#options = options;
-  }
-
   /** Null: there are none. */
   get status(): Obstacles | null {
     const upstream = this.#upstream?.address === this.#missedPrimary()?.address ? this.#upstream : null;
@@ -78,7 +67,7 @@ export class ObstacleWatch {
 
   /** Open connections need no name, so nothing else shows this before a failover or a restart needs new ones. */
   async #resolveNames(): Promise<number> {
-    const { selfId, consensus, local, whyUnresolved } = this.#options;
+    const { selfId, consensus, local, whyUnresolved } = this.options;
     const hosts = consensus.state.members
       .filter(({ id }) => id !== selfId)
       .flatMap(({ kind, peerAddress, postgresAddress }) =>
@@ -96,7 +85,7 @@ export class ObstacleWatch {
 
   /** The primary that this standby has been told to follow, and does not stream from. */
   #missedPrimary(): { readonly id: MemberId; readonly address: string } | null {
-    const { selfId, consensus, status } = this.#options;
+    const { selfId, consensus, status } = this.options;
     const { reign } = consensus.state;
     const own = status();
     if (own === null || reign === null || reign.fence !== null || reign.primaryId === selfId) return null;
@@ -111,7 +100,7 @@ export class ObstacleWatch {
 
   /** Only at the second turn in a row, so that an ordinary failover starts no program. */
   async #tryUpstream(): Promise<Pause> {
-    const { consensus, local, log } = this.#options;
+    const { consensus, local, log } = this.options;
     const missed = this.#missedPrimary();
     const isLasting = missed?.address === this.#missed;
     this.#missed = missed?.address ?? null;
@@ -133,7 +122,7 @@ export class ObstacleWatch {
   }
 
   async #readAges(): Promise<Pause> {
-    const { local, status } = this.#options;
+    const { local, status } = this.options;
     const isPrimary = () => status()?.postgres.kind === "primary";
     if (local === null || !isPrimary()) {
       this.#wraparound = null;

@@ -1,10 +1,7 @@
 /** Notices disks of this host that are full, or nearly so. Nothing waits for it, and it waits for no disk. */
 
 import { realpath, stat, statfs } from "node:fs/promises";
-import type { Clock } from "../../base/clock.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import {
   type LowDisk,
@@ -13,8 +10,13 @@ import {
   type SeenDisk,
   type Taken,
 } from "../../cluster/status/disk-room.ts";
-import { type SideLoop, UNDRIVEN } from "../side-loops.ts";
+import type { OwnMember } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { ifVisible, localPlaces, type MemberPaths, measureTakers, type Place } from "./disk-places.ts";
+
+export interface RoomWatchOptions extends OwnMember {
+  readonly paths: MemberPaths;
+}
 
 const CALM_MS = 5_000;
 const LOW_MS = 1_000;
@@ -45,32 +47,15 @@ interface Measured {
   readonly atMs: number;
 }
 
-export class RoomWatch implements SideLoop {
+export class RoomWatch extends LoopBase<RoomWatchOptions> implements SideLoop {
   readonly name = "disk-room";
   readonly reports = () => this.status;
-  driver = UNDRIVEN;
-  readonly #paths: MemberPaths;
-  readonly #consensus: Pick<Consensus, "raft">;
-  readonly #clock: Clock;
-  readonly #log: Log;
-  readonly #lanes: readonly Lane[];
+  readonly #lanes = lanesOf(this.options.paths);
   readonly #stop = new AbortController();
   /** By device, like `#measured`. */
   #low: ReadonlyMap<number, LowDisk> = new Map();
   readonly #measured = new Map<number, Measured>();
   #measuresFromMs = Number.NEGATIVE_INFINITY;
-
-  constructor(paths: MemberPaths, consensus: Pick<Consensus, "raft">, clock: Clock, log: Log) {
-    this.#consensus = consensus;
-    this.#paths = paths;
-    this.#clock = clock;
-    this.#log = log;
-    const { backups } = paths;
-    // Backups are often on a network, and must not hide the other disks when that is away.
-    const places: Lane["places"][] = [() => localPlaces(paths)];
-    if (backups !== null) places.push(async () => [["backups", backups]]);
-    this.#lanes = places.map((each) => ({ places: each, seen: [], isBusy: false }));
-  }
 
   get status(): Pick<MemberStatus, "lowDisks"> {
     if (this.#low.size === 0) return {};
@@ -99,7 +84,7 @@ export class RoomWatch implements SideLoop {
 
   /** It looks at once when the Raft log meets a full disk: the others should know before this member may have to end. */
   wakesOn(): string {
-    return this.#consensus.raft.isDiskFull === true ? "full" : "";
+    return this.options.consensus.raft.isDiskFull === true ? "full" : "";
   }
 
   turn(): number {
@@ -114,7 +99,7 @@ export class RoomWatch implements SideLoop {
   async #look(lane: Lane): Promise<void> {
     lane.isBusy = true;
     const unread = (error: unknown) => {
-      this.#log.debug("disk.not-looked", { problem: messageOf(error) });
+      this.options.log.debug("disk.not-looked", { problem: messageOf(error) });
       return null;
     };
     const seen: Seen[] = [];
@@ -133,15 +118,15 @@ export class RoomWatch implements SideLoop {
       const wasLow = this.#low.has(device);
       const lacks = lackOf(room, wasLow);
       if (lacks === null) {
-        if (wasLow) this.#log.info("disk.no-longer-low", { path });
+        if (wasLow) this.options.log.info("disk.no-longer-low", { path });
         this.#measured.delete(device);
         continue;
       }
-      if (!wasLow) this.#log.warn("disk.low", { path, lacks, ...room });
+      if (!wasLow) this.options.log.warn("disk.low", { path, lacks, ...room });
       low.set(device, { path, places, lacks, ...room });
     }
     this.#low = low;
-    const nowMs = this.#clock.nowMs();
+    const nowMs = this.options.clock.nowMs();
     if (nowMs < this.#measuresFromMs) return;
     const due = [...low].filter(([device, disk]) => isDue(this.#measured.get(device), disk, nowMs));
     if (due.length > 0) void this.#measure(due);
@@ -149,20 +134,28 @@ export class RoomWatch implements SideLoop {
 
   /** Never rejects. */
   async #measure(due: readonly (readonly [device: number, disk: LowDisk])[]): Promise<void> {
-    const beganMs = this.#clock.nowMs();
+    const beganMs = this.options.clock.nowMs();
     this.#measuresFromMs = Number.POSITIVE_INFINITY;
     for (const [device, disk] of due) {
       try {
-        const takers = await measureTakers(this.#paths, device, disk, this.#stop.signal);
-        this.#measured.set(device, { disk, takers, atMs: this.#clock.nowMs() });
+        const takers = await measureTakers(this.options.paths, device, disk, this.#stop.signal);
+        this.#measured.set(device, { disk, takers, atMs: this.options.clock.nowMs() });
       } catch (error) {
-        this.#log.warn("disk.not-measured", { path: disk.path, problem: messageOf(error) });
-        this.#measured.set(device, { disk, atMs: this.#clock.nowMs() });
+        this.options.log.warn("disk.not-measured", { path: disk.path, problem: messageOf(error) });
+        this.#measured.set(device, { disk, atMs: this.options.clock.nowMs() });
       }
     }
-    const endedMs = this.#clock.nowMs();
+    const endedMs = this.options.clock.nowMs();
     this.#measuresFromMs = endedMs + REST_FACTOR * (endedMs - beganMs);
   }
+}
+
+function lanesOf(paths: MemberPaths): readonly Lane[] {
+  const { backups } = paths;
+  // Backups are often on a network, and must not hide the other disks when that is away.
+  const places: Lane["places"][] = [() => localPlaces(paths)];
+  if (backups !== null) places.push(async () => [["backups", backups]]);
+  return places.map((each) => ({ places: each, seen: [], isBusy: false }));
 }
 
 async function readPlace([place, named]: Place, before: readonly Seen[]): Promise<Seen> {

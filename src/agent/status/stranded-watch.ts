@@ -4,23 +4,16 @@
  * leads to a failover. Ending only its streams would not do: a sender that hangs on that volume does not close its connection.
  */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
-import type { MemberStatus } from "../../cluster/observation.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
 import { isLeasedReign } from "../../decision/failover/quorum.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
+import type { OwnMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
-import type { SideLoop } from "../side-loops.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
 
-export interface StrandedWatchOptions {
-  readonly consensus: Pick<Consensus, "state" | "readEvents">;
-  readonly status: () => MemberStatus | null;
+export interface StrandedWatchOptions extends OwnMember {
   readonly supervisor: Pick<SupervisorPort, "request">;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** Nothing is heard of the others meanwhile. Their storage may be stalled as well, and a failover would then only end sessions. */
@@ -29,21 +22,16 @@ const SHARED_STALL_MS_MAX = 15_000;
 const AGAIN_MS = 1_000;
 const STOP: SupervisorRequest = { kind: "stop", mode: "immediate", deadlineMs: 2_000 };
 
-export class StrandedWatch implements SideLoop {
+export class StrandedWatch extends LoopBase<StrandedWatchOptions> implements SideLoop {
   readonly name = "stranded-primary";
-  readonly #options: StrandedWatchOptions;
   /** Since when the Raft worker owes an answer. It is asked only while the disk is stalled. */
   #askedAtMs: number | null = null;
   #endedAtMs = Number.NEGATIVE_INFINITY;
   #isAsking = false;
 
-  constructor(options: StrandedWatchOptions) {
-    this.#options = options;
-  }
-
   /** This primary's disk is stalled, and it would not hear of its successor. */
   get isStranded(): boolean {
-    const { consensus, clock } = this.#options;
+    const { consensus, clock } = this.options;
     if (this.#askedAtMs === null || !this.#isDueForFailover()) return false;
     const { reign, spec } = consensus.state;
     // No lease is renewed meanwhile, so waiting would not keep that primary.
@@ -53,7 +41,7 @@ export class StrandedWatch implements SideLoop {
   }
 
   onChange(): void {
-    const { consensus, supervisor, clock, log } = this.#options;
+    const { consensus, supervisor, clock, log } = this.options;
     if (!this.#isDueForFailover()) return;
     const failed = (error: unknown) => log.info("member.stranded.not-asked", { why: messageOf(error) });
     if (this.#askedAtMs === null) {
@@ -81,8 +69,8 @@ export class StrandedWatch implements SideLoop {
   }
 
   #isDueForFailover(): boolean {
-    const status = this.#options.status();
-    const { reign, spec, pauses = [], members } = this.#options.consensus.state;
+    const status = this.options.status();
+    const { reign, spec, pauses = [], members } = this.options.consensus.state;
     if (status === null || reign?.primaryId !== status.memberId || pauses.length > 0) return false;
     const { diskStallMs } = failoverOf(spec);
     const isStalled = status.disks?.some(

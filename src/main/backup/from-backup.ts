@@ -110,7 +110,7 @@ export class FromBackup {
   }
 
   async #adopt(
-    { supervisor, consensus, memberId }: ControlPlane,
+    { supervisor, consensus, selfId }: ControlPlane,
     body: FromBackupBody,
   ): Promise<NewClusterDocument> {
     const { config } = this.#options;
@@ -123,7 +123,7 @@ export class FromBackup {
     // A copy that an interrupted run has left must never replace the data of a cluster that this host has joined since.
     const isInPlace = restore?.phase === "in-place" || restore?.phase === "adopted";
     const isAwaited =
-      reign !== null && endsFor(reign, memberId) && (isInPlace || look?.dataDirectory.kind === "absent");
+      reign !== null && endsFor(reign, selfId) && (isInPlace || look?.dataDirectory.kind === "absent");
     if (supervisor === null || restore?.lone?.found === undefined || !(isAwaited || isInPlace))
       throw new NotRecovered(
         "This member belongs to a cluster already.",

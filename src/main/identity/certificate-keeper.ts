@@ -3,14 +3,17 @@
  * of the cluster state, and passes new certificates to everything that uses them, without a restart.
  */
 
-import type { SideLoop } from "../../agent/side-loops.ts";
+import { LoopBase, type SideLoop } from "../../agent/side-loops.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { ClusterId } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Result } from "../../base/result.ts";
-import type { CertificateAuthority } from "../../cluster/identity/authority-change.ts";
-import { type AuthorityStep, authorityStep } from "../../cluster/identity/authority-change.ts";
+import {
+  type AuthorityStep,
+  authorityStep,
+  type CertificateAuthority,
+} from "../../cluster/identity/authority-change.ts";
 import type { CertificatesStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import {
@@ -83,11 +86,10 @@ const LOOK_EVERY_MS = 5_000;
 /** While the CA is being replaced, other members wait for this one. */
 const CHANGING_LOOK_EVERY_MS = 500;
 
-export class CertificateKeeper implements SideLoop {
+export class CertificateKeeper extends LoopBase<CertificateKeeperOptions> implements SideLoop {
   readonly name = "certificates";
-  readonly #options: CertificateKeeperOptions;
   readonly #waiting = new Set<CertificateTaker>();
-  #tls: MemberTls;
+  #tls = readMemberTls(this.options.dataDirectory);
   /** The certificates that all parts have taken. Null: unknown yet. */
   #taken: MemberTls | null = null;
   /** Which step of a CA replacement was known before that. Null: none. */
@@ -104,11 +106,6 @@ export class CertificateKeeper implements SideLoop {
   readonly #signerOf = remembering(signerOf);
   readonly #describeTaken = remembering(describeTaken);
 
-  constructor(options: CertificateKeeperOptions) {
-    this.#options = options;
-    this.#tls = readMemberTls(options.dataDirectory);
-  }
-
   /** As of the last look. */
   get status(): CertificatesStatus | null {
     return this.#status;
@@ -117,12 +114,12 @@ export class CertificateKeeper implements SideLoop {
   /** @returns milliseconds until the next one. */
   async turn(): Promise<number> {
     await this.look();
-    return this.#options.cluster().authorityChange == null ? LOOK_EVERY_MS : CHANGING_LOOK_EVERY_MS;
+    return this.options.cluster().authorityChange == null ? LOOK_EVERY_MS : CHANGING_LOOK_EVERY_MS;
   }
 
   /** Does everything that is due. Never rejects: failures are tried again at the next look. */
   async look(): Promise<void> {
-    const { authorityChange } = this.#options.cluster();
+    const { authorityChange } = this.options.cluster();
     try {
       await this.#trust();
       await this.#renewIfDue();
@@ -132,11 +129,11 @@ export class CertificateKeeper implements SideLoop {
     }
     this.#lookAtOwn();
     for (const taker of [...this.#waiting]) {
-      const taken = await taker.take(this.#tls, this.#options.own?.present ?? null).catch(failed);
+      const taken = await taker.take(this.#tls, this.options.own?.present ?? null).catch(failed);
       if (taken.ok) this.#waiting.delete(taker);
-      else this.#options.log.warn("certificate.not-taken", { by: taker.name, why: taken.error });
+      else this.options.log.warn("certificate.not-taken", { by: taker.name, why: taken.error });
     }
-    const { installed } = this.#options;
+    const { installed } = this.options;
     if (this.#waiting.size === 0 && (installed === null || isSame(installed(), this.#tls))) {
       this.#taken = this.#tls;
       this.#takenStep = authorityChange == null ? null : authorityStep(authorityChange);
@@ -151,7 +148,7 @@ export class CertificateKeeper implements SideLoop {
    * if there are lists.
    */
   async #trust(): Promise<void> {
-    const { cluster, clock, log } = this.#options;
+    const { cluster, clock, log } = this.options;
     const agreed = cluster();
     const trusted = authoritiesToTrust(agreedIn(agreed), certificatesIn(this.#tls.caPem));
     const caPem = trusted.join("");
@@ -161,7 +158,7 @@ export class CertificateKeeper implements SideLoop {
       trusted,
       before.revocationsPem,
       clock.wallMs(),
-      this.#options.needsLists?.(),
+      this.options.needsLists?.(),
     );
     if (caPem !== before.caPem) {
       this.#replace({ ...before, caPem, revocationsPem });
@@ -174,16 +171,16 @@ export class CertificateKeeper implements SideLoop {
   }
 
   #replace(tls: MemberTls, concerns: (taker: CertificateTaker) => boolean = () => true): void {
-    writeMemberTls(this.#options.dataDirectory, tls);
+    writeMemberTls(this.options.dataDirectory, tls);
     this.#tls = tls;
-    for (const taker of this.#options.takers) if (concerns(taker)) this.#waiting.add(taker);
+    for (const taker of this.options.takers) if (concerns(taker)) this.#waiting.add(taker);
   }
 
   async #renewIfDue(): Promise<void> {
-    const { clock, earliness, log } = this.#options;
+    const { clock, earliness, log } = this.options;
     const { agreed, authority, isOfAuthority } = await this.#signing();
     const { clusterId } = agreed;
-    const subject = { ...this.#options.subject, clusterId };
+    const subject = { ...this.options.subject, clusterId };
     const present = this.#read(this.#tls.certificatePem);
     const ofAuthority = this.#read(authority.certificatePem);
     const wanted = {
@@ -206,7 +203,7 @@ export class CertificateKeeper implements SideLoop {
    * The CA that signs for this member now, and whether its certificate may stay. If the member may have an old state, it keeps its CA.
    */
   async #signing(): Promise<Signing> {
-    const { cluster, isUpToDate } = this.#options;
+    const { cluster, isUpToDate } = this.options;
     const signer = this.#signerOf(this.#tls);
     const known = cluster();
     const other = known.authorityChange?.other;
@@ -218,10 +215,10 @@ export class CertificateKeeper implements SideLoop {
   }
 
   #lookAtOwn(): void {
-    const { own, log } = this.#options;
+    const { own, log } = this.options;
     const look = own?.look() ?? { kind: "unchanged" };
     if (look.kind === "changed") {
-      for (const taker of this.#options.takers) if (taker.showsOwn) this.#waiting.add(taker);
+      for (const taker of this.options.takers) if (taker.showsOwn) this.#waiting.add(taker);
       log.info("certificate.own-changed", { until: new Date(look.certificate.endsAtMs).toISOString() });
     }
     if (look.kind === "unusable") log.warn("certificate.own-unusable", { why: look.why });
@@ -229,12 +226,12 @@ export class CertificateKeeper implements SideLoop {
 
   #note(problem: string | null): void {
     if (problem !== null && problem !== this.#renewalProblem)
-      this.#options.log.warn("certificate.not-renewed", { why: problem });
+      this.options.log.warn("certificate.not-renewed", { why: problem });
     this.#renewalProblem = problem;
   }
 
   #describe(): CertificatesStatus {
-    const { own, cluster, clock } = this.#options;
+    const { own, cluster, clock } = this.options;
     const member = this.#read(this.#tls.certificatePem);
     const authorityEndsMs = this.#read(cluster().authority.certificatePem).notAfterMs;
     const ownEndsMs = own?.present.endsAtMs ?? null;

@@ -1,31 +1,28 @@
 import { ServiceLoop } from "../../agent/kubernetes/service-loop.ts";
 import { WantedLoop, type WantedLoopOptions } from "../../agent/kubernetes/wanted-loop.ts";
-import type { Watcher } from "../../agent/monitoring/watcher.ts";
+import type { OwnMember } from "../../agent/own-member.ts";
 import type { SideLoop } from "../../agent/side-loops.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { CliError } from "../../cli/client/exit-code.ts";
 import { parseSpecFile } from "../../cli/spec/read-spec.ts";
+import type { ServiceRole } from "../../decision/kubernetes/decide-slice.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 import type { KubernetesConfig } from "./kubernetes-config.ts";
 
 /** All that a member does in Kubernetes. */
 export function kubernetesLoops(
-  watcher: Watcher,
+  self: OwnMember,
   config: KubernetesConfig,
   asOwner: WantedLoopOptions["asOwner"],
 ): readonly SideLoop[] {
   const { podIp: ip, primaryService, standbyService, wantedSecret } = config;
-  const options = {
-    ...watcher,
-    api: kubernetesApi(config),
-    services: config,
-    asOwner,
-    parseSpec,
-  };
+  const options = { ...self, api: kubernetesApi(config), services: config, asOwner, parseSpec };
+  const keep = (role: ServiceRole, service: string | null) =>
+    service === null ? [] : [new ServiceLoop({ ...options, role, service })];
   const loops = [
-    ...(primaryService === null ? [] : [new ServiceLoop(options, "primary", primaryService)]),
-    ...(standbyService === null ? [] : [new ServiceLoop(options, "standbys", standbyService)]),
-    ...(wantedSecret === null ? [] : [new WantedLoop(options, wantedSecret)]),
+    ...keep("primary", primaryService),
+    ...keep("standbys", standbyService),
+    ...(wantedSecret === null ? [] : [new WantedLoop({ ...options, secretName: wantedSecret })]),
   ];
   const reports = () => {
     const troubles = loops.flatMap((loop) => loop.troubles);

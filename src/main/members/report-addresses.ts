@@ -1,20 +1,20 @@
-import { hasAddresses, type Proposing, proposeMove } from "../../agent/members/address-loop.ts";
+import { hasAddresses, proposeMove } from "../../agent/members/address-loop.ts";
+import type { Proposer } from "../../agent/own-member.ts";
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberAddresses } from "../../cluster/member.ts";
 import { memberById } from "../../cluster/state.ts";
 import { parseHostPort } from "../config/host-port.ts";
 
 /** Answers `REPORT_METHOD`. A member can report only itself. @throws {Error} if it was not possible. */
-export async function reportFor(proposing: Proposing, from: MemberId, payload: unknown): Promise<null> {
+export async function reportFor(self: Proposer, from: MemberId, payload: unknown): Promise<null> {
   const addresses = parseAddresses(payload);
   if (addresses === null) throw new Error("a report without addresses");
-  const { raft, state } = proposing.consensus;
+  const { raft, state } = self.consensus;
   if (raft.leaderId === null) throw new Error("this member has no leader either");
   const member = memberById(state, from);
   // The leader may be unable to connect all the same, and is not told again each second.
   if (member !== undefined && hasAddresses(member, addresses)) return null;
-  const kind = await proposeMove(proposing, from, addresses);
-  if (kind !== "applied") throw new Error(`the leader did not take the addresses: ${kind}`);
+  await proposeMove(self, from, addresses);
   return null;
 }
 

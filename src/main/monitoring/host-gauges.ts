@@ -1,26 +1,20 @@
 /** Measures this host when metrics are asked for. Nothing is asked of PostgreSQL or of a disk otherwise. */
+import type { OwnMember } from "../../agent/own-member.ts";
 import type { SideLoop } from "../../agent/side-loops.ts";
 import type { RoomWatch } from "../../agent/status/room-watch.ts";
 import type { Clock } from "../../base/clock.ts";
-import type { MemberId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { BACKUPS } from "../../cluster/backup/calls.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
 import type { HostMeasures } from "../../cluster/monitoring/host-measures.ts";
 import { WalTimes } from "../../cluster/monitoring/wal-times.ts";
 import type { Probe } from "../../postgres/probe.ts";
 
-export interface HostGaugesOptions {
-  readonly memberId: MemberId;
-  readonly consensus: Consensus;
+export interface HostGaugesOptions extends OwnMember {
   readonly roomWatch: Pick<RoomWatch, "disks">;
   /** Null: a witness. */
   readonly probe: Pick<Probe, "allSlots"> | null;
   readonly ask: Ask;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** A server or a storage that hangs must not keep the other metrics from Prometheus. */
@@ -31,7 +25,7 @@ const BACKUPS_KEPT_MS = 30_000;
 
 /** Its loop notes when the primary wrote which WAL. */
 export function hostGauges(options: HostGaugesOptions): SideLoop & { measure(): Promise<HostMeasures> } {
-  const { memberId, consensus, roomWatch, probe, ask, clock, log } = options;
+  const { selfId, consensus, roomWatch, probe, ask, clock, log } = options;
   const times = new WalTimes();
   const noteWal = () => {
     const { reign } = consensus.state;
@@ -49,7 +43,7 @@ export function hostGauges(options: HostGaugesOptions): SideLoop & { measure(): 
     }
   });
   const lastBackup = remembered(clock, BACKUPS_KEPT_MS, async () => {
-    const report = await ask(memberId, BACKUPS, { isNew: false });
+    const report = await ask(selfId, BACKUPS, { isNew: false });
     if (!report.ok) {
       log.debug("metrics.backups-not-read", { problem: report.error });
       return 0;

@@ -5,7 +5,7 @@ import { DeliveryLoop } from "../../agent/monitoring/delivery-loop.ts";
 import { EventQueue } from "../../agent/monitoring/event-queue.ts";
 import { MajorityWatch } from "../../agent/monitoring/majority-watch.ts";
 import type { Receiver } from "../../agent/monitoring/receiver.ts";
-import { snapshotOf, type Watcher } from "../../agent/monitoring/watcher.ts";
+import { type OwnMember, snapshotOf } from "../../agent/own-member.ts";
 import type { SideLoop } from "../../agent/side-loops.ts";
 import { isChosen, notificationOf } from "../../api/monitoring/notification.ts";
 import { describeLostMajority } from "../../api/status/warnings.ts";
@@ -19,20 +19,20 @@ import { webhook } from "./webhook.ts";
 
 export class Notifier {
   readonly loops: readonly SideLoop[];
-  readonly #watcher: Watcher;
+  readonly #self: OwnMember;
   readonly #member: string;
   readonly #receivers: readonly Receiver[];
   readonly #stop = new AbortController();
 
   constructor(
-    watcher: Watcher,
+    self: OwnMember,
     config: NotifyConfig,
     host: Pick<MemberConfig, "name" | "dataDir" | "postgres">,
   ) {
-    this.#watcher = watcher;
+    this.#self = self;
     this.#member = host.name;
     this.#receivers = [
-      ...(config.webhook === null ? [] : [webhook(config.webhook, watcher.clock)]),
+      ...(config.webhook === null ? [] : [webhook(config.webhook, self.clock)]),
       ...(config.hook === null ? [] : [eventHook(config.hook, hookUserOf(host.postgres), host.name)]),
     ];
     const wording = {
@@ -40,14 +40,15 @@ export class Notifier {
       notificationOf,
       describeLostMajority,
     };
-    const majority = new MajorityWatch(watcher, {
+    const majority = new MajorityWatch({
+      ...self,
       file: join(host.dataDir, "notifications.json"),
       receiverIds: this.#receivers.map(({ id }) => id),
       wording,
     });
     const deliveries = this.#receivers.map(
       (receiver) =>
-        new DeliveryLoop(watcher, receiver, new EventQueue(watcher, receiver.id, wording), majority),
+        new DeliveryLoop({ ...self, receiver, events: new EventQueue(self, receiver.id, wording), majority }),
     );
     const reports = () => ({ receivers: deliveries.map(({ status }) => status) });
     this.loops = [majority, ...deliveries, { name: "receivers", reports, close: () => this.#stop.abort() }];
@@ -55,7 +56,7 @@ export class Notifier {
 
   /** One attempt for each receiver, past whatever waits. */
   test(): Promise<readonly ReceiverTrial[]> {
-    const { clock } = this.#watcher;
+    const { clock } = this.#self;
     const member = this.#member;
     const event = {
       name: "notifications.test",
@@ -63,7 +64,7 @@ export class Notifier {
       message: `a test from ${member}`,
       fields: { member },
     };
-    const notification = notificationOf(newId(), snapshotOf(this.#watcher), event);
+    const notification = notificationOf(newId(), snapshotOf(this.#self), event);
     return Promise.all(
       this.#receivers.map(async ({ kind, send }) => {
         const { isOk, detail, body } = await send(notification, this.#stop.signal);

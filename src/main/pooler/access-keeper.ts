@@ -1,15 +1,14 @@
 /** Works out who gets through this host's pooler, and how the pooler logs in. It asks no server: it is on the path of each failover. */
+
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
+import type { OwnMember } from "../../agent/own-member.ts";
 import type { Route } from "../../agent/pooler/pooler-loop.ts";
-import type { Clock } from "../../base/clock.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { formatIpNetwork, parseIpNetwork } from "../../base/ip-network.ts";
 import { hashJson } from "../../base/json-hash.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import { isPasswordAsked } from "../../cluster/identity/own-tls.ts";
 import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
@@ -20,14 +19,10 @@ import { poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { SupervisorLink } from "../supervisor-link.ts";
 import { PoolerCertificate } from "./pooler-certificate.ts";
 
-export interface AccessKeeperOptions {
-  readonly selfId: MemberId;
-  readonly consensus: Pick<Consensus, "state">;
+export interface AccessKeeperOptions extends OwnMember {
   readonly supervisor: Pick<SupervisorLink, "installed" | "ownTls">;
   /** The member's. */
   readonly dataDirectory: string;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 export class AccessKeeper {

@@ -1,25 +1,22 @@
 /** Answers `SURVEY_HOST`. An open connection may outlive its host by seconds, so each other member is asked. */
 
+import type { OwnMember } from "../../agent/own-member.ts";
 import type { RoomWatch } from "../../agent/status/room-watch.ts";
-import type { MemberId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
-import type { Consensus } from "../../cluster/consensus.ts";
 import { isFull } from "../../cluster/status/disk-room.ts";
 import type { HostSurvey, SurveyedDisk } from "../../cluster/status/host-survey.ts";
 import { ALIVE_METHOD } from "../../peer/other-disk.ts";
 
-export interface SurveyedHost {
-  readonly memberId: MemberId;
-  readonly consensus: Pick<Consensus, "state" | "call">;
+export interface SurveyedHost extends OwnMember {
   readonly roomWatch: Pick<RoomWatch, "disks" | "status">;
 }
 
 /** Takes `pingMs` at most. */
 export async function surveyHost(
-  { memberId, consensus, roomWatch }: SurveyedHost,
+  { selfId, consensus, roomWatch }: SurveyedHost,
   pingMs: number,
 ): Promise<HostSurvey> {
-  const otherIds = consensus.state.members.map(({ id }) => id).filter((id) => id !== memberId);
+  const otherIds = consensus.state.members.map(({ id }) => id).filter((id) => id !== selfId);
   const answers = await Promise.all(
     otherIds.map((id) => consensus.call(id, ALIVE_METHOD, null, pingMs).then(() => true, isUnknownMethod)),
   );

@@ -103,6 +103,7 @@ class Week {
     ) as unknown as Consensus;
     const clock = { nowMs: () => this.nowMs, wallMs: () => this.nowMs + skewMs, sleep: this.#sleep };
     const loop = new JobLoop({
+      status: () => null,
       selfId: id(name),
       consensus,
       planJob: async (job, { type }) =>

@@ -11,7 +11,7 @@ import type { Host } from "./host.ts";
 import type { MemberProcess } from "./member-process.ts";
 import type { World } from "./world.ts";
 
-type Parts = Pick<PoolerLoopOptions, "selfId" | "consensus" | "supervisor" | "clock" | "log">;
+type Parts = Omit<PoolerLoopOptions, "host" | "accessFor">;
 type Answer = Result<unknown, string>;
 
 export class MemberPooling {
@@ -39,7 +39,7 @@ export class MemberPooling {
     const { sabotage } = this.#world;
     if (sabotage === "stop-a-standby-under-its-readers" && drain.stopId === undefined) return;
     const ask = ((to, call, request) => this.#ask(to, call, request)) as Ask;
-    const drained = drainPoolers({ ...this.#parts, ask, newId: () => this.#world.newCommandId() }, drain);
+    const drained = drainPoolers({ ...this.#parts, ask }, drain);
     if (sabotage !== "stop-before-the-poolers-have-paused") await drained;
   }
 

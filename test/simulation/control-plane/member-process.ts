@@ -82,7 +82,15 @@ export class MemberProcess {
       isRefusing: (address) => this.#isRefusing(address),
     });
     const certificates = new ModelCertificateKeeper(world, host, this.consensus, clock);
-    const parts = { selfId: host.id, consensus: this.consensus, supervisor: this.#supervisor, clock, log };
+    const parts = {
+      selfId: host.id,
+      consensus: this.consensus,
+      status: () => this.#member.status,
+      newId: () => world.newCommandId(),
+      supervisor: this.#supervisor,
+      clock,
+      log,
+    };
     const pooling = host.pooler === undefined ? null : new MemberPooling(world, host, this, parts);
     this.pooling = pooling;
     const probe = new ModelProbePort(world, invariants, host, this);
@@ -124,27 +132,14 @@ export class MemberProcess {
     });
     this.#slots =
       world.theme === "slots"
-        ? new SlotLoop({
-            selfId: host.id,
-            consensus: this.consensus,
-            server: new ModelSlotsPort(world, host, this),
-            status: () => this.#member.status,
-            log,
-          })
+        ? new SlotLoop({ ...parts, server: new ModelSlotsPort(world, host, this) })
         : null;
     this.#logicalSlots =
       world.theme === "consumers"
-        ? new LogicalSlotLoop({
-            selfId: host.id,
-            consensus: this.consensus,
-            server: new ModelLogicalSlotsPort(world, host, this),
-            status: () => this.#member.status,
-          })
+        ? new LogicalSlotLoop({ ...parts, server: new ModelLogicalSlotsPort(world, host, this) })
         : null;
     this.#source =
-      world.theme === "sites"
-        ? new SourceWatch({ ...parts, status: () => this.#member.status, onNews: () => this.#member.wake() })
-        : null;
+      world.theme === "sites" ? new SourceWatch({ ...parts, onNews: () => this.#member.wake() }) : null;
     const run = (...loops: readonly (SideLoop | null)[]) => {
       sideLoops.add(...loops.filter((loop) => loop !== null));
       sideLoops.start(this.consensus);
@@ -156,9 +151,7 @@ export class MemberProcess {
       this.#member.start();
       run(pooling?.loop ?? null);
       if (world.sabotage === "report-no-new-address") return;
-      const named = addressesOf(host);
-      const newId = () => world.newCommandId();
-      run(addressLoop({ consensus: this.consensus, memberId: host.id, named, clock, log, newId }));
+      run(addressLoop(parts, addressesOf(host)));
     });
   }
 
@@ -227,7 +220,11 @@ export class MemberProcess {
   /** Another member has no leader, and new addresses. */
   reportFor(from: MemberId, payload: unknown): Promise<unknown> {
     const newId = () => this.#world.newCommandId();
-    return reportFor({ consensus: this.consensus, clock: this.#clock(), newId }, from, payload);
+    return reportFor(
+      { selfId: this.#host.id, consensus: this.consensus, clock: this.#clock(), newId },
+      from,
+      payload,
+    );
   }
 
   /** What the member does or waits for. */

@@ -1,4 +1,5 @@
 /** Three members and an archive in memory, up to what the API says of them. */
+
 import { expect, test } from "bun:test";
 import { ArchiveCheck } from "../../../src/agent/backup/archive-check.ts";
 import {
@@ -17,6 +18,7 @@ import type { ClusterState, FailoverRecord, Operation } from "../../../src/clust
 import type { ClusterSnapshot } from "../../../src/decision/cluster-snapshot.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import { answering } from "../../support/answering.ts";
+import { ownMember } from "../../support/own-member.ts";
 import {
   clusterState,
   id,
@@ -86,7 +88,7 @@ class World {
   start(member: string): void {
     const quiet = () => {};
     const check = new ArchiveCheck({
-      consensus: this,
+      ...ownMember(this),
       supervisor: {
         request: answering(async (request) => {
           const look = null as never;

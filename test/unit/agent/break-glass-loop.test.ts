@@ -13,7 +13,8 @@ import type {
   SupervisorResponse,
 } from "../../../src/supervisor/socket/protocol.ts";
 import { answering } from "../../support/answering.ts";
-import { createFake, M1, PRIMARY, reignOf, stateOf } from "../api/fixture.ts";
+import { ownMember } from "../../support/own-member.ts";
+import { createFake, PRIMARY, reignOf, stateOf } from "../api/fixture.ts";
 
 const GRANT: BreakGlassGrant = {
   id: "g1",
@@ -63,8 +64,7 @@ class Host {
     const consensus = this.fake.ports.consensus();
     if (consensus === null) throw new Error("the fixture has one");
     this.loop = new BreakGlassLoop({
-      selfId: M1,
-      consensus,
+      ...ownMember(consensus),
       supervisor: {
         request: answering(async (request) => this.#answer(request)),
         onEvent: () => () => undefined,
@@ -121,7 +121,7 @@ test("the supervisor guards the grant before the role is created", async () => {
   expect(host.done).toEqual(["guard"]);
   await host.turn();
   expect(host.done).toEqual(["guard", "open guacamole_bg_1"]);
-  expect(host.loop.status).toMatchObject({ grants: [{ id: "g1" }], problem: null });
+  expect(host.loop.reports().breakGlass).toMatchObject({ grants: [{ id: "g1" }], problem: null });
 });
 
 test("a role that cannot be removed does not prevent a new grant, and is reported", async () => {
@@ -135,7 +135,7 @@ test("a role that cannot be removed does not prevent a new grant, and is reporte
     "close guacamole_bg_old",
     "open guacamole_bg_1",
   ]);
-  expect(host.loop.status?.problem).toContain("does not work");
+  expect(host.loop.reports().breakGlass?.problem).toContain("does not work");
 });
 
 test("roles that gained superuser power meanwhile are reported once, however often the removal is tried", async () => {
@@ -157,5 +157,5 @@ test("no role is created if the supervisor is too old to guard it, and the membe
   await host.turn();
   await host.turn();
   expect(host.done).toEqual([]);
-  expect(host.loop.status?.problem).toContain("older release");
+  expect(host.loop.reports().breakGlass?.problem).toContain("older release");
 });

@@ -11,8 +11,9 @@ import type {
   ObservedCatalog,
 } from "../../../src/cluster/roles/catalog.ts";
 import type { DeclaredChanges } from "../../../src/cluster/roles/declared.ts";
+import { ownMember } from "../../support/own-member.ts";
 import { BLANK, carriedOut } from "../../support/roles/catalog-model.ts";
-import { createFake, M1, M2, PRIMARY, reignOf, STANDBY, stateOf } from "../api/fixture.ts";
+import { createFake, M1, M2, PRIMARY, reignOf, STANDBY, stateOf, statusOf } from "../api/fixture.ts";
 
 /** A server whose catalogs are a model, and a clock that moves when everybody waits. */
 class Life {
@@ -68,17 +69,16 @@ class Life {
     };
     const consensus = this.fake.ports.consensus();
     if (consensus === null) throw new Error("the fixture has one");
+    this.fake.onCommand = ({ change }) => {
+      if (change.kind !== "note-declared") return;
+      this.noted.push(change.revision);
+      this.#propose(change);
+    };
     this.loop = new CatalogLoop({
-      selfId: M1,
-      consensus,
+      ...ownMember(consensus),
       catalog,
-      postgres: () => this.postgres,
-      declare: async () => {},
-      watch: () => null,
-      noteInForce: async (revision) => {
-        this.noted.push(revision);
-        this.#propose({ kind: "note-declared", revision });
-      },
+      status: () => statusOf(M1, this.postgres),
+      watch: { troubles: [], isAnyUnwell: false },
       clock,
       log: this.fake.ports.log,
     });

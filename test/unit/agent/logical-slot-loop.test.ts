@@ -33,7 +33,7 @@ async function reported(postgresMajor: number) {
   const driver = drive(loop, parts);
   await untilTrue("it has turned", () => turns >= (postgresMajor < 19 ? 1 : 3));
   await driver.stop();
-  return { status: loop.status, looks };
+  return { status: loop.reports().logical, looks };
 }
 
 test("a slot that PostgreSQL 19 makes without wal_level = logical is reported as one that nothing copies", async () => {

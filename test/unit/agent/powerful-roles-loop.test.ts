@@ -5,8 +5,9 @@ import { apply } from "../../../src/cluster/apply.ts";
 import type { ObservedCatalog, ObservedRole } from "../../../src/cluster/roles/catalog.ts";
 import type { PowerfulRoles } from "../../../src/cluster/roles/declared.ts";
 import { drive } from "../../support/drive.ts";
+import { ownMember } from "../../support/own-member.ts";
 import { BLANK } from "../../support/roles/catalog-model.ts";
-import { createFake, stateOf } from "../api/fixture.ts";
+import { createFake, M1, PRIMARY, STANDBY, stateOf, statusOf } from "../api/fixture.ts";
 
 const memberOf = (...roles: readonly string[]): ObservedRole => ({
   ...BLANK,
@@ -51,20 +52,18 @@ test("privileged roles are recorded once, and again when they change", async () 
     databases: new Map(),
   });
   const loop = new PowerfulRolesLoop({
-    consensus,
+    ...ownMember(consensus),
     catalog: {
       glance: async () => ({ fingerprint: JSON.stringify([...roles]), now: "" }),
       read: async () => observed(),
       close: async () => {},
     },
-    isPrimary: () => isPrimary,
-    record: async (found) => {
-      recorded.push(found);
-      const change = { kind: "record-powerful-roles", roles: found } as const;
-      const applied = apply(fake.state, { id: crypto.randomUUID(), atMs: 1, by: "m1", change });
-      if (isHeard) fake.state = applied.state;
-    },
+    status: () => statusOf(M1, isPrimary ? PRIMARY : STANDBY),
   });
+  fake.onCommand = (command) => {
+    if (command.change.kind === "record-powerful-roles") recorded.push(command.change.roles);
+    if (isHeard) fake.state = apply(fake.state, command).state;
+  };
   const driver = drive(loop, { consensus, clock, log: fake.ports.log });
   await pass();
   // Members of release 0.2.0 would not know what to do with it.

@@ -51,6 +51,7 @@ class World implements AsyncDisposable {
   readonly observations = new Map();
   readonly #listeners = new Set<() => void>();
   readonly loop = new RetentionLoop({
+    selfId: id("m1"),
     consensus: this as unknown as Consensus,
     ask: (async (member: string, { method }: { method: string }, request: { step: RemovalStep }) =>
       method === "storage"

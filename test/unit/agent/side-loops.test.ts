@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type SideLoop, SideLoops, UNDRIVEN } from "../../../src/agent/side-loops.ts";
+import { type SideLoop, SideLoops } from "../../../src/agent/side-loops.ts";
 import { FOR_EVER } from "../../../src/agent/wakeable-loop.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
@@ -44,7 +44,6 @@ test.each<[string, (mayFail: () => void) => Omit<SideLoop, "name">]>([
   [
     "work beside a turn",
     (mayFail) => ({
-      driver: UNDRIVEN,
       turn() {
         void this.driver?.guard(Promise.resolve().then(mayFail));
         return 1_000;

@@ -6,6 +6,7 @@ import type { ClusterDocument } from "../../../src/api/status/cluster-documents.
 import type { Clock } from "../../../src/base/clock.ts";
 import type { ExposedTables, SubscriptionTrouble } from "../../../src/cluster/replication/subscriptions.ts";
 import { drive } from "../../support/drive.ts";
+import { ownMember } from "../../support/own-member.ts";
 import { living, M1, PRIMARY, read, request, statusOf } from "../api/fixture.ts";
 
 const SAMPLE = {
@@ -37,7 +38,7 @@ async function troublesAfter(featureLevel: number, looks: readonly (ExposedTable
     sleep: () => new Promise((resolve) => setImmediate(resolve)),
   };
   const watch: SubscriptionWatch = new SubscriptionWatch({
-    consensus,
+    ...ownMember(consensus),
     catalog: {
       async sampleSubscriptions() {
         const exposed = looks[seen.length];
@@ -47,7 +48,7 @@ async function troublesAfter(featureLevel: number, looks: readonly (ExposedTable
       logTail: async () => "",
       close: async () => {},
     },
-    isPrimary: () => true,
+    status: () => statusOf(M1, PRIMARY),
     clock,
   });
   const driver = drive(watch, { consensus, clock, log: ports.log });

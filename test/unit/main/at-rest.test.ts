@@ -14,8 +14,8 @@ import { LoopDriver, SideLoops } from "../../../src/agent/side-loops.ts";
 import { HealthRelay } from "../../../src/agent/status/health-relay.ts";
 import type { ApiListener } from "../../../src/api/server/listen-api.ts";
 import { findWarnings } from "../../../src/api/status/warnings.ts";
+import type { MemberConfig } from "../../../src/main/config/config.ts";
 import { declareLoops } from "../../../src/main/loops.ts";
-import type { MemberProcessOptions } from "../../../src/main/member-options.ts";
 import { Notifier } from "../../../src/main/monitoring/notifier.ts";
 import type { SupervisorLink } from "../../../src/main/supervisor-link.ts";
 import { Watchdog } from "../../../src/supervisor/failover/watchdog.ts";
@@ -107,14 +107,10 @@ test.each([
     hooks: null,
     reports: () => [],
   });
-  const options = {
-    config: { dataDir: root, notify: null, pooler: null, kubernetes: null },
-    clock,
-    log,
-  } as unknown as MemberProcessOptions;
-  const { loops } = declareLoops(options, {
-    ...common,
-    memberLoop,
+  const config = { dataDir: root, notify: null, pooler: null, kubernetes: null } as unknown as MemberConfig;
+  const { loops } = declareLoops(config, {
+    self: { ...common, newId: () => crypto.randomUUID(), status: () => memberLoop.status },
+    wakeMember: () => memberLoop.wake(),
     local,
     ask: () => expect.unreachable(),
     asOwner: () => expect.unreachable(),
@@ -144,7 +140,7 @@ test.each([
   const watcher = cluster.watcher(name);
   const config = { webhook, hook: null, events: [], minSeverity: "info" } as const;
   const notifier = new Notifier(watcher, config, { name, dataDir: root, postgres: null });
-  const loops = [new WarningWatch(watcher, findWarnings), ...(name === "m1" ? notifier.loops : [])];
+  const loops = [new WarningWatch({ ...watcher, findWarnings }), ...(name === "m1" ? notifier.loops : [])];
   const sideLoops = new SideLoops(watcher);
   sideLoops.add(...loops);
   sideLoops.start(watcher.consensus);

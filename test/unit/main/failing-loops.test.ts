@@ -1,15 +1,16 @@
 /** An error is planted in each declared loop, beside a member's loop that runs. */
+
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MemberLoop } from "../../../src/agent/member-loop.ts";
-import { snapshotOf } from "../../../src/agent/monitoring/watcher.ts";
+import { snapshotOf } from "../../../src/agent/own-member.ts";
 import { SideLoops } from "../../../src/agent/side-loops.ts";
 import { FOR_EVER } from "../../../src/agent/wakeable-loop.ts";
 import { findWarnings } from "../../../src/api/status/warnings.ts";
+import type { MemberConfig } from "../../../src/main/config/config.ts";
 import { declareLoops } from "../../../src/main/loops.ts";
-import type { MemberProcessOptions } from "../../../src/main/member-options.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
 import { consensusOf, postgresOf } from "../../support/resting-member.ts";
 import { id, NOW_MS } from "../../support/situation.ts";
@@ -52,11 +53,11 @@ test.each([
       hooks: null,
       reports: () => sideLoops.reports(memberLoop.status),
     });
-    const options = { ...common, config: { dataDir: root, ...features } } as unknown as MemberProcessOptions;
+    const config = { dataDir: root, ...features } as unknown as MemberConfig;
     const never = () => expect.unreachable();
-    const { loops } = declareLoops(options, {
-      ...common,
-      memberLoop,
+    const { loops } = declareLoops(config, {
+      self: { ...common, newId: () => crypto.randomUUID(), status: () => memberLoop.status },
+      wakeMember: () => memberLoop.wake(),
       local,
       ask: never,
       asOwner: never,

@@ -3,32 +3,23 @@ import { err, ok } from "../../../src/base/result.ts";
 import { BEFORE_SWITCHOVER, LIST_FORKS } from "../../../src/cluster/failover/calls.ts";
 import { HOST_CALLS } from "../../../src/cluster/host-calls.ts";
 import { answerMember, askFrom, type CalledMember } from "../../../src/main/member-calls.ts";
+import { ownMember } from "../../support/own-member.ts";
 import { M1, M2 } from "../api/fixture.ts";
 
 const witness: CalledMember = {
-  memberId: M1,
-  memberName: "m1",
+  ...ownMember({ call: (_to, method, request) => answerMember(witness, method, request) }),
+  config: { name: "m1", postgres: null },
   supervisor: null,
-  probe: null,
-  unloggedTables: null,
-  codeAuthors: null,
-  ownSettings: null,
+  local: null,
   catalogLoop: null,
   notifier: null,
   pooler: null,
   hooks: null,
-  backupTool: null,
   retention: null,
-  rehearsalDir: null,
-  state: () => {
-    throw new Error("a witness answers these calls without the state");
-  },
-  sealState: async () => ({}),
-  postgres: () => undefined,
+  roomWatch: { disks: [], status: {} },
   supportFile: async (name) => ({ name, state: "none", text: "", note: null }),
-  survey: async () => ({ disks: [], heardIds: [] }),
 };
-const ask = askFrom({ call: (_to, method, request) => answerMember(witness, method, request) }, witness);
+const ask = askFrom(witness);
 
 test("no two calls have the same method", () => {
   expect(new Set(HOST_CALLS.map(({ method }) => method)).size).toBe(HOST_CALLS.length);

@@ -2,14 +2,13 @@
 
 import { expect, test } from "bun:test";
 import { addressLoop, REPORT_METHOD } from "../../../src/agent/members/address-loop.ts";
-import type { Clock } from "../../../src/base/clock.ts";
-import type { Log } from "../../../src/base/log.ts";
 import type { Command } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { MemberAddresses } from "../../../src/cluster/member.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { reportFor } from "../../../src/main/members/report-addresses.ts";
+import { ownMember } from "../../support/own-member.ts";
 import { clusterState, id, member } from "../../support/situation.ts";
 
 const MOVED: MemberAddresses = {
@@ -17,12 +16,6 @@ const MOVED: MemberAddresses = {
   peerAddress: "10.0.1.2:8009",
   postgresAddress: "10.0.1.2:5432",
 };
-
-/** Whoever sleeps sleeps for good. */
-const clock: Clock = { nowMs: () => 1_000, wallMs: () => 1_000, sleep: () => new Promise(() => {}) };
-const newId = () => "c-1";
-const quiet = () => {};
-const log: Log = { error: quiet, warn: quiet, info: quiet, debug: quiet };
 
 interface Seen {
   readonly consensus: Consensus;
@@ -58,18 +51,11 @@ test("a member that finds no leader has its addresses reported by one that has o
     expect(method).toBe(REPORT_METHOD);
     // Also one that it does not know yet.
     expect(to).toBeNull();
-    const report = reportFor({ consensus: led.consensus, clock, newId }, id("m2"), payload);
+    const report = reportFor(ownMember(led.consensus), id("m2"), payload);
     reports.push(report);
     return report;
   });
-  await addressLoop({
-    consensus: alone.consensus,
-    memberId: id("m2"),
-    named: MOVED,
-    clock,
-    log,
-    newId,
-  }).turn?.();
+  await addressLoop({ ...ownMember(alone.consensus), selfId: id("m2") }, MOVED).turn?.();
   await Promise.all(reports);
   expect(reports).toHaveLength(1);
   expect(alone.proposed).toEqual([]);
@@ -81,7 +67,7 @@ test("a member that finds no leader has its addresses reported by one that has o
 test("what the cluster knows already is not reported again", async () => {
   const state = clusterState({ members: [member("m1"), { ...member("m2"), ...MOVED }] });
   const { consensus, proposed } = consensusOf(id("m1"), undefined, state);
-  await reportFor({ consensus, clock, newId }, id("m2"), MOVED);
+  await reportFor(ownMember(consensus), id("m2"), MOVED);
   expect(proposed).toEqual([]);
 });
 
@@ -91,6 +77,6 @@ test.each([
   ["with what is no address", id("m1"), { ...MOVED, peerAddress: "10.0.1.2" }, "without addresses"],
 ])("a report %s is refused", async (_, leaderId, payload, why) => {
   const { consensus, proposed } = consensusOf(leaderId);
-  await expect(reportFor({ consensus, clock, newId }, id("m2"), payload)).rejects.toThrow(why);
+  await expect(reportFor(ownMember(consensus), id("m2"), payload)).rejects.toThrow(why);
   expect(proposed).toEqual([]);
 });

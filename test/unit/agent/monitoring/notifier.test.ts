@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { DeliveryLoop } from "../../../../src/agent/monitoring/delivery-loop.ts";
 import { EventQueue } from "../../../../src/agent/monitoring/event-queue.ts";
 import { MajorityWatch } from "../../../../src/agent/monitoring/majority-watch.ts";
-import { snapshotOf } from "../../../../src/agent/monitoring/watcher.ts";
+import { snapshotOf } from "../../../../src/agent/own-member.ts";
 import { describeFailingReceivers } from "../../../../src/api/monitoring/describe-receivers.ts";
 import { type Choice, isChosen, notificationOf } from "../../../../src/api/monitoring/notification.ts";
 import { describeLostMajority } from "../../../../src/api/status/warnings.ts";
@@ -50,7 +50,8 @@ function start(from: string): void {
     notificationOf,
     describeLostMajority,
   };
-  const own = new MajorityWatch(watcher, {
+  const own = new MajorityWatch({
+    ...watcher,
     file: join(directory, from),
     receiverIds: [ID],
     wording,
@@ -59,12 +60,12 @@ function start(from: string): void {
     if (!failing.has(from)) accepted.push({ ...notification, from });
     return { isOk: !failing.has(from), detail: "HTTP 503" };
   };
-  const loop = new DeliveryLoop(
-    watcher,
-    { id: ID, kind: "webhook", send },
-    new EventQueue(watcher, ID, wording),
-    own,
-  );
+  const loop = new DeliveryLoop({
+    ...watcher,
+    receiver: { id: ID, kind: "webhook", send },
+    events: new EventQueue(watcher, ID, wording),
+    majority: own,
+  });
   const report = () => cluster.report(from, { receivers: [loop.status] });
   const unsubscribe = watcher.consensus.onChange(report);
   report();

@@ -19,7 +19,7 @@ beforeEach(() => {
   cluster = new WatchedCluster(clock);
   watches = ["m1", "m2"]
     .map((name) => cluster.watcher(name))
-    .map((watcher) => drive(new WarningWatch(watcher, findWarnings), watcher));
+    .map((watcher) => drive(new WarningWatch({ ...watcher, findWarnings }), watcher));
 });
 
 afterEach(async () => {

@@ -8,7 +8,8 @@ import { defined } from "../../../../src/base/assert.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { err } from "../../../../src/base/result.ts";
 import type { PoolerState } from "../../../../src/cluster/pooler/pooler.ts";
-import { createFake, M1 } from "../../api/fixture.ts";
+import { ownMember } from "../../../support/own-member.ts";
+import { createFake } from "../../api/fixture.ts";
 import { REPORT } from "../../api/pooler/pooled.ts";
 
 let loop: PoolerLoop;
@@ -36,8 +37,7 @@ function startLoop(): (said: PoolerState | null) => Promise<PoolerState> {
     return { ok: true, pooler: { ...REPORT, version: "1.24.1", state } };
   };
   loop = new PoolerLoop({
-    selfId: M1,
-    consensus: defined(fake.ports.consensus(), "it is formed"),
+    ...ownMember(defined(fake.ports.consensus(), "it is formed")),
     supervisor: { request } as unknown as SupervisorPort,
     host: { program: null, listen: { host: "m1", port: 6432 }, advertise: "m1:6432" },
     accessFor: async () => err("not needed"),

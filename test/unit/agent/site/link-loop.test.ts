@@ -15,6 +15,7 @@ import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { commandOf } from "../../../support/applied-commands.ts";
 import { CountingClock } from "../../../support/counting-clock.ts";
 import { drive } from "../../../support/drive.ts";
+import { ownMember } from "../../../support/own-member.ts";
 import { after, LINK_ID, linkedStates } from "../../../support/site/linked-states.ts";
 import { stateOf } from "../../api/fixture.ts";
 
@@ -44,7 +45,7 @@ function linked(own: ClusterState, theirs: ClusterState) {
   };
   const log = { debug: quiet, info: quiet, warn: quiet, error: quiet };
   const loop = new LinkLoop({
-    consensus,
+    ...ownMember(consensus),
     async exchange(_link, address, request, deadlineMs) {
       other.asked.push(address);
       const isDead = other.dead.has(address);

@@ -9,6 +9,7 @@ import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
 import type { LowDisk } from "../../../../src/cluster/status/disk-room.ts";
 import { statePaths } from "../../../../src/supervisor/state-directory.ts";
 import { mountRefusal, TinyDisk } from "../../../support/hosts/small-disk.ts";
+import { ownMember } from "../../../support/own-member.ts";
 import { realClock } from "../../../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../../../support/until.ts";
 
@@ -46,7 +47,7 @@ describe.skipIf(mountRefusal() !== null)("the watch of a host's disks", () => {
     const note = (event: string) => events.push(event);
     const hurried = { ...realClock, sleep: (_: number, signal?: AbortSignal) => realClock.sleep(5, signal) };
     const log = { error: note, warn: note, info: note, debug: note };
-    watch = new RoomWatch(paths, { raft: {} as RaftStatus }, hurried, log);
+    watch = new RoomWatch({ ...ownMember({ raft: {} as RaftStatus }), paths, clock: hurried, log });
     driver = new LoopDriver(watch, { clock: hurried, log });
     driver.start(null);
   }

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { StrandedWatch } from "../../../../src/agent/status/stranded-watch.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { ownMember } from "../../../support/own-member.ts";
 import { M1, M2, PRIMARY, stateOf, statusOf } from "../../api/fixture.ts";
 
 const DISK = { place: "data", lastSyncMs: 1, freeBytes: 1, totalBytes: 2, isFull: false } as const;
@@ -19,7 +20,7 @@ async function played({
   const thawed = Promise.withResolvers<[]>();
   if (!isStuck) thawed.resolve([]);
   const watch = new StrandedWatch({
-    consensus: { state, readEvents: () => thawed.promise },
+    ...ownMember({ state, readEvents: () => thawed.promise }),
     status: () => ({ ...statusOf(id, PRIMARY), disks: [{ ...DISK, pendingMs }] }),
     supervisor: {
       request: async ({ kind }) => {

@@ -2,20 +2,19 @@ import { expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { hostGauges } from "../../../../src/main/monitoring/host-gauges.ts";
 import { CountingClock } from "../../../support/counting-clock.ts";
-import { clusterState, id } from "../../../support/situation.ts";
+import { ownMember } from "../../../support/own-member.ts";
+import { clusterState } from "../../../support/situation.ts";
 
 const state = clusterState();
 const never = () => new Promise<never>(() => {});
 
 function gaugesOf(clock: CountingClock, ask: () => Promise<unknown>, allSlots = async () => []) {
   const { measure } = hostGauges({
-    memberId: id("m1"),
-    consensus: { state, observations: new Map() } as never,
+    ...ownMember({ state, observations: new Map() }),
     roomWatch: { disks: [] },
     probe: { allSlots },
     ask: ask as never,
     clock,
-    log: { error: () => {}, warn: () => {}, info: () => {}, debug: () => {} },
   });
   return async () => (await Promise.all([measure(), clock.pass(1_000)]))[0];
 }

@@ -1,11 +1,12 @@
 import { expect, test } from "bun:test";
 import { type SurveyedHost, surveyHost } from "../../../../src/main/status/survey-host.ts";
-import { M1, M2, M3, stateOf } from "../../api/fixture.ts";
+import { ownMember } from "../../../support/own-member.ts";
+import { M2, M3, stateOf } from "../../api/fixture.ts";
 
 /** m2 answers, and the call to m3 fails so. */
 function survey(failure: string, roomWatch: SurveyedHost["roomWatch"] = { disks: [], status: {} }) {
   const call = async (id: unknown) => (id === M2 ? null : Promise.reject(new Error(failure)));
-  return surveyHost({ memberId: M1, consensus: { state: stateOf(), call }, roomWatch }, 500);
+  return surveyHost({ ...ownMember({ state: stateOf(), call }), roomWatch }, 500);
 }
 
 test("a member is heard if it answers the ping, or refuses it as release 0.2.0 does", async () => {
