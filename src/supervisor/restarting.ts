@@ -1,32 +1,20 @@
 import type { Epoch } from "../base/ids.ts";
-import type { Log } from "../base/log.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
 import { isStandby } from "../postgres/data-directory.ts";
 import { waitsFromItsStart } from "../postgres/failover/synchronous-from-start.ts";
 import { neededLimits } from "../postgres/parameters/standby-limits.ts";
-import type { Installation } from "../postgres/versions.ts";
-import type { Configuration } from "./configuration.ts";
-import type { CurrentTask } from "./current-task.ts";
-import { type FencingStore, refusePledged, refuseStale } from "./failover/fencing-state.ts";
+import { refusePledged, refuseStale } from "./failover/fencing-state.ts";
 import type { LeaseKeeper } from "./failover/lease-keeper.ts";
-import type { LocalData } from "./local-data.ts";
-import type { Postmaster } from "./postmaster.ts";
+import type { Parts } from "./parts.ts";
 import { notRunning, RequestRefused, refuseIf } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
 import type { StartCommands, Starting } from "./starting.ts";
-import type { StatePaths } from "./state-directory.ts";
 
-export interface RestartingParts {
-  readonly paths: StatePaths;
-  readonly installation: Installation;
-  readonly fencing: FencingStore;
-  readonly configuration: Configuration;
-  readonly postmaster: Postmaster;
-  readonly data: LocalData;
-  readonly task: CurrentTask;
+type RestartRequest = Extract<MachineRequest, { kind: "restart-in-place" }>;
+
+export interface RestartingParts extends Parts {
   readonly starting: Starting;
   readonly leases: LeaseKeeper;
-  readonly log: Log;
 }
 
 /**
@@ -49,11 +37,8 @@ export class Restarting {
     return this.#isUnderWay;
   }
 
-  async restartInPlace(
-    request: Extract<MachineRequest, { kind: "restart-in-place" }>,
-    recheckAccess: () => Promise<void>,
-  ): Promise<void> {
-    const { task, configuration, installation, paths, log } = this.#parts;
+  async restartInPlace(request: RestartRequest, recheckAccess: () => Promise<void>): Promise<void> {
+    const { task, configuration } = this.#parts;
     this.#requireReigning(request.epoch);
     const settings = this.#requireSettings();
     const { stopCount } = task;
@@ -66,9 +51,7 @@ export class Restarting {
       if (!isSame()) throw new RequestRefused("unavailable", "its configuration is just being changed");
       configuration.apply();
       // Without the minimum that its data needs as a standby: a primary may start with less, and this is how a limit is lowered.
-      const { binDirectory, major } = installation;
-      const commandOf = () =>
-        startCommand({ binDirectory, major, ...paths, configuration, log }, neededLimits());
+      const commandOf = () => startCommand(this.#parts, neededLimits());
       const command = await commandOf();
       await this.#end(request);
       await this.#begin(request, { command, commandOf }, isSame);
@@ -102,7 +85,7 @@ export class Restarting {
     return JSON.stringify(settings);
   }
 
-  async #end({ withinMs }: Extract<MachineRequest, { kind: "restart-in-place" }>): Promise<void> {
+  async #end({ withinMs }: RestartRequest): Promise<void> {
     const { postmaster, data } = this.#parts;
     const isGone = await postmaster.stop("fast", withinMs);
     if (!isGone) throw new RequestRefused("unavailable", "processes of PostgreSQL do not end, even killed");
@@ -116,7 +99,7 @@ export class Restarting {
   }
 
   async #begin(
-    { epoch, needsLease }: Extract<MachineRequest, { kind: "restart-in-place" }>,
+    { epoch, needsLease }: RestartRequest,
     { command, commandOf }: StartCommands,
     isSame: () => boolean,
   ): Promise<void> {

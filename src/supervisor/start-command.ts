@@ -1,16 +1,7 @@
 import { join } from "node:path";
-import type { Log } from "../base/log.ts";
 import { renderRequiredCapacity } from "../postgres/parameters/required-capacity.ts";
 import { renderRaisedLimits, type StandbyLimits } from "../postgres/parameters/standby-limits.ts";
-import type { Configuration } from "./configuration.ts";
-
-export interface StartCommandOptions {
-  readonly binDirectory: string;
-  readonly major: number;
-  readonly dataDirectory: string;
-  readonly configuration: Configuration;
-  readonly log: Log;
-}
+import type { Parts } from "./parts.ts";
 
 /**
  * The command that starts PostgreSQL with the configuration, and with at least `needed` and the capacity that its data requires, if the files
@@ -19,7 +10,7 @@ export interface StartCommandOptions {
  * @throws {RequestRefused} if nothing was configured yet.
  */
 export async function startCommand(
-  { binDirectory, major, dataDirectory, configuration, log }: StartCommandOptions,
+  { installation: { binDirectory, major }, paths: { dataDirectory }, configuration, log }: Parts,
   needed: StandbyLimits,
 ): Promise<readonly string[]> {
   const commandLine = configuration.commandLine();

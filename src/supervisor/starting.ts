@@ -1,13 +1,6 @@
-import type { Log } from "../base/log.ts";
 import type { Result } from "../base/result.ts";
-import type { Configuration } from "./configuration.ts";
-import type { Postmaster, StartFailure } from "./postmaster.ts";
-
-export interface StartingParts {
-  readonly configuration: Configuration;
-  readonly postmaster: Postmaster;
-  readonly log: Log;
-}
+import type { Parts } from "./parts.ts";
+import type { StartFailure } from "./postmaster.ts";
 
 export interface StartCommands {
   readonly command: readonly string[];
@@ -21,10 +14,10 @@ export interface StartCommands {
  * pending, and the problem is reported until somebody corrects it.
  */
 export class Starting {
-  readonly #parts: StartingParts;
+  readonly #parts: Parts;
   #problem: { readonly why: string; readonly wanted: string } | null = null;
 
-  constructor(parts: StartingParts) {
+  constructor(parts: Parts) {
     this.#parts = parts;
   }
 

@@ -104,9 +104,7 @@ export interface StatePaths {
   readonly restoreDirectory: string;
   /** The data that a restore replaced. */
   readonly beforeRestoreDirectory: string;
-  /** The last rehearsal. */
-  readonly rehearsalFile: string;
-  /** Names the process that works on its copy. */
+  /** Names the process that works on a rehearsal's copy. */
   readonly rehearsalProgramFile: string;
   /** Its socket and its logs. */
   readonly rehearsalWorkDirectory: string;
@@ -182,7 +180,6 @@ export function statePaths(namedDirectory: string): StatePaths {
     tablespacesEmptiedFile: inside("tablespaces-emptied"),
     restoreDirectory: `${dataDirectory}.restored`,
     beforeRestoreDirectory: `${dataDirectory}.before-restore`,
-    rehearsalFile: inside(JOBS.rehearsal.record.file),
     rehearsalProgramFile: inside(JOBS.rehearsal.programFile),
     rehearsalWorkDirectory: inside("rehearsal"),
     rehearsalDirectory: `${dataDirectory}.guacamole-rehearsal`,

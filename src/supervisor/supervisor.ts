@@ -2,7 +2,6 @@ import { join } from "node:path";
 import type { Epoch } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { receivesWal } from "../cluster/managed-settings.ts";
-import { USED_BY_GUACAMOLE } from "../cluster/parameters/parameter-rules.ts";
 import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
 import { fatalIn } from "../postgres/last-fatal.ts";
@@ -32,6 +31,7 @@ import { AccessRules } from "./hba/access-rules.ts";
 import { HostJobs } from "./host-jobs.ts";
 import { LocalData } from "./local-data.ts";
 import { Upgrading } from "./major/upgrading.ts";
+import type { Parts } from "./parts.ts";
 import { PoolerKeeper } from "./pooler/pooler-keeper.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
 import { LogRotation } from "./process/log-rotation.ts";
@@ -86,8 +86,6 @@ export class Supervisor {
   readonly #task: CurrentTask;
   readonly #answering: AnsweringParts;
   readonly #existing: ExistingData;
-  readonly #cloning: Cloning;
-  readonly #rewinding: Rewinding;
   readonly #inherited: InheritedWal;
   readonly #restoring: Restoring;
   readonly #backups: Backups;
@@ -157,7 +155,6 @@ export class Supervisor {
       onListening: () => void this.#configuration.guard.dropOptions(),
       onExited: (exit) => this.#postmasterExited(exit),
     });
-    this.#starting = new Starting({ configuration: this.#configuration, postmaster: this.#postmaster, log });
     this.#data = new LocalData({ paths, installation, postmaster: this.#postmaster, log });
     this.#jobs = new HostJobs({ stateDirectory: paths.stateDirectory, clock, log });
     this.#task = new CurrentTask({
@@ -168,7 +165,7 @@ export class Supervisor {
       onProgress: (work) => options.onEvent({ kind: "progress", work }),
       onFinished: () => this.#data.forgetControl(),
     });
-    const parts = {
+    const parts: Parts = {
       paths,
       installation,
       fencing,
@@ -176,27 +173,22 @@ export class Supervisor {
       data: this.#data,
       jobs: this.#jobs,
       task: this.#task,
+      postmaster: this.#postmaster,
+      endStandby: () => this.#endStandby(),
       clock,
       log,
     };
-    this.#existing = new ExistingData({ ...parts, postmaster: this.#postmaster });
-    this.#cloning = new Cloning({ ...parts, endStandby: () => this.#endStandby() });
-    this.#rewinding = new Rewinding(parts);
-    this.#inherited = new InheritedWal({ paths, data: this.#data, log });
-    const server = () => (this.#postmaster.running === null ? null : this.#configuration.effective);
-    this.#backups = new Backups({ ...parts, server, serverPid: () => this.#postmaster.running?.pid });
-    this.#restoring = new Restoring({
-      ...parts,
-      restoreCommand: () => this.#configuration.effective?.parameters?.[USED_BY_GUACAMOLE] ?? null,
-      pledge: (epoch) => this.#pledge(epoch),
-      endStandby: () => this.#endStandby(),
-    });
+    this.#starting = new Starting(parts);
+    this.#existing = new ExistingData(parts);
+    const cloning = new Cloning(parts);
+    const rewinding = new Rewinding(parts);
+    this.#inherited = new InheritedWal(parts);
+    this.#backups = new Backups(parts);
+    this.#restoring = new Restoring({ ...parts, pledge: (epoch) => this.#pledge(epoch) });
     const expiring = new Expiring(parts);
     const rehearsing = new Rehearsing({ ...parts, rehearsalCommand: options.rehearsalCommand });
-    const fetching = new Fetching({ ...parts, endStandby: () => this.#endStandby() });
     this.#upgrading = new Upgrading({
       ...parts,
-      postmaster: this.#postmaster,
       inherited: this.#inherited,
       onNews: () => options.onEvent({ kind: "upgrade-stepped" }),
     });
@@ -216,12 +208,7 @@ export class Supervisor {
     this.#logs = new LogRotation(logFiles, LOG_BYTES_MAX, log);
     const { dataDirectory } = paths;
     this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
-    this.#standby = new StandbyFiles({
-      ...parts,
-      dataDirectory,
-      postmaster: this.#postmaster,
-      settings: server,
-    });
+    this.#standby = new StandbyFiles(parts);
     // Only the jobs that exist by now are recovered.
     this.#jobs.recover();
     this.#postmaster.adopt();
@@ -244,16 +231,10 @@ export class Supervisor {
       onEnded: (epoch) => options.onEvent({ kind: "lease-ended", epoch }),
     });
     this.#breakGlass.start();
-    this.#restarting = new Restarting({
-      ...parts,
-      postmaster: this.#postmaster,
-      starting: this.#starting,
-      leases: this.#leases,
-    });
+    this.#restarting = new Restarting({ ...parts, starting: this.#starting, leases: this.#leases });
     this.#answering = {
       ...parts,
       pooler: this.pooler,
-      postmaster: this.#postmaster,
       watch: this.#watch,
       access: this.#access,
       existing: this.#existing,
@@ -266,9 +247,9 @@ export class Supervisor {
       leases: this.#leases,
       breakGlass: this.#breakGlass,
       memberGuard: options.memberGuard,
-      cloning: this.#cloning,
-      rewinding: this.#rewinding,
-      fetching,
+      cloning,
+      rewinding,
+      fetching: new Fetching(parts),
       restarting: this.#restarting,
     };
     this.#logs.start();
@@ -456,11 +437,9 @@ export class Supervisor {
     if (!this.#data.isRunning) await this.#inherited.beforeStart();
     if (!this.#data.isRunning && dropsLogicalSlots) removeLogicalSlots(this.#paths.dataDirectory);
     this.#configuration.apply();
-    const { binDirectory, major } = this.#installation;
-    const parts = { binDirectory, major, ...this.#paths, configuration: this.#configuration };
     const needed = neededLimits((await this.#data.readControl())?.limits);
     await this.#data.completeWal();
-    const commandOf = () => startCommand({ ...parts, log: this.#options.log }, needed);
+    const commandOf = () => startCommand(this.#answering, needed);
     this.#task.begin("start", "starting");
     await this.#task.run(null, async () => {
       const isWanted = () => this.#task.stopCount === stopCountWhenAsked;

@@ -1,32 +1,18 @@
 /** Makes and lists backups with the host's tool. */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { Backup, BackupReport, DamagedEntry } from "../../cluster/backup/backup.ts";
 import { type BackupTool, toolIn } from "../../cluster/backup/backup-tool.ts";
-import type { HostJob, HostJobs } from "../host-jobs.ts";
-import type { Programs } from "../programs.ts";
+import type { HostJob } from "../host-jobs.ts";
+import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { notRunning, RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
-import type { BackupDriver, BackupJob } from "./backup-driver.ts";
+import type { BackupDriver } from "./backup-driver.ts";
 import { BackupRun } from "./backup-run.ts";
 import { basebackupDriver, removeLastIfUnfinished } from "./basebackup-driver.ts";
 import { pgbackrestDriver } from "./pgbackrest-driver.ts";
 import { removeStateFiles } from "./state-file.ts";
-
-export interface BackupsOptions {
-  readonly paths: StatePaths;
-  readonly installation: Programs;
-  /** Of the server that runs; null: none does. */
-  readonly server: () => BackupJob["server"] | null;
-  /** Its process. */
-  readonly serverPid: () => number | undefined;
-  readonly jobs: HostJobs;
-  readonly clock: Clock;
-  readonly log: Log;
-}
 
 /** For so long a request waits to hear that its backup cannot begin. A later reason is in the report. */
 const REFUSAL_MS_MAX = 4_000;
@@ -42,21 +28,21 @@ export function listBackups(tool: BackupTool, paths: StatePaths): Promise<readon
 
 /** Makes backups, one at a time, and beside all other work: nothing waits for one. */
 export class Backups {
-  readonly #options: BackupsOptions;
+  readonly #parts: Parts;
   /** Its record is the last backup, once complete: a new supervisor may come before the leader has asked. */
   readonly #job: HostJob<NonNullable<BackupReport["begun"]>>;
   #last: BackupRun | null = null;
   #listing: Promise<Pick<BackupReport, "backups" | "running" | "damaged">> | null = null;
   #recovered: Promise<void> = Promise.resolve();
 
-  constructor(options: BackupsOptions) {
-    this.#options = options;
-    this.#job = options.jobs.add("backup", () => this.#recover());
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.#job = parts.jobs.add("backup", () => this.#recover());
   }
 
   /** Removes a backup that an earlier supervisor left unfinished. Only the next backup waits for that storage. */
   #recover(): void {
-    const { paths, log } = this.#options;
+    const { paths, log } = this.#parts;
     this.#recovered = removeLastIfUnfinished(paths, log);
     try {
       removeStateFiles(paths.dataDirectory);
@@ -102,7 +88,7 @@ export class Backups {
   async #list(tool: BackupTool): Promise<Pick<BackupReport, "backups" | "running" | "damaged">> {
     const running = this.#running;
     const damaged: DamagedEntry[] = [];
-    const backups = await driverOf(tool).list(this.#options.paths, (entry) => damaged.push(entry));
+    const backups = await driverOf(tool).list(this.#parts.paths, (entry) => damaged.push(entry));
     return { running, backups, ...(damaged.length === 0 ? {} : { damaged }) };
   }
 
@@ -114,14 +100,14 @@ export class Backups {
   async begin({ member, operationId, ...question }: SupervisorRequest<"make-backup">): Promise<void> {
     const tool = toolIn(question);
     const driver = driverOf(tool);
-    const { paths, installation, serverPid, jobs, clock, log } = this.#options;
+    const { paths, installation, configuration, postmaster, jobs, clock, log } = this.#parts;
     const refuse = (why: string) => new RequestRefused("unavailable", why);
     const isRepeated = operationId !== undefined && this.#begun?.operationId === operationId;
     if (!isRepeated && this.#job.isRunning && this.#running === null)
       throw refuse(`its last backup is still being removed from ${driver.place}, which may hang`);
     if (!this.#job.admit(operationId, isRepeated)) return;
-    const [server, pid] = [this.#options.server(), serverPid()];
-    if (server === null) throw notRunning();
+    const [server, pid] = [configuration.effective, postmaster.running?.pid];
+    if (server === null || pid === undefined) throw notRunning();
     const startedAtMs = clock.wallMs();
     const order = {
       name: `${new Date(startedAtMs).toISOString().slice(0, 19).replaceAll(":", "")}Z-${member}`,
@@ -132,7 +118,7 @@ export class Backups {
       unsound: question.unsound,
       state: question.state,
       server,
-      isSameServer: () => serverPid() === pid,
+      isSameServer: () => postmaster.running?.pid === pid,
     };
     // pgBackRest refuses a backup during its `expire`.
     const ready = this.#recovered.then(() => (tool.kind === "pgbackrest" ? jobs.ended("expiry") : undefined));

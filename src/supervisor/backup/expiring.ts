@@ -1,46 +1,35 @@
 /** Carries out the steps of a removal, one at a time, and beside all other work. The leader decides them (`agent/backup/retention-loop.ts`). */
 
-import type { Clock } from "../../base/clock.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import type { BackupStore, RemovalStep, StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
 import { readControlData } from "../../postgres/control-data.ts";
-import type { HostJob, HostJobs } from "../host-jobs.ts";
-import type { Programs } from "../programs.ts";
+import type { HostJob } from "../host-jobs.ts";
+import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
-import type { StatePaths } from "../state-directory.ts";
 import { listBackups } from "./backups.ts";
 import { basebackupExpirer } from "./basebackup-expirer.ts";
 import type { Expirer } from "./expirer.ts";
 import { pgbackrestExpirer } from "./pgbackrest-expirer.ts";
 
-export interface ExpiringOptions {
-  readonly paths: StatePaths;
-  readonly installation: Programs;
-  readonly jobs: HostJobs;
-  readonly clock: Clock;
-  readonly log: Log;
-}
-
 /** A longer step goes on after its answer. */
 const ANSWER_MS = 10_000;
 
 export class Expiring {
-  readonly #options: ExpiringOptions;
+  readonly #parts: Parts;
   readonly #job: HostJob<never>;
   #listing: Promise<BackupStore> | null = null;
   #looked: Promise<unknown> = Promise.resolve();
 
-  constructor(options: ExpiringOptions) {
-    this.#options = options;
-    this.#job = options.jobs.add("expiry");
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.#job = parts.jobs.add("expiry");
   }
 
   /** @throws {RequestRefused} if the storage cannot be read, or may be the wrong one. */
   async describe({ tool, systemIdentifier }: SupervisorRequest<"describe-storage">): Promise<StorageReport> {
-    const { paths, installation } = this.#options;
+    const { paths, installation } = this.#parts;
     // Before the list, too: a step that ends meanwhile may not show in it.
     const wasRemoving = this.#job.isRunning;
     // That storage may hang: then one list waits for it.
@@ -73,7 +62,7 @@ export class Expiring {
       // A list from before would show what is gone.
       this.#remove(tool, systemIdentifier, step, signal).finally(() => Promise.allSettled([this.#listing])),
     );
-    const { clock, log } = this.#options;
+    const { clock, log } = this.#parts;
     removing.catch((error: unknown) =>
       log.warn("supervisor.backup.not-removed", { problem: messageOf(error) }),
     );
@@ -94,7 +83,7 @@ export class Expiring {
     const backups = (await this.#list(tool, systemIdentifier)).backups.filter(
       (each) => step.names.includes(each.name) && each.systemIdentifier === systemIdentifier,
     );
-    this.#options.log.info("supervisor.backup.removing", {
+    this.#parts.log.info("supervisor.backup.removing", {
       names: backups.map(({ name }) => name).join(", "),
     });
     await expirer.removeBackups(backups);
@@ -103,7 +92,7 @@ export class Expiring {
 
   /** A backup of `pg_basebackup` has a directory and WAL of its own, so no removal disturbs it. */
   #work(tool: BackupTool | null): StorageReport["work"] {
-    const { jobs } = this.#options;
+    const { jobs } = this.#parts;
     const holder =
       jobs.holderOf("backups") ?? (tool?.kind === "pgbackrest" ? jobs.holderOf("repository") : null);
     if (holder == null) return null;
@@ -112,12 +101,12 @@ export class Expiring {
   }
 
   async #list(tool: BackupTool, systemIdentifier: string): Promise<BackupStore> {
-    const listed = await listBackups(tool, this.#options.paths);
+    const listed = await listBackups(tool, this.#parts.paths);
     return this.#expirer(tool, systemIdentifier).describe(listed);
   }
 
-  #expirer(tool: BackupTool, systemIdentifier: string, signal = this.#options.jobs.exit.signal): Expirer {
-    const options = { ...this.#options, systemIdentifier, signal };
+  #expirer(tool: BackupTool, systemIdentifier: string, signal = this.#parts.jobs.exit.signal): Expirer {
+    const options = { ...this.#parts, systemIdentifier, signal };
     return tool.kind === "pg_basebackup"
       ? basebackupExpirer(tool, options)
       : pgbackrestExpirer(tool, options);

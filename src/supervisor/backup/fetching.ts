@@ -17,7 +17,6 @@ import {
 } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { join } from "node:path";
-import type { Log } from "../../base/log.ts";
 import type { MachineRequest } from "../../cluster/machine-request.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import { setArchiveMark } from "../../postgres/backup/archive-status.ts";
@@ -25,22 +24,10 @@ import { segmentsBetween, whyNotSegment } from "../../postgres/backup/archived-w
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import type { ControlData } from "../../postgres/control-data.ts";
 import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segments.ts";
-import type { CurrentTask } from "../current-task.ts";
-import { type FencingStore, refusePledged } from "../failover/fencing-state.ts";
-import type { LocalData } from "../local-data.ts";
+import { refusePledged } from "../failover/fencing-state.ts";
+import type { Parts } from "../parts.ts";
 import { bytesIn } from "../replication/clone-room.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
-import type { StatePaths } from "../state-directory.ts";
-
-export interface FetchingOptions {
-  readonly paths: StatePaths;
-  readonly fencing: FencingStore;
-  readonly data: LocalData;
-  readonly task: CurrentTask;
-  /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary. */
-  readonly endStandby: () => Promise<void>;
-  readonly log: Log;
-}
 
 export type FetchRequest = Extract<MachineRequest, { kind: "fetch-wal" }>;
 
@@ -49,19 +36,19 @@ const PHASE = "fetching WAL from the archive";
 const PLACE = "guacamole-fetched";
 
 export class Fetching {
-  readonly #options: FetchingOptions;
+  readonly #parts: Parts;
   readonly #walDirectory: string;
   readonly #place: string;
 
-  constructor(options: FetchingOptions) {
-    this.#options = options;
-    this.#walDirectory = join(options.paths.dataDirectory, "pg_wal");
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.#walDirectory = join(parts.paths.dataDirectory, "pg_wal");
     this.#place = join(this.#walDirectory, PLACE);
   }
 
   /** A standby that runs is stopped when all files are here. @throws {RequestRefused} `pledged` if a pledge or a stop came first. */
   async fetch(request: FetchRequest): Promise<void> {
-    const { fencing, data, task, endStandby, log } = this.#options;
+    const { fencing, data, task, endStandby, log } = this.#parts;
     refuseIf(refusePledged(fencing.current, request.epoch));
     data.requireOurs("complete");
     const control = await data.readControl();
@@ -99,7 +86,7 @@ export class Fetching {
     const why =
       bavail * bsize < 2 * bytes
         ? "there is too little room for the WAL"
-        : bytes > (await bytesIn(this.#options.paths.dataDirectory))
+        : bytes > (await bytesIn(this.#parts.paths.dataDirectory))
           ? "the WAL is more than the data"
           : null;
     if (why !== null) throw new RequestRefused("program-failed", `not fetched from the archive: ${why}`);
@@ -111,7 +98,7 @@ export class Fetching {
     restoreCommand: string,
     signal: AbortSignal,
   ): Promise<void> {
-    const { dataDirectory } = this.#options.paths;
+    const { dataDirectory } = this.#parts.paths;
     const { name: wal, startLsn } = segment;
     const path = `pg_wal/${PLACE}/${wal}`;
     const file = join(dataDirectory, path);

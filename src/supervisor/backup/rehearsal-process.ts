@@ -1,22 +1,15 @@
 /** Starts the process of `rehearsal-job.ts`, and watches it. Nothing here touches the rehearsal's disk, or waits for a process that hangs on it. */
 import { dirname } from "node:path";
-import type { Clock } from "../../base/clock.ts";
 import { formatDuration } from "../../base/duration.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { childOf, type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
 import { runProgram } from "../../outside/program.ts";
-import type { Installation } from "../../postgres/versions.ts";
+import type { Parts } from "../parts.ts";
 import { noteProgram } from "../process/left-program.ts";
-import type { StatePaths } from "../state-directory.ts";
 import type { Ending, News, Progress, RehearsalJob } from "./rehearsal-job.ts";
 
-export interface ProcessOptions {
-  readonly paths: StatePaths;
-  readonly installation: Installation;
-  readonly clock: Clock;
-  readonly log: Log;
+export interface RehearsingParts extends Parts {
   /** It calls `runRehearsalJob` of this very build. */
   readonly rehearsalCommand: readonly string[];
 }
@@ -30,12 +23,12 @@ const REMOVAL_SILENT_MS_MAX = 20_000;
 
 /** Its copy stays, and so may its programs if it had to be killed. */
 export async function rehearseApart(
-  options: ProcessOptions,
+  parts: RehearsingParts,
   job: Pick<RehearsalJob, "directory" | "request">,
   signal: AbortSignal,
   onProgress: (progress: Progress) => void,
 ): Promise<Ending> {
-  const child = start(options, job, onProgress);
+  const child = start(parts, job, onProgress);
   const silence = `the disk of ${dirname(job.directory)} or the backup's storage has not answered for ${formatDuration(SILENT_MS_MAX)}`;
   for (;;) {
     const ending = await child.endingWithin(WATCH_MS);
@@ -49,8 +42,8 @@ export async function rehearseApart(
 }
 
 /** @returns why the directory is still there, or null. If its disk hangs, the process stays, and removes it when the disk is back. */
-export async function removeApart(options: ProcessOptions, directory: string): Promise<string | null> {
-  const child = start(options, { directory, request: null }, () => undefined);
+export async function removeApart(parts: RehearsingParts, directory: string): Promise<string | null> {
+  const child = start(parts, { directory, request: null }, () => undefined);
   while (child.silentMs() <= REMOVAL_SILENT_MS_MAX) {
     const ending = await child.endingWithin(WATCH_MS);
     if (ending !== null) return ending.phase === "failed" ? ending.message : null;
@@ -59,7 +52,7 @@ export async function removeApart(options: ProcessOptions, directory: string): P
 }
 
 function start(
-  { paths, installation, clock, log, rehearsalCommand }: ProcessOptions,
+  { paths, installation, clock, log, rehearsalCommand }: RehearsingParts,
   what: Pick<RehearsalJob, "directory" | "request">,
   onProgress: (progress: Progress) => void,
 ) {

@@ -7,13 +7,9 @@ import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import { rehearsalDirectoryName } from "../../outside/own-processes.ts";
-import { type HostJob, type HostJobs, INTERRUPTED } from "../host-jobs.ts";
+import { type HostJob, INTERRUPTED } from "../host-jobs.ts";
 import type { Ending } from "./rehearsal-job.ts";
-import { type ProcessOptions, rehearseApart, removeApart } from "./rehearsal-process.ts";
-
-export interface RehearsingOptions extends ProcessOptions {
-  readonly jobs: HostJobs;
-}
+import { type RehearsingParts, rehearseApart, removeApart } from "./rehearsal-process.ts";
 
 /** `[backup] rehearsal-dir`. Members may share it, so each has a directory of its own in there. */
 export interface RehearsalPlace {
@@ -25,12 +21,12 @@ export interface RehearsalPlace {
 type Kept = RehearsalReport & { readonly directory?: string };
 
 export class Rehearsing {
-  readonly #options: RehearsingOptions;
+  readonly #parts: RehearsingParts;
   readonly #job: HostJob<Kept>;
 
-  constructor(options: RehearsingOptions) {
-    this.#options = options;
-    this.#job = options.jobs.add("rehearsal", () => this.#recover());
+  constructor(parts: RehearsingParts) {
+    this.#parts = parts;
+    this.#job = parts.jobs.add("rehearsal", () => this.#recover());
   }
 
   #recover(): void {
@@ -53,7 +49,7 @@ export class Rehearsing {
     if (!this.#job.admit(operationId, this.#job.stored?.operationId === operationId)) return;
     const directory =
       place === undefined
-        ? this.#options.paths.rehearsalDirectory
+        ? this.#parts.paths.rehearsalDirectory
         : join(place.directory, rehearsalDirectoryName(request.systemIdentifier ?? "", place.member));
     const kept: Kept = {
       operationId,
@@ -83,14 +79,14 @@ export class Rehearsing {
     // The last process may still wait for a disk, and would go on in the midst of the next one's work.
     this.#job.endLeftProgram();
     if (left !== undefined && left !== order.directory) {
-      const problem = await removeApart(this.#options, left);
+      const problem = await removeApart(this.#parts, left);
       // A former `rehearsal-dir` that is out of order is no reason to fail.
       if (problem !== null)
-        this.#options.log.warn("supervisor.rehearsal.not-removed", { directory: left, problem });
+        this.#parts.log.warn("supervisor.rehearsal.not-removed", { directory: left, problem });
       this.#job.endLeftProgram();
     }
     let isOver = false;
-    return rehearseApart(this.#options, order, signal, (progress) => {
+    return rehearseApart(this.#parts, order, signal, (progress) => {
       if (!isOver && this.#job.stored !== null) this.#job.stored = { ...this.#job.stored, ...progress };
     }).finally(() => {
       isOver = true;
@@ -102,10 +98,10 @@ export class Rehearsing {
     directory: string,
     ending: Ending,
   ): Promise<void> {
-    const { log } = this.#options;
+    const { log } = this.#parts;
     const about = { operationId, backup, backupAtMs, point };
     this.#job.stored = { ...about, phase: "removing", message: "removing the copy" };
-    const problem = await removeApart(this.#options, directory);
+    const problem = await removeApart(this.#parts, directory);
     const stays = `${ending.message}. Its copy cannot be removed (${problem}): remove ${directory}`;
     const left = problem === null ? {} : ({ phase: "failed", message: stays, directory } as const);
     const result: Kept = { ...about, ...ending, ...left };

@@ -9,9 +9,7 @@ import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
-import type { Clock } from "../../base/clock.ts";
 import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import type { Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type {
@@ -20,6 +18,7 @@ import type {
   RestoreReport,
   RestoreRequest,
 } from "../../cluster/backup/restore.ts";
+import { USED_BY_GUACAMOLE } from "../../cluster/parameters/parameter-rules.ts";
 import { renameDurably } from "../../disk/durable-file.ts";
 import { completeHistories, holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
 import { readControlData } from "../../postgres/control-data.ts";
@@ -27,11 +26,10 @@ import { ensureStandbySignal, isToRecover, markDataDirectory } from "../../postg
 import { readDataTrace } from "../../postgres/failover/data-trace.ts";
 import { hasInAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { newestHistory } from "../../postgres/wal/timeline-history.ts";
-import type { FencingStore } from "../failover/fencing-state.ts";
-import { CANCELLED, type HostJob, type HostJobs } from "../host-jobs.ts";
-import type { LocalData, Other } from "../local-data.ts";
+import { CANCELLED, type HostJob } from "../host-jobs.ts";
+import type { Other } from "../local-data.ts";
+import type { Parts } from "../parts.ts";
 import { killServersIn } from "../process/left-program.ts";
-import type { Programs } from "../programs.ts";
 import { removeData } from "../replication/clone-room.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -43,20 +41,9 @@ import { type HowToRecover, recoverCopy } from "./restore-recovery.ts";
 import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
 import { moveWalOut, walBeside } from "./restore-wal.ts";
 
-export interface RestoringOptions {
-  readonly paths: StatePaths;
-  readonly installation: Programs;
-  readonly fencing: FencingStore;
-  readonly data: LocalData;
-  readonly jobs: HostJobs;
-  /** The cluster's `restore_command`. Null: there is none. */
-  readonly restoreCommand: () => string | null;
+export interface RestoringParts extends Parts {
   /** Pledges to take no part in this epoch. */
   readonly pledge: (epoch: Epoch) => Promise<void>;
-  /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary. */
-  readonly endStandby: () => Promise<void>;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 type Kept = Omit<RestoreReport, "keptIn" | "copyIn" | "progress"> & {
@@ -81,7 +68,7 @@ function keptOf({ why, found }: Taken): Kept & { readonly position: Position } {
 
 /** Recovers data of an earlier time, and keeps what it replaces. */
 export class Restoring {
-  readonly #options: RestoringOptions;
+  readonly #parts: RestoringParts;
   readonly #paths: StatePaths;
   readonly #job: HostJob<Kept>;
   #progress: RestoreProgress | null = null;
@@ -89,10 +76,10 @@ export class Restoring {
   /** `begin` and `forget` take their time, and each has the copy to itself. */
   #isChanging = false;
 
-  constructor(options: RestoringOptions) {
-    this.#options = options;
-    this.#paths = options.paths;
-    this.#job = options.jobs.add("restore", () => this.#recoverLeft());
+  constructor(parts: RestoringParts) {
+    this.#parts = parts;
+    this.#paths = parts.paths;
+    this.#job = parts.jobs.add("restore", () => this.#recoverLeft());
   }
 
   get #kept(): Kept | null {
@@ -104,7 +91,7 @@ export class Restoring {
     const kept = this.#kept;
     if (kept?.phase === "moving") {
       const problem = this.#putInPlace(kept);
-      if (problem !== null) this.#options.log.warn("supervisor.restore.failed", { problem });
+      if (problem !== null) this.#parts.log.warn("supervisor.restore.failed", { problem });
     }
     if (kept?.phase !== "copying" && kept?.phase !== "recovering") return;
     const { restoreDirectory } = this.#paths;
@@ -119,7 +106,7 @@ export class Restoring {
     const { report } = this;
     if (report?.foundBy === undefined || report.phase === "adopted") return null;
     // What was recovered beside the place of the data says nothing about data that is there again.
-    if (report.phase !== "in-place" && this.#options.data.contents().kind === "ours") return null;
+    if (report.phase !== "in-place" && this.#parts.data.contents().kind === "ours") return null;
     const { foundBy, phase, reached, problem } = report;
     return { foundBy, phase, reached, problem };
   }
@@ -132,7 +119,7 @@ export class Restoring {
   recoverOther(): void {
     // No server starts on data whose WAL has not changed places yet.
     if (this.#kept?.phase === "moving") this.#putInPlace(this.#kept);
-    const { data } = this.#options;
+    const { data } = this.#parts;
     const { other } = data;
     const hasWal = existsSync(join(this.#paths.dataDirectory, "pg_wal"));
     if (!data.isRunning && data.contents().kind === "ours" && hasWal) {
@@ -167,7 +154,7 @@ export class Restoring {
     if (existsSync(restoreDirectory))
       return `not recovered: ${restoreDirectory} exists, which 'guacamole restore forget' removes`;
     try {
-      this.#options.data.requireRenamable();
+      this.#parts.data.requireRenamable();
       return null;
     } catch (error) {
       return messageOf(error);
@@ -176,11 +163,11 @@ export class Restoring {
 
   /** The data here is of an earlier time, and not the cluster's yet. */
   get isUnadopted(): boolean {
-    if (this.#options.data.other !== null) return true;
+    if (this.#parts.data.other !== null) return true;
     const { phase, position = null } = this.#kept ?? {};
     if (phase !== "in-place" || position === null) return false;
     // A clone, or a reign that was followed, has replaced this entry.
-    const { timelines } = this.#options.fencing.current;
+    const { timelines } = this.#parts.fencing.current;
     return timelines.some(({ timeline, epoch }) => timeline === position.timeline && epoch === EPOCH_ZERO);
   }
 
@@ -205,7 +192,7 @@ export class Restoring {
   }
 
   get report(): RestoreReport | null {
-    const { other } = this.#options.data;
+    const { other } = this.#parts.data;
     if (other === null) return this.#reportOfKept();
     return {
       ...keptOf(other),
@@ -237,7 +224,7 @@ export class Restoring {
   async begin(request: RestoreRequest): Promise<RestoreReport | null> {
     const { operationId } = request;
     if (!this.#job.admit(operationId, this.#kept?.operationId === operationId)) return this.describe();
-    await this.#options.jobs.makeRoomFor("restore");
+    await this.#parts.jobs.makeRoomFor("restore");
     await this.#alone(() => this.#begin(request));
     return this.describe();
   }
@@ -284,7 +271,7 @@ export class Restoring {
   async #begin(request: RestoreRequest): Promise<void> {
     const { phase, foundBy } = this.#reportOfKept() ?? {};
     const isFound =
-      (foundBy !== undefined && phase !== "adopted") || this.#options.data.other?.found.isToRecover === true;
+      (foundBy !== undefined && phase !== "adopted") || this.#parts.data.other?.found.isToRecover === true;
     if (phase === "copying" || phase === "recovering" || phase === "in-place" || isFound)
       throw new RequestRefused("unavailable", "a restore is under way here: 'guacamole restore status'");
     if (existsSync(this.#paths.beforeRestoreDirectory))
@@ -298,11 +285,11 @@ export class Restoring {
         "not-empty",
         `the WAL from before the last restore is still in ${oldWal}: move or remove it`,
       );
-    this.#options.data.requireRenamable();
+    this.#parts.data.requireRenamable();
     // A host without data has chosen the newest of its major versions.
     if (request.loneBackup !== undefined && request.source.kind === "directory")
-      this.#options.installation.follow(request.source.value);
-    await requireFit(this.#options, request);
+      this.#parts.installation.follow(request.source.value);
+    await requireFit(this.#parts, request);
     const { target, source, history, operationId, loneBackup: backup } = request;
     // A cancellation may have come during the checks.
     if (!this.#job.admit(operationId, false)) return;
@@ -318,14 +305,14 @@ export class Restoring {
       ...(backup === undefined ? {} : { lone: { backup } }),
     };
     this.#job.save(kept);
-    const lone = backup === undefined ? null : new LoneRestore(this.#options, request);
+    const lone = backup === undefined ? null : new LoneRestore(this.#parts, request);
     this.#lone = lone;
     this.#begun(kept, async (signal) => {
-      this.#options.log.info("supervisor.restore.started", { target: `${target.kind} ${target.value}` });
+      this.#parts.log.info("supervisor.restore.started", { target: `${target.kind} ${target.value}` });
       await this.#removeCopy();
-      await copyBackup(this.#options, request.source, signal);
+      await copyBackup(this.#parts, request.source, signal);
       this.#progress?.noteCopied();
-      if (request.skipsVerify !== true) await verifyCopy(this.#options, request.source, signal);
+      if (request.skipsVerify !== true) await verifyCopy(this.#parts, request.source, signal);
       if (lone === null || backup === undefined) return this.#recover(kept, request, signal);
       // Only the member knows how to go on, and it may be gone.
       this.#job.isWaiting = true;
@@ -342,14 +329,15 @@ export class Restoring {
   #recoverFound(kept: Kept): void {
     const { restoreDirectory } = this.#paths;
     const isConfigured = hasInAutoConf(restoreDirectory, "restore_command");
-    const how = { target: null, restoreCommand: isConfigured ? null : this.#options.restoreCommand() };
+    const ofCluster = this.#parts.configuration.effective?.parameters?.[USED_BY_GUACAMOLE] ?? null;
+    const how = { target: null, restoreCommand: isConfigured ? null : ofCluster };
     this.#begun(kept, (signal) =>
       isToRecover(restoreDirectory) ? this.#recover(kept, how, signal) : this.#recovered(kept, signal),
     );
   }
 
   #begun(kept: Kept, work: (signal: AbortSignal) => Promise<void>): void {
-    const { clock, log } = this.#options;
+    const { clock, log } = this.#parts;
     this.#progress = new RestoreProgress(this.#paths, clock, kept.backup ?? null);
     this.#job.start(kept.operationId, ({ signal }) =>
       work(signal)
@@ -368,7 +356,7 @@ export class Restoring {
   }
 
   async #removeCopy(): Promise<void> {
-    await removeCopy(this.#options);
+    await removeCopy(this.#parts);
     const wal = walBeside(this.#paths.dataDirectory, this.#paths.restoreDirectory);
     if (wal !== null) await rm(wal, { recursive: true, force: true });
   }
@@ -376,7 +364,7 @@ export class Restoring {
   /** The cluster is to have the recovered data: this member's data changes places with it. */
   async #replaceData(request: Adoption): Promise<void> {
     const { epoch, isGivenUp, takenTimeline = 0 as TimelineId } = request;
-    const { data, fencing } = this.#options;
+    const { data, fencing } = this.#parts;
     this.recoverOther();
     // The request may have waited for a clone, which has replaced the data that was doubted.
     const isSameData = request.dataId === fencing.current.dataId;
@@ -394,7 +382,7 @@ export class Restoring {
       );
     if (other !== null && !hasCopy) this.#take(other);
     const kept = this.#kept;
-    if (!hasCopy && this.isUnadopted) return this.#options.pledge(epoch);
+    if (!hasCopy && this.isUnadopted) return this.#parts.pledge(epoch);
     if (kept?.phase === "failed" && kept.foundBy !== undefined) {
       const { output, ...again } = kept;
       this.#recoverFound({ ...again, problem: null });
@@ -414,11 +402,11 @@ export class Restoring {
       this.#job.save({ ...kept, phase: "failed", problem });
       throw new RequestRefused("unavailable", problem);
     }
-    this.#options.data.requireRenamable();
+    this.#parts.data.requireRenamable();
     // It refuses to end a primary: only a standby's data is replaced.
-    await this.#options.endStandby();
-    await this.#options.pledge(epoch);
-    this.#options.data.requireStopped();
+    await this.#parts.endStandby();
+    await this.#parts.pledge(epoch);
+    this.#parts.data.requireStopped();
     // The backup has the marker of the member that it was made from.
     if (request.clusterId !== undefined) markDataDirectory(this.#paths.restoreDirectory, request.clusterId);
     this.#job.save({ ...kept, phase: "moving" });
@@ -428,7 +416,7 @@ export class Restoring {
 
   /** The data in place, if only the cluster knows that it is not what the member had. */
   async #doubted(doubt: string | undefined): Promise<Taken | null> {
-    const { fencing, data, installation } = this.#options;
+    const { fencing, data, installation } = this.#parts;
     // Members of 0.3.0 name no doubt.
     const why =
       doubt ?? (fencing.current.newestEpoch === EPOCH_ZERO ? "the promises beside it are missing" : null);
@@ -472,18 +460,18 @@ export class Restoring {
 
   async #recover(kept: Kept, how: HowToRecover, signal: AbortSignal): Promise<void> {
     this.#job.save({ ...kept, phase: "recovering" });
-    const { reached, missing } = await recoverCopy(this.#options, how, signal);
+    const { reached, missing } = await recoverCopy(this.#parts, how, signal);
     return this.#recovered({ ...kept, reached, ...(missing === null ? {} : { missing }) }, signal);
   }
 
   async #recovered(kept: Kept, signal: AbortSignal): Promise<void> {
-    const { installation, log } = this.#options;
-    removeDroppedTablespaces(this.#options);
+    const { installation, log } = this.#parts;
+    removeDroppedTablespaces(this.#parts);
     const control = await readControlData(installation.binDirectory, this.#paths.restoreDirectory);
     if (!control.ok) throw new Error(control.error);
     const { timeline, checkpointLsn: lsn } = control.value;
     // Found data cannot be brought again, so its only WAL is not moved.
-    const walDirectory = kept.foundBy === undefined ? await moveWalOut(this.#options, signal) : null;
+    const walDirectory = kept.foundBy === undefined ? await moveWalOut(this.#parts, signal) : null;
     const wal = walDirectory === null ? {} : { walDirectory };
     this.#job.save({ ...kept, ...wal, phase: "ready", position: { timeline, lsn } });
     log.info("supervisor.restore.ready", { reached: kept.reached });
@@ -494,7 +482,7 @@ export class Restoring {
     const { position } = kept;
     assert(position !== null, "only data whose end is known takes the place of other data");
     const { dataDirectory, restoreDirectory: incoming, beforeRestoreDirectory: keepOldAt } = this.#paths;
-    const beforeOldLeaves = () => markDataDirectory(incoming, this.#options.data.requireOurs("replace"));
+    const beforeOldLeaves = () => markDataDirectory(incoming, this.#parts.data.requireOurs("replace"));
     try {
       if (existsSync(incoming)) ensureStandbySignal(incoming);
       swapData({
@@ -516,13 +504,13 @@ export class Restoring {
     }
     this.#countAsRestored(position);
     this.#job.save({ ...kept, phase: "in-place" });
-    this.#options.log.warn("supervisor.restore.in-place", { before: keepOldAt });
+    this.#parts.log.warn("supervisor.restore.in-place", { before: keepOldAt });
     return null;
   }
 
   /** Of no epoch: nobody follows it, and no failover takes it for the newest, unless a person says that it counts. */
   #countAsRestored({ timeline }: Position): void {
-    const { data, fencing } = this.#options;
+    const { data, fencing } = this.#parts;
     fencing.keep({ ...fencing.current, timelines: [{ timeline, epoch: EPOCH_ZERO }] });
     data.forgetControl();
     data.trust();

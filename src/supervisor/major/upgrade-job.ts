@@ -1,7 +1,5 @@
 import { lstatSync, realpathSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { Clock } from "../../base/clock.ts";
-import type { Log } from "../../base/log.ts";
 import { formatLsn } from "../../base/lsn.ts";
 import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
 import { type ControlData, readControlData } from "../../postgres/control-data.ts";
@@ -11,24 +9,15 @@ import type { LocalServer } from "../../postgres/major/survey-server.ts";
 import { isWithin, tablespacesOf } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
-import type { Configuration } from "../configuration.ts";
-import type { LocalData } from "../local-data.ts";
+import type { Parts } from "../parts.ts";
 import { noteProgram } from "../process/left-program.ts";
-import type { Programs } from "../programs.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
-import type { StatePaths } from "../state-directory.ts";
 import { upgradePlaces } from "./upgrade-places.ts";
 
 /** What each step of an upgrade works with. A step throws an error for people. */
-export interface UpgradeJob {
+export interface UpgradeJob extends Parts {
   readonly request: SupervisorRequest<"begin-upgrade-step">;
-  readonly paths: StatePaths;
-  readonly installation: Programs;
-  readonly configuration: Configuration;
-  readonly data: LocalData;
   readonly inherited: InheritedWal;
-  readonly clock: Clock;
-  readonly log: Log;
   readonly signal: AbortSignal;
 }
 

@@ -15,9 +15,8 @@ import { UPGRADED_DATA } from "../../cluster/member.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
 import { moveEntries, removeLent, requireMovable } from "../../postgres/major/own-entries.ts";
 import { removeConfigurations } from "../../postgres/major/pg-upgrade.ts";
-import { type FencingStore, withNewData, withPledge, withWal } from "../failover/fencing-state.ts";
-import { CANCELLED, type HostJob, type HostJobs } from "../host-jobs.ts";
-import type { Postmaster } from "../postmaster.ts";
+import { withNewData, withPledge, withWal } from "../failover/fencing-state.ts";
+import { CANCELLED, type HostJob } from "../host-jobs.ts";
 import { killServersIn } from "../process/left-program.ts";
 import type { DataDirectory, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
@@ -38,12 +37,9 @@ import {
   upgradePlaces,
 } from "./upgrade-places.ts";
 
-export interface UpgradingOptions extends Omit<UpgradeJob, "request" | "signal"> {
-  readonly fencing: FencingStore;
-  readonly postmaster: Postmaster;
+export interface UpgradingParts extends Omit<UpgradeJob, "request" | "signal"> {
   /** A step has ended. */
   readonly onNews: () => void;
-  readonly jobs: HostJobs;
 }
 
 interface Kept {
@@ -63,16 +59,16 @@ interface Kept {
 const PIECE_BYTES = 512 * 1024;
 
 export class Upgrading {
-  readonly #options: UpgradingOptions;
+  readonly #parts: UpgradingParts;
   readonly #places: UpgradePlaces;
   readonly #pieces = new PieceExchange();
   readonly #job: HostJob<Kept>;
   #lent: DataDirectory | null = null;
 
-  constructor(options: UpgradingOptions) {
-    this.#options = options;
-    this.#places = upgradePlaces(options.paths);
-    this.#job = options.jobs.add("upgrade", () => this.#recover());
+  constructor(parts: UpgradingParts) {
+    this.#parts = parts;
+    this.#places = upgradePlaces(parts.paths);
+    this.#job = parts.jobs.add("upgrade", () => this.#recover());
   }
 
   get report(): UpgradeReport | null {
@@ -90,7 +86,7 @@ export class Upgrading {
     if (kept?.report.state !== "working") return;
     // A killed process holds its files for a moment, and must not be taken for this member's server.
     while (killServersIn(this.#workedOn(kept.report))) Bun.sleepSync(1);
-    if (kept.report.step === "upgrade") setControlAside(this.#options.paths.dataDirectory, false);
+    if (kept.report.step === "upgrade") setControlAside(this.#parts.paths.dataDirectory, false);
     // Statistics are simply made again.
     if (kept.report.step === "complete") this.#job.save(null);
     else
@@ -112,7 +108,7 @@ export class Upgrading {
   /** Returns at once. A step that was begun is not begun again. */
   async begin(request: SupervisorRequest<"begin-upgrade-step">): Promise<void> {
     const { operationId, epoch, step, to } = request;
-    const { data, fencing, postmaster } = this.#options;
+    const { data, fencing, postmaster } = this.#parts;
     const before = await data.inspect();
     const { report } = this;
     if (!this.#job.admit(operationId, report?.operationId === operationId && report.step === step)) return;
@@ -130,13 +126,11 @@ export class Upgrading {
       this.#lent = before;
       postmaster.isLent = true;
     }
-    this.#job.start(operationId, ({ signal }) =>
-      this.#carryOut({ ...this.#options, request, signal }, begun),
-    );
+    this.#job.start(operationId, ({ signal }) => this.#carryOut({ ...this.#parts, request, signal }, begun));
   }
 
   async #carryOut(job: UpgradeJob, begun: UpgradeReport): Promise<void> {
-    const { log, clock, paths, postmaster, data, onNews } = this.#options;
+    const { log, clock, paths, postmaster, data, onNews } = this.#parts;
     const { step } = begun;
     log.info("supervisor.upgrade.begun", { step, to: job.request.to });
     let result: UpgradeReport;
@@ -184,7 +178,7 @@ export class Upgrading {
 
   /** The data directories in which this step starts servers. */
   #workedOn({ step }: UpgradeReport): readonly string[] {
-    const own = step === "upgrade" ? [this.#options.paths.dataDirectory] : [];
+    const own = step === "upgrade" ? [this.#parts.paths.dataDirectory] : [];
     return [...own, this.#places.newDirectory, ...rehearsedIn(this.#places)];
   }
 
@@ -192,7 +186,7 @@ export class Upgrading {
   takePiece({ operationId, piece }: SupervisorRequest<"take-piece">): Promise<PiecePlace | null> {
     const isWorking = () => this.report?.operationId === operationId && this.report.state === "working";
     if (piece !== undefined && isWorking()) this.#pieces.give(piece);
-    return this.#pieces.next(isWorking, this.#options.clock);
+    return this.#pieces.next(isWorking, this.#parts.clock);
   }
 
   /** On the primary's host. @returns base64. */
@@ -212,7 +206,7 @@ export class Upgrading {
   async discard({ operationId, isRollback }: SupervisorRequest<"discard-upgrade">): Promise<void> {
     const kept = this.#job.stored;
     if (kept?.report.operationId !== operationId || kept.switching !== undefined) return;
-    const { paths } = this.#options;
+    const { paths } = this.#parts;
     this.#job.abort(CANCELLED);
     if (holdsData(kept.report)) {
       await this.#job.ended();
@@ -230,7 +224,7 @@ export class Upgrading {
 
   /** The new data is the cluster's, and begins in this epoch. */
   async switch({ operationId, epoch }: SupervisorRequest<"switch-upgrade">): Promise<void> {
-    const { data, paths, log } = this.#options;
+    const { data, paths, log } = this.#parts;
     const kept = this.#job.stored;
     if (kept?.report.operationId !== operationId) return;
     let { switching } = kept;
@@ -256,7 +250,7 @@ export class Upgrading {
 
   /** After a crash it continues where it stopped. */
   #putInPlace({ epoch, dataId, walDirectory }: NonNullable<Kept["switching"]>): void {
-    const { paths, data, fencing, installation, inherited, log } = this.#options;
+    const { paths, data, fencing, installation, inherited, log } = this.#parts;
     const { dataDirectory, asideDirectory } = paths;
     const { newDirectory, bundleFile } = this.#places;
     const beforeOldLeaves = () => {
@@ -287,7 +281,7 @@ export class Upgrading {
 
   #controlHash(): string {
     return Bun.SHA256.hash(
-      readFileSync(join(this.#options.paths.dataDirectory, "global", "pg_control")),
+      readFileSync(join(this.#parts.paths.dataDirectory, "global", "pg_control")),
       "hex",
     );
   }

@@ -1,9 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
-import type { Clock } from "../../base/clock.ts";
 import type { Epoch } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
@@ -16,19 +14,11 @@ import { askSource } from "../../postgres/replication/ask-source.ts";
 import { type CloneRun, runBaseBackup, tryBaseBackup } from "../../postgres/replication/clone.ts";
 import { replaceSourceFiles } from "../../postgres/site/source-files.ts";
 import { homeOf, placesForCopies, removeCopies, tablespacesOf } from "../../postgres/tablespaces.ts";
-import type { Configuration } from "../configuration.ts";
-import { type CurrentTask, requireSuccess } from "../current-task.ts";
-import {
-  type FencingStore,
-  refusePledged,
-  withNewData,
-  withNewest,
-  withWal,
-} from "../failover/fencing-state.ts";
-import type { HostJob, HostJobs } from "../host-jobs.ts";
+import { requireSuccess } from "../current-task.ts";
+import { refusePledged, withNewData, withNewest, withWal } from "../failover/fencing-state.ts";
+import type { HostJob } from "../host-jobs.ts";
 import { readJson } from "../json-file.ts";
-import type { LocalData } from "../local-data.ts";
-import type { Programs } from "../programs.ts";
+import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -38,36 +28,22 @@ import { isReachable, removeData, whyNoRoomBeside } from "./clone-room.ts";
 import { dropCopiedLogs, logsOf, putLogsBack } from "./own-logs.ts";
 import { keptWalOf, separateWalOf, walWorkDirectory } from "./separate-wal.ts";
 
-export interface CloningOptions {
-  readonly paths: StatePaths;
-  readonly installation: Programs;
-  readonly fencing: FencingStore;
-  readonly configuration: Configuration;
-  readonly data: LocalData;
-  readonly task: CurrentTask;
-  readonly jobs: HostJobs;
-  /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary, which is never replaced. */
-  readonly endStandby: () => Promise<void>;
-  readonly clock: Clock;
-  readonly log: Log;
-}
-
 /** A primary that is away for a moment does not cost hours of replay. */
 const ASKS_MAX = 10;
 const ASK_AGAIN_MS = 1_000;
 
 /** Creates data where there is none: with initdb, or as a clone of a running server or of a backup. */
 export class Cloning {
-  readonly #options: CloningOptions;
+  readonly #parts: Parts;
   readonly #paths: StatePaths;
   readonly #backupCopies: BackupCopies;
   readonly #job: HostJob<CloneMark>;
 
-  constructor(options: CloningOptions) {
-    this.#options = options;
-    this.#paths = options.paths;
-    this.#backupCopies = new BackupCopies(options);
-    this.#job = options.jobs.add("clone", () => this.#recover());
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.#paths = parts.paths;
+    this.#backupCopies = new BackupCopies(parts);
+    this.#job = parts.jobs.add("clone", () => this.#recover());
   }
 
   /** Completes or undoes interrupted work of an earlier supervisor. */
@@ -80,7 +56,7 @@ export class Cloning {
     const wal = separateWalOf(this.#paths.dataDirectory);
     if (wal.ok && wal.value !== null) rmSync(walWorkDirectory(wal.value), { recursive: true, force: true });
     this.#removeUnfinishedCopies();
-    const { task, log } = this.#options;
+    const { task, log } = this.#parts;
     task
       .enqueue(() => this.#backupCopies.recover())
       .catch((error: unknown) => log.warn("supervisor.clone.not-removed", { problem: messageOf(error) }));
@@ -94,7 +70,7 @@ export class Cloning {
   #removeUnfinishedCopies(): void {
     const read = readJson(this.#paths.clonePlacesFile);
     if (!read.ok)
-      this.#options.log.warn("supervisor.file.damaged", {
+      this.#parts.log.warn("supervisor.file.damaged", {
         message: read.error,
         taken: "copies of tablespaces stay",
       });
@@ -123,7 +99,7 @@ export class Cloning {
   }
 
   async initdb(request: SupervisorRequest<"initdb">): Promise<void> {
-    const { task, data, installation } = this.#options;
+    const { task, data, installation } = this.#parts;
     const contents = data.contents();
     if (contents.kind !== "absent")
       throw data.refuseNotEmpty(contents.kind === "foreign" ? contents.detail : null);
@@ -147,7 +123,7 @@ export class Cloning {
    * has every commit that this standby has acknowledged (F1).
    */
   async clone(request: CloneRequest): Promise<void> {
-    const { fencing, task, log } = this.#options;
+    const { fencing, task, log } = this.#parts;
     this.#requireReplaceable(request);
     fencing.keep(withNewest(fencing.current, request.epoch));
     log.info("supervisor.clone.started", { epoch: request.epoch, replace: request.replace });
@@ -155,7 +131,7 @@ export class Cloning {
   }
 
   async #clone(request: CloneRequest, signal: AbortSignal): Promise<void> {
-    const { data, task, log, endStandby } = this.#options;
+    const { data, task, log, endStandby } = this.#parts;
     const walDirectory = keptWalOf(this.#paths.dataDirectory, log);
     // Until it is stopped, a running standby is reported as one.
     if (!data.isRunning) task.begin("clone", "asking the source");
@@ -211,7 +187,7 @@ export class Cloning {
 
   /** @throws {RequestRefused} if a clone must not, or cannot, replace the present data. */
   #requireReplaceable({ epoch, replace }: CloneRequest): void {
-    const { fencing, configuration, data } = this.#options;
+    const { fencing, configuration, data } = this.#parts;
     refuseIf(refusePledged(fencing.current, epoch));
     this.#requireAsideOurs();
     configuration.requireCertificates();
@@ -228,7 +204,7 @@ export class Cloning {
     walDirectory: string | null,
     signal: AbortSignal,
   ): Promise<CloneRun> {
-    const { configuration, installation, task, log } = this.#options;
+    const { configuration, installation, task, log } = this.#parts;
     const { dataDirectory, cloneWorkDirectory, stateDirectory } = this.#paths;
     const connection = (database: string | null) =>
       configuration.connection(source, "guacamole_clone", database);
@@ -263,7 +239,7 @@ export class Cloning {
     walDirectory: string | null,
     signal: AbortSignal,
   ): Promise<BackupCopyRun> {
-    const { configuration, installation, task, clock } = this.#options;
+    const { configuration, installation, task, clock } = this.#parts;
     const connection = (database: string | null) =>
       configuration.connection(source, "guacamole_clone", database);
     const [first, second] = MEMBER_DATABASES;
@@ -297,7 +273,7 @@ export class Cloning {
 
   /** The old data stays until the new data streams, if there is space for both. @throws {RequestRefused} if there is not, and it must stay. */
   async #mustRemoveFirst({ replace, mayRemoveFirst, source }: CloneRequest): Promise<boolean> {
-    const { clock, data } = this.#options;
+    const { clock, data } = this.#parts;
     if (replace === null || data.contents().kind !== "ours") return false;
     const lack = await whyNoRoomBeside(this.#paths.dataDirectory);
     if (lack === null) return false;
@@ -312,7 +288,7 @@ export class Cloning {
   }
 
   async #removeFirst({ replace }: CloneRequest, requireWanted: () => void): Promise<void> {
-    const { data, log } = this.#options;
+    const { data, log } = this.#parts;
     const { dataDirectory, asideDirectory } = this.#paths;
     const directory = await data.inspect();
     requireWanted();
@@ -327,13 +303,13 @@ export class Cloning {
     removeDurably(this.#paths.clonePlacesFile);
     const half = { kind: "foreign", detail: "half a clone" } as const;
     if (existsSync(this.#paths.dataDirectory))
-      this.#options.data.giveUpOn(`${damage}: a clone was being put in its place`, half);
+      this.#parts.data.giveUpOn(`${damage}: a clone was being put in its place`, half);
     this.#job.save(null);
   }
 
   /** Puts a complete clone in its place. After a crash it continues where it stopped. */
   #putInPlace(reign: CloneMark): void {
-    const { fencing, data, installation, log } = this.#options;
+    const { fencing, data, installation, log } = this.#parts;
     const { dataDirectory, asideDirectory: keepOldAt, cloneWorkDirectory: incoming } = this.#paths;
     // The copy is complete, and its tablespaces are data from here on.
     removeDurably(this.#paths.clonePlacesFile);

@@ -1,5 +1,4 @@
 import type { ClusterId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../postgres/data-directory.ts";
@@ -11,39 +10,26 @@ import {
   runRewind,
 } from "../../postgres/replication/rewind.ts";
 import { keepOwnFiles } from "../../postgres/site/source-files.ts";
-import type { Installation } from "../../postgres/versions.ts";
-import type { Configuration } from "../configuration.ts";
-import { type CurrentTask, requireSuccess } from "../current-task.ts";
-import { type FencingStore, refusePledged, withNewest, withWal } from "../failover/fencing-state.ts";
-import type { HostJob, HostJobs } from "../host-jobs.ts";
-import type { LocalData } from "../local-data.ts";
+import { requireSuccess } from "../current-task.ts";
+import { refusePledged, withNewest, withWal } from "../failover/fencing-state.ts";
+import type { HostJob } from "../host-jobs.ts";
+import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { dropCopiedLogs, putLogsAside, putLogsBack } from "./own-logs.ts";
 import { separateWalOf } from "./separate-wal.ts";
 
-export interface RewindingOptions {
-  readonly paths: StatePaths;
-  readonly installation: Installation;
-  readonly fencing: FencingStore;
-  readonly configuration: Configuration;
-  readonly data: LocalData;
-  readonly task: CurrentTask;
-  readonly jobs: HostJobs;
-  readonly log: Log;
-}
-
 /** Makes a data directory that forked off a copy of another again, and keeps what it forked. */
 export class Rewinding {
-  readonly #options: RewindingOptions;
+  readonly #parts: Parts;
   readonly #paths: StatePaths;
   readonly #job: HostJob<never>;
 
-  constructor(options: RewindingOptions) {
-    this.#options = options;
-    this.#paths = options.paths;
-    this.#job = options.jobs.add("rewind", () => this.#recover());
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.#paths = parts.paths;
+    this.#job = parts.jobs.add("rewind", () => this.#recover());
   }
 
   /** What a rewind that was cut short left behind. */
@@ -52,7 +38,7 @@ export class Rewinding {
   }
 
   async rewind(request: RewindRequest): Promise<void> {
-    const { fencing, configuration, data, task } = this.#options;
+    const { fencing, configuration, data, task } = this.#parts;
     refuseIf(refusePledged(fencing.current, request.epoch));
     data.requireStopped();
     configuration.requireCertificates();
@@ -65,7 +51,7 @@ export class Rewinding {
   }
 
   async #rewind(request: RewindRequest, clusterId: ClusterId, signal: AbortSignal): Promise<void> {
-    const { fencing, configuration, data, task, installation, log } = this.#options;
+    const { fencing, configuration, data, task, installation, log } = this.#parts;
     task.begin("rewind", "keeping the WAL after the fork");
     try {
       const control = await data.readControl();
@@ -130,7 +116,7 @@ export class Rewinding {
       keepCommonWal({ dataDirectory, keptDirectory, segmentBytes, forkTimeline, forkLsn });
       return keptDirectory;
     } catch (error) {
-      this.#options.log.warn("supervisor.rewind.wal-not-kept", {
+      this.#parts.log.warn("supervisor.rewind.wal-not-kept", {
         why: messageOf(error),
       });
       return null;
@@ -139,7 +125,7 @@ export class Rewinding {
 
   /** What could not be put back is missed by whoever looks how far the WAL goes: then the member is built anew. */
   #putCommonBack(keptDirectory: string): void {
-    const { log } = this.#options;
+    const { log } = this.#parts;
     try {
       const segments = putCommonWalBack({ dataDirectory: this.#paths.dataDirectory, keptDirectory });
       if (segments > 0) log.info("supervisor.rewind.wal-put-back", { segments });

@@ -1,7 +1,6 @@
 /** How far a running standby is, by its WAL files and its processes. It takes no session, so nothing that a standby replays can block it. */
 import { readdir, readlink } from "node:fs/promises";
 import { basename, join } from "node:path";
-import type { Clock } from "../../base/clock.ts";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
@@ -13,41 +12,33 @@ import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
 import { endOfReplay } from "../../postgres/wal/replay-end.ts";
 import { ancestorsIn } from "../../postgres/wal/timeline-history.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
-import type { LocalData } from "../local-data.ts";
-import type { Postmaster, RunningPostmaster } from "../postmaster.ts";
+import type { Parts } from "../parts.ts";
+import type { RunningPostmaster } from "../postmaster.ts";
 import { processTitle } from "../process/process-table.ts";
 import type { Replay, SupervisorReport } from "../socket/protocol.ts";
 import { exists } from "../status/disk-probe.ts";
 import type { Look } from "./wal-reach.ts";
 
-export interface StandbyFilesOptions {
-  readonly dataDirectory: string;
-  readonly data: Pick<LocalData, "readControl" | "completeWal" | "needsClone">;
-  readonly postmaster: Postmaster;
-  readonly settings: () => ManagedSettings | null;
-  readonly clock: Clock;
-}
-
 /** Less than a member waits for a look. Reading that takes longer goes on, and the next look begins where it has ended. */
 const READ_MS_MAX = 1_000;
 
 export class StandbyFiles {
-  readonly #options: StandbyFilesOptions;
+  readonly #parts: Parts;
   #read: { readonly of: RunningPostmaster; readonly lsn: Lsn } | null = null;
   #isReading = false;
 
-  constructor(options: StandbyFilesOptions) {
-    this.#options = options;
+  constructor(parts: Parts) {
+    this.#parts = parts;
   }
 
   /** What a look tells of a running standby. */
   async look({ isStarting, endFrom }: Look): Promise<Pick<SupervisorReport, "replay" | "walEnd">> {
-    const { data, postmaster, dataDirectory } = this.#options;
+    const { data, postmaster, paths } = this.#parts;
     const server = postmaster.running;
     if (server === null || (isStarting !== true && endFrom === undefined) || data.needsClone !== null)
       return {};
     // PostgreSQL removes the label once the control file has its content.
-    if (await exists(join(dataDirectory, "backup_label"))) return {};
+    if (await exists(join(paths.dataDirectory, "backup_label"))) return {};
     const control = await data.readControl();
     if (control === null) return {};
     if (endFrom === undefined) {
@@ -58,14 +49,19 @@ export class StandbyFiles {
     return walEnd === null ? {} : { walEnd };
   }
 
+  /** Null: the server has ended meanwhile. */
+  get #settings(): ManagedSettings | null {
+    return this.#parts.postmaster.running === null ? null : this.#parts.configuration.effective;
+  }
+
   /** Null: no process replays, as at the very start or end of a server. */
   async #replay(server: RunningPostmaster, control: ControlData): Promise<Replay | null> {
-    const { postmaster, settings } = this.#options;
+    const { postmaster } = this.#parts;
     const startup = postmaster.processes().find(({ pid }) => STARTUP.test(processTitle(pid) ?? ""));
     if (startup === undefined) return null;
     // A recovery target holds until the next start, whatever the files say by now.
     const isLate =
-      settings()?.late !== undefined || / recovery_target_time=\d/.test(processTitle(server.pid) ?? "");
+      this.#settings?.late !== undefined || / recovery_target_time=\d/.test(processTitle(server.pid) ?? "");
     const segmentLsn = await openSegment(startup.pid, control.walSegmentBytes);
     const isAsleep = processStat(startup.pid)?.[0] === "S";
     const isLast = async (lsn: Lsn) =>
@@ -89,9 +85,9 @@ export class StandbyFiles {
     knownLsn: Lsn,
     mustSync: boolean,
   ): Promise<Position | null> {
-    const { data, settings, clock } = this.#options;
+    const { data, clock } = this.#parts;
     if (this.#isReading) return null;
-    const effective = settings();
+    const effective = this.#settings;
     if (effective !== null && !receivesWal(effective)) await data.completeWal();
     const isSame = this.#read?.of.pid === server.pid && this.#read.of.startTicks === server.startTicks;
     const fromLsn = Math.max(knownLsn, (isSame ? this.#read?.lsn : undefined) ?? 0) as Lsn;
@@ -118,7 +114,7 @@ export class StandbyFiles {
     control: ControlData,
     read: (pages: RecoveryPages, timeline: TimelineId) => Promise<T>,
   ): Promise<T | null> {
-    const directory = join(this.#options.dataDirectory, "pg_wal");
+    const directory = join(this.#parts.paths.dataDirectory, "pg_wal");
     const names = new Set(await readdir(directory));
     const timeline = [...names].reduce(
       (newest, name) => Math.max(newest, parseWalSegment(name, control.walSegmentBytes)?.timeline ?? 0),

@@ -5,19 +5,9 @@ import { formOf } from "../../postgres/control-data.ts";
 import { compareWithSource, samplesOf } from "../../postgres/site/compare-with-source.ts";
 import { lookAtSource } from "../../postgres/site/look-at-source.ts";
 import { surveyPrimary } from "../../postgres/site/survey-primary.ts";
-import type { Configuration } from "../configuration.ts";
-import type { LocalData } from "../local-data.ts";
-import type { Programs } from "../programs.ts";
+import type { Parts } from "../parts.ts";
 import type { Answer, SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
-import type { StatePaths } from "../state-directory.ts";
-
-interface Parts {
-  readonly configuration: Configuration;
-  readonly installation: Programs;
-  readonly data: LocalData;
-  readonly paths: StatePaths;
-}
 
 /** All hosts have the same login. @throws {RequestRefused} if the primary goes away before it has told its facts. */
 export function askAboutSource(

@@ -13,27 +13,21 @@ import type { Fetching } from "../backup/fetching.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
 import type { Rehearsing } from "../backup/rehearsing.ts";
 import type { Restoring } from "../backup/restoring.ts";
-import type { Configuration } from "../configuration.ts";
-import type { CurrentTask } from "../current-task.ts";
 import type { DataWatch } from "../failover/data-watch.ts";
-import { type FencingStore, refusePledged } from "../failover/fencing-state.ts";
+import { refusePledged } from "../failover/fencing-state.ts";
 import type { LeaseKeeper } from "../failover/lease-keeper.ts";
 import type { AccessRules } from "../hba/access-rules.ts";
-import type { HostJobs } from "../host-jobs.ts";
-import type { LocalData } from "../local-data.ts";
 import type { Upgrading } from "../major/upgrading.ts";
 import { machineFacts } from "../parameters/machine.ts";
+import type { Parts } from "../parts.ts";
 import type { PoolerKeeper } from "../pooler/pooler-keeper.ts";
-import type { Postmaster } from "../postmaster.ts";
 import type { MemberGuard } from "../process/member-guard.ts";
-import type { Programs } from "../programs.ts";
 import type { Cloning } from "../replication/cloning.ts";
 import type { Rewinding } from "../replication/rewinding.ts";
 import type { Restarting } from "../restarting.ts";
 import type { BreakGlassAccess } from "../roles/break-glass-access.ts";
 import { moveTold, readTrace } from "../roles/local-trace.ts";
 import { askAboutSource, askForLikeness } from "../site/ask-about-source.ts";
-import type { StatePaths } from "../state-directory.ts";
 import type { ExistingData } from "../takeover/existing-data.ts";
 import { readHostFacts } from "../takeover/host-facts.ts";
 import { MESSAGES } from "./messages.ts";
@@ -41,14 +35,7 @@ import type { Answer, KindIn, SupervisorRequest } from "./protocol.ts";
 import { RequestRefused, refuseIf } from "./refused.ts";
 
 /** The parts of the supervisor that handlers use. */
-export interface AnsweringParts {
-  readonly paths: StatePaths;
-  readonly installation: Programs;
-  readonly configuration: Configuration;
-  readonly data: LocalData;
-  readonly postmaster: Postmaster;
-  readonly jobs: HostJobs;
-  readonly task: CurrentTask;
+export interface AnsweringParts extends Parts {
   readonly watch: DataWatch;
   readonly access: AccessRules;
   readonly existing: ExistingData;
@@ -59,7 +46,6 @@ export interface AnsweringParts {
   readonly rehearsing: Rehearsing;
   readonly upgrading: Upgrading;
   readonly pooler: PoolerKeeper;
-  readonly fencing: FencingStore;
   readonly leases: LeaseKeeper;
   readonly breakGlass: BreakGlassAccess;
   readonly memberGuard: MemberGuard | null;

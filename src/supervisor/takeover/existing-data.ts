@@ -8,9 +8,10 @@ import { markDataDirectory, ownDirectory } from "../../postgres/data-directory.t
 import { baseFilesOf, installBaseFiles, stageBaseFiles } from "../../postgres/takeover/base-file.ts";
 import { readExistingServer, writeCheckpoint } from "../../postgres/takeover/existing-server.ts";
 import { closeFormerWays, completeClosing, findFormerWays, prepareClosing } from "../former/closing.ts";
+import type { Parts } from "../parts.ts";
 import { readPidFile } from "../postmaster.ts";
 import { RequestRefused } from "../socket/refused.ts";
-import { type ExistingDataOptions, takeOverStandby } from "./existing-standby.ts";
+import { takeOverStandby } from "./existing-standby.ts";
 import { managerOf, serviceOf } from "./other-manager.ts";
 import { hasPatroniFile } from "./patroni-files.ts";
 
@@ -22,15 +23,15 @@ const STOP_MS_MAX = 60_000;
 
 /** A PostgreSQL that ran in the data directory before guacamole came: looked at, and taken over. */
 export class ExistingData {
-  readonly #options: ExistingDataOptions;
+  readonly #parts: Parts;
 
-  constructor(options: ExistingDataOptions) {
-    this.#options = options;
+  constructor(parts: Parts) {
+    this.#parts = parts;
   }
 
   /** @throws {RequestRefused} `not-running`, or `unavailable` with PostgreSQL's reason for letting nobody in. */
   async describe(): Promise<ExistingServer> {
-    const { paths, installation } = this.#options;
+    const { paths, installation } = this.#parts;
     const directory = directoryId(paths.dataDirectory);
     const file = readPidFile(paths.dataDirectory);
     if (directory === null || file === null || postgresIn(directory, file.pid) === null)
@@ -75,23 +76,23 @@ export class ExistingData {
 
   /** @param configFile that of the running server. */
   formerWays(configFile?: string): Promise<FormerWays> {
-    return findFormerWays(this.#options.paths, configFile);
+    return findFormerWays(this.#parts.paths, configFile);
   }
 
   /** On a host whose data is the cluster's. @throws {RequestRefused} with what stays open. */
   async closeFormerWays(): Promise<void> {
     try {
-      await closeFormerWays(this.#options);
+      await closeFormerWays(this.#parts);
     } finally {
-      this.#options.configuration.apply();
+      this.#parts.configuration.apply();
     }
   }
 
   /** @throws {RequestRefused} while a takeover has left a former way open. */
   beforeStart(): Promise<void> {
-    const { paths } = this.#options;
+    const { paths } = this.#parts;
     if (ownDirectory(paths.dataDirectory) !== null) installBaseFiles(paths);
-    return completeClosing(this.#options);
+    return completeClosing(this.#parts);
   }
 
   /**
@@ -105,7 +106,7 @@ export class ExistingData {
     asStandby,
     inSpec = [],
   }: Extract<MachineRequest, { kind: "take-over" }>): Promise<void> {
-    const { paths, installation, data, postmaster, log } = this.#options;
+    const { paths, installation, data, postmaster, log } = this.#parts;
     const contents = data.contents();
     if (contents.kind === "absent")
       throw new RequestRefused("unavailable", `there is no data in ${paths.dataDirectory}`);
@@ -115,7 +116,7 @@ export class ExistingData {
       if (contents.kind !== "foreign") return;
       const server = await this.tryDescribe();
       await takeOverStandby(
-        this.#options,
+        this.#parts,
         clusterId,
         asStandby,
         server.ok ? server.value.configFile : undefined,
@@ -135,7 +136,7 @@ export class ExistingData {
       log.info("supervisor.data.taken-over", { version: server.version, service: server.service });
     }
     installBaseFiles(paths);
-    await closeFormerWays(this.#options);
+    await closeFormerWays(this.#parts);
     if (!(await postmaster.stop("fast", STOP_MS_MAX)))
       throw new RequestRefused("unavailable", "the server that ran there does not end");
   }

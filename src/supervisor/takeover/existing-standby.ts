@@ -1,9 +1,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../base/assert.ts";
-import type { Clock } from "../../base/clock.ts";
 import type { ClusterId } from "../../base/ids.ts";
-import type { Log } from "../../base/log.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import {
   KEPT_AS_IT_IS,
@@ -15,30 +13,11 @@ import { renameDurably } from "../../disk/durable-file.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
 import { installBaseFiles, stageBaseFiles } from "../../postgres/takeover/base-file.ts";
 import { askPrimary, type PrimaryAnswer, readStandby } from "../../postgres/takeover/existing-standby.ts";
-import type { Installation } from "../../postgres/versions.ts";
-import type { Configuration } from "../configuration.ts";
-import type { CurrentTask } from "../current-task.ts";
-import type { FencingStore } from "../failover/fencing-state.ts";
 import { refusePledged, withWal } from "../failover/fencing-state.ts";
 import { closeFormerWays, prepareClosing } from "../former/closing.ts";
-import type { LocalData } from "../local-data.ts";
-import type { Postmaster } from "../postmaster.ts";
+import type { Parts } from "../parts.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
-import type { StatePaths } from "../state-directory.ts";
 import { managerOf } from "./other-manager.ts";
-
-/** What works on data that ran before guacamole. */
-export interface ExistingDataOptions {
-  readonly paths: StatePaths;
-  readonly installation: Installation;
-  readonly fencing: FencingStore;
-  readonly configuration: Configuration;
-  readonly data: LocalData;
-  readonly task: CurrentTask;
-  readonly postmaster: Postmaster;
-  readonly clock: Clock;
-  readonly log: Log;
-}
 
 /** A restartpoint may take long. */
 const STOP_MS_MAX = 60_000;
@@ -53,12 +32,12 @@ const STOP_MS_MAX = 60_000;
  * @throws {RequestRefused} with the reason. The data stays as it is.
  */
 export async function takeOverStandby(
-  options: ExistingDataOptions,
+  parts: Parts,
   clusterId: ClusterId,
   standby: StandbyToBe,
   configFile: string | undefined,
 ): Promise<void> {
-  const { paths, data, postmaster, fencing, configuration, task, log } = options;
+  const { paths, data, postmaster, fencing, configuration, task, log } = parts;
   const { dataDirectory } = paths;
   refuseIf(refusePledged(fencing.current, standby.epoch));
   configuration.requireCertificates();
@@ -69,13 +48,13 @@ export async function takeOverStandby(
       `${manager} still manages the PostgreSQL in ${dataDirectory}: stop and disable it`,
     );
   await task.run(standby.epoch, async (signal) => {
-    const { files } = await requireSameHistory(options, standby, signal);
+    const { files } = await requireSameHistory(parts, standby, signal);
     await prepareClosing(paths, configFile);
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
     if (!(await postmaster.endStranger(STOP_MS_MAX)))
       throw new RequestRefused("running", "the standby that runs there does not end");
     // It may have received more, or have been promoted.
-    await requireSameHistory(options, standby, signal);
+    await requireSameHistory(parts, standby, signal);
     // From here on nothing comes in between.
     refuseIf(refusePledged(fencing.current, standby.epoch));
     assert(postmaster.strangerPid === null, "only data on which no server works changes hands");
@@ -88,12 +67,12 @@ export async function takeOverStandby(
     data.forgetControl();
     data.forgetNoted();
     log.info("supervisor.standby.taken-over", { epoch: standby.epoch });
-    await closeFormerWays(options);
+    await closeFormerWays(parts);
   });
 }
 
 async function requireSameHistory(
-  { paths, installation, configuration }: ExistingDataOptions,
+  { paths, installation, configuration }: Parts,
   standby: StandbyToBe,
   signal: AbortSignal,
 ): Promise<PrimaryAnswer> {

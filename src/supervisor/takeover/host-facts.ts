@@ -1,11 +1,10 @@
 import { ok } from "../../base/result.ts";
 import type { HostFacts, Needs } from "../../cluster/takeover/host.ts";
 import { isGuarded } from "../../postgres/takeover/start-guard.ts";
-import type { Programs } from "../programs.ts";
+import type { Parts } from "../parts.ts";
 import { lostEnvironment } from "./environment.ts";
 import { readEquipment } from "./equipment.ts";
 import type { ExistingData } from "./existing-data.ts";
-import type { ExistingDataOptions } from "./existing-standby.ts";
 import { readPatroni } from "./patroni-files.ts";
 import { readReplicationFacts } from "./replication-facts.ts";
 import { readSlotsAndRules } from "./slots-and-rules.ts";
@@ -14,11 +13,7 @@ import { readTlsFacts } from "./tls-facts.ts";
 /** What this host says for the plan of a takeover. Changes nothing. */
 export async function readHostFacts(
   existing: ExistingData,
-  {
-    paths,
-    installation,
-    configuration,
-  }: Pick<ExistingDataOptions, "paths" | "configuration"> & { readonly installation: Programs },
+  { paths, installation, configuration }: Parts,
   { major, directories }: Needs,
 ): Promise<HostFacts> {
   const server = await existing.tryDescribe();

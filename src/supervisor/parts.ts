@@ -1,0 +1,26 @@
+import type { Clock } from "../base/clock.ts";
+import type { Log } from "../base/log.ts";
+import type { Configuration } from "./configuration.ts";
+import type { CurrentTask } from "./current-task.ts";
+import type { FencingStore } from "./failover/fencing-state.ts";
+import type { HostJobs } from "./host-jobs.ts";
+import type { LocalData } from "./local-data.ts";
+import type { Postmaster } from "./postmaster.ts";
+import type { Programs } from "./programs.ts";
+import type { StatePaths } from "./state-directory.ts";
+
+/** What the supervisor gives to each job and to each handler of a message. */
+export interface Parts {
+  readonly paths: StatePaths;
+  readonly installation: Programs;
+  readonly fencing: FencingStore;
+  readonly configuration: Configuration;
+  readonly data: LocalData;
+  readonly postmaster: Postmaster;
+  readonly jobs: HostJobs;
+  readonly task: CurrentTask;
+  /** Stops the standby that runs here. @throws {RequestRefused} if it is a primary, which is never replaced. */
+  readonly endStandby: () => Promise<void>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
