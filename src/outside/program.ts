@@ -29,6 +29,11 @@ export interface ProgramOptions {
   readonly isBackground?: boolean;
 }
 
+/** How a job runs a program, so that a cancellation or the next supervisor ends it. */
+export interface JobProgram extends Required<Pick<ProgramOptions, "directory" | "onStarted">> {
+  readonly signal: AbortSignal;
+}
+
 export type ProgramRun = { readonly command: readonly string[] } & ProgramOptions & Limit;
 
 export interface ProgramOutput {

@@ -4,7 +4,7 @@ import type { ClusterId } from "../base/ids.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { InitdbOptions } from "../cluster/state.ts";
 import { renameDurably, writeDurably } from "../disk/durable-file.ts";
-import { type ProgramFailure, runProgram } from "../outside/program.ts";
+import { type JobProgram, type ProgramFailure, runProgram } from "../outside/program.ts";
 import { ensureStandbySignal, markDataDirectory } from "./data-directory.ts";
 
 export interface InitdbRun {
@@ -13,10 +13,7 @@ export interface InitdbRun {
   readonly dataDirectory: string;
   readonly clusterId: ClusterId;
   readonly options: InitdbOptions;
-  readonly signal: AbortSignal;
-  /** The program's working directory, which nothing else uses. */
-  readonly stateDirectory: string;
-  readonly onStarted: (pid: number) => void;
+  readonly program: JobProgram;
 }
 
 /** The directory of an incomplete initdb. */
@@ -44,9 +41,7 @@ export async function runInitdb(run: InitdbRun): Promise<Result<void, ProgramFai
       ...(run.options.walSegmentMb === undefined ? [] : [`--wal-segsize=${run.options.walSegmentMb}`]),
       "--no-instructions",
     ],
-    signal: run.signal,
-    directory: run.stateDirectory,
-    onStarted: run.onStarted,
+    ...run.program,
   });
   if (!made.ok) {
     rmSync(work, { recursive: true, force: true });

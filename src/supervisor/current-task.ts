@@ -1,20 +1,17 @@
 import { rmSync } from "node:fs";
 import type { Clock } from "../base/clock.ts";
 import type { Epoch } from "../base/ids.ts";
-import type { Log } from "../base/log.ts";
 import type { Result } from "../base/result.ts";
 import type { WorkProgress } from "../cluster/observation.ts";
-import type { ProgramFailure } from "../outside/program.ts";
+import type { JobProgram, ProgramFailure } from "../outside/program.ts";
 import type { CopyProgress } from "../postgres/replication/clone.ts";
 import { CANCELLED, type HostJob, type HostJobs } from "./host-jobs.ts";
-import { noteProgram } from "./process/left-program.ts";
 import { RequestRefused } from "./socket/refused.ts";
 
 export interface CurrentTaskOptions {
   readonly programFile: string;
   readonly jobs: HostJobs;
   readonly clock: Clock;
-  readonly log: Log;
   /** Called at most a few times a second, and at each new phase. */
   readonly onProgress: (work: WorkProgress) => void;
   /** Called after each task, successful or not. */
@@ -75,13 +72,13 @@ export class CurrentTask {
   /** Call it within `enqueue`. @param epoch whose WAL the task receives. Null: it receives none. */
   run(
     epoch: Epoch | null,
-    work: (signal: AbortSignal) => Promise<void>,
+    work: (program: JobProgram) => Promise<void>,
     job: HostJob<unknown> = this.#preparation,
   ): Promise<void> {
     this.#running = { job, epoch };
     return job.run(undefined, async ({ signal }) => {
       try {
-        await work(signal);
+        await work(job.program(signal));
       } finally {
         this.#running = null;
         this.#work = null;
@@ -127,11 +124,6 @@ export class CurrentTask {
     if (!isNewPhase && nowMs - this.#progressSentAtMs < PROGRESS_INTERVAL_MS) return;
     this.#progressSentAtMs = nowMs;
     this.#options.onProgress(work);
-  }
-
-  /** For the next supervisor, which must end the program first if this one is killed. */
-  noteProgram(pid: number): void {
-    noteProgram(this.#options.programFile, pid, this.#options.log);
   }
 }
 

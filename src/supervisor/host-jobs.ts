@@ -8,9 +8,10 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { within } from "../base/within.ts";
 import { removeDurably, writeDurably } from "../disk/durable-file.ts";
+import type { JobProgram } from "../outside/program.ts";
 import { type HostClaim, JOBS, type JobKind, type JobRules } from "./job-kinds.ts";
 import { readJson } from "./json-file.ts";
-import { endLeftProgram } from "./process/left-program.ts";
+import { endLeftProgram, jobProgram } from "./process/left-program.ts";
 import { RequestRefused } from "./socket/refused.ts";
 
 /** The reason in the signal of a job whose operation was cancelled. */
@@ -116,6 +117,7 @@ export class HostJob<Stored> {
   isWaiting = false;
   readonly #jobs: HostJobs;
   readonly #file: string;
+  readonly #programFile: string;
   #run: Run | null = null;
 
   /** @throws {Error} if its record is damaged, and that is fatal. */
@@ -125,6 +127,7 @@ export class HostJob<Stored> {
     this.#jobs = jobs;
     const { record } = this.rules;
     this.#file = join(jobs.host.stateDirectory, record?.file ?? `${kind}.json`);
+    this.#programFile = join(jobs.host.stateDirectory, this.rules.programFile);
     const read = readJson(this.#file);
     if (read.ok) this.stored = read.value as Stored | null;
     else if (record?.fatal !== undefined) throw new Error(`${read.error}. ${record.fatal}`);
@@ -215,9 +218,13 @@ export class HostJob<Stored> {
     await waiting.catch((error: unknown) => this.#warn("not-ended", error));
   }
 
+  /** For `runProgram`. @param signal that of the present run. */
+  program(signal: AbortSignal): JobProgram {
+    return jobProgram(this.#programFile, signal, this.#jobs.host.log);
+  }
+
   endLeftProgram(): void {
-    const { stateDirectory, log } = this.#jobs.host;
-    endLeftProgram(join(stateDirectory, this.rules.programFile), log);
+    endLeftProgram(this.#programFile, this.#jobs.host.log);
   }
 
   #warn(event: string, error: unknown): void {

@@ -21,7 +21,7 @@ export interface JobRules {
   readonly isExpendable?: true;
   /** Absent: `KIND.json`. A damaged record is logged with the assumption `taken`, or prevents the start with the reason `fatal`. */
   readonly record?: { readonly file: string; readonly taken?: string; readonly fatal?: string };
-  /** In the state directory: names the job's program (`noteProgram`), which the next supervisor ends. */
+  /** In the state directory: names the job's program (`HostJob.program`), which the next supervisor ends. */
   readonly programFile: string;
   /** When the supervisor ends. `abort` waits only for a moment, since a storage may hang. `leave` is like a crash. */
   readonly atExit: "abort" | "abort-and-wait" | "wait" | "leave";

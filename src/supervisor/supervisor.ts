@@ -161,7 +161,6 @@ export class Supervisor {
       jobs: this.#jobs,
       programFile: paths.programFile,
       clock,
-      log,
       onProgress: (work) => options.onEvent({ kind: "progress", work }),
       onFinished: () => this.#data.forgetControl(),
     });

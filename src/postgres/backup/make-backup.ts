@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { quoteConninfoValue } from "../../cluster/conninfo-value.ts";
-import { runProgram } from "../../outside/program.ts";
+import { type JobProgram, runProgram } from "../../outside/program.ts";
 import { type CopyProgress, parseCopyProgress } from "../replication/clone.ts";
 import { mappingOption } from "../tablespaces.ts";
 import { encloseTablespaces, type Locations, TABLESPACES } from "./backup-tablespaces.ts";
@@ -16,10 +16,7 @@ export interface BackupRun {
   readonly tablespaces: Locations;
   /** An empty directory. */
   readonly target: string;
-  /** The working directory of `pg_basebackup`. */
-  readonly stateDirectory: string;
-  readonly signal: AbortSignal;
-  readonly onStarted: (pid: number) => void;
+  readonly program: JobProgram;
   readonly onProgress: (progress: CopyProgress) => void;
 }
 
@@ -40,7 +37,7 @@ const IN_DIRECTORY = [SHELL, "-c", '(cd "$0" && exec "$@"); exit $?'];
 
 /** A full backup of the server on this host, with the WAL that makes it consistent. It is complete, or an error says why not. */
 export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, string>> {
-  const { binDirectory, socketDirectory, port, target, stateDirectory, signal, onProgress } = run;
+  const { binDirectory, socketDirectory, port, target, program, onProgress } = run;
   const connection = `host=${quoteConninfoValue(socketDirectory)} port=${port} user=postgres application_name=guacamole_backup options='-c lc_messages=C -c client_min_messages=warning'`;
   const leftOut = new AbortController();
   const copied = await runProgram({
@@ -57,9 +54,8 @@ export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, str
       "--no-password",
       "--progress",
     ],
-    directory: stateDirectory,
-    signal: AbortSignal.any([signal, leftOut.signal]),
-    onStarted: run.onStarted,
+    ...program,
+    signal: AbortSignal.any([program.signal, leftOut.signal]),
     onErrorLine: (line) => {
       const skipped = SKIPPED_DATA.exec(line)?.[1];
       if (skipped !== undefined) leftOut.abort(skipped);
@@ -81,9 +77,7 @@ export async function makeBackup(run: BackupRun): Promise<Result<MadeBackup, str
   const verified = await runProgram({
     // It reads tablespaces through their links. It hands the path to a shell, so that is none with a name in it.
     command: [...IN_DIRECTORY, target, verify, "--quiet", `--ignore=${TABLESPACES}`, "."],
-    directory: stateDirectory,
-    signal,
-    onStarted: run.onStarted,
+    ...program,
   });
   return verified.ok
     ? ok({ startWal, isVerified: true })

@@ -3,7 +3,12 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { type ProgramFailure, runProgram, serverEnvironment } from "../../outside/program.ts";
+import {
+  type JobProgram,
+  type ProgramFailure,
+  runProgram,
+  serverEnvironment,
+} from "../../outside/program.ts";
 import type { ControlData } from "../control-data.ts";
 import { saidOf } from "../parameters/try-config.ts";
 import { runScratch, type ScratchSettings, scratchArguments } from "../scratch-server.ts";
@@ -23,12 +28,11 @@ export interface Side {
 export interface UpgradeRun {
   readonly old: Side;
   readonly made: Side;
-  /** For sockets, configuration files and the logs of a failure. */
+  /** That of `program`: for sockets, configuration files and the logs of a failure. */
   readonly workDirectory: string;
   /** The old data is a copy, whose WAL nobody needs. */
   readonly isCopy: boolean;
-  readonly signal: AbortSignal;
-  readonly onStarted: (pid: number) => void;
+  readonly program: JobProgram;
 }
 
 const OUTPUT = "pg_upgrade_output.d";
@@ -55,12 +59,11 @@ export function removeConfigurations(workDirectory: string): void {
 }
 
 function runIn(run: UpgradeRun, command: readonly string[]) {
-  const { workDirectory: directory, signal, onStarted, made } = run;
   const environment = {
-    ...serverEnvironment(process.env, made.dataDirectory),
+    ...serverEnvironment(process.env, run.made.dataDirectory),
     PGOPTIONS: renderOptions(programSession(run.old.programs.major)),
   };
-  return runProgram({ command, directory, environment, signal, onStarted });
+  return runProgram({ command, environment, ...run.program });
 }
 
 /** With the old data's checksums and size of WAL files. `pg_upgrade` sets the encoding and the locale. */
@@ -88,9 +91,8 @@ export async function initdbLike(
 /** Starts a single-user server, which ends any recovery, answers, and shuts down. @throws {Error} with PostgreSQL's message. */
 export async function askAlone(run: UpgradeRun, side: "old" | "made", statement: string): Promise<string> {
   const { programs, dataDirectory } = run[side];
-  const { workDirectory: directory, signal, onStarted } = run;
   const scratch = { binDirectory: programs.binDirectory, dataDirectory, settings: settingsOf(run, side) };
-  const asked = await runScratch({ ...scratch, directory, signal, onStarted }, statement);
+  const asked = await runScratch({ ...scratch, ...run.program }, statement);
   if (asked.ok) return asked.value.stdout;
   const said = saidOf(asked.error.stderr) || asked.error.message;
   throw new Error(`PostgreSQL ${programs.major} does not start with this configuration: ${said}`);

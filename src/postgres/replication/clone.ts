@@ -2,7 +2,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { type ProgramFailure, runProgram } from "../../outside/program.ts";
+import { type JobProgram, type ProgramFailure, runProgram } from "../../outside/program.ts";
 import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
 import { ensureStandbySignal, markDataDirectory } from "../data-directory.ts";
 import { mappingOption } from "../tablespaces.ts";
@@ -18,10 +18,7 @@ export interface CloneRun {
   readonly source: ReplicationConnection;
   /** In bytes a second. Null: as fast as it can. */
   readonly rateMax: number | null;
-  readonly signal: AbortSignal;
-  /** The program's working directory, which nothing else uses. */
-  readonly stateDirectory: string;
-  readonly onStarted: (pid: number) => void;
+  readonly program: JobProgram;
   readonly onProgress: (progress: CopyProgress) => void;
 }
 
@@ -48,10 +45,10 @@ export async function runBaseBackup(run: CloneRun): Promise<Result<void, Program
  */
 export async function tryBaseBackup(run: CloneRun): Promise<Result<void, ProgramFailure>> {
   const begun = new AbortController();
-  const signal = AbortSignal.any([run.signal, begun.signal]);
-  const tried = await copy({ ...run, signal, onProgress: () => begun.abort() });
+  const signal = AbortSignal.any([run.program.signal, begun.signal]);
+  const tried = await copy({ ...run, program: { ...run.program, signal }, onProgress: () => begun.abort() });
   removeWork(run);
-  return begun.signal.aborted && !run.signal.aborted ? ok(undefined) : tried;
+  return begun.signal.aborted && !run.program.signal.aborted ? ok(undefined) : tried;
 }
 
 /** A slot keeps the WAL at the source that comes meanwhile. Where none is free, WAL is received as it comes, mostly in time. */
@@ -84,9 +81,7 @@ async function copyOnce(run: CloneRun, options: readonly string[]): Promise<Resu
       "--no-manifest",
       "--progress",
     ],
-    signal: run.signal,
-    directory: run.stateDirectory,
-    onStarted: run.onStarted,
+    ...run.program,
     onErrorLine: (line) => {
       const progress = parseCopyProgress(line);
       if (progress !== null) run.onProgress(progress);

@@ -6,7 +6,12 @@ import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
 import { lacksConnection } from "../../cluster/status/crowding.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
-import { type ProgramFailure, type ProgramOutput, runProgram } from "../../outside/program.ts";
+import {
+  type JobProgram,
+  type ProgramFailure,
+  type ProgramOutput,
+  runProgram,
+} from "../../outside/program.ts";
 import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
 import { segmentsFrom } from "../wal/wal-segments.ts";
 import { type CopyProgress, parseCopyProgress } from "./clone.ts";
@@ -16,10 +21,7 @@ export interface RewindRun {
   readonly dataDirectory: string;
   readonly configFile: string;
   readonly source: ReplicationConnection;
-  /** Where the program works: nobody else does there. */
-  readonly stateDirectory: string;
-  readonly signal: AbortSignal;
-  readonly onStarted: (pid: number) => void;
+  readonly program: JobProgram;
   readonly onProgress: (progress: CopyProgress) => void;
 }
 
@@ -39,9 +41,7 @@ export async function runRewind(run: RewindRun): Promise<Result<ProgramOutput, P
       `--config-file=${run.configFile}`,
       "--progress",
     ],
-    signal: run.signal,
-    directory: run.stateDirectory,
-    onStarted: run.onStarted,
+    ...run.program,
     onErrorLine: (line) => {
       const progress = parseCopyProgress(line);
       if (progress !== null) run.onProgress(progress);

@@ -15,11 +15,18 @@ export function askAsStandby({ server, ...run }: Guest, commands: readonly strin
   return psql({ ...run, session: { kind: "replication", server }, script });
 }
 
-/** A script for `psql`, in the first database that lets the login in. */
-export async function askBySql(guest: Guest, script: string): Promise<PsqlResult> {
+/** Asks in the members' second database if that fails in their first. */
+export async function inMemberDatabase<Answer extends { readonly ok: boolean }>(
+  ask: (database: string) => Promise<Answer>,
+): Promise<Answer> {
   const [first, second] = MEMBER_DATABASES;
-  const answer = await askInDatabase(guest, first, script);
-  return answer.ok ? answer : askInDatabase(guest, second, script);
+  const answer = await ask(first);
+  return answer.ok ? answer : ask(second);
+}
+
+/** A script for `psql`, in the first database that lets the login in. */
+export function askBySql(guest: Guest, script: string): Promise<PsqlResult> {
+  return inMemberDatabase((database) => askInDatabase(guest, database, script));
 }
 
 /** The same in this database. */

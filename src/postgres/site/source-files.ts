@@ -22,7 +22,7 @@ const HEAD = `# Settings of the server that this data was copied from.
 
 /** Gives a clone a base file with `CARRIED_SETTINGS`, as far as this host knows their locales and time zones. The source's files stay beside it. */
 export async function replaceSourceFiles(
-  { binDirectory, workDirectory, source, signal }: CloneRun,
+  { binDirectory, workDirectory, source, program: { signal } }: CloneRun,
   log: Log,
 ): Promise<void> {
   const baseFile = join(workDirectory, BASE_FILE);

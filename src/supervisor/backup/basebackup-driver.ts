@@ -26,7 +26,7 @@ import { readBackupEnd } from "../../postgres/backup/backup-manifest.ts";
 import { locationsOf, whyNotMappable } from "../../postgres/backup/backup-tablespaces.ts";
 import { makeBackup } from "../../postgres/backup/make-backup.ts";
 import { readJson } from "../json-file.ts";
-import { noteProgram } from "../process/left-program.ts";
+import { jobProgram } from "../process/left-program.ts";
 import { bytesIn } from "../replication/clone-room.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
@@ -82,9 +82,7 @@ async function make({ directory, walDirectory }: PgBasebackup, job: BackupJob): 
       port: job.server.port,
       tablespaces,
       target,
-      stateDirectory: paths.stateDirectory,
-      signal: job.signal,
-      onStarted: (pid) => noteProgram(paths.backupProgramFile, pid, log),
+      program: jobProgram(paths.backupProgramFile, job.signal, log),
       onProgress: job.onProgress,
     });
     if (!made.ok) throw new Error(made.error);

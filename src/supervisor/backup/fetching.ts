@@ -19,6 +19,7 @@ import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import type { MachineRequest } from "../../cluster/machine-request.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
+import type { JobProgram } from "../../outside/program.ts";
 import { setArchiveMark } from "../../postgres/backup/archive-status.ts";
 import { segmentsBetween, whyNotSegment } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
@@ -54,7 +55,7 @@ export class Fetching {
     const control = await data.readControl();
     if (control === null) throw new RequestRefused("unavailable", "the control file cannot be read");
     const segments = segmentsBetween(request, request.fromLsn, request.toLsn, control.walSegmentBytes);
-    const fetch = async (signal: AbortSignal) => {
+    const fetch = async ({ signal }: JobProgram) => {
       task.begin("start", PHASE);
       const totalBytes = segments.length * control.walSegmentBytes;
       await this.#requireWorth(totalBytes);

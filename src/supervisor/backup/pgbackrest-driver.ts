@@ -20,7 +20,7 @@ import {
   TYPE_OPTION,
 } from "../../postgres/backup/pgbackrest.ts";
 import { linksOf } from "../../postgres/tablespaces.ts";
-import { noteProgram } from "../process/left-program.ts";
+import { jobProgram } from "../process/left-program.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { requireWritable } from "./backup-room.ts";
 
@@ -160,10 +160,8 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
   let uncopied = job.state === undefined ? null : stateFileName(job.state.keyIds);
   const ran = await runProgram({
     command: backupCommand(tool, { ...job, type }),
-    directory: paths.stateDirectory,
     environment: serverEnvironment(process.env, paths.dataDirectory),
-    signal: job.signal,
-    onStarted: (pid) => noteProgram(paths.backupProgramFile, pid, job.log),
+    ...jobProgram(paths.backupProgramFile, job.signal, log),
     onOutputLine: (line) => {
       // The archive is in the repository, too.
       const directory = localRepositoryIn(line, repository);

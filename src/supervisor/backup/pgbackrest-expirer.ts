@@ -5,7 +5,7 @@ import type { PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import type { WalCut } from "../../cluster/backup/expiry.ts";
 import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import { archiveInInfo, logOptions, pgbackrestCommand } from "../../postgres/backup/pgbackrest.ts";
-import { noteProgram } from "../process/left-program.ts";
+import { jobProgram } from "../process/left-program.ts";
 import type { Expirer, ExpirerOptions } from "./expirer.ts";
 import { infoOutput } from "./pgbackrest-driver.ts";
 
@@ -35,10 +35,8 @@ export function pgbackrestExpirer(
         ...logOptions("off"),
         "expire",
       ),
-      directory: paths.stateDirectory,
       environment: serverEnvironment(process.env, paths.dataDirectory),
-      signal,
-      onStarted: (pid) => noteProgram(paths.backupProgramFile, pid, log),
+      ...jobProgram(paths.backupProgramFile, signal, log),
     });
     if (!ran.ok) throw new Error(ran.error.message);
   };

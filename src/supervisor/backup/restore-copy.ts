@@ -15,7 +15,7 @@ import { majorOfData } from "../../postgres/data-directory.ts";
 import { makeDataDirectory } from "../../postgres/data-files.ts";
 import { isWithin } from "../../postgres/tablespaces.ts";
 import type { LocalData } from "../local-data.ts";
-import { endLeftProgram, noteProgram } from "../process/left-program.ts";
+import { endLeftProgram, jobProgram } from "../process/left-program.ts";
 import type { Programs } from "../programs.ts";
 import { bytesIn } from "../replication/clone-room.ts";
 import { RequestRefused } from "../socket/refused.ts";
@@ -113,17 +113,15 @@ function broughtTablespaces({ restoreDirectory }: StatePaths): string {
 /** Replaces the copy of an earlier restore. @throws {Error} with the reason. */
 export async function copyBackup(options: CopyOptions, source: Source, signal: AbortSignal): Promise<void> {
   const { paths, installation, log, tablespaceHome, isBackground = false } = options;
-  const { restoreDirectory, stateDirectory, dataDirectory, restoreProgramFile } = paths;
+  const { restoreDirectory, dataDirectory, restoreProgramFile } = paths;
   await removeCopy(options);
   signal.throwIfAborted();
   const run = (...command: readonly string[]) =>
     runProgram({
       command,
-      directory: stateDirectory,
       environment: serverEnvironment(process.env, dataDirectory),
-      signal,
       isBackground,
-      onStarted: (pid) => noteProgram(restoreProgramFile, pid, log),
+      ...jobProgram(restoreProgramFile, signal, log),
     });
   const bring = async (how: readonly string[], from: readonly string[], into: string) => {
     const done = from.length === 0 ? null : await run(...how, "--", ...from, into);

@@ -5,14 +5,14 @@ import { dirname, extname, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { syncPath } from "../../disk/durable-file.ts";
 import { runProgram } from "../../outside/program.ts";
-import { noteProgram } from "../process/left-program.ts";
+import { jobProgram } from "../process/left-program.ts";
 import { bytesIn } from "../replication/clone-room.ts";
 import { keptWalOf, separateWalOf } from "../replication/separate-wal.ts";
 import type { CopyOptions } from "./restore-copy.ts";
 
 /** @returns the `walDirectory` of the swap. Null: the WAL stays inside, since no restore fails for the lack of that disk. */
 export async function moveWalOut({ paths, log }: CopyOptions, signal: AbortSignal): Promise<string | null> {
-  const { dataDirectory, restoreDirectory, stateDirectory, restoreProgramFile } = paths;
+  const { dataDirectory, restoreDirectory, restoreProgramFile } = paths;
   const walDirectory = keptWalOf(dataDirectory, log);
   if (walDirectory === null) return null;
   const [inside, outside] = [join(restoreDirectory, "pg_wal"), walDirectory + extname(restoreDirectory)];
@@ -23,9 +23,7 @@ export async function moveWalOut({ paths, log }: CopyOptions, signal: AbortSigna
     if (bavail * bsize < 2 * (await bytesIn(inside))) throw new Error(`there is no room for ${outside}`);
     const copied = await runProgram({
       command: ["cp", "-a", "--", inside, outside],
-      directory: stateDirectory,
-      signal,
-      onStarted: (pid) => noteProgram(restoreProgramFile, pid, log),
+      ...jobProgram(restoreProgramFile, signal, log),
     });
     if (!copied.ok) throw new Error(copied.error.message);
     for (const name of [...(await readdir(outside, { recursive: true })), ".", ".."])

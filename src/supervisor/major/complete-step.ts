@@ -7,7 +7,7 @@ import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import { logOptions, pgbackrestCommand, shellCommand } from "../../postgres/backup/pgbackrest.ts";
 import { analyzePartitioned, superuserAt } from "../../postgres/major/survey-server.ts";
 import { connectionOf } from "../backup/pgbackrest-driver.ts";
-import { asProgramOf, type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
+import { type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
 
 /** From this major on `pg_upgrade` brings most statistics along. */
 const KEEPS_STATISTICS_FROM = 18;
@@ -30,11 +30,7 @@ async function upgradeStanza(job: UpgradeJob): Promise<string | null> {
   const connection = connectionOf({ paths, server: serverOf(job) });
   const command = pgbackrestCommand({ ...request.tool, repository: null }, ...connection, "stanza-upgrade");
   const environment = serverEnvironment(process.env, paths.dataDirectory);
-  const done = await runProgram({
-    command: [...command, ...logOptions("off")],
-    environment,
-    ...asProgramOf(job),
-  });
+  const done = await runProgram({ command: [...command, ...logOptions("off")], environment, ...job.program });
   return done.ok
     ? null
     : `no WAL is archived until this works: ${shellCommand(command)} (${done.error.message})`;
@@ -49,7 +45,7 @@ async function analyze(job: UpgradeJob): Promise<string | null> {
     ...["--all", "--analyze-in-stages", `--jobs=${Math.min(JOBS_MAX, availableParallelism())}`],
     ...(job.installation.major >= KEEPS_STATISTICS_FROM ? ["--missing-stats-only"] : []),
   ];
-  const done = await runProgram({ command, environment: superuserAt(server), ...asProgramOf(job) });
+  const done = await runProgram({ command, environment: superuserAt(server), ...job.program });
   if (!done.ok)
     return `statistics are missing until this works: ${shellCommand(command)} (${done.error.message})`;
   return analyzePartitioned(server).then(

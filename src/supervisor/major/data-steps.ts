@@ -21,7 +21,6 @@ import { linksOf, mappingOption } from "../../postgres/tablespaces.ts";
 import { whyNoRoomBeside } from "../replication/clone-room.ts";
 import { archiveRest } from "./archive-rest.ts";
 import {
-  asProgramOf,
   controlOf,
   newPrograms,
   requireEnded,
@@ -109,7 +108,7 @@ export async function rehearse(job: UpgradeJob): Promise<StepResult> {
       ...[`--pgdata=${copy}`, ...mappings, "--checkpoint=fast", "--no-password", "--no-manifest"],
     ],
     environment: { ...superuserAt(server), PGOPTIONS: "" },
-    ...asProgramOf(job),
+    ...job.program,
   });
   if (!copied.ok) throw new Error(copied.error.message);
   removeStandbySignal(copy);

@@ -2,6 +2,7 @@ import { lstatSync, realpathSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { formatLsn } from "../../base/lsn.ts";
 import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
+import type { JobProgram } from "../../outside/program.ts";
 import { type ControlData, readControlData } from "../../postgres/control-data.ts";
 import { requireMovable } from "../../postgres/major/own-entries.ts";
 import type { UpgradeRun } from "../../postgres/major/pg-upgrade.ts";
@@ -10,7 +11,6 @@ import { isWithin, tablespacesOf } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
 import type { Parts } from "../parts.ts";
-import { noteProgram } from "../process/left-program.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { upgradePlaces } from "./upgrade-places.ts";
 
@@ -19,6 +19,7 @@ export interface UpgradeJob extends Parts {
   readonly request: SupervisorRequest<"begin-upgrade-step">;
   readonly inherited: InheritedWal;
   readonly signal: AbortSignal;
+  readonly program: JobProgram;
 }
 
 export type StepResult = Pick<UpgradeReport, "facts" | "made" | "notes">;
@@ -32,15 +33,9 @@ export function newPrograms({ installation, request: { to } }: UpgradeJob): Inst
   );
 }
 
-/** How a step runs a program, so that a cancellation or the next supervisor ends it. */
-export function asProgramOf({ paths, signal, log }: UpgradeJob) {
-  const onStarted = (pid: number) => noteProgram(upgradePlaces(paths).programFile, pid, log);
-  return { directory: paths.stateDirectory, signal, onStarted };
-}
-
 /** For the member's own data, or for a copy. */
 export function runOf(job: UpgradeJob, copy?: readonly [old: string, made: string]): UpgradeRun {
-  const { paths, installation, configuration, signal } = job;
+  const { paths, installation, configuration, program } = job;
   const { newDirectory } = upgradePlaces(paths);
   const side = (programs: Installation, dataDirectory: string) => ({
     programs,
@@ -52,8 +47,7 @@ export function runOf(job: UpgradeJob, copy?: readonly [old: string, made: strin
     made: side(newPrograms(job), copy?.[1] ?? newDirectory),
     workDirectory: paths.stateDirectory,
     isCopy: copy !== undefined,
-    signal,
-    onStarted: asProgramOf(job).onStarted,
+    program,
   };
 }
 

@@ -8,7 +8,6 @@ import { renameDurably, syncDirectory } from "../../disk/durable-file.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { removeConfigurations } from "../../postgres/major/pg-upgrade.ts";
 import { tablespacesOf, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
-import { JOBS } from "../job-kinds.ts";
 import { killServersIn } from "../process/left-program.ts";
 import { separateWalOf } from "../replication/separate-wal.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -21,8 +20,6 @@ export interface UpgradePlaces {
   /** Has the copy of a rehearsal, its tablespaces, and its new data. */
   readonly rehearsalDirectory: string;
   readonly bundleFile: string;
-  /** Names the program that runs. */
-  readonly programFile: string;
 }
 
 /** It creates nothing. */
@@ -31,7 +28,6 @@ export function upgradePlaces({ dataDirectory, stateDirectory }: StatePaths): Up
     newDirectory: `${dataDirectory}.upgrade`,
     rehearsalDirectory: `${dataDirectory}.upgrade-rehearsal`,
     bundleFile: join(stateDirectory, "upgrade-bundle"),
-    programFile: join(stateDirectory, JOBS.upgrade.programFile),
   };
 }
 

@@ -37,7 +37,7 @@ import {
   upgradePlaces,
 } from "./upgrade-places.ts";
 
-export interface UpgradingParts extends Omit<UpgradeJob, "request" | "signal"> {
+export interface UpgradingParts extends Omit<UpgradeJob, "request" | "signal" | "program"> {
   /** A step has ended. */
   readonly onNews: () => void;
 }
@@ -126,7 +126,9 @@ export class Upgrading {
       this.#lent = before;
       postmaster.isLent = true;
     }
-    this.#job.start(operationId, ({ signal }) => this.#carryOut({ ...this.#parts, request, signal }, begun));
+    this.#job.start(operationId, ({ signal }) =>
+      this.#carryOut({ ...this.#parts, request, signal, program: this.#job.program(signal) }, begun),
+    );
   }
 
   async #carryOut(job: UpgradeJob, begun: UpgradeReport): Promise<void> {

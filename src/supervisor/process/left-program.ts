@@ -14,7 +14,13 @@ import {
   type StartedProcess,
   signalOwn,
 } from "../../outside/own-processes.ts";
+import type { JobProgram } from "../../outside/program.ts";
 import { readJson } from "../json-file.ts";
+
+/** The program works in the directory of `file`, which names it. */
+export function jobProgram(file: string, signal: AbortSignal, log: Log): JobProgram {
+  return { directory: dirname(file), signal, onStarted: (pid) => noteProgram(file, pid, log) };
+}
 
 /** Names a program that was just started, in place of the one before. */
 export function noteProgram(file: string, pid: number, log: Log): void {

@@ -4,14 +4,16 @@ import { rm } from "node:fs/promises";
 import type { Epoch } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
-import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
 import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
 import { removeDurably, writeDurably } from "../../disk/durable-file.ts";
+import type { JobProgram } from "../../outside/program.ts";
+import type { ReplicationConnection } from "../../postgres/conninfo.ts";
 import { ownDirectory } from "../../postgres/data-directory.ts";
 import { initdbWorkDirectory, runInitdb } from "../../postgres/initdb.ts";
 import { askPrimary, type PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
 import { askSource } from "../../postgres/replication/ask-source.ts";
 import { type CloneRun, runBaseBackup, tryBaseBackup } from "../../postgres/replication/clone.ts";
+import { inMemberDatabase } from "../../postgres/site/guest-psql.ts";
 import { replaceSourceFiles } from "../../postgres/site/source-files.ts";
 import { homeOf, placesForCopies, removeCopies, tablespacesOf } from "../../postgres/tablespaces.ts";
 import { requireSuccess } from "../current-task.ts";
@@ -104,15 +106,13 @@ export class Cloning {
     if (contents.kind !== "absent")
       throw data.refuseNotEmpty(contents.kind === "foreign" ? contents.detail : null);
     task.begin("initdb", "making a new PostgreSQL");
-    await task.run(null, async (signal) => {
+    await task.run(null, async (program) => {
       const made = await runInitdb({
         binDirectory: installation.binDirectory,
         dataDirectory: this.#paths.dataDirectory,
         clusterId: request.clusterId,
         options: request.options,
-        signal,
-        stateDirectory: this.#paths.stateDirectory,
-        onStarted: (pid) => task.noteProgram(pid),
+        program,
       });
       requireSuccess(made);
     });
@@ -127,12 +127,14 @@ export class Cloning {
     this.#requireReplaceable(request);
     fencing.keep(withNewest(fencing.current, request.epoch));
     log.info("supervisor.clone.started", { epoch: request.epoch, replace: request.replace });
-    await task.run(request.epoch, (signal) => this.#clone(request, signal), this.#job);
+    await task.run(request.epoch, (program) => this.#clone(request, program), this.#job);
   }
 
-  async #clone(request: CloneRequest, signal: AbortSignal): Promise<void> {
+  async #clone(request: CloneRequest, program: JobProgram): Promise<void> {
+    const { signal } = program;
     const { data, task, log, endStandby } = this.#parts;
     const walDirectory = keptWalOf(this.#paths.dataDirectory, log);
+    const workWal = walDirectory === null ? null : walWorkDirectory(walDirectory);
     // Until it is stopped, a running standby is reported as one.
     if (!data.isRunning) task.begin("clone", "asking the source");
     const requireWanted = (): void => {
@@ -144,8 +146,8 @@ export class Cloning {
       const { backup } = request;
       const run =
         backup === undefined
-          ? await this.#howToCopy(request, walDirectory, signal)
-          : await this.#howToCopyBackup(request, backup, walDirectory, signal);
+          ? await this.#howToCopy(request, workWal, program)
+          : await this.#howToCopyBackup(request, backup, workWal, signal);
       places = "backup" in run ? [] : run.tablespaces.map(([, place]) => place);
       if (places.length > 0) writeDurably(this.#paths.clonePlacesFile, `${JSON.stringify(places)}\n`);
       const mustRemoveFirst = await this.#mustRemoveFirst(request);
@@ -202,16 +204,13 @@ export class Cloning {
   async #howToCopy(
     { clusterId, source, epoch, rateMax }: CloneRequest,
     walDirectory: string | null,
-    signal: AbortSignal,
+    program: JobProgram,
   ): Promise<CloneRun> {
-    const { configuration, installation, task, log } = this.#parts;
-    const { dataDirectory, cloneWorkDirectory, stateDirectory } = this.#paths;
-    const connection = (database: string | null) =>
-      configuration.connection(source, "guacamole_clone", database);
-    const [first, second] = MEMBER_DATABASES;
-    const ask = (database: string) => askSource(installation.binDirectory, connection(database), signal);
-    const answer = await ask(first);
-    const asked = answer.ok ? answer : await ask(second);
+    const { installation, task, log } = this.#parts;
+    const { dataDirectory, cloneWorkDirectory } = this.#paths;
+    const asked = await inMemberDatabase((database) =>
+      askSource(installation.binDirectory, this.#connection(source, database), program.signal),
+    );
     if (!asked.ok) log.warn("supervisor.clone.source-not-asked", { epoch, why: asked.error });
     const { major, tablespaces } = asked.ok
       ? asked.value
@@ -221,14 +220,12 @@ export class Cloning {
     return {
       binDirectory: programs.value.binDirectory,
       workDirectory: cloneWorkDirectory,
-      walDirectory: walDirectory === null ? null : walWorkDirectory(walDirectory),
+      walDirectory,
       tablespaces: placesForCopies(tablespaces, this.#inUse),
       clusterId,
-      source: connection(null),
+      source: this.#connection(source, null),
       rateMax: rateMax ?? null,
-      signal,
-      stateDirectory,
-      onStarted: (pid) => task.noteProgram(pid),
+      program,
       onProgress: (progress) => task.progressed("clone", "copying", progress),
     };
   }
@@ -239,14 +236,11 @@ export class Cloning {
     walDirectory: string | null,
     signal: AbortSignal,
   ): Promise<BackupCopyRun> {
-    const { configuration, installation, task, clock } = this.#parts;
-    const connection = (database: string | null) =>
-      configuration.connection(source, "guacamole_clone", database);
-    const [first, second] = MEMBER_DATABASES;
-    const ask = (database: string) => askPrimary(installation.binDirectory, connection(database), signal);
+    const { installation, task, clock } = this.#parts;
+    const ask = (database: string) =>
+      askPrimary(installation.binDirectory, this.#connection(source, database), signal);
     const askAgain = async (tries = ASKS_MAX): Promise<PrimaryFacts> => {
-      const answer = await ask(first);
-      const asked = answer.ok ? answer : await ask(second);
+      const asked = await inMemberDatabase(ask);
       if (asked.ok) return asked.value;
       if (signal.aborted || (tries === 1 && !(await isReachable(source, clock))))
         throw new PrimaryAway("unavailable", asked.error);
@@ -262,13 +256,17 @@ export class Cloning {
       backup,
       clusterId,
       programs: programs.value,
-      walDirectory: walDirectory === null ? null : walWorkDirectory(walDirectory),
-      primary: connection(null),
+      walDirectory,
+      primary: this.#connection(source, null),
       askPrimary: () => askAgain(),
       clock,
       signal,
       onProgress: (phase, progress) => task.progressed("clone", phase, progress),
     };
+  }
+
+  #connection(source: CloneRequest["source"], database: string | null): ReplicationConnection {
+    return this.#parts.configuration.connection(source, "guacamole_clone", database);
   }
 
   /** The old data stays until the new data streams, if there is space for both. @throws {RequestRefused} if there is not, and it must stay. */

@@ -1,6 +1,7 @@
 import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
+import type { JobProgram } from "../../outside/program.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../postgres/data-directory.ts";
 import { forgetCommonWal, keepCommonWal, putCommonWalBack } from "../../postgres/replication/common-wal.ts";
 import {
@@ -47,10 +48,10 @@ export class Rewinding {
     data.refuseOther("not rewound");
     fencing.keep(withNewest(fencing.current, request.epoch));
     configuration.apply();
-    await task.run(request.epoch, (signal) => this.#rewind(request, clusterId, signal), this.#job);
+    await task.run(request.epoch, (program) => this.#rewind(request, clusterId, program), this.#job);
   }
 
-  async #rewind(request: RewindRequest, clusterId: ClusterId, signal: AbortSignal): Promise<void> {
+  async #rewind(request: RewindRequest, clusterId: ClusterId, program: JobProgram): Promise<void> {
     const { fencing, configuration, data, task, installation, log } = this.#parts;
     task.begin("rewind", "keeping the WAL after the fork");
     try {
@@ -77,9 +78,7 @@ export class Rewinding {
           dataDirectory: this.#paths.dataDirectory,
           configFile: this.#paths.configFile,
           source: configuration.connection(request.source, "guacamole_rewind", database),
-          stateDirectory: this.#paths.stateDirectory,
-          signal,
-          onStarted: (pid) => task.noteProgram(pid),
+          program,
           onProgress: (progress) => task.progressed("rewind", "copying", progress),
         });
       const [first, second] = MEMBER_DATABASES;
@@ -116,9 +115,7 @@ export class Rewinding {
       keepCommonWal({ dataDirectory, keptDirectory, segmentBytes, forkTimeline, forkLsn });
       return keptDirectory;
     } catch (error) {
-      this.#parts.log.warn("supervisor.rewind.wal-not-kept", {
-        why: messageOf(error),
-      });
+      this.#parts.log.warn("supervisor.rewind.wal-not-kept", { why: messageOf(error) });
       return null;
     }
   }
@@ -130,8 +127,7 @@ export class Rewinding {
       const segments = putCommonWalBack({ dataDirectory: this.#paths.dataDirectory, keptDirectory });
       if (segments > 0) log.info("supervisor.rewind.wal-put-back", { segments });
     } catch (error) {
-      const why = messageOf(error);
-      log.warn("supervisor.rewind.wal-not-put-back", { why });
+      log.warn("supervisor.rewind.wal-not-put-back", { why: messageOf(error) });
     }
   }
 

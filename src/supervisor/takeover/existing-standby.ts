@@ -47,7 +47,7 @@ export async function takeOverStandby(
       "foreign",
       `${manager} still manages the PostgreSQL in ${dataDirectory}: stop and disable it`,
     );
-  await task.run(standby.epoch, async (signal) => {
+  await task.run(standby.epoch, async ({ signal }) => {
     const { files } = await requireSameHistory(parts, standby, signal);
     await prepareClosing(paths, configFile);
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
