@@ -5,6 +5,7 @@
 import { chmodSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { type Contents, writeDurably } from "../disk/durable-file.ts";
+import { unlessMissingSync } from "../disk/missing.ts";
 import { fileModeIn, GROUP_READS, OWNER_ONLY } from "./data-conventions.ts";
 
 const OTHERS_READ = 0o004;
@@ -26,12 +27,8 @@ export function writeDataFile(path: string, contents: Contents, from?: string): 
 export function touchDataFile(path: string): void {
   const mode = fileModeIn(statSync(dirname(path)));
   writeFileSync(path, "", { flag: "a", mode });
-  try {
-    if (mode !== OWNER_ONLY) chmodSync(path, mode);
-  } catch (error) {
-    // Such a file is a signal, which PostgreSQL may have taken already.
-    if (!(error instanceof Error && "code" in error && error.code === "ENOENT")) throw error;
-  }
+  // Such a file is a signal, which PostgreSQL may have taken already.
+  if (mode !== OWNER_ONLY) unlessMissingSync(() => chmodSync(path, mode));
 }
 
 /** Creates a directory for data, which the group may read if it may read the directory `like`, whatever the umask is. */

@@ -38,7 +38,7 @@ import {
 import { GuardKeeper } from "./former/guard-keeper.ts";
 import type { AccessRules } from "./hba/access-rules.ts";
 import { TlsFiles } from "./identity/tls-files.ts";
-import { readJson } from "./json-file.ts";
+import { readJson, readJsonOrWarn } from "./json-file.ts";
 import { OwnFiles } from "./own-files.ts";
 import { SourceLogins, withoutPassword } from "./site/source-logins.ts";
 import type { SupervisorReport, SupervisorRequest } from "./socket/protocol.ts";
@@ -95,13 +95,9 @@ export class Configuration {
     this.guard = new GuardKeeper(options.paths, options.log);
     this.logins = new SourceLogins(options.paths.stateDirectory);
     this.#tls = new TlsFiles(options.paths, options.log);
-    const kept = readJson(options.paths.settingsFile);
-    if (!kept.ok) {
-      const taken = "PostgreSQL has to be configured again";
-      options.log.warn("supervisor.file.damaged", { message: kept.error, taken });
-    }
+    const taken = "PostgreSQL has to be configured again";
     // Written atomically by guacamole. The next `configure` replaces a file of another version.
-    const read = kept.ok ? (kept.value as KeptSettings | null) : null;
+    const read = readJsonOrWarn<KeptSettings>(options.paths.settingsFile, options.log, taken);
     this.#kept =
       read === null ? null : { ...read, settings: this.logins.withPassword(read.settings, read.epoch) };
   }

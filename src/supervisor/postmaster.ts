@@ -5,6 +5,7 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
+import { unlessMissingSync } from "../disk/missing.ts";
 import {
   allPostgresIn,
   childOf,
@@ -510,12 +511,7 @@ export function readPidFile(dataDirectory: string): PidFile | null {
 
 function readLock(file: string): PidFile | null {
   if (!existsSync(file)) return null;
-  try {
-    return parsePidFile(readFileSync(file, "utf8"));
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
-    throw error;
-  }
+  return unlessMissingSync(() => parsePidFile(readFileSync(file, "utf8")));
 }
 
 /**

@@ -2,6 +2,7 @@
 import { statSync } from "node:fs";
 import { lstat, open, readdir } from "node:fs/promises";
 import { join } from "node:path";
+import { unlessMissing } from "../../disk/missing.ts";
 
 const AT_ONCE = 16;
 /** PostgreSQL's default. With larger pages the mark is only coarser or finer on both sides. */
@@ -73,10 +74,7 @@ export function initForkOf(path: string): string {
  * without WAL. Null: there is no such file.
  */
 export async function markOfRelation(file: string): Promise<string | null> {
-  const opened = await open(file, "r").catch((error: unknown) => {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
-    throw error;
-  });
+  const opened = await unlessMissing(open(file, "r"));
   if (opened === null) return null;
   await using handle = opened;
   const page = Buffer.alloc(PAGE_BYTES);

@@ -2,6 +2,7 @@ import postgres from "postgres";
 import { parseJson } from "../../base/nesting.ts";
 import { BREAK_GLASS_PREFIX, type BreakGlassRole } from "../../cluster/roles/break-glass.ts";
 import { openAsSuperuser, type SuperuserHome } from "../own-session.ts";
+import { identifier } from "../quote-sql.ts";
 
 export interface BreakGlassRolesOptions {
   readonly socketDirectory: string;
@@ -151,10 +152,6 @@ async function dropped(sql: postgres.Sql, name: string): Promise<boolean> {
     if (isDependedOn) return false;
     throw error;
   }
-}
-
-function identifier(name: string): string {
-  return `"${name.replaceAll('"', '""')}"`;
 }
 
 function literal(text: string): string {

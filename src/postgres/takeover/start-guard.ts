@@ -8,6 +8,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { open, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
+import { unlessMissing } from "../../disk/missing.ts";
 import { writeDataFile } from "../data-files.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 
@@ -112,13 +113,6 @@ export async function dropStartOptions({ dataDirectory, stateDirectory }: GuardP
   await file.write("\n", programEnd);
   await file.truncate(programEnd + 1);
   await file.sync();
-}
-
-function unlessMissing<T>(reading: Promise<T>): Promise<T | null> {
-  return reading.catch((error: unknown) => {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
-    throw error;
-  });
 }
 
 /** The text of the data directory's `postgresql.conf` without the guard's line. */

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import { unlessMissing } from "../../disk/missing.ts";
 import { segmentName, type WalForm } from "./wal-segments.ts";
 
 /** The WAL has the byte order of the machine. */
@@ -76,11 +77,10 @@ export class RecoveryPages {
       (_, index) => (ancestors[index - 1]?.endLsn ?? 0) < startLsn + segmentBytes,
     );
     for (const each of begun.toReversed()) {
-      try {
-        return await open(join(this.#directory, segmentName(each, startLsn, segmentBytes)));
-      } catch (error) {
-        if (!(error instanceof Error && "code" in error && error.code === "ENOENT")) throw error;
-      }
+      const file = await unlessMissing(
+        open(join(this.#directory, segmentName(each, startLsn, segmentBytes))),
+      );
+      if (file !== null) return file;
     }
     return null;
   }

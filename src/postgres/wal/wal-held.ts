@@ -2,6 +2,7 @@
 import { closeSync, existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../base/lsn.ts";
+import { unlessMissingSync } from "../../disk/missing.ts";
 import { endsWithSwitch } from "./wal-records.ts";
 import { hasPageAt, openIfThere, parseWalSegment, type WalForm } from "./wal-segments.ts";
 
@@ -35,12 +36,7 @@ export function completeWalUntil(walDirectory: string, fromLsn: Lsn, form: WalFo
 
 /** None of a directory that is being replaced just now. */
 function namesIn(directory: string): readonly string[] {
-  try {
-    return readdirSync(directory);
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return [];
-    throw error;
-  }
+  return unlessMissingSync(() => readdirSync(directory)) ?? [];
 }
 
 /** To its last page, or to where it was ended before that. */

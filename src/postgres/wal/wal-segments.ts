@@ -2,6 +2,7 @@ import { openSync, readSync } from "node:fs";
 import type { TimelineId } from "../../base/ids.ts";
 import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
 import { parseWalSegment, segmentName, type WalSegment } from "../../base/wal-names.ts";
+import { unlessMissingSync } from "../../disk/missing.ts";
 
 export { parseWalSegment, segmentName, type WalSegment };
 
@@ -28,12 +29,7 @@ export interface WalForm {
 
 /** Null: a segment is removed, or gets another name, as soon as a checkpoint needs it no more. */
 export function openIfThere(path: string, flags: "r" | "r+" = "r"): number | null {
-  try {
-    return openSync(path, flags);
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
-    throw error;
-  }
+  return unlessMissingSync(() => openSync(path, flags));
 }
 
 /**

@@ -7,6 +7,7 @@
 import { closeSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn, Position } from "../../base/lsn.ts";
+import { aligned } from "./wal-records.ts";
 import { hasPageAt, openIfThere, segmentName, type WalForm } from "./wal-segments.ts";
 
 const FIRST_IS_CONTINUED = 0x0001;
@@ -56,8 +57,4 @@ function lastEndIn(page: ArrayBuffer, headerBytes: number): number | "none" | nu
     at += aligned(length);
   }
   return at === headerBytes ? 0 : at;
-}
-
-function aligned(bytes: number): number {
-  return Math.ceil(bytes / 8) * 8;
 }

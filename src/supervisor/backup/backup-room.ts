@@ -4,8 +4,8 @@ import { access, constants, lstat, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { renderBytes } from "../../base/byte-size.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { bytesIn } from "../../disk/room.ts";
 import { tablespacesOf } from "../../postgres/tablespaces.ts";
-import { bytesIn } from "../replication/clone-room.ts";
 
 const MEGABYTE = 2 ** 20;
 const [RESERVE_SHARE, RESERVE_MIN, RESERVE_MAX] = [0.05, 64 * MEGABYTE, 4_096 * MEGABYTE];

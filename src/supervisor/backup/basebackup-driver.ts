@@ -21,13 +21,14 @@ import type { Backup, DamagedEntry } from "../../cluster/backup/backup.ts";
 import type { PgBasebackup } from "../../cluster/backup/backup-tool.ts";
 import { stateKeysAmong } from "../../cluster/backup/state-keys.ts";
 import { syncPath, writeDurably } from "../../disk/durable-file.ts";
+import { unlessMissing } from "../../disk/missing.ts";
 import { readHead } from "../../disk/read-part.ts";
+import { bytesIn } from "../../disk/room.ts";
 import { readBackupEnd } from "../../postgres/backup/backup-manifest.ts";
 import { locationsOf, whyNotMappable } from "../../postgres/backup/backup-tablespaces.ts";
 import { makeBackup } from "../../postgres/backup/make-backup.ts";
 import { readJson } from "../json-file.ts";
 import { jobProgram } from "../process/left-program.ts";
-import { bytesIn } from "../replication/clone-room.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { requireMounted } from "./backup-mount.ts";
@@ -169,12 +170,7 @@ function unreadable(directory: string, error: unknown): never {
 
 /** None where the directory is missing. */
 async function namesIn(directory: string): Promise<readonly string[]> {
-  try {
-    return await readdir(directory);
-  } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return [];
-    throw error;
-  }
+  return (await unlessMissing(readdir(directory))) ?? [];
 }
 
 /** The error says why it is none. */

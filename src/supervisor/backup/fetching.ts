@@ -5,20 +5,11 @@
  * beside the WAL first, and are put in place while no server runs and no pledge of the epoch was given. The next start replays them as WAL
  * that the server had, and its position counts only after that (F1, F3, F12).
  */
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-} from "node:fs";
-import { statfs } from "node:fs/promises";
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { MachineRequest } from "../../cluster/machine-request.ts";
-import { syncDirectory } from "../../disk/durable-file.ts";
+import { syncDirectory, syncPath } from "../../disk/durable-file.ts";
+import { bytesIn, freeBytesIn } from "../../disk/room.ts";
 import type { JobProgram } from "../../outside/program.ts";
 import { setArchiveMark } from "../../postgres/backup/archive-status.ts";
 import { segmentsBetween, whyNotSegment } from "../../postgres/backup/archived-wal.ts";
@@ -27,7 +18,6 @@ import type { ControlData } from "../../postgres/control-data.ts";
 import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segments.ts";
 import { refusePledged } from "../failover/fencing-state.ts";
 import type { Parts } from "../parts.ts";
-import { bytesIn } from "../replication/clone-room.ts";
 import { RequestRefused, refuseIf } from "../socket/refused.ts";
 
 export type FetchRequest = Extract<MachineRequest, { kind: "fetch-wal" }>;
@@ -83,9 +73,8 @@ export class Fetching {
 
   /** @throws {RequestRefused} if there is no room, or a clone is less to copy. */
   async #requireWorth(bytes: number): Promise<void> {
-    const { bavail, bsize } = await statfs(this.#walDirectory);
     const why =
-      bavail * bsize < 2 * bytes
+      (await freeBytesIn(this.#walDirectory)) < 2 * bytes
         ? "there is too little room for the WAL"
         : bytes > (await bytesIn(this.#parts.paths.dataDirectory))
           ? "the WAL is more than the data"
@@ -112,9 +101,7 @@ export class Fetching {
         ? whyNotSegment(file, segment, control.systemIdentifier, own, form)
         : "the archive does not give it";
     if (why !== null) throw new RequestRefused("program-failed", `${wal}: ${why}`);
-    const written = openSync(file, "r+");
-    fsyncSync(written);
-    closeSync(written);
+    await syncPath(file);
   }
 
   /** The newest file here with the same part of the WAL. */

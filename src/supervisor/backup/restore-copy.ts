@@ -1,10 +1,11 @@
 /** Brings a base backup to the place where it is recovered, beside the member's data. */
 import { chmodSync, existsSync, lstatSync, readdirSync } from "node:fs";
-import { exists, rm, stat, statfs } from "node:fs/promises";
+import { exists, rm } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { RestoreRequest } from "../../cluster/backup/restore.ts";
+import { bytesIn, firstLack, type Need } from "../../disk/room.ts";
 import { runProgram, serverEnvironment } from "../../outside/program.ts";
 import { hasOwnManifest } from "../../postgres/backup/backup-manifest.ts";
 import { TABLESPACES } from "../../postgres/backup/backup-tablespaces.ts";
@@ -17,7 +18,6 @@ import { isWithin } from "../../postgres/tablespaces.ts";
 import type { LocalData } from "../local-data.ts";
 import { endLeftProgram, jobProgram } from "../process/left-program.ts";
 import type { Programs } from "../programs.ts";
-import { bytesIn } from "../replication/clone-room.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { DESCRIPTION } from "./basebackup-driver.ts";
@@ -82,27 +82,19 @@ async function requireRoom(
   backup: string,
   tablespaces: readonly BackupTablespace[],
 ): Promise<void> {
-  const disks = new Map<number, { readonly place: string; readonly bytes: number }>();
-  const add = async (place: string, bytes: number) => {
-    const { dev } = await stat(place);
-    const known = disks.get(dev) ?? { place, bytes: 0 };
-    disks.set(dev, { ...known, bytes: known.bytes + bytes });
-  };
+  const needs: Need[] = [];
   let rest = (await bytesIn(backup)) + 256 * MEGABYTE;
   for (const { contents, home } of tablespaces)
     for (const directory of contents) {
       const bytes = await bytesIn(directory);
-      await add(home, bytes);
+      needs.push({ place: home, bytes });
       if (isWithin(directory, join(backup, TABLESPACES))) rest -= bytes;
     }
-  await add(dirname(paths.dataDirectory), rest);
-  for (const { place, bytes } of disks.values()) {
-    const { bavail, bsize } = await statfs(place);
-    if (bavail * bsize < bytes)
-      throw new Error(
-        `it takes ${Math.ceil(bytes / MEGABYTE)} MB in ${place}, and ${Math.floor((bavail * bsize) / MEGABYTE)} MB are free`,
-      );
-  }
+  const lack = await firstLack([...needs, { place: dirname(paths.dataDirectory), bytes: rest }]);
+  if (lack === null) return;
+  throw new Error(
+    `it takes ${Math.ceil(lack.bytes / MEGABYTE)} MB in ${lack.place}, and ${Math.floor(lack.freeBytes / MEGABYTE)} MB are free`,
+  );
 }
 
 /** `%p.tablespaces`: where a command brings tablespaces, which are moved to their homes from there. */

@@ -3,10 +3,10 @@ import { existsSync } from "node:fs";
 import type { Clock } from "../../base/clock.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import { readTail } from "../../disk/read-part.ts";
+import { bytesIn } from "../../disk/room.ts";
 import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
 import { progressIn } from "../../postgres/backup/recovery-log.ts";
 import { homeOf, tablespacesOf } from "../../postgres/tablespaces.ts";
-import { bytesIn } from "../replication/clone-room.ts";
 import type { StatePaths } from "../state-directory.ts";
 
 const MEGABYTE = 2 ** 20;

@@ -23,7 +23,7 @@ import {
   tablespacesOf,
   versionDirectoriesOf,
 } from "../../postgres/tablespaces.ts";
-import { readJson } from "../json-file.ts";
+import { readJsonOrWarn } from "../json-file.ts";
 import type { StatePaths } from "../state-directory.ts";
 
 /** A tablespace of a backup. */
@@ -139,10 +139,7 @@ export function makePlaces(
 }
 
 function placesIn(file: string, log: Log): readonly string[] {
-  const read = readJson(file);
-  if (read.ok) return (read.value as readonly string[] | null) ?? [];
-  log.warn("supervisor.file.damaged", { message: read.error, taken: "copies of tablespaces stay" });
-  return [];
+  return readJsonOrWarn<readonly string[]>(file, log, "copies of tablespaces stay") ?? [];
 }
 
 /** The directories that were made for the present copy, by OID. */

@@ -1,12 +1,12 @@
 /** A backup is recovered with its WAL inside the copy. Afterwards that WAL moves to the member's WAL disk, if it has one. */
 import { existsSync, symlinkSync } from "node:fs";
-import { readdir, rm, statfs } from "node:fs/promises";
+import { readdir, rm } from "node:fs/promises";
 import { dirname, extname, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { syncPath } from "../../disk/durable-file.ts";
+import { bytesIn, freeBytesIn } from "../../disk/room.ts";
 import { runProgram } from "../../outside/program.ts";
 import { jobProgram } from "../process/left-program.ts";
-import { bytesIn } from "../replication/clone-room.ts";
 import { keptWalOf, separateWalOf } from "../replication/separate-wal.ts";
 import type { CopyOptions } from "./restore-copy.ts";
 
@@ -18,9 +18,9 @@ export async function moveWalOut({ paths, log }: CopyOptions, signal: AbortSigna
   const [inside, outside] = [join(restoreDirectory, "pg_wal"), walDirectory + extname(restoreDirectory)];
   await rm(outside, { recursive: true, force: true });
   try {
-    const { bavail, bsize } = await statfs(dirname(outside));
+    const freeBytes = await freeBytesIn(dirname(outside));
     // The member's PostgreSQL still writes to that disk.
-    if (bavail * bsize < 2 * (await bytesIn(inside))) throw new Error(`there is no room for ${outside}`);
+    if (freeBytes < 2 * (await bytesIn(inside))) throw new Error(`there is no room for ${outside}`);
     const copied = await runProgram({
       command: ["cp", "-a", "--", inside, outside],
       ...jobProgram(restoreProgramFile, signal, log),

@@ -7,7 +7,7 @@ import { NO_OWN_TLS, type OwnTls, type OwnTlsInUse } from "../../cluster/identit
 import { writeDurably } from "../../disk/durable-file.ts";
 import { pathOf } from "../../postgres/certificate-path.ts";
 import type { MemberFiles } from "../../postgres/conninfo.ts";
-import { readJson } from "../json-file.ts";
+import { readJsonOrWarn } from "../json-file.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 
@@ -35,14 +35,8 @@ export class TlsFiles {
 
   constructor(paths: StatePaths, log: Log) {
     this.#paths = paths;
-    const kept = readJson(paths.ownTlsFile);
-    if (!kept.ok)
-      log.warn("supervisor.file.damaged", {
-        message: kept.error,
-        taken: "the member sends its contents again",
-      });
     // Written atomically by guacamole.
-    this.#kept = kept.ok ? (kept.value as Material | null) : null;
+    this.#kept = readJsonOrWarn(paths.ownTlsFile, log, "the member sends its contents again");
   }
 
   get inUse(): OwnTlsInUse {

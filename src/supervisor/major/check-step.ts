@@ -1,9 +1,9 @@
 /** The checks of one host, beside its running server. */
 
 import { existsSync } from "node:fs";
-import { statfs } from "node:fs/promises";
 import { renderBytes } from "../../base/byte-size.ts";
 import { codeNote, KEEPS_REPLICATION_FROM } from "../../cluster/major/major-upgrade.ts";
+import { freeBytesIn } from "../../disk/room.ts";
 import { requireMovable } from "../../postgres/major/own-entries.ts";
 import { askAlone, initdbLike, pgUpgrade, type UpgradeRun } from "../../postgres/major/pg-upgrade.ts";
 import { surveyServer } from "../../postgres/major/survey-server.ts";
@@ -58,10 +58,10 @@ function requireFreePlaces({ paths: { asideDirectory, dataDirectory }, request }
 }
 
 async function requireRoom(directory: string, bytes: number): Promise<void> {
-  const { bavail, bsize } = await statfs(directory);
-  if (bavail * bsize >= bytes) return;
+  const freeBytes = await freeBytesIn(directory);
+  if (freeBytes >= bytes) return;
   throw new Error(
-    `the new catalogs need about ${renderBytes(bytes)} beside ${directory}, and ${renderBytes(bavail * bsize)} are free`,
+    `the new catalogs need about ${renderBytes(bytes)} beside ${directory}, and ${renderBytes(freeBytes)} are free`,
   );
 }
 

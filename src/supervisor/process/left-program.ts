@@ -15,7 +15,7 @@ import {
   signalOwn,
 } from "../../outside/own-processes.ts";
 import type { JobProgram } from "../../outside/program.ts";
-import { readJson } from "../json-file.ts";
+import { readJsonOrWarn } from "../json-file.ts";
 
 /** The program works in the directory of `file`, which names it. */
 export function jobProgram(file: string, signal: AbortSignal, log: Log): JobProgram {
@@ -34,11 +34,9 @@ export function noteProgram(file: string, pid: number, log: Log): void {
 
 /** The program that the file names, if it or one of its children still runs. */
 export function notedProgram(file: string, log: Log): StartedProcess | null {
-  const kept = readJson(file);
   // Written atomically. Only a crash of the host damages it, which also ends all programs.
-  if (!kept.ok)
-    log.warn("supervisor.file.damaged", { message: kept.error, taken: "no program of ours runs" });
-  const { pid, startTicks } = ((kept.ok ? kept.value : null) ?? {}) as Partial<StartedProcess>;
+  const { pid, startTicks } =
+    readJsonOrWarn<Partial<StartedProcess>>(file, log, "no program of ours runs") ?? {};
   const directory = directoryId(dirname(file));
   if (directory === null || typeof pid !== "number" || typeof startTicks !== "number") return null;
   return hasGroupIn(directory, pid) ? { pid, startTicks } : null;

@@ -11,6 +11,7 @@ import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
+import { bytesIn } from "../../disk/room.ts";
 import { runProgram } from "../../outside/program.ts";
 import { locationsOf } from "../../postgres/backup/backup-tablespaces.ts";
 import { cutLinks } from "../../postgres/backup/cut-links.ts";
@@ -36,7 +37,6 @@ import { Programs } from "../programs.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import { pathsForCopy, type StatePaths } from "../state-directory.ts";
 import { catchUp } from "./catch-up.ts";
-import { bytesIn } from "./clone-room.ts";
 
 export interface BackupCopyRun {
   readonly backup: BackupToClone;

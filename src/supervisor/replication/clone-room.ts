@@ -1,9 +1,10 @@
 import { realpathSync } from "node:fs";
-import { lstat, readdir, rm, stat, statfs } from "node:fs/promises";
+import { lstat, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { within } from "../../base/within.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
+import { bytesIn, firstLack, type Need } from "../../disk/room.ts";
 import { MARKER } from "../../postgres/data-conventions.ts";
 import { removeTablespaces, tablespacesOf } from "../../postgres/tablespaces.ts";
 import { removeSeparateWal } from "./separate-wal.ts";
@@ -24,20 +25,13 @@ export async function whyNoRoomBeside(dataDirectory: string): Promise<string | n
   const wal = join(dataDirectory, "pg_wal");
   const isSeparate = (await lstat(wal)).isSymbolicLink();
   const walPlace = realpathSync(isSeparate ? wal : dataDirectory);
-  const disks = new Map<number, { readonly place: string; readonly bytes: number }>();
-  for (const place of new Set([realpathSync(dataDirectory), walPlace, ...tablespacesOf(dataDirectory)])) {
-    const { dev } = await stat(place);
-    const known = disks.get(dev) ?? { place, bytes: 0 };
-    const bytes = (await bytesIn(place)) + (place === walPlace ? WAL_BYTES : 0);
-    disks.set(dev, { ...known, bytes: known.bytes + bytes });
-  }
-  for (const { place, bytes } of disks.values()) {
-    const { bavail, bsize } = await statfs(place);
-    if (bavail * bsize >= bytes) continue;
-    const megabytes = (count: number) => `${Math.ceil(count / MEGABYTE)} MB`;
-    return `a second copy beside ${place} takes some ${megabytes(bytes)}, and ${megabytes(bavail * bsize)} are free`;
-  }
-  return null;
+  const needs: Need[] = [];
+  for (const place of new Set([realpathSync(dataDirectory), walPlace, ...tablespacesOf(dataDirectory)]))
+    needs.push({ place, bytes: (await bytesIn(place)) + (place === walPlace ? WAL_BYTES : 0) });
+  const lack = await firstLack(needs);
+  if (lack === null) return null;
+  const megabytes = (count: number) => `${Math.ceil(count / MEGABYTE)} MB`;
+  return `a second copy beside ${lack.place} takes some ${megabytes(lack.bytes)}, and ${megabytes(lack.freeBytes)} are free`;
 }
 
 /** Whether a server can be copied: nothing is removed for a clone that cannot even start. */
@@ -67,19 +61,4 @@ export async function removeData(dataDirectory: string, other: string): Promise<
   await removeSeparateWal(dataDirectory, other);
   const names = (await readdir(dataDirectory)).filter((name) => !KEPT.has(name));
   for (const name of names) await rm(join(dataDirectory, name), { recursive: true, force: true });
-}
-
-/** What the files in a directory take on their disk. */
-export async function bytesIn(directory: string): Promise<number> {
-  let bytes = 0;
-  for (const entry of await readdir(directory, { withFileTypes: true })) {
-    const path = join(directory, entry.name);
-    try {
-      bytes += entry.isDirectory() ? await bytesIn(path) : (await lstat(path)).blocks * 512;
-    } catch (error) {
-      // A server that runs removes files meanwhile.
-      if (!(error instanceof Error && "code" in error && error.code === "ENOENT")) throw error;
-    }
-  }
-  return bytes;
 }

@@ -4,7 +4,7 @@ import type { Log } from "../../base/log.ts";
 import type { GuardedGrant, GuardedStatus } from "../../cluster/roles/break-glass.ts";
 import { type OwnProcess, signalOwn } from "../../outside/own-processes.ts";
 import { psql } from "../../postgres/psql.ts";
-import { readJson } from "../json-file.ts";
+import { readJsonOrWarn } from "../json-file.ts";
 import type { HostTime } from "../process/host-time.ts";
 import { processTitle } from "../process/process-table.ts";
 import {
@@ -60,14 +60,9 @@ export class BreakGlassAccess {
   /** Reads the grants of an earlier supervisor. */
   constructor(options: BreakGlassAccessOptions) {
     this.#options = options;
-    const kept = readJson(options.file);
-    if (!kept.ok)
-      options.log.warn("supervisor.file.damaged", {
-        message: kept.error,
-        taken: "nobody is let in for a while before the member says so again",
-      });
+    const taken = "nobody is let in for a while before the member says so again";
     // Written atomically by guacamole.
-    this.#kept = (kept.ok ? (kept.value as readonly KeptGrant[] | null) : null) ?? [];
+    this.#kept = readJsonOrWarn<readonly KeptGrant[]>(options.file, options.log, taken) ?? [];
   }
 
   /** Starts to watch the grants. Those that ended meanwhile end now. */
