@@ -49,6 +49,16 @@ export async function readControlData(
   return parseControlData(run.value.stdout);
 }
 
+/** As `readControlData`, for data that must be readable. @throws {Error} with its message. */
+export async function controlOf(
+  { binDirectory }: { readonly binDirectory: string },
+  dataDirectory: string,
+): Promise<ControlData> {
+  const control = await readControlData(binDirectory, dataDirectory);
+  if (!control.ok) throw new Error(control.error);
+  return control.value;
+}
+
 /** When the latest checkpoint began, rounded down to a second. @throws {Error} with the message of `pg_controldata`. */
 export async function readCheckpointTime(binDirectory: string, dataDirectory: string): Promise<number> {
   const command = [join(binDirectory, "pg_controldata"), "-D", dataDirectory];

@@ -42,7 +42,7 @@ import { readJson, readJsonOrWarn } from "./json-file.ts";
 import { OwnFiles } from "./own-files.ts";
 import { SourceLogins, withoutPassword } from "./site/source-logins.ts";
 import type { SupervisorReport, SupervisorRequest } from "./socket/protocol.ts";
-import { RequestRefused, refuseIf } from "./socket/refused.ts";
+import { RequestRefused, refuseIf, unavailable } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
 
 /** The last settings from `configure`, and the epoch in which their primary may be followed. */
@@ -124,10 +124,7 @@ export class Configuration {
       (file) => !existsSync(file),
     );
     if (missing.length === 0) return;
-    throw new RequestRefused(
-      "unavailable",
-      `certificates are not installed yet: ${missing.join(", ")} missing`,
-    );
+    throw unavailable(`certificates are not installed yet: ${missing.join(", ")} missing`);
   }
 
   configure(request: SupervisorRequest<"configure">): void {
@@ -306,15 +303,14 @@ export class Configuration {
   /** The arguments of `postgres`. @throws {RequestRefused} if nothing was configured yet. */
   commandLine(): readonly string[] {
     const settings = this.effective;
-    if (settings === null)
-      throw new RequestRefused("unavailable", "PostgreSQL is not configured yet: send `configure` first");
+    if (settings === null) throw unavailable("PostgreSQL is not configured yet: send `configure` first");
     return renderCommandLine(settings, this.#places());
   }
 
   /** A configuration file for a server that `pg_upgrade` starts on other data, or with another major: it follows and awaits nobody. */
   renderAlone(major: number, dataDirectory: string): string {
     const settings = this.effective;
-    if (settings === null) throw new RequestRefused("unavailable", "PostgreSQL is not configured yet");
+    if (settings === null) throw unavailable("PostgreSQL is not configured yet");
     const { logical: _logical, late: _late, ...rest } = settings;
     const alone = { ...rest, upstream: null, synchronousStandbyNames: null };
     return renderPostgresqlConf(alone, { ...this.#places(), major, dataDirectory });
@@ -330,7 +326,7 @@ export class Configuration {
   async #try({ binDirectory, major }: Installation, parameters: Parameters): Promise<void> {
     const settings = this.effective;
     if (settings !== null && !existsSync(this.#paths.dataDirectory))
-      throw new RequestRefused("unavailable", "there is no configured PostgreSQL here to try it with");
+      throw unavailable("there is no configured PostgreSQL here to try it with");
     this.requireCertificates();
     const { trialDirectory } = this.#paths;
     const places = { ...this.#places(), major };

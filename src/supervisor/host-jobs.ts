@@ -12,7 +12,7 @@ import type { JobProgram } from "../outside/program.ts";
 import { type HostClaim, JOBS, type JobKind, type JobRules } from "./job-kinds.ts";
 import { readJson } from "./json-file.ts";
 import { endLeftProgram, jobProgram } from "./process/left-program.ts";
-import { RequestRefused } from "./socket/refused.ts";
+import { unavailable } from "./socket/refused.ts";
 
 /** The reason in the signal of a job whose operation was cancelled. */
 export const CANCELLED = new Error("it was cancelled");
@@ -164,11 +164,10 @@ export class HostJob<Stored> {
     const { doing, borrows, isQueued } = this.rules;
     const isAtWork = !isQueued && this.operationId === operationId;
     if (operationId !== undefined && (isRecorded || isAtWork)) return false;
-    const refuse = (why: string) => new RequestRefused("unavailable", why);
-    if (this.#jobs.cancelled.has(operationId)) throw refuse(CANCELLED.message);
-    if (this.isRunning && !isQueued) throw refuse(`${doing} already`);
+    if (this.#jobs.cancelled.has(operationId)) throw unavailable(CANCELLED.message);
+    if (this.isRunning && !isQueued) throw unavailable(`${doing} already`);
     const holder = borrows === undefined ? undefined : this.#jobs.holderOf(borrows);
-    if (holder !== undefined) throw refuse(holder.rules.doing);
+    if (holder !== undefined) throw unavailable(holder.rules.doing);
     return true;
   }
 

@@ -25,7 +25,7 @@ import { oldestWal } from "../postgres/wal/wal-held.ts";
 import { readJson } from "./json-file.ts";
 import type { Postmaster } from "./postmaster.ts";
 import type { DataDirectory, SupervisorReport } from "./socket/protocol.ts";
-import { RequestRefused } from "./socket/refused.ts";
+import { RequestRefused, unavailable } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
 import { lookAtExisting } from "./takeover/other-manager.ts";
 import { withPatroni } from "./takeover/patroni-files.ts";
@@ -175,14 +175,14 @@ export class LocalData {
 
   /** @throws {RequestRefused} if the data is not what the member had. */
   refuseOther(what: string): void {
-    if (this.other !== null) throw new RequestRefused("unavailable", `${what}: ${this.other.why}`);
+    if (this.other !== null) throw unavailable(`${what}: ${this.other.why}`);
   }
 
   requireOurs(what: string): ClusterId {
     const contents = this.contents();
     if (contents.kind === "ours") return contents.clusterId;
     if (contents.kind === "foreign") throw new RequestRefused("foreign", contents.detail);
-    throw new RequestRefused("unavailable", `there is no data in ${this.#paths.dataDirectory} to ${what}`);
+    throw unavailable(`there is no data in ${this.#paths.dataDirectory} to ${what}`);
   }
 
   /** A copy takes the place of the directory by renaming it. @throws {RequestRefused} if a disk is mounted there or below. */
@@ -190,14 +190,13 @@ export class LocalData {
     const { dataDirectory } = this.#paths;
     const [mounted] = existsSync(dataDirectory) ? mountPointsUnder(dataDirectory) : [];
     if (mounted === undefined) return;
-    throw new RequestRefused(
-      "unavailable",
+    throw unavailable(
       `not replaced: ${mounted} is a mount point, which cannot be renamed; mount that disk elsewhere, and put a symbolic link to a directory on it there`,
     );
   }
 
   requireTrusted(what: string): void {
-    if (this.needsClone !== null) throw new RequestRefused("unavailable", `${what}: ${this.needsClone}`);
+    if (this.needsClone !== null) throw unavailable(`${what}: ${this.needsClone}`);
   }
 
   get isRunning(): boolean {
@@ -267,9 +266,7 @@ export class LocalData {
   /** Copies the WAL after a fork aside, before a rewind or a clone removes it. @returns the directory. */
   async keepFork({ timeline, lsn }: Position, care?: ForkCare): Promise<string> {
     const { dataDirectory, forkedDirectory } = this.#paths;
-    const segmentBytes = (await this.readControl())?.walSegmentBytes;
-    if (segmentBytes === undefined)
-      throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
+    const segmentBytes = (await this.requireControl()).walSegmentBytes;
     const fromLsn = Math.max(lsn, readAncestors(dataDirectory, timeline).at(-1)?.endLsn ?? 0);
     // This server may have left that timeline sooner than the other did.
     const own = readAncestors(dataDirectory, newestHistory(dataDirectory) ?? timeline);
@@ -279,8 +276,7 @@ export class LocalData {
     ) as Lsn;
     // The restartpoint of a stop may have removed it since the member looked.
     if (care === "whole" && forkLsn < (oldestWal(join(dataDirectory, "pg_wal"), segmentBytes) ?? 0))
-      throw new RequestRefused(
-        "unavailable",
+      throw unavailable(
         `its WAL from ${formatLsn(forkLsn)} on is gone, and cannot be kept as a fork: 'guacamole site set --anew' gives up the data of all members`,
       );
     const keeping = { keep: FORKS_KEPT, isLasting: care !== undefined };
@@ -358,6 +354,13 @@ export class LocalData {
     if (isOutdated && this.#control === control) this.#control = null;
     if (!read.ok) log.warn("supervisor.control-data.unreadable", { message: read.error });
     return read.ok ? read.value : null;
+  }
+
+  /** As `readControl`. @throws {RequestRefused} if it cannot be read. */
+  async requireControl(): Promise<ControlData> {
+    const control = await this.readControl();
+    if (control === null) throw unavailable("pg_controldata cannot read the data directory");
+    return control;
   }
 
   get #controlFile(): string {

@@ -6,7 +6,7 @@ import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import { refusePledged, refuseStale } from "./failover/fencing-state.ts";
 import type { LeaseKeeper } from "./failover/lease-keeper.ts";
 import type { Parts } from "./parts.ts";
-import { notRunning, RequestRefused, refuseIf } from "./socket/refused.ts";
+import { notRunning, RequestRefused, refuseIf, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
 import type { StartCommands, Starting } from "./starting.ts";
 
@@ -48,7 +48,7 @@ export class Restarting {
     const restart = async () => {
       const isSame = () =>
         JSON.stringify(configuration.effective) === settings && task.stopCount === stopCount;
-      if (!isSame()) throw new RequestRefused("unavailable", "its configuration is just being changed");
+      if (!isSame()) throw unavailable("its configuration is just being changed");
       configuration.apply();
       // Without the minimum that its data needs as a standby: a primary may start with less, and this is how a limit is lowered.
       const commandOf = () => startCommand(this.#parts, neededLimits());
@@ -68,17 +68,16 @@ export class Restarting {
     if (current.walEpoch !== epoch) throw new RequestRefused("stale-epoch", "its data is not of this epoch");
     postmaster.adopt();
     if (postmaster.running === null) throw notRunning();
-    if (isStandby(paths.dataDirectory)) throw new RequestRefused("unavailable", "it is no primary");
+    if (isStandby(paths.dataDirectory)) throw unavailable("it is no primary");
   }
 
   #requireSettings(): string {
     const { configuration, installation } = this.#parts;
     const settings = configuration.effective;
     if (settings === null || settings.upstream !== null)
-      throw new RequestRefused("unavailable", "it is not configured as a primary");
+      throw unavailable("it is not configured as a primary");
     if (settings.synchronousStandbyNames !== null && !waitsFromItsStart(installation.version)) {
-      throw new RequestRefused(
-        "unavailable",
+      throw unavailable(
         `PostgreSQL ${installation.version} may acknowledge commits alone for a moment after its start: upgrade it, or switch over`,
       );
     }
@@ -88,12 +87,11 @@ export class Restarting {
   async #end({ withinMs }: RestartRequest): Promise<void> {
     const { postmaster, data } = this.#parts;
     const isGone = await postmaster.stop("fast", withinMs);
-    if (!isGone) throw new RequestRefused("unavailable", "processes of PostgreSQL do not end, even killed");
+    if (!isGone) throw unavailable("processes of PostgreSQL do not end, even killed");
     data.forgetControl();
     const control = await data.readControl();
     if (control?.state === "shut down") return;
-    throw new RequestRefused(
-      "unavailable",
+    throw unavailable(
       `it did not end cleanly within ${withinMs} ms, so it is not opened again before it is appointed`,
     );
   }
@@ -117,8 +115,7 @@ export class Restarting {
       log.info("supervisor.primary.restarted", { epoch });
       return;
     }
-    if (started.error === "unwanted")
-      throw new RequestRefused("unavailable", "the epoch ended meanwhile, or a stop was requested");
+    if (started.error === "unwanted") throw unavailable("the epoch ended meanwhile, or a stop was requested");
     throw new RequestRefused("program-failed", started.error.message);
   }
 }

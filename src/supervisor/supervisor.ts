@@ -46,7 +46,7 @@ import { BreakGlassAccess } from "./roles/break-glass-access.ts";
 import { type AnsweringParts, type DiskKind, HANDLERS, type Handlers } from "./socket/handlers.ts";
 import { MESSAGES } from "./socket/messages.ts";
 import type { SupervisorReport, SupervisorRequest, SupervisorResponse } from "./socket/protocol.ts";
-import { notRunning, RequestRefused, refuseIf, refuseSuperseded } from "./socket/refused.ts";
+import { notRunning, RequestRefused, refuseIf, refuseSuperseded, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
@@ -371,7 +371,7 @@ export class Supervisor {
 
   async #configure(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean): Promise<void> {
     if (this.#restarting.isUnderWay)
-      throw new RequestRefused("unavailable", "PostgreSQL is just being restarted with its present data");
+      throw unavailable("PostgreSQL is just being restarted with its present data");
     const { running } = this.#postmaster;
     // What it writes would count as of the reign that it was asked to follow (F2).
     if (request.settings.upstream !== null && running !== null && this.#mayReign(running))
@@ -386,8 +386,7 @@ export class Supervisor {
     // All of the above took its time, and the member may have ended: its successor has seen the rule for commits as it is (F1).
     refuseSuperseded(isCurrentMember);
     // It says which reign's history the data is of. While other data takes its place, only who brings that can say (F1).
-    if (this.#task.isReplacingData)
-      throw new RequestRefused("unavailable", "the data directory is just being cloned or rewound");
+    if (this.#task.isReplacingData) throw unavailable("the data directory is just being cloned or rewound");
     if (receivesWal(request.settings)) this.#data.refuseOther("it follows nobody");
     this.#configuration.configure(request);
   }
@@ -453,8 +452,7 @@ export class Supervisor {
         if (!wasRunning) this.#leases.reignIsOver();
         return;
       }
-      if (started.error === "unwanted")
-        throw new RequestRefused("unavailable", "a stop came after this start");
+      if (started.error === "unwanted") throw unavailable("a stop came after this start");
       throw new RequestRefused("program-failed", started.error.message);
     });
   }
@@ -463,7 +461,7 @@ export class Supervisor {
     this.#task.stopAll();
     this.#data.refuseStranger();
     if (!(await this.#postmaster.stop(mode, deadlineMs))) {
-      throw new RequestRefused("unavailable", NO_END);
+      throw unavailable(NO_END);
     }
     this.#leases.reignIsOver();
   }
@@ -474,7 +472,7 @@ export class Supervisor {
     if (this.#mayReign(running))
       throw new RequestRefused("running", "PostgreSQL reigns, or was told to: it is not replaced");
     if (await this.#postmaster.stop("fast", STANDBY_STOP_MS)) return;
-    throw new RequestRefused("unavailable", NO_END);
+    throw unavailable(NO_END);
   }
 
   #postmasterExited(exit: PostmasterExit): void {

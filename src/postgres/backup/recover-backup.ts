@@ -7,7 +7,7 @@ import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from "node
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { RestoreTarget } from "../../cluster/backup/restore.ts";
-import { readControlData } from "../control-data.ts";
+import { controlOf } from "../control-data.ts";
 import { cleanAutoConf } from "../parameters/auto-conf.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import { pauseInCopy } from "../replication/pause-subscriptions.ts";
@@ -75,9 +75,8 @@ async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupR
   const { binDirectory, dataDirectory, restoreCommand, target } = failed;
   if (log.includes("FATAL:  maximum number of prepared transactions reached")) {
     // Replay has noted the primary's value of that time. The other limits are compared only with `hot_standby`.
-    const control = await readControlData(binDirectory, dataDirectory);
-    if (!control.ok) throw new Error(control.error);
-    const preparedMax = control.value.limits.max_prepared_transactions;
+    const control = await controlOf({ binDirectory }, dataDirectory);
+    const preparedMax = control.limits.max_prepared_transactions;
     return preparedMax > failed.preparedMax ? { ...failed, preparedMax } : null;
   }
   if (!failed.acceptsShorter) return null;

@@ -6,7 +6,7 @@ import { type BackupTool, toolIn } from "../../cluster/backup/backup-tool.ts";
 import type { HostJob } from "../host-jobs.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
-import { notRunning, RequestRefused } from "../socket/refused.ts";
+import { notRunning, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { BackupDriver } from "./backup-driver.ts";
 import { BackupRun } from "./backup-run.ts";
@@ -101,10 +101,9 @@ export class Backups {
     const tool = toolIn(question);
     const driver = driverOf(tool);
     const { paths, installation, configuration, postmaster, jobs, clock, log } = this.#parts;
-    const refuse = (why: string) => new RequestRefused("unavailable", why);
     const isRepeated = operationId !== undefined && this.#begun?.operationId === operationId;
     if (!isRepeated && this.#job.isRunning && this.#running === null)
-      throw refuse(`its last backup is still being removed from ${driver.place}, which may hang`);
+      throw unavailable(`its last backup is still being removed from ${driver.place}, which may hang`);
     if (!this.#job.admit(operationId, isRepeated)) return;
     const [server, pid] = [configuration.effective, postmaster.running?.pid];
     if (server === null || pid === undefined) throw notRunning();
@@ -129,6 +128,6 @@ export class Backups {
     });
     const run = this.#last;
     await Promise.race([run?.begun, clock.sleep(REFUSAL_MS_MAX)]);
-    if (run?.end?.problem != null) throw refuse(run.end.problem);
+    if (run?.end?.problem != null) throw unavailable(run.end.problem);
   }
 }

@@ -7,7 +7,7 @@ import { readControlData } from "../../postgres/control-data.ts";
 import type { HostJob } from "../host-jobs.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { unavailable } from "../socket/refused.ts";
 import { listBackups } from "./backups.ts";
 import { basebackupExpirer } from "./basebackup-expirer.ts";
 import type { Expirer } from "./expirer.ts";
@@ -118,6 +118,6 @@ async function refusing<Value>(work: Value): Promise<Awaited<Value>> {
   try {
     return await work;
   } catch (error) {
-    throw new RequestRefused("unavailable", messageOf(error));
+    throw unavailable(messageOf(error));
   }
 }

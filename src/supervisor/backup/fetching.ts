@@ -18,7 +18,7 @@ import type { ControlData } from "../../postgres/control-data.ts";
 import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segments.ts";
 import { refusePledged } from "../failover/fencing-state.ts";
 import type { Parts } from "../parts.ts";
-import { RequestRefused, refuseIf } from "../socket/refused.ts";
+import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 
 export type FetchRequest = Extract<MachineRequest, { kind: "fetch-wal" }>;
 
@@ -43,7 +43,7 @@ export class Fetching {
     refuseIf(refusePledged(fencing.current, request.epoch));
     data.requireOurs("complete");
     const control = await data.readControl();
-    if (control === null) throw new RequestRefused("unavailable", "the control file cannot be read");
+    if (control === null) throw unavailable("the control file cannot be read");
     const segments = segmentsBetween(request, request.fromLsn, request.toLsn, control.walSegmentBytes);
     const fetch = async ({ signal }: JobProgram) => {
       task.begin("start", PHASE);

@@ -34,7 +34,7 @@ import { parseWalSegment, type WalForm } from "../../postgres/wal/wal-segments.t
 import { readJson } from "../json-file.ts";
 import type { LocalData } from "../local-data.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { UnarchivedWal } from "./unarchived-wal.ts";
 
@@ -226,7 +226,7 @@ export class InheritedWal {
   ): Promise<T> {
     const { data, paths } = this.#options;
     const control = await data.readControl();
-    if (control === null) throw new RequestRefused("unavailable", "the control file cannot be read");
+    if (control === null) throw unavailable("the control file cannot be read");
     // PostgreSQL removes files of such names when it starts. Two questions may be open at once.
     this.#askCount += 1;
     const path = `pg_wal/xlogtemp.${process.pid}${String(this.#askCount).padStart(8, "0")}`;

@@ -15,11 +15,11 @@ import { archiveInInfo } from "../../postgres/backup/pgbackrest.ts";
 import { recoveryLogOf, withAbsolutePath } from "../../postgres/backup/recover-backup.ts";
 import { commandOutputIn, resultIn } from "../../postgres/backup/recovery-log.ts";
 import { archivedIn } from "../../postgres/backup/wal-directory.ts";
-import { type ControlData, readControlData } from "../../postgres/control-data.ts";
+import { type ControlData, controlOf } from "../../postgres/control-data.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { quoteSetting } from "../../postgres/parameters/render-config.ts";
 import { newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { unavailable } from "../socket/refused.ts";
 import {
   type Archive,
   timelinesIn,
@@ -53,7 +53,7 @@ export class LoneRestore {
     const { kind, value } = this.#request.source;
     if (kind === "command" && !this.#isCopied) return null;
     return readStateFile(kind === "directory" ? value : this.#options.paths.restoreDirectory).catch(
-      (error: Error) => Promise.reject(new RequestRefused("unavailable", error.message)),
+      (error: Error) => Promise.reject(unavailable(error.message)),
     );
   }
 
@@ -73,8 +73,7 @@ export class LoneRestore {
     this.#isCopied = true;
     const plan = await this.#plan.promise;
     onBegun();
-    const control = await readControlData(installation.binDirectory, paths.restoreDirectory);
-    if (!control.ok) throw new Error(control.error);
+    const control = await controlOf(installation, paths.restoreDirectory);
     // The cluster's parameters: without `track_commit_timestamp`, for example, replay would drop data.
     const configFile = join(paths.stateDirectory, "restore-member.conf");
     const lines = Object.entries(plan.parameters).map(
@@ -84,7 +83,7 @@ export class LoneRestore {
     writeFileSync(configFile, `include_if_exists = ${baseFile}\n${lines.join("")}`, { mode: 0o600 });
     try {
       const options = { ...this.#options, paths: { ...paths, configFile } };
-      return await recoverToEnd(options, this.#request, plan, control.value, signal);
+      return await recoverToEnd(options, this.#request, plan, control, signal);
     } finally {
       rmSync(configFile, { force: true });
     }

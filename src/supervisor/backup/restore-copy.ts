@@ -18,7 +18,7 @@ import { isWithin } from "../../postgres/tablespaces.ts";
 import type { LocalData } from "../local-data.ts";
 import { endLeftProgram, jobProgram } from "../process/left-program.ts";
 import type { Programs } from "../programs.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { DESCRIPTION } from "./basebackup-driver.ts";
 import { type BackupTablespace, makePlaces, removePlaces, tablespacesIn } from "./restore-tablespaces.ts";
@@ -56,7 +56,7 @@ export async function requireFit(
   { source, systemIdentifier }: Pick<RestoreRequest, "source" | "systemIdentifier">,
 ): Promise<void> {
   if (source.kind === "command") return;
-  const refuse = (why: string) => new RequestRefused("unavailable", `${source.value}: ${why}`);
+  const refuse = (why: string) => unavailable(`${source.value}: ${why}`);
   const major = majorOfData(source.value);
   if (major === null) throw refuse("there is no base backup of PostgreSQL in it");
   if (major !== installation.major)

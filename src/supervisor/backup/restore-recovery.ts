@@ -24,7 +24,7 @@ import {
   wrongSizeIn,
 } from "../../postgres/backup/recovery-log.ts";
 import { bridgeTimelines, holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
-import { type ControlData, readCheckpointTime, readControlData } from "../../postgres/control-data.ts";
+import { type ControlData, controlOf, readCheckpointTime } from "../../postgres/control-data.ts";
 import { valueInAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { isPlaceholder, newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { segmentName } from "../../postgres/wal/wal-segments.ts";
@@ -70,9 +70,8 @@ export async function recoverCopy(
   removeStateFiles(restoreDirectory);
   linkMapped(restoreDirectory);
   await cutLinks(restoreDirectory, dataDirectory);
-  const read = await readControlData(binDirectory, restoreDirectory);
-  if (!read.ok) throw new Error(read.error);
-  const [backup, own] = [read.value, isBesideData ? await data.readControl() : null];
+  const backup = await controlOf({ binDirectory }, restoreDirectory);
+  const own = isBesideData ? await data.readControl() : null;
   const wanted = how.systemIdentifier ?? own?.systemIdentifier;
   if (wanted !== undefined && wanted !== backup.systemIdentifier)
     throw new Error("it is a backup of another cluster: its system identifier differs");

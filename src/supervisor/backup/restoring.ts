@@ -21,7 +21,7 @@ import type {
 import { USED_BY_GUACAMOLE } from "../../cluster/parameters/parameter-rules.ts";
 import { renameDurably } from "../../disk/durable-file.ts";
 import { completeHistories, holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
-import { readControlData } from "../../postgres/control-data.ts";
+import { controlOf } from "../../postgres/control-data.ts";
 import { ensureStandbySignal, isToRecover, markDataDirectory } from "../../postgres/data-directory.ts";
 import { readDataTrace } from "../../postgres/failover/data-trace.ts";
 import { hasInAutoConf } from "../../postgres/parameters/auto-conf.ts";
@@ -31,7 +31,7 @@ import type { Other } from "../local-data.ts";
 import type { Parts } from "../parts.ts";
 import { killServersIn } from "../process/left-program.ts";
 import { removeData } from "../replication/clone-room.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { RequestRefused, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { swapData } from "../swap-data.ts";
 import { LoneRestore } from "./lone-restore.ts";
@@ -128,7 +128,7 @@ export class Restoring {
     }
     if (other?.found.isToRecover !== true) return;
     const obstacle = this.#whyNotBeside();
-    if (obstacle !== null) throw new RequestRefused("unavailable", obstacle);
+    if (obstacle !== null) throw unavailable(obstacle);
     const { dataDirectory, restoreDirectory } = this.#paths;
     markDataDirectory(dataDirectory, other.clusterId);
     this.#job.save({ ...keptOf(other), phase: "recovering" });
@@ -136,7 +136,7 @@ export class Restoring {
     data.forgetControl();
     data.trust();
     this.#recoverFound(keptOf(other));
-    throw new RequestRefused("unavailable", RECOVERED_FIRST);
+    throw unavailable(RECOVERED_FIRST);
   }
 
   /** An operator wants the other data that is in place. From here on it is restored data. */
@@ -217,7 +217,7 @@ export class Restoring {
 
   /** @throws {RequestRefused} unless the last restore is one without a cluster. */
   get lone(): LoneRestore {
-    if (this.#lone === null) throw new RequestRefused("unavailable", "the restore was interrupted");
+    if (this.#lone === null) throw unavailable("the restore was interrupted");
     return this.#lone;
   }
 
@@ -242,8 +242,7 @@ export class Restoring {
   }
 
   async #alone(change: () => Promise<void>): Promise<void> {
-    if (this.#isChanging)
-      throw new RequestRefused("unavailable", "another request about a restore is being carried out here");
+    if (this.#isChanging) throw unavailable("another request about a restore is being carried out here");
     this.#isChanging = true;
     try {
       await change();
@@ -273,7 +272,7 @@ export class Restoring {
     const isFound =
       (foundBy !== undefined && phase !== "adopted") || this.#parts.data.other?.found.isToRecover === true;
     if (phase === "copying" || phase === "recovering" || phase === "in-place" || isFound)
-      throw new RequestRefused("unavailable", "a restore is under way here: 'guacamole restore status'");
+      throw unavailable("a restore is under way here: 'guacamole restore status'");
     if (existsSync(this.#paths.beforeRestoreDirectory))
       throw new RequestRefused(
         "not-empty",
@@ -371,13 +370,11 @@ export class Restoring {
     const other = data.other ?? (await this.#doubted(isSameData ? request.doubt : undefined));
     const hasCopy = ["copying", "recovering", "ready"].includes(this.#kept?.phase ?? "");
     if (other !== null && hasCopy && isGivenUp !== true)
-      throw new RequestRefused(
-        "unavailable",
+      throw unavailable(
         `it has unknown data, and a backup in ${this.#paths.restoreDirectory}. To adopt the first, remove the second: 'guacamole restore forget'. To adopt the second, give up the first: 'guacamole member reinit'`,
       );
     if (other !== null && !hasCopy && isGivenUp === true)
-      throw new RequestRefused(
-        "unavailable",
+      throw unavailable(
         `its data was given up with 'guacamole member reinit', and it has no recovered backup. To use that data all the same, stop guacamole and PostgreSQL there, and create the file recovery.signal in it`,
       );
     if (other !== null && !hasCopy) this.#take(other);
@@ -386,13 +383,12 @@ export class Restoring {
     if (kept?.phase === "failed" && kept.foundBy !== undefined) {
       const { output, ...again } = kept;
       this.#recoverFound({ ...again, problem: null });
-      throw new RequestRefused("unavailable", "it is recovered once more first: run the command again then");
+      throw unavailable("it is recovered once more first: run the command again then");
     }
-    if (kept?.phase === "recovering") throw new RequestRefused("unavailable", RECOVERED_FIRST);
+    if (kept?.phase === "recovering") throw unavailable(RECOVERED_FIRST);
     // Its WAL may lie on another disk.
     if (kept?.phase !== "ready" || !existsSync(join(this.#paths.restoreDirectory, "pg_wal")))
-      throw new RequestRefused(
-        "unavailable",
+      throw unavailable(
         `no recovered data is here that could be put in place${this.report?.problem == null ? "" : `: ${this.report.problem}`}`,
       );
     const timeline = kept.position?.timeline ?? 0;
@@ -400,7 +396,7 @@ export class Restoring {
     if (timeline <= takenTimeline && kept.foundBy === undefined) {
       const problem = `the primary has changed since the recovery, and has taken its timeline ${timeline}. Begin the restore again`;
       this.#job.save({ ...kept, phase: "failed", problem });
-      throw new RequestRefused("unavailable", problem);
+      throw unavailable(problem);
     }
     this.#parts.data.requireRenamable();
     // It refuses to end a primary: only a standby's data is replaced.
@@ -411,7 +407,7 @@ export class Restoring {
     if (request.clusterId !== undefined) markDataDirectory(this.#paths.restoreDirectory, request.clusterId);
     this.#job.save({ ...kept, phase: "moving" });
     const problem = this.#putInPlace(kept);
-    if (problem !== null) throw new RequestRefused("unavailable", problem);
+    if (problem !== null) throw unavailable(problem);
   }
 
   /** The data in place, if only the cluster knows that it is not what the member had. */
@@ -431,7 +427,7 @@ export class Restoring {
     const { restoreDirectory, beforeRestoreDirectory, dataDirectory } = this.#paths;
     const isUnadopted = this.isUnadopted || this.#kept?.phase === "moving";
     if (isUnadopted && !existsSync(restoreDirectory) && !this.#isAsked)
-      throw new RequestRefused("unavailable", "the restored data is not the cluster's yet: both are kept");
+      throw unavailable("the restored data is not the cluster's yet: both are kept");
     this.#job.abort(new Error("it was forgotten"));
     // It would write into the directory that is being removed.
     await this.#job.ended();
@@ -467,9 +463,8 @@ export class Restoring {
   async #recovered(kept: Kept, signal: AbortSignal): Promise<void> {
     const { installation, log } = this.#parts;
     removeDroppedTablespaces(this.#parts);
-    const control = await readControlData(installation.binDirectory, this.#paths.restoreDirectory);
-    if (!control.ok) throw new Error(control.error);
-    const { timeline, checkpointLsn: lsn } = control.value;
+    const control = await controlOf(installation, this.#paths.restoreDirectory);
+    const { timeline, checkpointLsn: lsn } = control;
     // Found data cannot be brought again, so its only WAL is not moved.
     const walDirectory = kept.foundBy === undefined ? await moveWalOut(this.#parts, signal) : null;
     const wal = walDirectory === null ? {} : { walDirectory };

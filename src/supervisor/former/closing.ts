@@ -22,7 +22,7 @@ import { guardLineOf, isGuarded, writeGuard } from "../../postgres/takeover/star
 import { readJson } from "../json-file.ts";
 import { readPidFile } from "../postmaster.ts";
 import { parentOf } from "../process/process-table.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { managerOf, serviceOf } from "../takeover/other-manager.ts";
 import { closeConfiguration, findConfigurations } from "./configurations.ts";
@@ -91,7 +91,7 @@ export async function prepareClosing(paths: StatePaths, configFile?: string): Pr
  */
 export async function closeFormerWays({ paths, log }: ClosingOptions): Promise<FormerWays> {
   if (ownDirectory(paths.dataDirectory) === null)
-    throw new RequestRefused("unavailable", `${paths.dataDirectory} does not hold the cluster's data`);
+    throw unavailable(`${paths.dataDirectory} does not hold the cluster's data`);
   writeGuard(paths);
   const before = await findFormerWays(paths);
   // A server that guacamole has run is not kept from starting by what is still open.
@@ -122,10 +122,7 @@ export async function completeClosing(options: ClosingOptions): Promise<void> {
     const active = ways.units.find(({ isActive }) => isActive);
     if (active === undefined) break;
     if (clock.nowMs() > untilMs)
-      throw new RequestRefused(
-        "unavailable",
-        `${active.name} is still active, and may stop PostgreSQL: stop it`,
-      );
+      throw unavailable(`${active.name} is still active, and may stop PostgreSQL: stop it`);
     await clock.sleep(POLL_MS);
     ways = await findFormerWays(paths);
   }
@@ -133,7 +130,7 @@ export async function completeClosing(options: ClosingOptions): Promise<void> {
 }
 
 function refuseOpen(ways: readonly OpenWay[]): void {
-  if (ways.length > 0) throw new RequestRefused("unavailable", ways.map(sentenceOf).join("; "));
+  if (ways.length > 0) throw unavailable(ways.map(sentenceOf).join("; "));
 }
 
 function recordFileOf({ stateDirectory }: StatePaths): string {

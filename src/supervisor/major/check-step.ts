@@ -4,20 +4,14 @@ import { existsSync } from "node:fs";
 import { renderBytes } from "../../base/byte-size.ts";
 import { codeNote, KEEPS_REPLICATION_FROM } from "../../cluster/major/major-upgrade.ts";
 import { freeBytesIn } from "../../disk/room.ts";
+import { controlOf } from "../../postgres/control-data.ts";
 import { requireMovable } from "../../postgres/major/own-entries.ts";
 import { askAlone, initdbLike, pgUpgrade, type UpgradeRun } from "../../postgres/major/pg-upgrade.ts";
 import { surveyServer } from "../../postgres/major/survey-server.ts";
 import { tablespacesOf, versionDirectoriesOf } from "../../postgres/tablespaces.ts";
 import { requireArchiveNear } from "./archive-rest.ts";
 import { checkArchive } from "./check-archive.ts";
-import {
-  controlOf,
-  requireLinksOutside,
-  runOf,
-  type StepResult,
-  serverOf,
-  type UpgradeJob,
-} from "./upgrade-job.ts";
+import { requireLinksOutside, runOf, type StepResult, serverOf, type UpgradeJob } from "./upgrade-job.ts";
 import { presentWalOf, removeNewData, upgradeWalOf } from "./upgrade-places.ts";
 
 /** New catalogs, their dump, and the WAL that makes them. */

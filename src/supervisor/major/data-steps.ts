@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import type { UpgradedData } from "../../cluster/major/major-upgrade.ts";
 import { runProgram } from "../../outside/program.ts";
+import { controlOf } from "../../postgres/control-data.ts";
 import { removeStandbySignal } from "../../postgres/data-directory.ts";
 import { describeUpgraded, writeBundle } from "../../postgres/major/bundle.ts";
 import {
@@ -21,7 +22,6 @@ import { linksOf, mappingOption } from "../../postgres/tablespaces.ts";
 import { whyNoRoomBeside } from "../replication/clone-room.ts";
 import { archiveRest } from "./archive-rest.ts";
 import {
-  controlOf,
   newPrograms,
   requireEnded,
   runOf,

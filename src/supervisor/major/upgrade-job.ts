@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { formatLsn } from "../../base/lsn.ts";
 import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
 import type { JobProgram } from "../../outside/program.ts";
-import { type ControlData, readControlData } from "../../postgres/control-data.ts";
+import { type ControlData, controlOf } from "../../postgres/control-data.ts";
 import { requireMovable } from "../../postgres/major/own-entries.ts";
 import type { UpgradeRun } from "../../postgres/major/pg-upgrade.ts";
 import type { LocalServer } from "../../postgres/major/survey-server.ts";
@@ -58,13 +58,6 @@ export function serverOf({ configuration, installation, data, signal }: UpgradeJ
   const { socketDirectory, port } = settings;
   const { binDirectory, major } = installation;
   return { binDirectory, major, socketDirectory, port, signal };
-}
-
-/** Read now, not from memory. */
-export async function controlOf({ binDirectory }: Installation, dataDirectory: string): Promise<ControlData> {
-  const control = await readControlData(binDirectory, dataDirectory);
-  if (!control.ok) throw new Error(control.error);
-  return control.value;
 }
 
 /** The old directory is renamed and removed in the end, with all that the new one would have in there. */

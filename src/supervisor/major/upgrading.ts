@@ -19,7 +19,7 @@ import { withNewData, withPledge, withWal } from "../failover/fencing-state.ts";
 import { CANCELLED, type HostJob } from "../host-jobs.ts";
 import { killServersIn } from "../process/left-program.ts";
 import type { DataDirectory, SupervisorRequest } from "../socket/protocol.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { swapData } from "../swap-data.ts";
 import { check } from "./check-step.ts";
 import { complete } from "./complete-step.ts";
@@ -99,10 +99,7 @@ export class Upgrading {
   /** @throws {RequestRefused} while the old data must stay as it is. */
   requireFree(): void {
     if (holdsData(this.report))
-      throw new RequestRefused(
-        "unavailable",
-        "a major upgrade holds the data, until the cluster has decided",
-      );
+      throw unavailable("a major upgrade holds the data, until the cluster has decided");
   }
 
   /** Returns at once. A step that was begun is not begun again. */
@@ -113,8 +110,7 @@ export class Upgrading {
     const { report } = this;
     if (!this.#job.admit(operationId, report?.operationId === operationId && report.step === step)) return;
     this.requireFree();
-    if (report?.state === "working")
-      throw new RequestRefused("unavailable", `the step '${report.step}' still runs`);
+    if (report?.state === "working") throw unavailable(`the step '${report.step}' still runs`);
     const begun: UpgradeReport = { operationId, epoch, step, state: "working" };
     if (holdsData(begun)) {
       data.requireStopped();
@@ -195,7 +191,7 @@ export class Upgrading {
   async readPiece({ operationId, path, offset }: SupervisorRequest<"read-upgraded">): Promise<string> {
     const { report } = this;
     if (report?.operationId !== operationId || report.step !== "upgrade" || report.state !== "done")
-      throw new RequestRefused("unavailable", "this host has no data of that upgrade");
+      throw unavailable("this host has no data of that upgrade");
     const file = path === "" ? this.#places.bundleFile : join(this.#places.newDirectory, path);
     return Buffer.from(
       await Bun.file(file)
@@ -239,7 +235,7 @@ export class Upgrading {
         const why = `${newDirectory} is gone, or a server was started on the old data, whose files it shares`;
         log.error("supervisor.upgrade.given-up", { why });
         await this.discard({ kind: "discard-upgrade", operationId });
-        throw new RequestRefused("unavailable", why);
+        throw unavailable(why);
       }
       requireMovable(paths.dataDirectory);
       removeLent(newDirectory);

@@ -17,7 +17,7 @@ import { locationsOf } from "../../postgres/backup/backup-tablespaces.ts";
 import { cutLinks } from "../../postgres/backup/cut-links.ts";
 import { verifyFiles } from "../../postgres/backup/verify-files.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
-import { readControlData } from "../../postgres/control-data.ts";
+import { controlOf } from "../../postgres/control-data.ts";
 import { markDataDirectory } from "../../postgres/data-directory.ts";
 import { makeDataDirectory } from "../../postgres/data-files.ts";
 import type { PrimaryFacts } from "../../postgres/replication/ask-primary.ts";
@@ -34,7 +34,7 @@ import {
 import { removeDroppedTablespaces } from "../backup/restore-tablespaces.ts";
 import { endLeftProgram, killServersIn } from "../process/left-program.ts";
 import { Programs } from "../programs.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { pathsForCopy, type StatePaths } from "../state-directory.ts";
 import { catchUp } from "./catch-up.ts";
 
@@ -107,7 +107,7 @@ export class BackupCopies {
     const { backup, walDirectory, signal } = run;
     const paths = ownPaths(this.#options.paths);
     const copy = paths.restoreDirectory;
-    const cancelled = new RequestRefused("unavailable", "the clone was cancelled");
+    const cancelled = unavailable("the clone was cancelled");
     const aborted = signal.aborted ? Promise.resolve() : once(signal, "abort");
     await Promise.race([this.#cleared, aborted]);
     if (signal.aborted) throw cancelled;
@@ -199,14 +199,13 @@ async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
   requireTablespaces(copy);
   // pgBackRest compares checksums while it restores.
   if (backup.source.kind === "directory") await verify(copy, run);
-  const control = await readControlData(binDirectory, copy);
-  if (!control.ok) throw new Error(control.error);
-  if (control.value.systemIdentifier !== backup.systemIdentifier)
+  const control = await controlOf(programs, copy);
+  if (control.systemIdentifier !== backup.systemIdentifier)
     throw new Error("it is a backup of another cluster: its system identifier differs");
   await rm(join(copy, "pg_wal"), { recursive: true, force: true });
   await cutLinks(copy, dataDirectory);
   await makeWalDirectory(copy, run);
-  await catchUp({ ...run, binDirectory, dataDirectory: copy, workDirectory, control: control.value });
+  await catchUp({ ...run, binDirectory, dataDirectory: copy, workDirectory, control });
   signal.throwIfAborted();
   removeDroppedTablespaces(options);
   markDataDirectory(copy, run.clusterId);

@@ -22,7 +22,7 @@ import type { HostJob } from "../host-jobs.ts";
 import { readJson } from "../json-file.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
-import { RequestRefused, refuseIf } from "../socket/refused.ts";
+import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { swapData } from "../swap-data.ts";
 import { BackupCopies, type BackupCopyRun, leaveEmptyAside, PrimaryAway } from "./backup-copy.ts";
@@ -138,7 +138,7 @@ export class Cloning {
     // Until it is stopped, a running standby is reported as one.
     if (!data.isRunning) task.begin("clone", "asking the source");
     const requireWanted = (): void => {
-      if (signal.aborted) throw new RequestRefused("unavailable", "the clone was cancelled");
+      if (signal.aborted) throw unavailable("the clone was cancelled");
     };
     let places: readonly string[] = [];
     try {
@@ -216,7 +216,7 @@ export class Cloning {
       ? asked.value
       : { major: installation.major, tablespaces: tablespacesOf(dataDirectory).map(homeOf) };
     const programs = installation.ofMajor(major);
-    if (!programs.ok) throw new RequestRefused("unavailable", programs.error);
+    if (!programs.ok) throw unavailable(programs.error);
     return {
       binDirectory: programs.value.binDirectory,
       workDirectory: cloneWorkDirectory,
@@ -251,7 +251,7 @@ export class Cloning {
       return askAgain(tries - 1);
     };
     const programs = installation.ofMajor((await askAgain()).major);
-    if (!programs.ok) throw new RequestRefused("unavailable", programs.error);
+    if (!programs.ok) throw unavailable(programs.error);
     return {
       backup,
       clusterId,
@@ -276,12 +276,11 @@ export class Cloning {
     const lack = await whyNoRoomBeside(this.#paths.dataDirectory);
     if (lack === null) return false;
     const isKept = `${lack}; what stands there is kept, since`;
-    if (mayRemoveFirst !== true)
-      throw new RequestRefused("unavailable", `${isKept} acknowledged commits may rest on it`);
+    if (mayRemoveFirst !== true) throw unavailable(`${isKept} acknowledged commits may rest on it`);
     if (this.#backupCopies.isRemoving)
-      throw new RequestRefused("unavailable", `${isKept} the copy of a backup is still being removed`);
+      throw unavailable(`${isKept} the copy of a backup is still being removed`);
     if (!(await isReachable(source, clock)))
-      throw new RequestRefused("unavailable", `${isKept} ${source.host}:${source.port} cannot be reached`);
+      throw unavailable(`${isKept} ${source.host}:${source.port} cannot be reached`);
     return true;
   }
 

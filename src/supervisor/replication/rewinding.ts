@@ -16,7 +16,7 @@ import { refusePledged, withNewest, withWal } from "../failover/fencing-state.ts
 import type { HostJob } from "../host-jobs.ts";
 import type { Parts } from "../parts.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
-import { RequestRefused, refuseIf } from "../socket/refused.ts";
+import { refuseIf } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { dropCopiedLogs, putLogsAside, putLogsBack } from "./own-logs.ts";
 import { separateWalOf } from "./separate-wal.ts";
@@ -55,9 +55,7 @@ export class Rewinding {
     const { fencing, configuration, data, task, installation, log } = this.#parts;
     task.begin("rewind", "keeping the WAL after the fork");
     try {
-      const control = await data.readControl();
-      if (control === null)
-        throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
+      const control = await data.requireControl();
       await data.completeWal();
       const kept = await data.keepFork(
         { timeline: request.forkTimeline, lsn: request.forkLsn },

@@ -50,9 +50,7 @@ export async function askForLikeness(
   { configuration, installation: { binDirectory }, data, paths }: Parts,
   { source, lsn, ...history }: SupervisorRequest<"compare-with-source">,
 ): Promise<Answer<"compare-with-source">> {
-  const control = await data.readControl();
-  if (control === null)
-    throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
+  const control = await data.requireControl();
   const samples = samplesOf(join(paths.dataDirectory, "pg_wal"), history, lsn, formOf(control));
   const server = configuration.connection(source, "guacamole", null);
   const compared = await configuration.logins.during(source, () =>

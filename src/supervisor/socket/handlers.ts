@@ -135,9 +135,7 @@ export const HANDLERS = {
   "look-at-source": askAboutSource,
   "compare-with-source": askForLikeness,
   "read-last-record": async ({ paths, data }, end) => {
-    const control = await data.readControl();
-    if (control === null)
-      throw new RequestRefused("unavailable", "pg_controldata cannot read the data directory");
+    const control = await data.requireControl();
     return { isShutdown: endsWithShutdown(join(paths.dataDirectory, "pg_wal"), end, formOf(control)) };
   },
   "describe-machine": async ({ paths }) => ({ machine: machineFacts(paths.dataDirectory) }),

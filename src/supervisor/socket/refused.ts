@@ -16,6 +16,11 @@ export function refuseIf(refusal: Refusal | null): void {
   if (refusal !== null) throw new RequestRefused(refusal.code, refusal.message);
 }
 
+/** The refusal for a reason without a code of its own. */
+export function unavailable(why: string): RequestRefused {
+  return new RequestRefused("unavailable", why);
+}
+
 /** PostgreSQL does not run. */
 export function notRunning(): RequestRefused {
   return new RequestRefused("not-running", "PostgreSQL does not run");
@@ -24,5 +29,5 @@ export function notRunning(): RequestRefused {
 /** @throws {RequestRefused} if a newer member process has spoken since. */
 export function refuseSuperseded(isCurrentMember: () => boolean): void {
   if (isCurrentMember()) return;
-  throw new RequestRefused("unavailable", "the member that requested this has ended");
+  throw unavailable("the member that requested this has ended");
 }

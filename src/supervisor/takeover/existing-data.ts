@@ -10,7 +10,7 @@ import { readExistingServer, writeCheckpoint } from "../../postgres/takeover/exi
 import { closeFormerWays, completeClosing, findFormerWays, prepareClosing } from "../former/closing.ts";
 import type { Parts } from "../parts.ts";
 import { readPidFile } from "../postmaster.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { RequestRefused, unavailable } from "../socket/refused.ts";
 import { takeOverStandby } from "./existing-standby.ts";
 import { managerOf, serviceOf } from "./other-manager.ts";
 import { hasPatroniFile } from "./patroni-files.ts";
@@ -40,27 +40,21 @@ export class ExistingData {
         `no PostgreSQL runs in ${paths.dataDirectory}. Start it as before: its settings and rules are read from the running server`,
       );
     if (file.socket === null)
-      throw new RequestRefused(
-        "unavailable",
-        "the running PostgreSQL has no Unix socket (unix_socket_directories)",
-      );
+      throw unavailable("the running PostgreSQL has no Unix socket (unix_socket_directories)");
     const read = await readExistingServer(installation.binDirectory, file.socket);
     if (!read.ok && /database "postgres" (does not exist|is not currently accepting)/.test(read.error.why))
-      throw new RequestRefused(
-        "unavailable",
+      throw unavailable(
         "members need the database postgres, which is missing or takes no connections. Run in another one: CREATE DATABASE postgres, or ALTER DATABASE postgres ALLOW_CONNECTIONS true",
       );
     if (!read.ok && !/pg_hba\.conf|authentication failed|no password supplied/.test(read.error.why))
-      throw new RequestRefused("unavailable", `the running PostgreSQL cannot be read: ${read.error.why}`);
+      throw unavailable(`the running PostgreSQL cannot be read: ${read.error.why}`);
     if (!read.ok)
-      throw new RequestRefused(
-        "unavailable",
+      throw unavailable(
         `the running PostgreSQL does not let guacamole in as 'postgres' over its Unix socket: ${read.error.why}. Its pg_hba.conf needs this line first: local all postgres peer${hasPatroniFile(paths.dataDirectory) ? UNDER_PATRONI : ""}`,
       );
     const server = read.value;
     if (Number.parseInt(server.version, 10) !== installation.major)
-      throw new RequestRefused(
-        "unavailable",
+      throw unavailable(
         `PostgreSQL ${server.version} runs there, but the programs are PostgreSQL ${installation.major}'s; set postgres.bin-dir`,
       );
     return { ...server, service: serviceOf(file.pid), manager: managerOf(paths.dataDirectory) };
@@ -108,8 +102,7 @@ export class ExistingData {
   }: Extract<MachineRequest, { kind: "take-over" }>): Promise<void> {
     const { paths, installation, data, postmaster, log } = this.#parts;
     const contents = data.contents();
-    if (contents.kind === "absent")
-      throw new RequestRefused("unavailable", `there is no data in ${paths.dataDirectory}`);
+    if (contents.kind === "absent") throw unavailable(`there is no data in ${paths.dataDirectory}`);
     if (contents.kind === "ours" && contents.clusterId !== clusterId)
       throw new RequestRefused("foreign", `it is the data of another cluster, ${contents.clusterId}`);
     if (asStandby !== undefined) {
@@ -126,7 +119,7 @@ export class ExistingData {
     if (contents.kind !== "ours") {
       const server = await this.describe();
       const obstacles = obstaclesOf(server);
-      if (obstacles.length > 0) throw new RequestRefused("unavailable", obstacles.join(" "));
+      if (obstacles.length > 0) throw unavailable(obstacles.join(" "));
       await prepareClosing(paths, server.configFile);
       // The last checkpoint is part of the shutdown, while nobody can write: it is to have little left to do.
       const socket = readPidFile(paths.dataDirectory)?.socket ?? null;
@@ -138,6 +131,6 @@ export class ExistingData {
     installBaseFiles(paths);
     await closeFormerWays(this.#parts);
     if (!(await postmaster.stop("fast", STOP_MS_MAX)))
-      throw new RequestRefused("unavailable", "the server that ran there does not end");
+      throw unavailable("the server that ran there does not end");
   }
 }

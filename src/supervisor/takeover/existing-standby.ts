@@ -16,7 +16,7 @@ import { askPrimary, type PrimaryAnswer, readStandby } from "../../postgres/take
 import { refusePledged, withWal } from "../failover/fencing-state.ts";
 import { closeFormerWays, prepareClosing } from "../former/closing.ts";
 import type { Parts } from "../parts.ts";
-import { RequestRefused, refuseIf } from "../socket/refused.ts";
+import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
 import { managerOf } from "./other-manager.ts";
 
 /** A restartpoint may take long. */
@@ -86,7 +86,7 @@ async function requireSameHistory(
   const [database] = MEMBER_DATABASES;
   const connection = configuration.connection(standby.source, "guacamole_take_over", database);
   const answer = await askPrimary(binDirectory, connection, read, signal);
-  if (!answer.ok) throw new RequestRefused("unavailable", `the primary was not asked: ${answer.error}`);
+  if (!answer.ok) throw unavailable(`the primary was not asked: ${answer.error}`);
   if (!answer.value.hasWal)
     throw kept("the cluster's primary does not have its newest WAL, or has it no longer");
   return answer.value;

@@ -10,7 +10,7 @@ import { ownUser } from "../../outside/system-user.ts";
 import { readHistory } from "../../postgres/takeover/existing-standby.ts";
 import { readSlotsAndAccess, type SeenRuleFile } from "../../postgres/takeover/slots-and-access.ts";
 import { readPidFile } from "../postmaster.ts";
-import { RequestRefused } from "../socket/refused.ts";
+import { unavailable } from "../socket/refused.ts";
 
 /**
  * @param isRunning a server runs there, and lets guacamole in.
@@ -26,7 +26,7 @@ export async function readSlotsAndRules(
   const socket = isRunning ? (readPidFile(dataDirectory)?.socket ?? null) : null;
   if (socket === null) return { slots: null, access: null, history };
   const read = await readSlotsAndAccess(binDirectory, socket);
-  if (!read.ok) throw new RequestRefused("unavailable", `its slots and rules were not read: ${read.error}`);
+  if (!read.ok) throw unavailable(`its slots and rules were not read: ${read.error}`);
   const { slots, access, hba, ident, loadedAtMs } = read.value;
   return {
     slots,
