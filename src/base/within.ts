@@ -17,15 +17,25 @@ export class DeadlineExceeded extends Error {
  *
  * @throws {DeadlineExceeded} after that time; before it, any error of `work`.
  */
-export async function within<T>(
+export function within<T>(
   work: PromiseLike<T>,
   deadlineMs: number,
   { clock, what }: { readonly clock: Clock; readonly what: string },
 ): Promise<T> {
-  const done = new AbortController();
-  const late = clock.sleep(deadlineMs, done.signal).then(() => {
+  return withinOr(work, deadlineMs, clock, () => {
     throw new DeadlineExceeded(what, deadlineMs);
   });
+}
+
+/** Like `within`, but after that time `ifLate` gives the result, or throws. */
+export async function withinOr<T, Late>(
+  work: PromiseLike<T>,
+  deadlineMs: number,
+  clock: Clock,
+  ifLate: () => Late,
+): Promise<T | Late> {
+  const done = new AbortController();
+  const late = clock.sleep(deadlineMs, done.signal).then(ifLate);
   try {
     return await Promise.race([work, late]);
   } finally {

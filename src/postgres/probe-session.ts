@@ -2,7 +2,7 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
-import { IN_TIME } from "../base/within.ts";
+import { withinOr } from "../base/within.ts";
 import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
@@ -119,20 +119,10 @@ export async function inTransaction(sql: postgres.Sql, statements: readonly stri
 }
 
 /** @throws {DeadlinePassed} */
-export async function byDeadline<T>(clock: Clock, untilMs: number, work: Promise<T>): Promise<T> {
-  const timer = new AbortController();
-  const timeout = clock.sleep(Math.max(0, untilMs - clock.nowMs()), timer.signal).then(
-    () => {
-      throw new DeadlinePassed("no answer in time");
-    },
-    // Aborted: the answer came first, and nobody waits for this any more.
-    () => new Promise<never>(() => undefined),
-  );
-  try {
-    return await Promise.race([work, timeout]);
-  } finally {
-    timer.abort(IN_TIME);
-  }
+export function byDeadline<T>(clock: Clock, untilMs: number, work: Promise<T>): Promise<T> {
+  return withinOr(work, Math.max(0, untilMs - clock.nowMs()), clock, () => {
+    throw new DeadlinePassed("no answer in time");
+  });
 }
 
 /** As one who replicates, which takes no database: the members' role, or else the superuser. Null: neither may. */

@@ -4,6 +4,7 @@ import type { Clock } from "../base/clock.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
+import { withinOr } from "../base/within.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
 import {
@@ -396,15 +397,9 @@ export class Postmaster {
     return false;
   }
 
-  async #endsWithin(ended: Promise<void>, durationMs: number): Promise<boolean> {
-    const timer = new AbortController();
-    const timeout = this.#options.clock.sleep(durationMs, timer.signal).then(
-      () => false,
-      () => true,
-    );
-    const hasEnded = await Promise.race([ended.then(() => true), timeout]);
-    timer.abort();
-    return hasEnded;
+  #endsWithin(ended: Promise<void>, durationMs: number): Promise<boolean> {
+    const hasEnded = ended.then(() => true);
+    return withinOr(hasEnded, durationMs, this.#options.clock, () => false);
   }
 
   /** Children outlive a killed postmaster for a moment, and one that is busy for longer. No new server beside them. */

@@ -10,6 +10,7 @@ import { randomBytes } from "node:crypto";
 import postgres from "postgres";
 import type { Clock } from "../../base/clock.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { withinOr } from "../../base/within.ts";
 import type { RowFilter } from "../../cluster/replication/publications.ts";
 import { identifier, literal } from "../quote-sql.ts";
 
@@ -82,14 +83,11 @@ export class RowFilterTrials {
     // Nobody can take a name beforehand that is not known.
     const name = `guacamole_trial_${randomBytes(8).toString("hex")}`;
     const session = this.#connect(database);
-    const timer = new AbortController();
     try {
       const [own] = await session.unsafe<{ pid: number }[]>("SELECT pg_backend_pid() AS pid");
       await session.unsafe(stageSql(name, question)).simple();
-      const rows = await Promise.race([
-        session.unsafe<RowFilter[]>(`SELECT * FROM ${name}.judge($1)`, [question.where]),
-        this.#clock.sleep(TRIAL_MS, timer.signal).then(() => null),
-      ]);
+      const judging = session.unsafe<RowFilter[]>(`SELECT * FROM ${name}.judge($1)`, [question.where]);
+      const rows = await withinOr(judging, TRIAL_MS, this.#clock, () => null);
       if (rows === null) {
         await sql.unsafe("SELECT pg_terminate_backend($1::int, $2::bigint)", [own?.pid ?? null, TRIAL_MS]);
         return {
@@ -111,7 +109,6 @@ export class RowFilterTrials {
         untilMs: LASTING.test(error.code) ? Number.POSITIVE_INFINITY : 0,
       };
     } finally {
-      timer.abort();
       await session.end({ timeout: 0 });
     }
   }

@@ -1,5 +1,6 @@
 import postgres from "postgres";
 import { messageOf } from "../../base/message-of.ts";
+import { withinOr } from "../../base/within.ts";
 import { OLDEST_MAJOR } from "../../cluster/members/tested-majors.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
 import type { RestorePause, SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
@@ -344,20 +345,10 @@ export class Catalog {
     return failureOf(() => this.#within((sql) => sql.unsafe(text).simple()));
   }
 
-  async #race<T>(work: Promise<T>, deadlineMs: number): Promise<T> {
-    const timer = new AbortController();
-    const timeout = this.#options.clock.sleep(deadlineMs, timer.signal).then(
-      () => {
-        throw new Error(`PostgreSQL has not answered within ${deadlineMs} ms`);
-      },
-      // Aborted: the answer came first.
-      () => new Promise<never>(() => undefined),
-    );
-    try {
-      return await Promise.race([work, timeout]);
-    } finally {
-      timer.abort();
-    }
+  #race<T>(work: Promise<T>, deadlineMs: number): Promise<T> {
+    return withinOr(work, deadlineMs, this.#options.clock, () => {
+      throw new Error(`PostgreSQL has not answered within ${deadlineMs} ms`);
+    });
   }
 
   async #within<T>(work: (sql: postgres.Sql) => Promise<T>): Promise<T> {

@@ -2,7 +2,7 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { IN_TIME } from "../../base/within.ts";
+import { withinOr } from "../../base/within.ts";
 import type { Askable } from "./ask.ts";
 import { LineFraming } from "./line-framing.ts";
 import { deadlineMsOf, type MessageKind } from "./messages.ts";
@@ -82,24 +82,18 @@ export class SupervisorClient implements Askable {
     const deadlineMs = deadlineMsOf(request);
     const id = this.#nextId++;
     const answer = Promise.withResolvers<SupervisorResponse>();
-    const timer = new AbortController();
     this.#open.set(id, answer);
-    this.#clock.sleep(deadlineMs, timer.signal).then(
-      () =>
-        answer.reject(new Error(`the supervisor did not answer '${request.kind}' within ${deadlineMs} ms`)),
-      // Aborted, because the answer came first.
-      () => undefined,
-    );
     this.#writer.send(this.#socket, { id, request });
     try {
-      const response = await answer.promise;
+      const response = await withinOr(answer.promise, deadlineMs, this.#clock, () => {
+        throw new Error(`the supervisor did not answer '${request.kind}' within ${deadlineMs} ms`);
+      });
       if (!response.ok && response.message === unknownKindWords(request.kind))
         return { ...response, code: "unsupported" };
       if ("understands" in response) this.#understood = new Set(response.understands);
       return response as SupervisorResponse<Kind>;
     } finally {
       this.#open.delete(id);
-      timer.abort(IN_TIME);
     }
   }
 
