@@ -58,10 +58,14 @@ export class Expiring {
       return { hasOldWal: await refusing(look) };
     }
     if (this.#job.isRunning || this.#work(tool) !== null) return { isPutOff: true };
-    const removing = this.#job.run(undefined, ({ signal }) =>
-      // A list from before would show what is gone.
-      this.#remove(tool, systemIdentifier, step, signal).finally(() => Promise.allSettled([this.#listing])),
-    );
+    const removing = this.#job.run(undefined, async ({ signal }) => {
+      try {
+        return await this.#remove(tool, systemIdentifier, step, signal);
+      } finally {
+        // A list from before would show what is gone.
+        await Promise.allSettled([this.#listing]);
+      }
+    });
     const { clock, log } = this.#parts;
     removing.catch((error: unknown) =>
       log.warn("supervisor.backup.not-removed", { problem: messageOf(error) }),
