@@ -119,6 +119,9 @@ export class LoopDriver implements Driver {
   #failure: Driver["failure"] = null;
   /** Since the end of the last turn, in any function of the loop. */
   #hasFailed = false;
+  /** How much guarded work runs, and whether the last that ended has failed. */
+  #guarded = 0;
+  #isGuardedFailing = false;
   #retryMs = 0;
   #last: { readonly problem: string; readonly atMs: number } | null = null;
   #isLogged = false;
@@ -165,7 +168,20 @@ export class LoopDriver implements Driver {
   }
 
   guard(work: Promise<void>): Promise<void> {
-    return work.catch((error: unknown) => this.#failBeside(error));
+    this.#guarded += 1;
+    return work
+      .then(
+        () => {
+          this.#isGuardedFailing = false;
+        },
+        (error: unknown) => {
+          this.#isGuardedFailing = true;
+          this.#failBeside(error);
+        },
+      )
+      .finally(() => {
+        this.#guarded -= 1;
+      });
   }
 
   reports(): Reports {
@@ -181,7 +197,9 @@ export class LoopDriver implements Driver {
     } catch (error) {
       this.#fail(error);
     }
-    if (pause === null || this.#hasFailed) {
+    // A turn that only finds the next attempt under way has shown nothing.
+    const isUndecided = this.#failure !== null && this.#isGuardedFailing && this.#guarded > 0;
+    if (pause === null || this.#hasFailed || isUndecided) {
       const { retryMs = RETRY_MS } = this.loop;
       const [firstMs, lastMs] = typeof retryMs === "number" ? [retryMs, retryMs] : retryMs;
       this.#hasFailed = false;

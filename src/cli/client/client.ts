@@ -1,7 +1,7 @@
 import { isAway, Patience } from "../../api/http/away.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import { jsonObjectIn, parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
-import type { Result } from "../../base/result.ts";
+import { err, type Result } from "../../base/result.ts";
 import { type HttpAnswer, type HttpFailure, type HttpRequest, http } from "../../outside/http.ts";
 import { isChange } from "./after-change.ts";
 import { type Connection, type Target, targetName } from "./connection.ts";
@@ -107,7 +107,7 @@ export class ApiClient {
     let away: CliError | null = null;
     let mayHaveArrived = false;
     for (const target of this.#connection.targets) {
-      const answer = await this.#ask(target, method, path, request);
+      const answer = unlessRedirected(await this.#ask(target, method, path, request));
       if (!answer.ok) {
         const { kind, cause, why } = answer.error;
         request.signal?.throwIfAborted();
@@ -171,6 +171,13 @@ export class ApiClient {
 
 interface Outgoing extends Pick<HttpRequest, "deadlineMs" | "body" | "headers" | "signal" | "reads"> {
   readonly isRepeatable?: boolean;
+}
+
+/** No member redirects, so the member is not reached, and whoever answered may have passed the request on. */
+function unlessRedirected(answer: Result<HttpAnswer, HttpFailure>): Result<HttpAnswer, HttpFailure> {
+  if (!answer.ok || answer.value.status < 300 || answer.value.status >= 400) return answer;
+  const cause = `HTTP ${answer.value.status}, and redirects are not followed`;
+  return err({ kind: "broken", cause, why: cause });
 }
 
 function explainProblem({ status, text }: HttpAnswer): CliError {

@@ -22,7 +22,8 @@ export function admit(
 ): Result<ClusterState, Applied> {
   const refusal = refusalOf(state, wanted);
   if (refusal !== null) return err(refusal);
-  const why = wanted.kind === "remove" ? wanted.line : line("member.otherwise", { by: command.by });
+  const isTakenAway = wanted.kind === "remove" || wanted.kind === "reinitialize";
+  const why = isTakenAway ? wanted.line : line("member.otherwise", { by: command.by });
   const ending = rivalsOf(state, wanted).filter(
     ({ kind }) => OPERATIONS[kind].yieldsTo?.[wanted.kind] === "ends",
   );

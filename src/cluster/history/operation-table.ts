@@ -3,6 +3,7 @@
  * Claims are computed from the state and the phase, and never stored. They are answers of `apply`: a change needs a new feature level.
  */
 import type { MemberId } from "../../base/ids.ts";
+import { rehearserOf } from "../major/major-upgrade.ts";
 import type { ClusterState, Operation } from "../state.ts";
 import type { OperationKind } from "./operation-kind.ts";
 
@@ -43,14 +44,21 @@ interface OperationRules {
 /** The phase in which a restart asks for its next member. A stored phase may be a member's name, which has no space. */
 export const NEXT_STEP = "next step";
 
+/** The phase of an adoption from the promotion to the first clone. */
+export const ONLY_COPY = "cloning";
+
 const CANCEL = "'guacamole operation cancel ID' ends it.";
-const CANCEL_EARLY = "Until the primary shuts down, 'guacamole operation cancel ID' ends it.";
+const CANCEL_EARLY =
+  "Until the primary shuts down, 'guacamole operation cancel ID' ends it, unless that primary holds a lease (as with async durability).";
 
 export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = {
   initialize: {
     name: "initialization",
-    claims: ({ memberId }) => ({ shares: ["major", `server:${memberId}`] }),
-    wayOut: "It needs MEMBER to run: 'guacamole status' says what it waits for.",
+    // Once there is a primary, another member can take over.
+    claims: ({ memberId }, { reign }) => ({
+      shares: reign === null ? ["major", `server:${memberId}`] : ["major"],
+    }),
+    wayOut: "'guacamole status' says what it waits for.",
   },
   switchover: {
     name: "switchover",
@@ -133,7 +141,8 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
   start: {
     name: "start",
     claims: ({ memberId }) => ({ shares: ["major", `server:${memberId}`] }),
-    yieldsTo: { stop: "ends" },
+    // A server that does not start is cloned or removed.
+    yieldsTo: { stop: "ends", reinitialize: "ends", remove: "ends" },
     wayOut: "'guacamole member stop MEMBER' ends it.",
   },
   "authority-change": {
@@ -168,8 +177,11 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
   },
   "restore-adopt": {
     name: "adoption of restored data",
-    claims: ({ memberId }) => ({ shares: ["major", `server:${memberId}`] }),
-    yieldsTo: { remove: "ends" },
+    claims: ({ memberId, phase }) => ({
+      shares: phase === ONLY_COPY ? ["major"] : ["major", `server:${memberId}`],
+    }),
+    // A restore that is repeated on another member has this one cloned.
+    yieldsTo: { remove: "ends", reinitialize: "ends" },
     wayOut: "It ends when a second member has the restored data: 'guacamole status' shows the clones.",
     readsBackups: true,
   },
@@ -186,9 +198,14 @@ function upgradeClaims(
   { phase }: Pick<Operation, "phase">,
   { upgrade, switchover, reign }: ClusterState,
 ): Claims {
-  const isTrial = upgrade?.goal === "check" || upgrade?.goal === "rehearse";
+  // A trial only reads, and a rehearsal may take hours.
+  if (upgrade?.goal === "check" || upgrade?.goal === "rehearse")
+    return {
+      owns: ["the upgrade"],
+      shares: phase === "rehearsing" ? [`server:${rehearserOf(upgrade)}`] : [],
+    };
   if (!["undoing", "starting", "completing"].includes(phase))
-    return { owns: isTrial ? ["the upgrade", "major"] : ["the upgrade", "major", "backups"] };
+    return { owns: ["the upgrade", "major", "backups"] };
   const isStopping = switchover !== null && switchover.operationId === upgrade?.operationId;
   return {
     owns: isStopping ? ["the upgrade", "primary-role"] : ["the upgrade"],

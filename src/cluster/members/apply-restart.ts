@@ -17,9 +17,9 @@ export function planRestart(
   command: Command,
   change: ChangeOf<"plan-restart">,
 ): Applied {
-  if (reignFollowedBy(state) === null) return refuse(state, "not-initialized");
+  const reign = reignFollowedBy(state);
+  if (reign === null) return refuse(state, "not-initialized");
   const [first] = change.targets;
-  if (first === undefined) return refuse(state, "member-unknown");
   const { operationId, strategy, isPendingOnly, mayStall, timeoutMs } = change;
   const targets = change.targets.map((target) => ({ ...target, restarts: 0 }));
   const restart = { operationId, strategy, isPendingOnly, mayStall, timeoutMs, targets, step: null };
@@ -27,11 +27,12 @@ export function planRestart(
   const begun = admit(state, command, {
     id: operationId,
     kind: "restart",
-    memberId: first.memberId,
+    memberId: first?.memberId ?? reign.primaryId,
     phase: "planned",
     line: line("restart.planned", { members: names }),
   });
   if (!begun.ok) return begun.error;
+  if (first === undefined) return refuse(state, "member-unknown");
   const refusal = targets.map(({ memberId }) => whyNot(state, memberId)).find((why) => why !== null);
   if (refusal != null) return refuse(state, refusal);
   return accept(

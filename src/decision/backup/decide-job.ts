@@ -15,9 +15,9 @@ import {
   retryAtMs,
   type Turn,
 } from "../../cluster/backup/job-records.ts";
+import { ONLY_COPY } from "../../cluster/history/operation-table.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { ONLY_COPY } from "./end-adoption.ts";
 
 export interface JobView {
   readonly state: ClusterState;

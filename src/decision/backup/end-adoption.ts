@@ -1,11 +1,9 @@
 /** A restore is safe once a second member has its data. The restored host may be lost before that, so the leader decides. Pure. */
+import { ONLY_COPY } from "../../cluster/history/operation-table.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { stayingDataMembers } from "../cluster-view.ts";
-
-/** The phase of an adoption from the promotion to the first clone. */
-export const ONLY_COPY = "cloning";
 
 /**
  * While a primary runs. Null: the operation goes on.

@@ -4,8 +4,8 @@ import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
 import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Change } from "../../cluster/command.ts";
+import { ONLY_COPY } from "../../cluster/history/operation-table.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
-import { ONLY_COPY } from "./end-adoption.ts";
 
 export interface HostOperationView {
   readonly operation: Operation;

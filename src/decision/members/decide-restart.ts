@@ -154,6 +154,13 @@ function decideStep(
   const member = memberById(view.state, memberId);
   if (member === undefined || member.isLeaving)
     return done(`${name} is being removed, so the restart continues without it`);
+  // The step would hold back a switchover until its timeout.
+  if (restart.cancelledBy !== undefined && method === "standby" && !isHeard(view, memberId))
+    return end(
+      restart,
+      "failed",
+      `${restart.cancelledBy} cancelled the restart, and ${name} does not answer`,
+    );
   const status = view.observations.get(memberId)?.status;
   const isAnother = status?.instance !== undefined && status.instance !== instance;
   const isPrimary = reign.primaryId === memberId;

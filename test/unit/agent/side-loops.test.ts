@@ -50,6 +50,23 @@ test.each<[string, (mayFail: () => void) => Omit<SideLoop, "name">]>([
       },
     }),
   ],
+  [
+    "work that takes several turns",
+    (mayFail) => {
+      let finish: (() => void) | null = null;
+      let turns = 0;
+      return {
+        turn() {
+          turns += 1;
+          const isDue = turns % 3 === 2;
+          if (isDue) finish?.();
+          if (isDue || finish === null)
+            void this.driver?.guard(new Promise<void>((resolve) => (finish = resolve)).then(mayFail));
+          return 250;
+        },
+      };
+    },
+  ],
 ])("an error in %s is logged once, and is a warning from 10 s on until it ends", async (_, parts) => {
   using clock = new CountingClock(0);
   let isBroken = true;

@@ -329,6 +329,14 @@ describe("exit codes", () => {
     await other.stop(true);
   });
 
+  test("a redirect is no answer of a member", async () => {
+    const path = `${member.socketPath}.moved`;
+    const other = Bun.serve({ unix: path, fetch: () => Response.redirect("/login") });
+    expect((await member.guacamole(["switchover", "--socket", path])).code).toBe(6);
+    expect((await member.guacamole(["status", "--socket", path])).code).toBe(4);
+    await other.stop(true);
+  });
+
   test("an answer that is too deep is not read", async () => {
     const path = `${member.socketPath}.deep`;
     const other = Bun.serve({ unix: path, fetch: () => new Response("[".repeat(100_000)) });

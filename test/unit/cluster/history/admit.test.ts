@@ -145,12 +145,29 @@ describe("nothing holds back", () => {
         ? [kind]
         : [],
     );
-    expect(holders).toEqual(["switchover", "stop", "start"]);
+    expect(holders).toEqual(["switchover", "stop"]);
   });
 
   test("the switchover of a primary that is being stopped", () => {
     const state = served(begin("stop", 1), begin("switchover", 2, ownSwitchoverId(FIRST, epoch(1))));
     expect(state.switchover?.targetId).toBe(id(2));
+  });
+
+  test.each(["start", "restore-adopt"] as const)("the clone of a member whose %s never ends", (kind) => {
+    const state = served(
+      ...(COURSES[kind].before?.(2) ?? []),
+      begin(kind, 2),
+      begin("reinitialize", 2, "clone"),
+    );
+    expect(runningIn(state)).toEqual(["clone"]);
+  });
+
+  test("a switchover, a restart or a restore during the rehearsal of an upgrade", () => {
+    const real = during("upgrade");
+    const trial = { ...real, upgrade: { ...defined(real.upgrade, "upgrade"), goal: "rehearse" as const } };
+    const { state } = apply(trial, commandOf(advanced({ to: "rehearsing" }), 98));
+    for (const kind of ["switchover", "restart", "restore"] as const)
+      expect(answerTo(defined(state, "state"), kind, 3)).toEqual({ ok: true });
   });
 
   test("a clone or a restore that an undone upgrade waits for", () => {

@@ -2,9 +2,10 @@
 import { describe, expect, test } from "bun:test";
 import { highestTimeline, timelinesToSkip } from "../../../../src/cluster/backup/histories.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
+import { ONLY_COPY } from "../../../../src/cluster/history/operation-table.ts";
 import type { Member } from "../../../../src/cluster/member.ts";
 import type { ClusterState, Operation, Reign } from "../../../../src/cluster/state.ts";
-import { endAdoption, ONLY_COPY } from "../../../../src/decision/backup/end-adoption.ts";
+import { endAdoption } from "../../../../src/decision/backup/end-adoption.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { changed } from "../../../support/site/site-situation.ts";
 import {

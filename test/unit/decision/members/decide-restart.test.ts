@@ -270,6 +270,14 @@ describe("a planned restart", () => {
     const back = say({ restart: { isPaused: true, step: step("m2") }, servers: { m2: NEW } });
     expect(back).toBe("back m2: m2 is back");
   });
+
+  test("does not wait for a silent member once it is cancelled", () => {
+    const restart = { cancelledBy: "bob", step: step("m2") };
+    expect(say({ restart })).toBe("restart-under-way");
+    expect(say({ restart, servers: { m2: { seen: { silentMs: 60_000 } } } })).toBe(
+      "failed: bob cancelled the restart, and m2 does not answer",
+    );
+  });
 });
 
 describe("a restart that has waited for a while", () => {
