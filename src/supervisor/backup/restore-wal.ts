@@ -3,27 +3,32 @@ import { existsSync, symlinkSync } from "node:fs";
 import { readdir, rm } from "node:fs/promises";
 import { dirname, extname, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
+import { err, ok, type Result } from "../../base/result.ts";
 import { syncPath } from "../../disk/durable-file.ts";
 import { bytesIn, freeBytesIn } from "../../disk/room.ts";
-import { runProgram } from "../../outside/program.ts";
+import { askProgram, runProgram } from "../../outside/program.ts";
+import type { Parts } from "../parts.ts";
 import { jobProgram } from "../process/left-program.ts";
-import { keptWalOf, separateWalOf } from "../replication/separate-wal.ts";
-import type { CopyOptions } from "./restore-copy.ts";
+import { separateWalOf } from "../replication/separate-wal.ts";
 
-/** @returns the `walDirectory` of the swap. Null: the WAL stays inside, since no restore fails for the lack of that disk. */
-export async function moveWalOut({ paths, log }: CopyOptions, signal: AbortSignal): Promise<string | null> {
-  const { dataDirectory, restoreDirectory, restoreProgramFile } = paths;
-  const walDirectory = keptWalOf(dataDirectory, log);
-  if (walDirectory === null) return null;
+const MEGABYTE = 2 ** 20;
+
+/** @returns the `walDirectory` of the swap, or null without a WAL disk. The error says why the WAL stays inside: no restore fails for that. */
+export async function moveWalOut(parts: Parts, signal: AbortSignal): Promise<Result<string | null, string>> {
+  const { dataDirectory, restoreDirectory, restoreProgramFile } = parts.paths;
+  const separate = separateWalOf(dataDirectory);
+  if (!separate.ok || separate.value === null) return separate;
+  const walDirectory = separate.value;
   const [inside, outside] = [join(restoreDirectory, "pg_wal"), walDirectory + extname(restoreDirectory)];
   await rm(outside, { recursive: true, force: true });
   try {
-    const freeBytes = await freeBytesIn(dirname(outside));
-    // The member's PostgreSQL still writes to that disk.
-    if (freeBytes < 2 * (await bytesIn(inside))) throw new Error(`there is no room for ${outside}`);
+    // The old WAL stays on that disk until the restore is forgotten, and the new primary's grows back beside it.
+    const needed = (await bytesIn(inside)) + (await usualWalBytes(parts));
+    if ((await freeBytesIn(dirname(outside))) < needed)
+      throw new Error(`${dirname(outside)} lacks ${Math.ceil(needed / MEGABYTE)} MB beside the old WAL`);
     const copied = await runProgram({
       command: ["cp", "-a", "--", inside, outside],
-      ...jobProgram(restoreProgramFile, signal, log),
+      ...jobProgram(restoreProgramFile, signal, parts.log),
     });
     if (!copied.ok) throw new Error(copied.error.message);
     for (const name of [...(await readdir(outside, { recursive: true })), ".", ".."])
@@ -31,13 +36,28 @@ export async function moveWalOut({ paths, log }: CopyOptions, signal: AbortSigna
   } catch (error) {
     await rm(outside, { recursive: true, force: true });
     signal.throwIfAborted();
-    log.warn("supervisor.wal-directory.not-kept", { message: messageOf(error) });
-    return null;
+    return err(messageOf(error));
   }
   await rm(inside, { recursive: true });
   symlinkSync(outside, inside);
   await syncPath(restoreDirectory);
-  return walDirectory;
+  return ok(walDirectory);
+}
+
+/** As much as the member has now, or as its settings let PostgreSQL keep. */
+async function usualWalBytes({ paths, installation, configuration }: Parts): Promise<number> {
+  let megabytes = 0;
+  for (const name of ["wal_keep_size", "max_wal_size"]) {
+    const asked = await askProgram([
+      join(installation.binDirectory, "postgres"),
+      ...configuration.commandLine(),
+      "-C",
+      name,
+    ]);
+    if (!asked.ok) throw new Error(asked.error.message);
+    megabytes += Number(asked.value.stdout);
+  }
+  return Math.max(megabytes * MEGABYTE, await bytesIn(join(paths.dataDirectory, "pg_wal")));
 }
 
 /** The WAL directory that belongs to `directory` by its name, beside the member's. Null: there is none. */

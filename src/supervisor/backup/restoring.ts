@@ -7,11 +7,12 @@
 
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { assert } from "../../base/assert.ts";
 import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { ok } from "../../base/result.ts";
 import type {
   FoundRestore,
   RestoreQuestion,
@@ -31,6 +32,7 @@ import type { Other } from "../local-data.ts";
 import type { Parts } from "../parts.ts";
 import { killServersIn } from "../process/left-program.ts";
 import { removeData } from "../replication/clone-room.ts";
+import { isWritable } from "../replication/separate-wal.ts";
 import { RequestRefused, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { swapData } from "../swap-data.ts";
@@ -399,6 +401,9 @@ export class Restoring {
       throw unavailable(problem);
     }
     this.#parts.data.requireRenamable();
+    const { walDirectory } = kept;
+    if (walDirectory !== undefined && !isWritable(dirname(walDirectory)))
+      throw unavailable(`the WAL cannot change places, since ${dirname(walDirectory)} is not writable`);
     // It refuses to end a primary: only a standby's data is replaced.
     await this.#parts.endStandby();
     await this.#parts.pledge(epoch);
@@ -466,8 +471,10 @@ export class Restoring {
     const control = await controlOf(installation, this.#paths.restoreDirectory);
     const { timeline, checkpointLsn: lsn } = control;
     // Found data cannot be brought again, so its only WAL is not moved.
-    const walDirectory = kept.foundBy === undefined ? await moveWalOut(this.#parts, signal) : null;
-    const wal = walDirectory === null ? {} : { walDirectory };
+    const moved = kept.foundBy === undefined ? await moveWalOut(this.#parts, signal) : ok(null);
+    const wal = moved.ok
+      ? { ...(moved.value === null ? {} : { walDirectory: moved.value }) }
+      : { reached: `${kept.reached}; its WAL stays in the data directory (${moved.error})` };
     this.#job.save({ ...kept, ...wal, phase: "ready", position: { timeline, lsn } });
     log.info("supervisor.restore.ready", { reached: kept.reached });
   }

@@ -35,7 +35,8 @@ export function keptWalOf(dataDirectory: string, log: Log): string | null {
   return null;
 }
 
-function isWritable(directory: string): boolean {
+/** Whether entries can be made and renamed in it. */
+export function isWritable(directory: string): boolean {
   try {
     accessSync(directory, constants.W_OK | constants.X_OK);
     return true;

@@ -1,6 +1,16 @@
 /** A cluster with tablespaces is backed up and restored, again and again. Each member has a disk of its own under the same path. */
 import { expect } from "bun:test";
-import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
@@ -142,6 +152,33 @@ describeLife(
         for (const { dataDirectory } of life.cluster.members) expect(locationsOf(dataDirectory).size).toBe(1);
       },
     );
+
+    part("keeps a separate WAL directory, unless its disk lacks room for two", async (life) => {
+      const primary = await life.primary();
+      const [roomy, tight] = life.cluster.members.filter((each) => each !== primary) as [
+        LocalMember,
+        LocalMember,
+      ];
+      const linkOf = ({ dataDirectory }: LocalMember) => join(dataDirectory, "pg_wal");
+      for (const member of [roomy, tight]) {
+        await life.command("member", "stop", member.name);
+        const wal = join(makeOwned(join(member.directory, "wal-disk")), "wal");
+        renameSync(linkOf(member), wal);
+        symlinkSync(wal, linkOf(member));
+        await life.command("member", "start", member.name);
+        await life.untilWhole();
+      }
+      const from = ["--to-name", "third", "--from", await makeBackup(life)];
+      const rows = await passPoint(life, "third");
+      await life.command("config", "set", "max_wal_size=1000TB");
+      await life.command("restore", "begin", ...from, "--member", tight.name, "--only-recover");
+      expect(await life.command("restore", "status")).toContain("its WAL stays in the data directory");
+      await life.command("restore", "forget", tight.name, "--yes");
+      await life.command("config", "set", "max_wal_size=64MB");
+      await restore(life, rows, ...from, "--member", roomy.name);
+      expect(realpathSync(linkOf(roomy))).toBe(join(roomy.directory, "wal-disk", "wal"));
+      expect(readdirSync(join(roomy.directory, "wal-disk"))).toEqual(["wal"]);
+    });
   },
   MountNamespace.refusal(),
 );

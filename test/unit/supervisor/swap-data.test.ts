@@ -6,6 +6,7 @@ import {
   readdirSync,
   readFileSync,
   realpathSync,
+  renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -128,4 +129,17 @@ test("the old data is back in its place if the new data cannot be renamed", () =
   expect(() => swapData(swap)).toThrow("busy");
   expect([namesIn(swap.dataDirectory), namesIn(swap.incoming)]).toEqual(["old old old", "new new new"]);
   expect(existsSync(swap.keepOldAt)).toBe(false);
+});
+
+test("a swap that is continued before the WAL disk is mounted waits for it, at any step", () => {
+  for (let steps = 0, isDone = false; !isDone; steps += 1) {
+    const home = join(root, `${steps}`);
+    const swap = prepare(home, [".restored", ".before-restore"], "disk/wal", "disk/wal");
+    isDone = swapFor(steps, swap);
+    renameSync(join(home, "disk"), join(home, "away"));
+    expect(() => swapData({ ...swap, beforeOldLeaves: () => undefined })).toThrow("Mount its disk");
+    renameSync(join(home, "away"), join(home, "disk"));
+    swapData(swap);
+    expect([namesIn(swap.dataDirectory), namesIn(swap.keepOldAt)]).toEqual(["new new new", "old old old"]);
+  }
 });

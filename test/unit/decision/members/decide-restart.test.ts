@@ -272,10 +272,10 @@ describe("a planned restart", () => {
   });
 
   test("does not wait for a silent member once it is cancelled", () => {
-    const restart = { cancelledBy: "bob", step: step("m2") };
+    const restart = { cancelledBy: "bob", step: step("m3") };
     expect(say({ restart })).toBe("restart-under-way");
-    expect(say({ restart, servers: { m2: { seen: { silentMs: 60_000 } } } })).toBe(
-      "failed: bob cancelled the restart, and m2 does not answer",
+    expect(say({ restart, servers: { m3: { seen: { silentMs: 60_000 } } } })).toBe(
+      "failed: bob cancelled the restart, and m3 does not answer",
     );
   });
 });
