@@ -25,7 +25,7 @@ export async function moveWalOut(parts: Parts, signal: AbortSignal): Promise<Res
     // The old WAL stays on that disk until the restore is forgotten, and the new primary's grows back beside it.
     const needed = (await bytesIn(inside)) + (await usualWalBytes(parts));
     if ((await freeBytesIn(dirname(outside))) < needed)
-      throw new Error(`${dirname(outside)} lacks ${Math.ceil(needed / MEGABYTE)} MB beside the old WAL`);
+      throw new Error(`${dirname(outside)} has less than ${Math.ceil(needed / MEGABYTE)} MB free`);
     const copied = await runProgram({
       command: ["cp", "-a", "--", inside, outside],
       ...jobProgram(restoreProgramFile, signal, parts.log),

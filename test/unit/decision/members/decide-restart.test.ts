@@ -273,8 +273,9 @@ describe("a planned restart", () => {
 
   test("does not wait for a silent member once it is cancelled", () => {
     const restart = { cancelledBy: "bob", step: step("m3") };
+    const state = { reign: reign({ cohort: cohort(1, "m2") }) };
     expect(say({ restart })).toBe("restart-under-way");
-    expect(say({ restart, servers: { m3: { seen: { silentMs: 60_000 } } } })).toBe(
+    expect(say({ restart, state, servers: { m3: { seen: { silentMs: 60_000 } } } })).toBe(
       "failed: bob cancelled the restart, and m3 does not answer",
     );
   });
