@@ -26,6 +26,21 @@ export function propose(change: Change, reason: Reason): ClusterDecision {
   return { kind: "propose", change, reason };
 }
 
+/** Proposes the end of an operation, with the last line of its log. */
+export function finish(
+  operationId: string,
+  status: "succeeded" | "failed",
+  message: string,
+  reason: Reason = "operation-done",
+): ClusterDecision {
+  return propose({ kind: "finish-operation", operationId, status, message }, reason);
+}
+
+/** Proposes the next phase of an operation, with a line for its log. */
+export function progress(operationId: string, phase: string, message: string): ClusterDecision {
+  return propose({ kind: "progress-operation", operationId, phase, message }, "operation-progress");
+}
+
 /**
  * Proposes nothing now.
  *

@@ -3,7 +3,7 @@ import type { Lsn } from "../base/lsn.ts";
 import type { Result } from "../base/result.ts";
 import { doubtOfMember } from "../cluster/failover/known-data.ts";
 import { isToBeReplaced, type Member, shouldRun } from "../cluster/member.ts";
-import type { Observation, StandbyStatus } from "../cluster/observation.ts";
+import type { MemberStatus, Observation, StandbyStatus } from "../cluster/observation.ts";
 import { failoverOf } from "../cluster/spec/spec.ts";
 import { type ClusterState, memberById, type Reign } from "../cluster/state.ts";
 import type { Hosts } from "../cluster/status/fitness.ts";
@@ -96,6 +96,11 @@ export function silentMs(view: ClusterView, id: MemberId): number {
 /** The member was heard recently enough to rely on its status. */
 export function isHeard(view: ClusterView, id: MemberId): boolean {
   return view.observations.has(id) && silentMs(view, id) < view.state.spec.timing.suspectMs;
+}
+
+/** Undefined: the member was not heard recently enough to rely on its status. */
+export function statusIfHeard(view: ClusterView, id: MemberId): MemberStatus | undefined {
+  return isHeard(view, id) ? view.observations.get(id)?.status : undefined;
 }
 
 /** The standby status of a member that is heard and whose data is known, or null. */

@@ -28,7 +28,7 @@ import {
 import { isWritable } from "../cluster/status/writable.ts";
 import { MAKE_ROOM } from "../cluster/takeover/make-room.ts";
 import { endAdoption } from "./backup/end-adoption.ts";
-import { type ClusterDecision, hold, propose } from "./cluster-decision.ts";
+import { type ClusterDecision, finish, hold, progress, propose } from "./cluster-decision.ts";
 import {
   type ClusterView,
   dataMembers,
@@ -37,6 +37,7 @@ import {
   isHeard,
   isHostAway,
   runningDataMembers,
+  statusIfHeard,
 } from "./cluster-view.ts";
 import { chooseSuccessor } from "./failover/choose-successor.ts";
 import { decideCohort } from "./failover/decide-cohort.ts";
@@ -104,10 +105,7 @@ function decideLostSwitchover({ state }: ClusterView): ClusterDecision | null {
   );
   if (lost === undefined) return null;
   const message = `${memberName(state, lost.memberId)} was appointed, and replaced before it accepted writes`;
-  return propose(
-    { kind: "finish-operation", operationId: lost.id, status: "failed", message },
-    "switchover-target-lost",
-  );
+  return finish(lost.id, "failed", message, "switchover-target-lost");
 }
 
 /** Only records the end. Each member ends the access by its own clock. */
@@ -175,9 +173,7 @@ function decideChange(view: ClusterView, reign: Reign): ClusterDecision {
 function decideServing(view: ClusterView, reign: Reign): ClusterDecision {
   const failover = decideEndOfReign(view, reign);
   if (failover === null) return decideReign(view, reign);
-  const isServing =
-    isHeard(view, reign.primaryId) &&
-    view.observations.get(reign.primaryId)?.status.postgres.kind === "primary";
+  const isServing = statusIfHeard(view, reign.primaryId)?.postgres.kind === "primary";
   if (failover.kind !== "hold" || !isServing || view.state.switchover !== null) return failover;
   const due = decideReign(view, reign);
   return due.kind === "propose" ? due : failover;
@@ -327,13 +323,10 @@ function decideFirstReign(view: ClusterView, memberId: Member["id"]): ClusterDec
 function giveUpInitialization(view: ClusterView, detail: string): ClusterDecision {
   const operationId = view.state.initialization?.operationId;
   if (operationId === undefined) return hold("not-initialized");
-  return propose(
-    {
-      kind: "finish-operation",
-      operationId,
-      status: "failed",
-      message: `${detail}; nothing was changed. ${MAKE_ROOM}. Then run 'guacamole init' again`,
-    },
+  return finish(
+    operationId,
+    "failed",
+    `${detail}; nothing was changed. ${MAKE_ROOM}. Then run 'guacamole init' again`,
     "initialization-given-up",
   );
 }
@@ -445,7 +438,7 @@ function decideOperation(
   if (isHostOperation(operation.kind)) return null;
   const name = memberName(state, operation.memberId);
   const done = (message: string, status: "succeeded" | "failed" = "succeeded") =>
-    propose({ kind: "finish-operation", operationId: operation.id, status, message }, "operation-done");
+    finish(operation.id, status, message);
   switch (operation.kind) {
     case "initialize": {
       if (!isServing) return null;
@@ -457,15 +450,7 @@ function decideOperation(
         return done(`${name} accepts writes, ${dataMembers(state).length - 1} standbys stream`);
       if (waiting.length === 0 || operation.phase === "cloning") return null;
       const names = waiting.map((member) => member.name).join(", ");
-      return propose(
-        {
-          kind: "progress-operation",
-          operationId: operation.id,
-          phase: "cloning",
-          message: `${name} accepts writes; cloning to ${names}`,
-        },
-        "operation-progress",
-      );
+      return progress(operation.id, "cloning", `${name} accepts writes; cloning to ${names}`);
     }
     case "switchover": {
       if (!isServing || state.reign?.primaryId !== operation.memberId) return null;

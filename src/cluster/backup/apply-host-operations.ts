@@ -4,7 +4,7 @@ import type { Command } from "../command.ts";
 import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { OPERATIONS } from "../history/operation-table.ts";
-import { logOperation } from "../history/operations.ts";
+import { logOperation, operationById } from "../history/operations.ts";
 import { type ClusterState, memberById, memberName } from "../state.ts";
 import type { Cause } from "./job-records.ts";
 import { withJobRecord } from "./record-jobs.ts";
@@ -36,7 +36,7 @@ export function cancelHostOperation(
   command: Command,
   { operationId }: ChangeOf<"cancel-host-operation">,
 ): Applied {
-  const operation = state.operations.find(({ id }) => id === operationId);
+  const operation = operationById(state, operationId);
   if (operation?.status !== "running") return refuse(state, "stale-operation");
   if (!OPERATIONS[operation.kind].isCancellableWork) return refuse(state, "not-steerable");
   if (operation.cancelledBy !== undefined) return accept(state);

@@ -6,7 +6,13 @@ import { endedBy, isExcluded } from "../release-0-4-0/exclusion.ts";
 import { type ClusterState, memberName, type Operation } from "../state.ts";
 import { line } from "./operation-lines.ts";
 import { type Claims, OPERATIONS } from "./operation-table.ts";
-import { beginOperation, CLAIMS_LEVEL, closeOperations, type NewOperation } from "./operations.ts";
+import {
+  beginOperation,
+  CLAIMS_LEVEL,
+  closeOperations,
+  type NewOperation,
+  operationById,
+} from "./operations.ts";
 
 /** An operation that is to begin, or the next step of a running one. */
 export interface Wanted extends Pick<Operation, "kind" | "memberId" | "phase"> {
@@ -55,7 +61,7 @@ export function holderOf(state: ClusterState, wanted: Wanted): Holder | null {
 
 /** Refuses a command because this operation runs. */
 export function refuseFor(state: ClusterState, operationId: string | undefined): Applied {
-  const operation = state.operations.find(({ id }) => id === operationId);
+  const operation = operationById(state, operationId);
   const isNamed = operation !== undefined && state.featureLevel >= CLAIMS_LEVEL;
   const named = isNamed ? { holder: asHolder(state, operation) } : {};
   return { state, outcome: { ok: false, code: "operation-running", ...named }, events: [] };

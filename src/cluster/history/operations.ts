@@ -82,7 +82,12 @@ export function closeOperation(
   return { ...logged, operations };
 }
 
-/** Whether this operation exists and has not ended. */
+/** An operation has the id of the command that began it. Undefined: none is stored. */
+export function operationById(state: ClusterState, id: string | undefined): Operation | undefined {
+  return state.operations.find((operation) => operation.id === id);
+}
+
+/** Whether this operation exists and has not ended. A log may use an id twice, so the first with that id does not tell. */
 export function isRunning(state: ClusterState, operationId: string): boolean {
   return state.operations.some(({ id, status }) => id === operationId && status === "running");
 }

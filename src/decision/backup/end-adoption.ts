@@ -2,7 +2,7 @@
 import { ONLY_COPY } from "../../cluster/history/operation-table.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
-import { type ClusterDecision, propose } from "../cluster-decision.ts";
+import { type ClusterDecision, finish } from "../cluster-decision.ts";
 import { stayingDataMembers } from "../cluster-view.ts";
 
 /**
@@ -17,16 +17,18 @@ export function endAdoption(
 ): ClusterDecision | null {
   const { reign } = state;
   if (phase !== ONLY_COPY || reign === null) return null;
-  const end = (status: "succeeded" | "failed", message: string) =>
-    propose({ kind: "finish-operation", operationId, status, message }, "operation-done");
   if (reign.tookOverAt?.isRestored !== true)
-    return end("failed", "an operator has given up the restored data");
+    return finish(operationId, "failed", "an operator has given up the restored data");
   // A member that an operator has stopped is still to have a copy.
   const others = stayingDataMembers(state).filter(({ id }) => id !== reign.primaryId);
   if (others.length === 0)
-    return end("succeeded", "it is primary with the restored data, and no other member is to have a copy");
+    return finish(
+      operationId,
+      "succeeded",
+      "it is primary with the restored data, and no other member is to have a copy",
+    );
   const second = others.find(streams);
   return second === undefined
     ? null
-    : end("succeeded", `the primary and ${second.name} have the restored data`);
+    : finish(operationId, "succeeded", `the primary and ${second.name} have the restored data`);
 }

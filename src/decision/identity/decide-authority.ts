@@ -7,7 +7,7 @@
 import { authorityPhase, nextAuthorityStep } from "../../cluster/identity/authority-change.ts";
 import { whyAuthorityWaits } from "../../cluster/identity/trusted-authorities.ts";
 import type { Member } from "../../cluster/member.ts";
-import { type ClusterDecision, propose } from "../cluster-decision.ts";
+import { type ClusterDecision, progress, propose } from "../cluster-decision.ts";
 import { type ClusterView, isHeard } from "../cluster-view.ts";
 
 /** @returns null if no CA is being replaced, or nothing is due. */
@@ -49,8 +49,5 @@ function tellSilent({ state }: ClusterView, silent: readonly Member[]): ClusterD
     silent.length > 0
       ? `waiting for ${names}, which does not answer: start it, or remove it ('guacamole member remove'). Without the new authority it could not come back`
       : "all members answer again";
-  return propose(
-    { kind: "progress-operation", operationId: operation.id, phase, message },
-    "operation-progress",
-  );
+  return progress(operation.id, phase, message);
 }

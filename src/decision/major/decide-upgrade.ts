@@ -15,7 +15,7 @@ import type { UpgradeAdvance } from "../../cluster/major/upgrade-changes.ts";
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import { memberById, memberName, type Reign } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
-import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
+import { type ClusterDecision, finish, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, heardStandby, isHeard, silentMs } from "../cluster-view.ts";
 import { cleanEnd, hasPrimaryStopped } from "../failover/choose-successor.ts";
 import { areEnoughPledged, needsLease } from "../failover/quorum.ts";
@@ -134,7 +134,7 @@ export function decideUpgrade(view: ClusterView): ClusterDecision | null {
       return decideRehearsed(view, upgrade);
     case "undoing":
       return serves && reign.epoch > upgrade.epoch
-        ? finish(upgrade, "failed", `${upgrade.why}. It was undone, and ${serving}`)
+        ? finish(upgrade.operationId, "failed", `${upgrade.why}. It was undone, and ${serving}`)
         : null;
     case "starting":
       return serves && reign.lineage !== null ? advance(upgrade, { to: "completing" }) : null;
@@ -168,7 +168,7 @@ function decideChecked(view: ClusterView, upgrade: MajorUpgrade): ClusterDecisio
     return advance(upgrade, { to: goal === "rehearse" ? "rehearsing" : "stopping" }, notes);
   const names = ids.map((id) => memberName(view.state, id)).join(", ");
   const result = `${names} passed the checks for PostgreSQL ${to}. Nothing was changed`;
-  return finish(upgrade, "succeeded", [...notes, result].join(". "));
+  return finish(upgrade.operationId, "succeeded", [...notes, result].join(". "));
 }
 
 function decideRehearsed(view: ClusterView, upgrade: MajorUpgrade): ClusterDecision | null {
@@ -179,7 +179,7 @@ function decideRehearsed(view: ClusterView, upgrade: MajorUpgrade): ClusterDecis
   if (made === undefined) return null;
   const seconds = (ms: number) => formatDuration(1_000 * Math.ceil(ms / 1_000));
   const result = `A copy on ${memberName(view.state, id)} was upgraded in ${seconds(made.tookMs)}, and removed. Expect writes to pause for about ${seconds(made.tookMs + AROUND_MS)}`;
-  return finish(upgrade, "succeeded", [...notes, result].join(". "));
+  return finish(upgrade.operationId, "succeeded", [...notes, result].join(". "));
 }
 
 function decideCompleted(
@@ -192,7 +192,8 @@ function decideCompleted(
   const report = reportOf(view, upgrade, reign.primaryId, "complete");
   const primary = view.observations.get(reign.primaryId)?.status.postgres;
   if (report === null || report.state === "working" || primary?.kind !== "primary") return null;
-  if (report.state === "failed") return finish(upgrade, "failed", `${serving}, but ${report.problem}`);
+  if (report.state === "failed")
+    return finish(upgrade.operationId, "failed", `${serving}, but ${report.problem}`);
   const others = state.members.filter(
     ({ id, kind, stopped }) => kind === "data" && id !== reign.primaryId && !stopped,
   );
@@ -210,7 +211,7 @@ function decideCompleted(
           `${memberName(state, wayBack.memberId)} stays stopped as the way back for ${formatDuration(1_000 * Math.max(0, Math.round((wayBack.untilMs - view.nowWallMs) / 1_000)))} more, or until 'guacamole postgres finish'`,
         ]),
   ];
-  return finish(upgrade, "succeeded", sentences.join(". "));
+  return finish(upgrade.operationId, "succeeded", sentences.join(". "));
 }
 
 function reportOf(
@@ -270,12 +271,4 @@ function advance(
 
 function undo(upgrade: MajorUpgrade, why: string): ClusterDecision {
   return advance(upgrade, { to: "undoing", why: why.replace(/\.$/, "") });
-}
-
-function finish(
-  { operationId }: MajorUpgrade,
-  status: "succeeded" | "failed",
-  message: string,
-): ClusterDecision {
-  return propose({ kind: "finish-operation", operationId, status, message }, "operation-done");
 }

@@ -9,7 +9,7 @@ import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { Member } from "../../cluster/member.ts";
 import { pendingUpgrade } from "../../cluster/members/upgrade.ts";
 import { isNamedByReign, type Operation } from "../../cluster/state.ts";
-import { type ClusterDecision, propose } from "../cluster-decision.ts";
+import { type ClusterDecision, progress, propose } from "../cluster-decision.ts";
 import { type ClusterView, isHeard, silentMs } from "../cluster-view.ts";
 import { type GroupView, mayHandOver, successors } from "./decide-config.ts";
 
@@ -86,10 +86,7 @@ export function isStopping(view: ClusterView, { id, kind, isLeaving }: Member): 
 function tell(view: ClusterView, member: Member, phase: string, message: string): ClusterDecision | null {
   const operation = removalOf(view, member);
   if (operation === undefined || operation.phase === phase) return null;
-  return propose(
-    { kind: "progress-operation", operationId: operation.id, phase, message },
-    "operation-progress",
-  );
+  return progress(operation.id, phase, message);
 }
 
 function removalOf({ state }: ClusterView, { id }: Member): Operation | undefined {

@@ -7,8 +7,8 @@ import type { MemberId } from "../../base/ids.ts";
 import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName, type Operation } from "../../cluster/state.ts";
-import { type ClusterDecision, propose } from "../cluster-decision.ts";
-import { type ClusterView, dataMembers, isHeard, silentMs } from "../cluster-view.ts";
+import { type ClusterDecision, finish, progress, propose } from "../cluster-decision.ts";
+import { type ClusterView, dataMembers, silentMs, statusIfHeard } from "../cluster-view.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { PRIMARY_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
 import { waitedMs } from "./waits-seen.ts";
@@ -28,21 +28,14 @@ export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): Cl
     const passedMs = waitedMs(view, operationId);
     if (status !== "running") continue;
     const refusal = passedMs < REFUSED_MS_TOLD ? null : untoldRefusal(view, operation);
-    if (refusal !== null)
-      return propose(
-        { kind: "progress-operation", operationId, phase: operation.phase, message: refusal },
-        "operation-progress",
-      );
+    if (refusal !== null) return progress(operationId, operation.phase, refusal);
     if (passedMs < STILL_MS_MAX) continue;
     const why = whyOverdue(view, operation, { passedMs, otherwise });
     if (why === null) continue;
     const message = `no progress for ${Math.round(passedMs / 1_000)} s: ${why}`;
     const { switchover, reign } = view.state;
     if (switchover?.operationId !== operationId)
-      return propose(
-        { kind: "finish-operation", operationId, status: "failed", message },
-        "operation-overdue",
-      );
+      return finish(operationId, "failed", message, "operation-overdue");
     // Once its epoch is ending, it is a failover like any other, and `status` shows the way out.
     const reason = reign?.fence == null ? message : `${message} It goes on as a failover`;
     return propose({ kind: "abort-switchover", operationId, reason }, "operation-overdue");
@@ -56,7 +49,7 @@ const REFUSED_MS_TOLD = 5_000;
 function untoldRefusal(view: ClusterView, { id, memberId, log }: Operation): string | null {
   const { initialization, systemIdentifier } = view.state;
   const isAwaited = initialization?.operationId === id && initialization.options.isExisting === true;
-  if (!isAwaited || systemIdentifier !== null || heardStatus(view, memberId)?.detail == null) return null;
+  if (!isAwaited || systemIdentifier !== null || statusIfHeard(view, memberId)?.detail == null) return null;
   const said = memberSays(view, memberId);
   return log.some(({ message }) => message === said) ? null : said;
 }
@@ -72,7 +65,7 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
   const name = memberName(view.state, memberId);
   const isLong = wait.passedMs >= WORK_MS_MAX;
   if (isHostOperation(kind)) return whyHostWorkOverdue(view, operation, wait.passedMs);
-  const mayWork = !isLong && isAtWork(heardStatus(view, memberId));
+  const mayWork = !isLong && isAtWork(statusIfHeard(view, memberId));
   const obstacle = () => leaderSays(wait.otherwise) ?? memberSays(view, memberId);
   switch (kind) {
     case "initialize":
@@ -143,7 +136,7 @@ function whyNotInitialized(view: ClusterView, memberId: MemberId): string | null
     const said = (waiting.length === 0 ? dataMembers(state) : waiting).map(({ id }) => memberSays(view, id));
     return `PostgreSQL was created, but not every standby streams; they go on trying. ${said.join(" ")}`;
   }
-  const status = heardStatus(view, memberId);
+  const status = statusIfHeard(view, memberId);
   const isUntouched =
     status === undefined
       ? state.initialization?.options.isExisting !== true
@@ -151,10 +144,6 @@ function whyNotInitialized(view: ClusterView, memberId: MemberId): string | null
   return isUntouched
     ? `the cluster has no PostgreSQL, and can be initialized again. ${memberSays(view, memberId)}`
     : null;
-}
-
-function heardStatus(view: ClusterView, id: MemberId): MemberStatus | undefined {
-  return isHeard(view, id) ? view.observations.get(id)?.status : undefined;
 }
 
 function isAtWork(status: MemberStatus | undefined): boolean {
@@ -171,7 +160,7 @@ function leaderSays(decision: ClusterDecision): string | null {
 
 /** What a member waits for, or why it fails, in its own words. */
 export function memberSays(view: ClusterView, id: MemberId): string {
-  const status = heardStatus(view, id);
+  const status = statusIfHeard(view, id);
   const name = memberName(view.state, id);
   if (status === undefined) return `${name} does not answer.`;
   return `${name} says: ${withDetail(REASONS[status.reason as Reason] ?? status.reason, status.detail)}`;

@@ -12,6 +12,7 @@ import { ownSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
 import { holderOf, holderRuns } from "../../cluster/history/admit.ts";
+import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
 import { wantedStep } from "../../cluster/members/apply-restart.ts";
 import type { PlannedRestart, RestartStep, RestartTarget } from "../../cluster/members/restart.ts";
@@ -23,8 +24,14 @@ import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import { openOffer } from "../../cluster/site/link.ts";
 import { inPlaceStep, memberById, memberName, type Reign, standbyNameOf } from "../../cluster/state.ts";
 import { isWritable, streamingOf } from "../../cluster/status/writable.ts";
-import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
-import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../cluster-view.ts";
+import { type ClusterDecision, finish, hold, progress, propose } from "../cluster-decision.ts";
+import {
+  type ClusterView,
+  heardStandby,
+  isHeard,
+  runningDataMembers,
+  statusIfHeard,
+} from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
 import { handOver } from "../failover/hand-over.ts";
 import { judgePrimary } from "../failover/suspicion.ts";
@@ -114,17 +121,14 @@ function tellWaiting(
   why: string,
   otherwise: ClusterDecision | null = null,
 ): ClusterDecision | null {
-  const operation = view.state.operations.find(({ id }) => id === operationId);
+  const operation = operationById(view.state, operationId);
   const isSteady = otherwise === null || otherwise.reason === "steady";
   // A failover has the log to itself.
   if (!isSteady && waitedMs(view, operationId) < SICK_MS_MIN) return null;
   if (operation === undefined || operation.phase === "waiting")
     return isSteady ? hold("restart-waiting", why) : null;
   const message = `waiting until the cluster is healthy: ${why}`;
-  return propose(
-    { kind: "progress-operation", operationId, phase: "waiting", message },
-    "operation-progress",
-  );
+  return progress(operationId, "waiting", message);
 }
 
 function end(
@@ -132,7 +136,7 @@ function end(
   status: "succeeded" | "failed",
   message: string,
 ): ClusterDecision {
-  return propose({ kind: "finish-operation", operationId, status, message }, "restart-ended");
+  return finish(operationId, status, message, "restart-ended");
 }
 
 // ---- what is under way ------------------------------------------------------------------------------------------------
@@ -311,8 +315,8 @@ function whyNotServing(view: ClusterView, reign: Reign, reason: Reason): string 
 /** Why a member is not completely back, as the end of a sentence. Null: it is. */
 function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | null {
   const { state } = view;
-  const status = view.observations.get(member.id)?.status;
-  if (status === undefined || !isHeard(view, member.id)) return "does not answer";
+  const status = statusIfHeard(view, member.id);
+  if (status === undefined) return "does not answer";
   if (state.following != null)
     return (
       whyNotFollowing(view, state.following, member) ??
@@ -360,9 +364,7 @@ function decideRemedy(
     : reign.fence === null && reign.lineage !== null && isHeard(view, reign.primaryId);
   if (!isCalm) return null;
   const due = restart.targets.filter((target) => {
-    const status = isHeard(view, target.memberId)
-      ? view.observations.get(target.memberId)?.status
-      : undefined;
+    const status = statusIfHeard(view, target.memberId);
     const isFree =
       status?.work === null && holderOf(view.state, wantedStep(restart, target.memberId)) === null;
     return status?.instance !== undefined && isFree && isDue(view, reign, restart, target);
@@ -527,7 +529,7 @@ function restartPrimary(view: ClusterView, reign: Reign, restart: PlannedRestart
   if (strategy === "in-place" || (strategy === "auto" && shrinks(view, reign)))
     return begin(view, restart, primaryId, "in-place", reign);
   const id = ownSwitchoverId(operationId, epoch);
-  const before = view.state.operations.find((operation) => operation.id === id);
+  const before = operationById(view.state, id);
   if (before !== undefined)
     return end(
       restart,

@@ -4,12 +4,13 @@
  */
 
 import { ownSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
+import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
 import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import { isNamedByReign, memberById, memberName, type Operation, type Reign } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
-import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
-import { type ClusterView, isHeard, isHostAway, silentMs } from "../cluster-view.ts";
+import { type ClusterDecision, finish, hold } from "../cluster-decision.ts";
+import { type ClusterView, isHeard, isHostAway, silentMs, statusIfHeard } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
 import { PATIENCE_MS, whyNoSwitchover } from "../failover/decide-schedule.ts";
 import { handOver } from "../failover/hand-over.ts";
@@ -56,8 +57,7 @@ function decideStopping(view: ClusterView, reign: Reign, stop: Stop): ClusterDec
   // It is about to hand the leadership over, and the next leader ends this.
   const isLeader = member.id === view.selfId && isHostAway(view.state, member.id) && hasOtherVoter(view);
   if (isLeader) return null;
-  const isStopped =
-    isHeard(view, member.id) && view.observations.get(member.id)?.status.reason === "stopped-by-operator";
+  const isStopped = statusIfHeard(view, member.id)?.reason === "stopped-by-operator";
   const after = member.stopped?.isHostAway === true ? "; its host can be switched off" : "";
   if (isStopped) return end(operation, "succeeded", `PostgreSQL on ${member.name} is stopped${after}`);
   return silentMs(view, member.id) < SILENT_MS_MAX || isNamedByReign(view.state, member.id)
@@ -80,7 +80,7 @@ function stopPrimary(
   const giveUp = (why: string) =>
     end(operation, "failed", `${memberName(view.state, primaryId)} stays primary: ${why}`);
   const id = ownSwitchoverId(operation.id, epoch);
-  const before = view.state.operations.find((each) => each.id === id);
+  const before = operationById(view.state, id);
   if (before?.status === "running") return null;
   if (before !== undefined)
     return giveUp(`the switchover did not succeed: ${before.log.at(-1)?.message ?? before.phase}`);
@@ -111,7 +111,7 @@ function decideStarting(
           ? isWritable(view.state, id, primary)
           : isReceivingWal(view, reign, primary, member));
   if (isBack) return end(operation, "succeeded", `${name} runs`);
-  const status = isHeard(view, id) ? view.observations.get(id)?.status : undefined;
+  const status = statusIfHeard(view, id);
   const isLate = view.nowWallMs - operation.startedAtMs >= START_MS_MAX;
   if (!isLate || (status !== undefined && status.work !== null)) return null;
   const why =
@@ -122,5 +122,5 @@ function decideStarting(
 }
 
 function end({ id }: Operation, status: "succeeded" | "failed", message: string): ClusterDecision {
-  return propose({ kind: "finish-operation", operationId: id, status, message }, "stop-ended");
+  return finish(id, status, message, "stop-ended");
 }

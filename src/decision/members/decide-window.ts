@@ -19,7 +19,7 @@ import { whyInVain } from "../../cluster/parameters/values-in-force.ts";
 import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import type { Reign } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
-import { type ClusterView, isHeard, runningDataMembers } from "../cluster-view.ts";
+import { type ClusterView, runningDataMembers, statusIfHeard } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
 import { acknowledging, SICK_MS_MIN, whyNotNow } from "./decide-restart.ts";
 import { whyNotUnattended, wouldStrandConsumers } from "./unattended.ts";
@@ -60,9 +60,7 @@ function waits({ observations }: ClusterView, { id }: Member): boolean {
 
 /** A server that has not been looked at yet reports no pending restart either. */
 function haveAllReported(view: ClusterView): boolean {
-  return runningDataMembers(view.state).every(
-    ({ id }) => isHeard(view, id) && view.observations.get(id)?.status.limits !== undefined,
-  );
+  return runningDataMembers(view.state).every(({ id }) => statusIfHeard(view, id)?.limits !== undefined);
 }
 
 function note({ state }: ClusterView, pending: PendingRestart | null, reason: Reason): ClusterDecision {

@@ -11,7 +11,7 @@ import { delayOf } from "../../cluster/replication/delays.ts";
 import { isNamedByReign, memberById, type Reign } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold } from "../cluster-decision.ts";
-import { type ClusterView, dataMembers, isHeard, postgresAddress } from "../cluster-view.ts";
+import { type ClusterView, dataMembers, postgresAddress, statusIfHeard } from "../cluster-view.ts";
 import type { MemberView } from "../member-view.ts";
 import { act, type Plan, wait } from "../plan.ts";
 
@@ -107,7 +107,7 @@ function mayOthersDo(view: MemberView, reign: Reign): boolean {
  */
 export function awaitReplay(view: ClusterView): ClusterDecision | null {
   const names = dataMembers(view.state).flatMap(({ id, name }) => {
-    const status = isHeard(view, id) ? view.observations.get(id)?.status : undefined;
+    const status = statusIfHeard(view, id);
     return status?.reason === "freeing-replay" || status?.reason === "replaying-first" ? [name] : [];
   });
   return names.length === 0 ? null : hold("replay-awaited", names.join(", "));

@@ -16,7 +16,7 @@ import {
   withMarks,
 } from "../../cluster/site/following.ts";
 import { memberById, memberName, type Operation } from "../../cluster/state.ts";
-import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
+import { type ClusterDecision, finish, hold, propose } from "../cluster-decision.ts";
 import {
   type ClusterView,
   dataMembers,
@@ -165,11 +165,7 @@ function decideData(view: ClusterView, following: Following): ClusterDecision | 
 function decideOperations(view: ClusterView): ClusterDecision | null {
   for (const operation of view.state.operations) {
     const message = operation.status === "running" ? resultOf(view, operation) : null;
-    if (message !== null)
-      return propose(
-        { kind: "finish-operation", operationId: operation.id, status: "succeeded", message },
-        "operation-done",
-      );
+    if (message !== null) return finish(operation.id, "succeeded", message);
   }
   return null;
 }

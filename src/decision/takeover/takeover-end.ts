@@ -4,8 +4,8 @@ import type { Member } from "../../cluster/member.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
 import { memberName, type Operation } from "../../cluster/state.ts";
 import { KEPT_AS_IT_IS, TO_HAVE_IT_CLONED } from "../../cluster/takeover/existing-data.ts";
-import { type ClusterDecision, propose } from "../cluster-decision.ts";
-import { type ClusterView, dataMembers, isHeard, silentMs } from "../cluster-view.ts";
+import { type ClusterDecision, finish, progress } from "../cluster-decision.ts";
+import { type ClusterView, dataMembers, silentMs, statusIfHeard } from "../cluster-view.ts";
 import { memberSays, STILL_MS_MAX } from "../members/decide-overdue.ts";
 import { waitedMs } from "../members/waits-seen.ts";
 
@@ -35,21 +35,17 @@ export function decideTakeoverEnd(
     streaming.length === 0 ? "" : `, and streams to ${namesOf(streaming)}`,
     late.length === 0 ? "" : `; replaying late, from the archive: ${namesOf(late)}`,
   ].join("");
-  const finish = (status: "succeeded" | "failed", message: string) =>
-    propose({ kind: "finish-operation", operationId, status, message }, "operation-done");
-  if (waiting.length === 0) return isProtected ? finish("succeeded", done) : null;
+  if (waiting.length === 0) return isProtected ? finish(operationId, "succeeded", done) : null;
   const reasons = waiting.map((member) => whyLeft(view, member, waitedMs(view, operationId)));
   if (reasons.every((why) => why !== null))
     return finish(
+      operationId,
       "failed",
       `${done}, but ${namesOf(waiting)} ${waiting.length === 1 ? "is" : "are"} not taken over. ${reasons.join(" ")} The cluster goes on trying: do not adopt again.`,
     );
   if (operation.phase === "cloning") return null;
   const message = `${serves}; waiting until it streams to ${namesOf(waiting)}`;
-  return propose(
-    { kind: "progress-operation", operationId, phase: "cloning", message },
-    "operation-progress",
-  );
+  return progress(operationId, "cloning", message);
 }
 
 function namesOf(members: readonly Member[]): string {
@@ -58,7 +54,7 @@ function namesOf(members: readonly Member[]): string {
 
 /** Null: it may still get there by itself. */
 function whyLeft(view: ClusterView, { id, name }: Member, passedMs: number): string | null {
-  const status = isHeard(view, id) ? view.observations.get(id)?.status : undefined;
+  const status = statusIfHeard(view, id);
   if (status === undefined) return silentMs(view, id) >= FAILING_MS_MAX ? memberSays(view, id) : null;
   const { postgres, detail, work } = status;
   if (postgres.kind === "foreign") {
