@@ -9,7 +9,7 @@ import type { Reign } from "../../cluster/state.ts";
 import { statusOf } from "../../decision/cluster-snapshot.ts";
 import { archiveNow } from "../../dispatch/archive-now.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, conflict } from "../http/problem.ts";
 import { dispatcherOf, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { changeRequestOf, PROPOSE_DEADLINE_MS, type RequestCaller, submit } from "../http/submit.ts";
 
@@ -32,12 +32,11 @@ export async function adoptRestored(
   onChange: () => void,
 ): Promise<RestoreReport | null> {
   if (member.stopped !== undefined)
-    throw new ApiProblem({
-      status: 409,
-      code: "member-stopped",
-      detail: `PostgreSQL on ${member.name} is stopped, so it cannot become primary. Nothing was changed.`,
-      hint: `Run 'guacamole member start ${member.name}' first.`,
-    });
+    throw conflict(
+      "member-stopped",
+      `PostgreSQL on ${member.name} is stopped, so it cannot become primary. Nothing was changed.`,
+      `Run 'guacamole member start ${member.name}' first.`,
+    );
   const untilMs = ports.clock.nowMs() + ACCEPTED_MS;
   while (true) {
     await requireMajority(ports);
@@ -69,7 +68,12 @@ export async function adoptRestored(
       return report;
     }
     if (next === null && isAccepted) return report;
-    if (ports.clock.nowMs() > untilMs) throw overtaken(member);
+    if (ports.clock.nowMs() > untilMs)
+      throw conflict(
+        "restore-refused",
+        `The primary changes again and again, so the restored data of ${member.name} did not become the cluster's. It is kept.`,
+        "'guacamole status' shows why. Then run the same command again.",
+      );
   }
 }
 
@@ -112,15 +116,6 @@ function reignAfter(ports: ApiPorts, epoch: Reign["epoch"]): Reign | null {
   return reign === null || reign.epoch === epoch ? null : reign;
 }
 
-function overtaken({ name }: Member): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "restore-refused",
-    detail: `The primary changes again and again, so the restored data of ${name} did not become the cluster's. It is kept.`,
-    hint: "'guacamole status' shows why. Then run the same command again.",
-  });
-}
-
 /** @throws {ApiProblem} 409 with what the member's supervisor refuses. */
 export async function askToRestore(
   ports: ApiPorts,
@@ -129,12 +124,11 @@ export async function askToRestore(
 ): Promise<RestoreReport | null> {
   const answer = await ports.ask(member.id, RESTORE, question);
   if (answer.ok) return answer.value;
-  throw new ApiProblem({
-    status: 409,
-    code: "restore-refused",
-    detail: `${member.name}: ${answer.error}.`,
-    hint: "'guacamole restore status' shows what is known of restores.",
-  });
+  throw conflict(
+    "restore-refused",
+    `${member.name}: ${answer.error}.`,
+    "'guacamole restore status' shows what is known of restores.",
+  );
 }
 
 /** @returns how far its WAL goes, as its member sees it. */

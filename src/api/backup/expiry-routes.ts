@@ -8,7 +8,7 @@ import { memberName } from "../../cluster/state.ts";
 import { action, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, conflict } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, instant, orNull } from "../http/schema.ts";
 import { RetentionSchema, retentionFrom } from "./backups-section.ts";
@@ -72,12 +72,11 @@ async function askLeader(
   const isTried = Object.keys(retention).length > 0;
   const { state, raft } = readSnapshot(ports);
   if (!isTried && state.spec.backups?.retention === undefined)
-    throw new ApiProblem({
-      status: 409,
-      code: "retention-unset",
-      detail: "No retention is set, so all backups and all WAL stay.",
-      hint: "Try one, for instance: guacamole backup set --keep 14d --dry-run",
-    });
+    throw conflict(
+      "retention-unset",
+      "No retention is set, so all backups and all WAL stay.",
+      "Try one, for instance: guacamole backup set --keep 14d --dry-run",
+    );
   const answer =
     raft.leaderId === null
       ? null

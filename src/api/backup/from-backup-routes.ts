@@ -1,6 +1,6 @@
 /** A new cluster from a backup, on a host that belongs to none. Like `form`, only over the Unix socket. */
 import { action, plain } from "../http/endpoint.ts";
-import { ApiProblem, refusalProblem } from "../http/problem.ts";
+import { notFound, refusalProblem } from "../http/problem.ts";
 import { FromBackupRequestSchema, FromBackupSchema } from "./from-backup-documents.ts";
 import { aimOf } from "./restore-request.ts";
 
@@ -29,12 +29,11 @@ export const fromBackupRoutes = [
     handle({ ports }) {
       const shown = ports.fromBackup.show();
       if (shown !== null) return shown;
-      throw new ApiProblem({
-        status: 404,
-        code: "operation-unknown",
-        detail: "No recovery from a backup was begun since guacamole started on this host.",
-        hint: "Run 'guacamole recover from-backup' again.",
-      });
+      throw notFound(
+        "operation-unknown",
+        "No recovery from a backup was begun since guacamole started on this host.",
+        "Run 'guacamole recover from-backup' again.",
+      );
     },
   }),
 ];

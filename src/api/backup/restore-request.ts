@@ -21,7 +21,7 @@ import { archiveNow } from "../../dispatch/archive-now.ts";
 import { listBackups } from "../../dispatch/plan-rehearsal.ts";
 import { parseInstant, toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, granted } from "../http/problem.ts";
+import { conflict, granted, invalidInput } from "../http/problem.ts";
 import {
   dispatcherOf,
   namedMember,
@@ -47,12 +47,11 @@ export async function planRestore(
   const restoreCommand = granted(restoreCommandIn(snapshot.state));
   const replaced = aim.atMs === undefined ? null : replacedHistoryAt(snapshot.state, aim.atMs);
   if (replaced?.givenUpTo !== undefined && body.timeline === undefined)
-    throw new ApiProblem({
-      status: 409,
-      code: "history-given-up",
-      detail: `At ${toInstant(replaced.untilMs)} this site gave way to the other one. Of the time before, it has its own history, whose end it gave up then. Nothing was changed.`,
-      hint: `--timeline ${replaced.timeline} restores that history all the same. For what the other site wrote meanwhile, restore there.`,
-    });
+    throw conflict(
+      "history-given-up",
+      `At ${toInstant(replaced.untilMs)} this site gave way to the other one. Of the time before, it has its own history, whose end it gave up then. Nothing was changed.`,
+      `--timeline ${replaced.timeline} restores that history all the same. For what the other site wrote meanwhile, restore there.`,
+    );
   const expected = expectationOf(snapshot.state, aim, (body.timeline ?? null) as TimelineId | null);
   const standbys = await standbysFor(ports, snapshot, body.member);
   const { member, source } = await sourceOf(ports, body, standbys, { aim, expected });
@@ -76,33 +75,31 @@ export async function withArchiveEnd(ports: ApiPorts, restore: RestoreRequest): 
       ...(endLsn === null ? {} : { endLsn }),
       ...(isEndUnknown === true ? { isEndUnknown } : {}),
     };
-  throw new ApiProblem({
-    status: 409,
-    code: "archive-behind",
-    detail: `The latest WAL is not known to be archived: ${lack}. Nothing was changed.`,
-    hint: "'guacamole status' shows the primary and the archive. Run the command again when both work, or add --accept-shorter: the restore then says what is missing.",
-  });
+  throw conflict(
+    "archive-behind",
+    `The latest WAL is not known to be archived: ${lack}. Nothing was changed.`,
+    "'guacamole status' shows the primary and the archive. Run the command again when both work, or add --accept-shorter: the restore then says what is missing.",
+  );
 }
 
 export function aimOf({ to, toLsn, toName, latest, from, command }: Body, nowMs: number): Aim {
-  const invalid = (detail: string) => new ApiProblem({ status: 422, code: "invalid-request", detail });
   if ([to, toLsn, toName, latest].filter((each) => each !== undefined).length !== 1)
-    throw invalid("A restore has one target: to, toLsn, toName or latest.");
+    throw invalidInput("A restore has one target: to, toLsn, toName or latest.");
   if (from !== undefined && command !== undefined)
-    throw invalid("A restore has one source: from or command.");
+    throw invalidInput("A restore has one source: from or command.");
   if (toName !== undefined) return { kind: "name", value: toName };
   if (toLsn !== undefined) {
     const lsn = parseLsn(toLsn);
-    if (!lsn.ok) throw invalid(`toLsn: ${lsn.error}.`);
+    if (!lsn.ok) throw invalidInput(`toLsn: ${lsn.error}.`);
     return { kind: "lsn", value: toLsn, lsn: lsn.value };
   }
   if (to === undefined) return { kind: "latest", value: "" };
   const isUtc = /:\d{2}(\.\d+)?$/.test(to.trim()) && !/[+-]\d{2}:\d{2}$/.test(to.trim());
   const at = parseInstant(isUtc ? `${to.trim()}Z` : to.replace(/ (?=[+-]\d[\d:]*$)/, ""));
-  if (!at.ok) throw invalid(`The target ${at.error}. Without a zone it is UTC.`);
-  if (at.value < 0) throw invalid("The target is before 1970.");
+  if (!at.ok) throw invalidInput(`The target ${at.error}. Without a zone it is UTC.`);
+  if (at.value < 0) throw invalidInput("The target is before 1970.");
   if (at.value > nowMs + SKEW_MS)
-    throw invalid(
+    throw invalidInput(
       `The target ${toInstant(at.value)} is in the future: it is ${toInstant(nowMs)} now. Without a zone it is UTC.`,
     );
   return { kind: "time", value: to.trim(), atMs: at.value };
@@ -124,23 +121,21 @@ async function standbysFor(
   );
   const [best, ...others] = rankForRestore(snapshot, asked);
   if (best !== undefined) return [best, ...others];
-  throw new ApiProblem({
-    status: 409,
-    code: "member-unsuitable",
-    detail: "No standby runs that could be restored first. Nothing was changed.",
-    hint: "If the members' data is lost, name one that was a standby with --member. A cluster of one member needs a second one: 'guacamole member add'.",
-  });
+  throw conflict(
+    "member-unsuitable",
+    "No standby runs that could be restored first. Nothing was changed.",
+    "If the members' data is lost, name one that was a standby with --member. A cluster of one member needs a second one: 'guacamole member add'.",
+  );
 }
 
 /** @throws {ApiProblem} 409 */
 export function requireNoPrimary({ state }: ClusterSnapshot, member: Member): Member {
   if (state.reign?.primaryId !== member.id) return member;
-  throw new ApiProblem({
-    status: 409,
-    code: "member-is-primary",
-    detail: `${member.name} is the primary: its data stays until another member has what is restored. Nothing was changed.`,
-    hint: "Name a standby, or leave the member out.",
-  });
+  throw conflict(
+    "member-is-primary",
+    `${member.name} is the primary: its data stays until another member has what is restored. Nothing was changed.`,
+    "Name a standby, or leave the member out.",
+  );
 }
 
 async function sourceOf(
@@ -158,12 +153,11 @@ async function sourceOf(
   const chosen = chooseForRestore(snapshot.state, copies, { aim, expected }, fromWal);
   if (chosen !== null && (chosen.isSound || skipVerify === true)) return chosen;
   if (chosen !== null)
-    throw new ApiProblem({
-      status: 409,
-      code: "backup-unknown",
-      detail: `Each backup that fits the target has damaged pages, or a failed rehearsal affects it; the newest is ${chosen.backup.name}. Nothing was changed.`,
-      hint: "'guacamole status' and 'guacamole backup list' say more. --skip-verify takes it all the same: check the data afterwards.",
-    });
+    throw conflict(
+      "backup-unknown",
+      `Each backup that fits the target has damaged pages, or a failed rehearsal affects it; the newest is ${chosen.backup.name}. Nothing was changed.`,
+      "'guacamole status' and 'guacamole backup list' say more. --skip-verify takes it all the same: check the data afterwards.",
+    );
   const all = copies.map(({ backup }) => backup).filter((each) => isBackupOf(snapshot.state, each));
   const [oldest] = all;
   const known =
@@ -180,10 +174,9 @@ async function sourceOf(
   const errors = listings.flatMap(({ member, answer }) =>
     answer.ok ? [] : [` (${member.name}: ${answer.error})`],
   );
-  throw new ApiProblem({
-    status: 409,
-    code: "backup-unknown",
-    detail: `${known}${errors.join("")}${others}. Nothing was changed.`,
-    hint: "'guacamole backup list' shows guacamole's backups. --from names any other directory, and --command has a backup tool bring one.",
-  });
+  throw conflict(
+    "backup-unknown",
+    `${known}${errors.join("")}${others}. Nothing was changed.`,
+    "'guacamole backup list' shows guacamole's backups. --from names any other directory, and --command has a backup tool bring one.",
+  );
 }

@@ -15,7 +15,7 @@ import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.
 import { mayDo } from "../http/access.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, granted } from "../http/problem.ts";
+import { conflict, granted } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { adoptRestored, askToRestore } from "./adopt-restored.ts";
@@ -138,12 +138,11 @@ async function describeAgain(
   const name = memberName(readSnapshot(ports).state, memberId);
   const restore = (await describeAll(ports, true)).find(({ member }) => member === name);
   if (restore !== undefined && (operationId === null || restore.operation === operationId)) return restore;
-  throw new ApiProblem({
-    status: 409,
-    code: "stale-operation",
-    detail: `This request was made before, and ${name} does not report its restore.`,
-    hint: "'guacamole operation list' shows what became of it. To run it again, use another Idempotency-Key.",
-  });
+  throw conflict(
+    "stale-operation",
+    `This request was made before, and ${name} does not report its restore.`,
+    "'guacamole operation list' shows what became of it. To run it again, use another Idempotency-Key.",
+  );
 }
 
 /** A command may contain a key, so only its presence is recorded. */
@@ -170,10 +169,9 @@ function describeRestore({ name }: Member, report: RestoreReport | null): Restor
 
 function requireLevel({ state }: ClusterSnapshot): void {
   if (state.featureLevel >= LEVEL) return;
-  throw new ApiProblem({
-    status: 409,
-    code: "feature-level-low",
-    detail: "Some members run a release that knows no restores. Nothing was changed.",
-    hint: "'guacamole upgrade' shows which.",
-  });
+  throw conflict(
+    "feature-level-low",
+    "Some members run a release that knows no restores. Nothing was changed.",
+    "'guacamole upgrade' shows which.",
+  );
 }

@@ -3,7 +3,7 @@ import { t } from "elysia";
 import { KEYS_MAX, keyIdOf } from "../../cluster/backup/state-keys.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { notFound } from "../http/problem.ts";
 import { closed, EmptyRequestSchema } from "../http/schema.ts";
 import { contradiction } from "../spec/section.ts";
 import { changeSections } from "../spec/validate-spec.ts";
@@ -53,12 +53,11 @@ export const stateKeyRoutes = [
       const keys = keysOf(call.state);
       const left = keys.filter((each) => keyIdOf(each) !== call.params.id);
       if (left.length < keys.length) return changeKeys(call, left);
-      throw new ApiProblem({
-        status: 404,
-        code: "backup-key-unknown",
-        detail: "The spec has no key with this id.",
-        hint: "'guacamole backup key list' shows the keys.",
-      });
+      throw notFound(
+        "backup-key-unknown",
+        "The spec has no key with this id.",
+        "'guacamole backup key list' shows the keys.",
+      );
     },
     show: describeKeys,
   }),

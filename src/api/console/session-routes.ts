@@ -3,7 +3,7 @@ import { type Caller, mayDo, unauthorized } from "../http/access.ts";
 import { action, command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, outcomeProblem } from "../http/problem.ts";
+import { ApiProblem, conflict, outcomeProblem } from "../http/problem.ts";
 import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { grantOf } from "./grant-of.ts";
@@ -177,10 +177,9 @@ function tooManySignIns(waitMs: number): ApiProblem {
 }
 
 function tooManyLinks(): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "too-many-links",
-    detail: `This member has ${LINKS_MAX} links that nobody has used.`,
-    hint: "They expire within five minutes. Until then, ask another member, or paste a token into the console.",
-  });
+  return conflict(
+    "too-many-links",
+    `This member has ${LINKS_MAX} links that nobody has used.`,
+    "They expire within five minutes. Until then, ask another member, or paste a token into the console.",
+  );
 }

@@ -13,7 +13,7 @@ import { describeAuthor } from "../http/describe-operation.ts";
 import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, conflict, invalidInput, notFound } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { describeExplanation } from "./describe-explanation.ts";
 import { unloggedDescriber } from "./describe-unlogged.ts";
@@ -46,12 +46,11 @@ export function failoverRoutes() {
       show({ state, params }) {
         const record = state.failovers?.find(({ number }) => String(number) === params.number);
         if (record !== undefined) return describeFailover(state, record);
-        throw new ApiProblem({
-          status: 404,
-          code: "failover-unknown",
-          detail: "No change of the primary has this number, or it is no longer stored.",
-          hint: "'guacamole history list' shows the stored ones.",
-        });
+        throw notFound(
+          "failover-unknown",
+          "No change of the primary has this number, or it is no longer stored.",
+          "'guacamole history list' shows the stored ones.",
+        );
       },
     }),
     read("GET /v1/explain", {
@@ -95,7 +94,12 @@ function endEpoch(
   const preferred = to === undefined ? null : namedMember(snapshot.state, to);
   if (acceptLoss !== undefined) {
     const taken = readOffer(snapshot.state, acceptLoss);
-    if (preferred !== null && preferred.id !== taken.memberId) throw otherOffer();
+    if (preferred !== null && preferred.id !== taken.memberId)
+      throw conflict(
+        "member-unsuitable",
+        "The accepted loss belongs to another member than the one that you named. Nothing was changed.",
+        "Leave `to` out, or check 'guacamole explain' again.",
+      );
     return { kind: "accept-loss", ...taken };
   }
   if (reign.fence !== null) throw alreadyEnding(snapshot);
@@ -142,12 +146,11 @@ function lostMembers(
   if (zone === undefined) return named;
   const inZone = snapshot.state.members.filter(({ tags }) => tags.zone === zone).map(({ id }) => id);
   if (inZone.length === 0) {
-    throw new ApiProblem({
-      status: 409,
-      code: "zone-unknown",
-      detail: "No member is in this zone.",
-      hint: "The tag `zone` sets where a member is: 'guacamole topology show'.",
-    });
+    throw conflict(
+      "zone-unknown",
+      "No member is in this zone.",
+      "The tag `zone` sets where a member is: 'guacamole topology show'.",
+    );
   }
   return [...new Set([...named, ...inZone])];
 }
@@ -156,48 +159,30 @@ function lostMembers(
 function readOffer({ authority }: ClusterState, token: string): OfferedLoss {
   const read = parseLossOffer(token, authority.privateKeyPem);
   if (read.ok) return read.value;
-  throw new ApiProblem({
-    status: 422,
-    code: "invalid-request",
-    detail: `acceptLoss ${read.error}.`,
-    hint: "'guacamole explain' shows a valid token if a loss can be accepted.",
-  });
-}
-
-function otherOffer(): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "member-unsuitable",
-    detail: "The accepted loss belongs to another member than the one that you named. Nothing was changed.",
-    hint: "Leave `to` out, or check 'guacamole explain' again.",
-  });
+  throw invalidInput(
+    `acceptLoss ${read.error}.`,
+    "'guacamole explain' shows a valid token if a loss can be accepted.",
+  );
 }
 
 function unsuitable(why: string): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "member-unsuitable",
-    detail: `${why}, so it cannot take over. Nothing was changed.`,
-    hint: "If you name no member, the best standby is chosen. 'guacamole status' shows the roles.",
-  });
+  return conflict(
+    "member-unsuitable",
+    `${why}, so it cannot take over. Nothing was changed.`,
+    "If you name no member, the best standby is chosen. 'guacamole status' shows the roles.",
+  );
 }
 
 function stillRuns(name: string, streaming: readonly Member[]): ApiProblem {
   const names = streaming.map((member) => member.name).join(", ");
-  return new ApiProblem({
-    status: 409,
-    code: "primary-still-runs",
-    detail: `PostgreSQL on ${name} still runs (${names} received WAL from it just now), and acknowledges commits alone. Its member would not learn of a failover, so there would be two primaries. Nothing was changed.`,
-    hint: `If its supervisor runs, it stops PostgreSQL within seconds, when the lease ends. Otherwise stop PostgreSQL on its host: start guacamole there, run 'pg_ctl -m immediate stop', or switch the host off. Then another member takes over automatically.`,
-  });
+  return conflict(
+    "primary-still-runs",
+    `PostgreSQL on ${name} still runs (${names} received WAL from it just now), and acknowledges commits alone. Its member would not learn of a failover, so there would be two primaries. Nothing was changed.`,
+    `If its supervisor runs, it stops PostgreSQL within seconds, when the lease ends. Otherwise stop PostgreSQL on its host: start guacamole there, run 'pg_ctl -m immediate stop', or switch the host off. Then another member takes over automatically.`,
+  );
 }
 
 function alreadyEnding(snapshot: ClusterSnapshot): ApiProblem {
   const { sentence, wayOut } = describeExplanation(snapshot, []);
-  return new ApiProblem({
-    status: 409,
-    code: "stale-epoch",
-    detail: `The primary is being replaced already. ${sentence}`,
-    ...(wayOut === null ? {} : { hint: wayOut }),
-  });
+  return conflict("stale-epoch", `The primary is being replaced already. ${sentence}`, wayOut);
 }

@@ -9,7 +9,7 @@ import { acceptedOperation, command, read } from "../http/endpoint.ts";
 import { parseInstant } from "../http/instant.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, conflict } from "../http/problem.ts";
 import { namedMember, requireReign } from "../http/read-snapshot.ts";
 import { describeAllHooks } from "../members/describe-member.ts";
 import { HooksSchema } from "../members/member-documents.ts";
@@ -167,10 +167,9 @@ export async function askHook(
   const asked = await ports.ask(primaryId, BEFORE_SWITCHOVER, { to });
   const why = asked.ok ? asked.value : asked.error;
   if (why === null) return;
-  throw new ApiProblem({
-    status: 409,
-    code: "hook-refused",
-    detail: `The hook before-switchover of ${memberName(snapshot.state, primaryId)} refuses the switchover: ${why}. Nothing was changed.`,
-    hint: "Its program is named in guacamole.toml of that host, under [hooks].",
-  });
+  throw conflict(
+    "hook-refused",
+    `The hook before-switchover of ${memberName(snapshot.state, primaryId)} refuses the switchover: ${why}. Nothing was changed.`,
+    "Its program is named in guacamole.toml of that host, under [hooks].",
+  );
 }

@@ -6,7 +6,7 @@ import { type ClusterSnapshot, viewOf } from "../../decision/cluster-snapshot.ts
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { chooseTarget, type TargetRequest } from "../../decision/failover/choose-target.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { type ApiProblem, conflict } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireReign } from "../http/read-snapshot.ts";
 import { requireAdmitted } from "../http/submit.ts";
 import { whyNoPrimaryIn } from "./policy-sections.ts";
@@ -48,7 +48,7 @@ export async function awaitTarget(
         requireAdmitted(snapshot.state, wantedSwitchover("", named?.id ?? reign.primaryId));
       if (named !== null) throw unsuitable(named, reign, why);
       const hint = among.length === 0 ? "There is no other member with PostgreSQL." : `${why}.`;
-      throw refused("No standby can take over now.", hint);
+      throw conflict("member-unsuitable", "No standby can take over now.", hint);
     }
     await ports.clock.sleep(POLL_MS);
   }
@@ -56,16 +56,13 @@ export async function awaitTarget(
 
 /** @param why begins with the member's name. */
 export function unsuitable({ id, kind }: Member, { primaryId }: Reign, why: string): ApiProblem {
-  return refused(
+  return conflict(
+    "member-unsuitable",
     `${why}, so it cannot take over now.`,
     id === primaryId || kind === "witness"
       ? "'guacamole status' shows the roles."
       : "'guacamole status' shows what it waits for. A standby that streams becomes synchronous by itself.",
   );
-}
-
-function refused(detail: string, hint: string): ApiProblem {
-  return new ApiProblem({ status: 409, code: "member-unsuitable", detail, hint });
 }
 
 /** The other members with PostgreSQL. @throws {ApiProblem} 409 if no switchover leads to this zone. */
@@ -78,7 +75,8 @@ function standbysIn(state: ClusterState, { primaryId }: Reign, zone?: string): r
       ? `the primary ${primary.name} is there already`
       : whyNoPrimaryIn(state, zone);
   if (why === null) return others.filter(({ tags }) => tags.zone === zone);
-  throw refused(
+  throw conflict(
+    "member-unsuitable",
     `There is no switchover to zone ${zone}: ${why}. Nothing was changed.`,
     "'guacamole topology show' shows each member's zone.",
   );

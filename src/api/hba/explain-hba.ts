@@ -6,7 +6,7 @@ import { renderRuleLine } from "../../cluster/hba/hba-text.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { memberById, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { type ApiProblem, conflict, invalidInput, notFound } from "../http/problem.ts";
 import type { HbaExplainRequest, HbaExplanationDocument } from "./access-documents.ts";
 import { masked } from "./describe-hba.ts";
 
@@ -82,13 +82,9 @@ function placeOf(
         : memberById(state, primaryId)
       : state.members.find((each) => each.name === name);
   if (name !== undefined && member === undefined)
-    throw new ApiProblem({ status: 404, code: "member-unknown", detail: `There is no member '${name}'.` });
+    throw notFound("member-unknown", `There is no member '${name}'.`);
   if (member !== undefined && member.kind !== "data")
-    throw new ApiProblem({
-      status: 409,
-      code: "member-unsuitable",
-      detail: `${member.name} has no PostgreSQL.`,
-    });
+    throw conflict("member-unsuitable", `${member.name} has no PostgreSQL.`);
   return {
     member: member === undefined ? null : memberName(state, member.id),
     role: member === undefined || member.id === primaryId ? "primary" : "standby",
@@ -138,5 +134,5 @@ function outcomeOf({ method }: Placed): string {
 }
 
 function invalid(field: string, message: string): ApiProblem {
-  return new ApiProblem({ status: 422, code: "invalid-request", detail: `${field}: ${message}.` });
+  return invalidInput(`${field}: ${message}.`);
 }

@@ -7,7 +7,7 @@ import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import type { AccessSpec } from "../../cluster/hba/hba-rule.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { lacksScope } from "../http/problem.ts";
 
 /** Below this feature level members do not know these notes. */
 const LEVEL = 5;
@@ -21,9 +21,7 @@ export function withAuthor(state: ClusterState, caller: Caller, access: AccessSp
   const exposure = isTrusted ? null : checkExposure(present, marked, state.powerfulRoles ?? null);
   if (exposure === null || exposure.ok) return marked;
   const { rule, cause } = exposure.error;
-  throw new ApiProblem({
-    status: 403,
-    code: "scope-insufficient",
-    detail: `Rule ${rule} would let in superusers or similar roles that are refused now: ${cause}. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
-  });
+  throw lacksScope(
+    `Rule ${rule} would let in superusers or similar roles that are refused now: ${cause}. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+  );
 }

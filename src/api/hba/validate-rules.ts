@@ -17,7 +17,7 @@ import type { Member } from "../../cluster/member.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, firstStep, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, conflict } from "../http/problem.ts";
 import type { HbaDocument } from "./access-documents.ts";
 
 /**
@@ -67,12 +67,11 @@ export async function validateRules(
 ): Promise<HbaDocument["tried"]> {
   const { state } = snapshot;
   if (state.systemIdentifier === null) {
-    throw new ApiProblem({
-      status: 409,
-      code: "not-initialized",
-      detail: "PostgreSQL is not initialized yet, so it cannot check the rules. Nothing was changed.",
-      hint: `${firstStep(snapshot)}.`,
-    });
+    throw conflict(
+      "not-initialized",
+      "PostgreSQL is not initialized yet, so it cannot check the rules. Nothing was changed.",
+      `${firstStep(snapshot)}.`,
+    );
   }
   const lines: AccessLines = {
     revision: access.revision,

@@ -3,7 +3,7 @@ import type { StoredEvent } from "../../cluster/consensus.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { read } from "../http/endpoint.ts";
 import { parseInstantOrDay } from "../http/instant.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { invalidInput } from "../http/problem.ts";
 import { requireConsensus } from "../http/read-snapshot.ts";
 import { type Author, authorOf, describeAttempt, describeChange } from "./describe-audit.ts";
 import { AuditPageSchema, type AuditRecordDocument } from "./event-documents.ts";
@@ -83,7 +83,7 @@ function startOf(since: string): number {
   const isLocal = /^\d{4}-\d{2}-\d{2}[T ][\d:.]+$/i.test(since);
   const at = parseInstantOrDay(isLocal ? `${since}Z` : since);
   if (at.ok) return at.value;
-  throw new ApiProblem({ status: 422, code: "invalid-request", detail: `since (query): ${at.error}` });
+  throw invalidInput(`since (query): ${at.error}`);
 }
 
 /** Merges both lists by time, up to `limit`. `next…` is null if all entries of that list are on the page. */

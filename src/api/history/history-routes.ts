@@ -4,7 +4,7 @@ import type { Consensus } from "../../cluster/consensus.ts";
 import { describeOperation, showOperation } from "../http/describe-operation.ts";
 import { read } from "../http/endpoint.ts";
 import { OperationSchema } from "../http/operation-document.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { invalidInput } from "../http/problem.ts";
 import { requireConsensus } from "../http/read-snapshot.ts";
 import { describeEvent } from "./describe-event.ts";
 import { type EventPageDocument, EventPageSchema } from "./event-documents.ts";
@@ -47,11 +47,7 @@ export const historyRoutes = [
       const consensus = requireConsensus(ports);
       const after = Number(request.headers.get("last-event-id") ?? query.after ?? 0);
       if (!Number.isSafeInteger(after) || after < 0) {
-        throw new ApiProblem({
-          status: 422,
-          code: "invalid-request",
-          detail: "The header Last-Event-ID must be the id of an event, which is a whole number.",
-        });
+        throw invalidInput("The header Last-Event-ID must be the id of an event, which is a whole number.");
       }
       if ((request.headers.get("accept") ?? "").includes("text/event-stream")) {
         return new Response(streamEvents(consensus, ports.clock, after), {

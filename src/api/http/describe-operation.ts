@@ -1,12 +1,12 @@
 /** A long-running operation as the API shows it. */
 
+import { operationById } from "../../cluster/history/operations.ts";
 import { type ClusterState, memberName, type Operation } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { toInstant } from "./instant.ts";
 import { lineText } from "./line-sentences.ts";
 import type { OperationDocument } from "./operation-document.ts";
-import { ApiProblem } from "./problem.ts";
-import { operationOf } from "./submit.ts";
+import { notFound } from "./problem.ts";
 
 export function describeOperation(snapshot: ClusterSnapshot, operation: Operation): OperationDocument {
   const isRunning = operation.status === "running";
@@ -39,14 +39,13 @@ export function describeAuthor({ tokens }: ClusterState, by: string): { readonly
 
 /** @throws {ApiProblem} 404 */
 export function showOperation(snapshot: ClusterSnapshot, id: string): OperationDocument {
-  const operation = operationOf(snapshot.state, id);
-  if (operation !== null) return describeOperation(snapshot, operation);
-  throw new ApiProblem({
-    status: 404,
-    code: "operation-unknown",
-    detail: "No operation has this id, or it is no longer stored.",
-    hint: "'guacamole operation list' shows the stored ones.",
-  });
+  const operation = operationById(snapshot.state, id);
+  if (operation !== undefined) return describeOperation(snapshot, operation);
+  throw notFound(
+    "operation-unknown",
+    "No operation has this id, or it is no longer stored.",
+    "'guacamole operation list' shows the stored ones.",
+  );
 }
 
 function describeRestart(snapshot: ClusterSnapshot, { id }: Operation): Pick<OperationDocument, "restart"> {

@@ -16,6 +16,7 @@
 import type { Static, TObject, TProperties, TSchema } from "@sinclair/typebox";
 import type { Change } from "../../cluster/command.ts";
 import type { HostOperationKind } from "../../cluster/history/operation-kind.ts";
+import { operationById } from "../../cluster/history/operations.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Caller, Need } from "./access.ts";
@@ -27,7 +28,7 @@ import type { Group } from "./groups.ts";
 import { begunEarlier, type HostWork, runOnHost } from "./host-operation.ts";
 import { type OperationDocument, OperationSchema } from "./operation-document.ts";
 import type { ApiPorts } from "./ports.ts";
-import { ApiProblem } from "./problem.ts";
+import { ApiProblem, conflict } from "./problem.ts";
 import { readSnapshot } from "./read-snapshot.ts";
 import { etagOf } from "./spec-version.ts";
 import {
@@ -35,7 +36,6 @@ import {
   type ChangeRequest,
   changeRequestOf,
   noteRequest,
-  operationOf,
   type RequestCaller,
   submit,
   wasCommitted,
@@ -248,14 +248,13 @@ export function acceptedOperation(
   { snapshot, reply }: Pick<ClusterCall, "snapshot" | "reply">,
   id: string,
 ): OperationDocument {
-  const begun = operationOf(snapshot.state, id);
-  if (begun === null)
-    throw new ApiProblem({
-      status: 409,
-      code: "stale-operation",
-      detail: "This request was made before, and its operation is no longer stored.",
-      hint: "To run it again, use another Idempotency-Key.",
-    });
+  const begun = operationById(snapshot.state, id);
+  if (begun === undefined)
+    throw conflict(
+      "stale-operation",
+      "This request was made before, and its operation is no longer stored.",
+      "To run it again, use another Idempotency-Key.",
+    );
   reply.status = 202;
   reply.headers["location"] = `/v1/operations/${id}`;
   return describeOperation(snapshot, begun);

@@ -1,13 +1,14 @@
 /** Runs work on a member's host as an operation: recorded with its author before it begins, and once for each Idempotency-Key. */
 import { messageOf } from "../../base/message-of.ts";
 import type { HostOperationKind } from "../../cluster/history/operation-kind.ts";
+import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { Operation } from "../../cluster/state.ts";
 import { lineText } from "./line-sentences.ts";
 import type { ApiPorts } from "./ports.ts";
-import { ApiProblem } from "./problem.ts";
+import { ApiProblem, conflict } from "./problem.ts";
 import { readSnapshot } from "./read-snapshot.ts";
-import { type ChangeRequest, operationOf, PROPOSE_DEADLINE_MS, submit, wasCommitted } from "./submit.ts";
+import { type ChangeRequest, PROPOSE_DEADLINE_MS, submit, wasCommitted } from "./submit.ts";
 
 /** From this feature level on every member knows these operations. */
 const LEVEL = 6;
@@ -30,15 +31,14 @@ export interface HostWork<Answer> {
 /** The operation that the same request began earlier. @throws {ApiProblem} 409 if that has failed, or is no longer stored. */
 export async function begunEarlier(ports: ApiPorts, request: ChangeRequest): Promise<Operation | null> {
   if (!(await wasCommitted(ports, request))) return null;
-  const operation = operationOf(readSnapshot(ports).state, request.commandId);
-  if (operation !== null && operation.status !== "failed") return operation;
+  const operation = operationById(readSnapshot(ports).state, request.commandId);
+  if (operation !== undefined && operation.status !== "failed") return operation;
   const last = operation?.log.at(-1);
-  throw new ApiProblem({
-    status: 409,
-    code: "stale-operation",
-    detail: `This request was made before, and ${last === undefined ? "its operation is no longer stored" : `failed: ${lineText(last)}`}.`,
-    hint: "To run it again, use another Idempotency-Key.",
-  });
+  throw conflict(
+    "stale-operation",
+    `This request was made before, and ${last === undefined ? "its operation is no longer stored" : `failed: ${lineText(last)}`}.`,
+    "To run it again, use another Idempotency-Key.",
+  );
 }
 
 /** Records the operation, runs the work, and records its failure or its end. */
@@ -88,14 +88,13 @@ async function record(
     });
     return false;
   }
-  if (operationOf(readSnapshot(ports).state, operationId)?.log[0]?.fields?.["attempt"] === attempt)
+  if (operationById(readSnapshot(ports).state, operationId)?.log[0]?.fields?.["attempt"] === attempt)
     return true;
-  throw new ApiProblem({
-    status: 409,
-    code: "operation-running",
-    detail: "Another request with this Idempotency-Key is being carried out.",
-    hint: "Repeat this one in a moment: it then gets the same answer.",
-  });
+  throw conflict(
+    "operation-running",
+    "Another request with this Idempotency-Key is being carried out.",
+    "Repeat this one in a moment: it then gets the same answer.",
+  );
 }
 
 /** If this is not committed, the member ends the operation later. */

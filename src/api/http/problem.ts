@@ -109,19 +109,32 @@ export async function inSteps<T>(steps: (onChange: () => void) => Promise<T>): P
   }
 }
 
+/** 409: the request is valid, but the cluster's state does not allow it. */
+export function conflict(code: ProblemCode, detail: string, hint: string | null = null): ApiProblem {
+  return new ApiProblem({ status: 409, code, detail, hint });
+}
+
+export function notFound(code: ProblemCode, detail: string, hint: string | null = null): ApiProblem {
+  return new ApiProblem({ status: 404, code, detail, hint });
+}
+
+export function lacksScope(detail: string, hint: string | null = null): ApiProblem {
+  return new ApiProblem({ status: 403, code: "scope-insufficient", detail, hint });
+}
+
+/** 422 without a list of fields. */
+export function invalidInput(detail: string, hint: string | null = null): ApiProblem {
+  return new ApiProblem({ status: 422, code: "invalid-request", detail, hint });
+}
+
 /** 422 for one field. @param outcome a sentence like "Nothing was changed." */
 export function invalidField(field: string, message: string, outcome?: string): ApiProblem {
   const detail = `${field}: ${message}${outcome === undefined ? "" : `. ${outcome}`}`;
   return new ApiProblem({ status: 422, code: "invalid-request", detail, errors: [{ field, message }] });
 }
 
-export function refusalProblem(refusal: Refusal): ApiProblem {
-  return new ApiProblem({
-    status: refusal.status,
-    code: refusal.code,
-    detail: refusal.message,
-    hint: refusal.hint,
-  });
+export function refusalProblem({ status, code, message, hint }: Refusal): ApiProblem {
+  return new ApiProblem({ status, code, detail: message, hint });
 }
 
 /** The value of a decision. @throws {ApiProblem} 409 with its refusal. */
@@ -138,15 +151,13 @@ export function outcomeProblem(outcome: RefusedOutcome): ApiProblem {
 }
 
 function notFormedProblem(founding: string | null): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "not-formed",
-    detail: "This member belongs to no cluster yet.",
-    hint:
-      founding !== null
-        ? `init = "auto" forms or joins it by itself: ${founding}.`
-        : "On this host, 'guacamole form' starts a new cluster, and 'guacamole join ADDRESS --token TOKEN' joins an existing one.",
-  });
+  return conflict(
+    "not-formed",
+    "This member belongs to no cluster yet.",
+    founding !== null
+      ? `init = "auto" forms or joins it by itself: ${founding}.`
+      : "On this host, 'guacamole form' starts a new cluster, and 'guacamole join ADDRESS --token TOKEN' joins an existing one.",
+  );
 }
 
 /** This member belongs to no cluster yet, is still starting, or could not start. */

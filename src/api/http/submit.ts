@@ -4,12 +4,12 @@ import type { Change, Command, Outcome, RequestOrigin } from "../../cluster/comm
 import type { Consensus } from "../../cluster/consensus.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import { holderOf, type Wanted } from "../../cluster/history/admit.ts";
-import { CLAIMS_LEVEL } from "../../cluster/history/operations.ts";
-import type { ClusterState, Operation } from "../../cluster/state.ts";
+import { CLAIMS_LEVEL, operationById } from "../../cluster/history/operations.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import type { Caller } from "./access.ts";
 import { hashSecret } from "./credential.ts";
 import type { ApiPorts } from "./ports.ts";
-import { ApiProblem, outcomeProblem } from "./problem.ts";
+import { ApiProblem, invalidInput, outcomeProblem } from "./problem.ts";
 import { readSnapshot, requireConsensus } from "./read-snapshot.ts";
 
 /** After this time the client gets an answer, even if the result is unknown. */
@@ -43,11 +43,7 @@ export function changeRequestOf(
   if (repeat === undefined) return { commandId: ports.newId(), caller, isRepeatable: false };
   const { key, route } = repeat;
   if (!KEY.test(key)) {
-    throw new ApiProblem({
-      status: 422,
-      code: "invalid-request",
-      detail: "The header Idempotency-Key must be 1 to 200 printable characters without spaces.",
-    });
+    throw invalidInput("The header Idempotency-Key must be 1 to 200 printable characters without spaces.");
   }
   return {
     commandId: `key-${hashSecret(`${caller.by}\n${route}\n${key}`).slice(0, 40)}`,
@@ -67,15 +63,10 @@ const REPEAT_DEADLINE_MS = 2_000;
  */
 export async function wasCommitted(ports: ApiPorts, changeRequest: ChangeRequest): Promise<boolean> {
   // An operation may be stored for longer than the result of its command.
-  if (operationOf(readSnapshot(ports).state, changeRequest.commandId) !== null) return true;
+  if (operationById(readSnapshot(ports).state, changeRequest.commandId) !== undefined) return true;
   const outcome = await outcomeBefore(ports, changeRequest);
   if (outcome?.ok === false) throw outcomeProblem(outcome);
   return outcome !== null;
-}
-
-/** An operation has the id of the command that began it. Null: none is stored. */
-export function operationOf({ operations }: ClusterState, id: string): Operation | null {
-  return operations.find((operation) => operation.id === id) ?? null;
 }
 
 /** The result of an earlier request with the same Idempotency-Key. Null: none is known. */

@@ -1,6 +1,6 @@
 import { certificateFingerprint } from "../http/credential.ts";
 import { command, operation, read } from "../http/endpoint.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { type ApiProblem, conflict } from "../http/problem.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { AuthorityRequestSchema, AuthoritySchema } from "./authority-documents.ts";
 import { describeAuthority } from "./describe-authority.ts";
@@ -70,10 +70,9 @@ function steeringRoute<Word extends "hold" | "resume" | "cancel">(
 }
 
 function nothingUnderWay(): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "stale-operation",
-    detail: "The cluster's certificate authority is not being replaced.",
-    hint: "'guacamole certificates rotate-authority' replaces it.",
-  });
+  return conflict(
+    "stale-operation",
+    "The cluster's certificate authority is not being replaced.",
+    "'guacamole certificates rotate-authority' replaces it.",
+  );
 }

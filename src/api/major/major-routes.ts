@@ -11,7 +11,7 @@ import { askHook } from "../failover/switchover-routes.ts";
 import { command, operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, outcomeProblem } from "../http/problem.ts";
+import { conflict, outcomeProblem } from "../http/problem.ts";
 import { requireReign } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { planUpgrade } from "./plan-upgrade.ts";
@@ -85,20 +85,18 @@ export const majorRoutes = [
         kept.systemIdentifier === wayBack.systemIdentifier &&
         kept.checkpointLsn === wayBack.endLsn;
       if (!hasData || isUnreachable(snapshot, wayBack.memberId))
-        throw new ApiProblem({
-          status: 409,
-          code: "member-unsuitable",
-          detail: `${memberName(state, wayBack.memberId)} is not seen to have the data with which PostgreSQL ${wayBack.from} ended. Nothing was changed.`,
-          hint: "'guacamole status' shows its state.",
-        });
+        throw conflict(
+          "member-unsuitable",
+          `${memberName(state, wayBack.memberId)} is not seen to have the data with which PostgreSQL ${wayBack.from} ended. Nothing was changed.`,
+          "'guacamole status' shows its state.",
+        );
       await requireParametersFit(ports, state, wayBack);
       if (body.acceptLoss !== true)
-        throw new ApiProblem({
-          status: 409,
-          code: "loss-not-accepted",
-          detail: `This would be lost: ${lossOf(wayBack)}. Nothing was changed.`,
-          hint: "'guacamole postgres rollback --accept-loss' accepts that.",
-        });
+        throw conflict(
+          "loss-not-accepted",
+          `This would be lost: ${lossOf(wayBack)}. Nothing was changed.`,
+          "'guacamole postgres rollback --accept-loss' accepts that.",
+        );
       return { kind: "begin-rollback", operationId };
     },
   }),
@@ -111,19 +109,14 @@ async function requireParametersFit(ports: ApiPorts, state: ClusterState, wayBac
   const trial = trialOf(await ports.ask(memberId, TRY_PARAMETERS, { parameters, major }));
   if (trial.kind === "fits") return;
   const server = `PostgreSQL ${major} on ${memberName(state, memberId)}`;
-  throw new ApiProblem({
-    status: 409,
-    code: "member-unsuitable",
-    ...(trial.kind === "refused"
-      ? {
-          detail: `${server} would not start with the present parameters: ${trial.why}. Nothing was changed.`,
-          hint: "'guacamole config reset NAME' takes one back.",
-        }
-      : {
-          detail: `It is not known whether ${server} starts with the present parameters: ${trial.why}. Nothing was changed.`,
-          hint: "Try again.",
-        }),
-  });
+  const [detail, hint] =
+    trial.kind === "refused"
+      ? [
+          `${server} would not start with the present parameters`,
+          "'guacamole config reset NAME' takes one back.",
+        ]
+      : [`It is not known whether ${server} starts with the present parameters`, "Try again."];
+  throw conflict("member-unsuitable", `${detail}: ${trial.why}. Nothing was changed.`, hint);
 }
 
 function lossOf({ sinceMs, to }: WayBack): string {

@@ -6,7 +6,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { draftUpgrade } from "../../decision/major/draft-upgrade.ts";
 import { checksOf } from "../backup/describe-restorable.ts";
-import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";
+import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
 import { namedMember, requireReign } from "../http/read-snapshot.ts";
 import { requireAdmitted } from "../http/submit.ts";
 import { type UpgradeRequest, WAY_BACK_SECONDS } from "./upgrade-documents.ts";
@@ -28,12 +28,11 @@ export function planUpgrade(
   const archive = archiveIn(state, request);
   const draft = draftUpgrade(snapshot, reign, cloned, { to, wayBackMs: 1_000 * wayBackSeconds });
   if (!draft.ok)
-    throw new ApiProblem({
-      status: 409,
-      code: "upgrade-refused",
-      detail: `The cluster cannot be upgraded now: ${draft.error.join("; ")}.`,
-      hint: "Nothing was changed.",
-    });
+    throw conflict(
+      "upgrade-refused",
+      `The cluster cannot be upgraded now: ${draft.error.join("; ")}.`,
+      "Nothing was changed.",
+    );
   const plan: UpgradePlan = {
     goal: dryRun === true ? "check" : rehearse === true ? "rehearse" : "upgrade",
     ...draft.value.plan,

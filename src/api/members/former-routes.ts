@@ -1,7 +1,7 @@
 import { type Static, t } from "elysia";
 import { formerNames } from "../../cluster/members/apply-former.ts";
 import { command } from "../http/endpoint.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { conflict, invalidInput } from "../http/problem.ts";
 import { closed } from "../http/schema.ts";
 
 const ConfirmationRequestSchema = t.Object(
@@ -27,18 +27,13 @@ export const formerRoutes = [
     answers: { 200: ConfirmationSchema },
     change({ snapshot: { state }, body }) {
       if (body.cluster !== state.name)
-        throw new ApiProblem({
-          status: 422,
-          code: "invalid-request",
-          detail: `This cluster's name is '${state.name}'. Nothing was changed.`,
-        });
+        throw invalidInput(`This cluster's name is '${state.name}'. Nothing was changed.`);
       if (state.formerClusters === undefined)
-        throw new ApiProblem({
-          status: 409,
-          code: "not-recovered",
-          detail: "This cluster knows of none that it was recovered from. Nothing was changed.",
-          hint: "Send this to the recovered cluster. After a recovery with a release before 0.5.0, stop the former members on their hosts.",
-        });
+        throw conflict(
+          "not-recovered",
+          "This cluster knows of none that it was recovered from. Nothing was changed.",
+          "Send this to the recovered cluster. After a recovery with a release before 0.5.0, stop the former members on their hosts.",
+        );
       return { kind: "confirm-recovery" };
     },
     show: ({ snapshot }) => ({ formerMembers: [...formerNames(snapshot.state)] }),

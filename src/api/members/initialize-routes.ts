@@ -2,7 +2,7 @@
 import type { Member } from "../../cluster/member.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { operation } from "../http/endpoint.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { conflict } from "../http/problem.ts";
 import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { contradiction } from "../spec/section.ts";
 import { DEFAULT_WAL_SEGMENT_MB, InitializeRequestSchema } from "../status/cluster-documents.ts";
@@ -49,10 +49,9 @@ export function firstPrimary(state: ClusterState, selfId: Member["id"]): Member 
   const data = state.members.filter(({ kind }) => kind === "data");
   const member = data.find(({ id }) => id === selfId) ?? data[0];
   if (member !== undefined) return member;
-  throw new ApiProblem({
-    status: 409,
-    code: "member-unsuitable",
-    detail: "No member has a PostgreSQL: all are witnesses.",
-    hint: "Add a member without the tag witness.",
-  });
+  throw conflict(
+    "member-unsuitable",
+    "No member has a PostgreSQL: all are witnesses.",
+    "Add a member without the tag witness.",
+  );
 }

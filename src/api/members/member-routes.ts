@@ -8,7 +8,7 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cl
 import { certificateFingerprint, formatJoinToken, hashSecret } from "../http/credential.ts";
 import { action, command, operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, conflict } from "../http/problem.ts";
 import { namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { describeMember } from "./describe-member.ts";
@@ -157,7 +157,12 @@ export const memberRoutes = [
     repeatAs: ({ params }) => `reinitialize ${params.name}`,
     change({ snapshot, state, params, body }, operationId) {
       const member = namedMember(state, params.name);
-      if (state.reign?.primaryId === member.id) throw isSource(member);
+      if (state.reign?.primaryId === member.id)
+        throw conflict(
+          "member-unsuitable",
+          `${member.name} is the primary, which the others are cloned from. Nothing was changed.`,
+          "'guacamole switchover' makes another member primary. Then it can be cloned.",
+        );
       return {
         kind: "reinitialize-member",
         memberId: member.id,
@@ -191,13 +196,4 @@ function describeFork(fork: Fork): ForkDocument {
 /** @throws {ApiProblem} 404 */
 function showMember(snapshot: ClusterSnapshot, name: string): MemberDocument {
   return describeMember(snapshot, namedMember(snapshot.state, name, 404));
-}
-
-function isSource({ name }: Member): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "member-unsuitable",
-    detail: `${name} is the primary, which the others are cloned from. Nothing was changed.`,
-    hint: "'guacamole switchover' makes another member primary. Then it can be cloned.",
-  });
 }

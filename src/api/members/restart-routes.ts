@@ -18,7 +18,7 @@ import type { Caller } from "../http/access.ts";
 import { showOperation } from "../http/describe-operation.ts";
 import { action, command, operation } from "../http/endpoint.ts";
 import { OperationSchema } from "../http/operation-document.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, conflict } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireFollowedReign } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { describeMember } from "./describe-member.ts";
@@ -150,7 +150,12 @@ function planRestart(snapshot: ClusterSnapshot, operationId: string, planned: Pl
   const { strategy, onlyIfPending = false, allowStall = false, timeoutSeconds = TIMEOUT_SECONDS } = planned;
   const { members } = planned;
   const waiting = onlyIfPending ? members.filter((each) => isWaiting(snapshot, each)) : members;
-  if (waiting.length === 0) throw nothingWaits();
+  if (waiting.length === 0)
+    throw conflict(
+      "not-pending",
+      "No restart is pending. Nothing was restarted.",
+      "Members report a new one within seconds: 'guacamole config diff'.",
+    );
   if (onlyIfPending) requireEffect(snapshot, reign, waiting);
   // Includes members without a pending restart: they may not have noticed it yet, and are checked again when their
   // turn comes.
@@ -182,21 +187,11 @@ function instanceOf(snapshot: ClusterSnapshot, member: Member): string {
 }
 
 function unsuitable(why: string): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "member-unsuitable",
-    detail: `${why}. Nothing was restarted.`,
-    hint: "'guacamole status' shows the state of each member.",
-  });
-}
-
-function nothingWaits(): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "not-pending",
-    detail: "No restart is pending. Nothing was restarted.",
-    hint: "Members report a new one within seconds: 'guacamole config diff'.",
-  });
+  return conflict(
+    "member-unsuitable",
+    `${why}. Nothing was restarted.`,
+    "'guacamole status' shows the state of each member.",
+  );
 }
 
 /** @throws {ApiProblem} 409 `condition-not-met`. */
@@ -205,12 +200,7 @@ function requireEffect(snapshot: ClusterSnapshot, { primaryId }: Reign, members:
     statusOf(snapshot, primaryId),
     members.map(({ id }) => statusOf(snapshot, id)),
   );
-  if (why !== null)
-    throw new ApiProblem({
-      status: 409,
-      code: "condition-not-met",
-      detail: `${why}. Nothing was restarted.`,
-    });
+  if (why !== null) throw conflict("condition-not-met", `${why}. Nothing was restarted.`);
 }
 
 /** Enough standbys must remain for commits while one restarts. @throws {ApiProblem} 409 `restart-would-stall`. */
@@ -222,12 +212,11 @@ function requireOthers(snapshot: ClusterSnapshot, reign: Reign, member: Member):
     isReached: (id) => !isUnreachable(snapshot, id),
   });
   if (why === null) return;
-  throw new ApiProblem({
-    status: 409,
-    code: "restart-would-stall",
-    detail: `${why}. Nothing was restarted.`,
-    hint: "Add a standby first, require fewer ('guacamole topology set --synchronous-standbys'), or accept the wait ('guacamole restart --allow-stall').",
-  });
+  throw conflict(
+    "restart-would-stall",
+    `${why}. Nothing was restarted.`,
+    "Add a standby first, require fewer ('guacamole topology set --synchronous-standbys'), or accept the wait ('guacamole restart --allow-stall').",
+  );
 }
 
 /** @throws {ApiProblem} 409 `condition-not-met`. */
@@ -238,9 +227,5 @@ export function requireRole(
 ): void {
   const present = snapshot.state.reign?.primaryId === id ? "primary" : "standby";
   if (role === undefined || role === present) return;
-  throw new ApiProblem({
-    status: 409,
-    code: "condition-not-met",
-    detail: `${name} is ${present}, not ${role}. Nothing was changed.`,
-  });
+  throw conflict("condition-not-met", `${name} is ${present}, not ${role}. Nothing was changed.`);
 }

@@ -2,7 +2,7 @@ import { t } from "elysia";
 import { DEFAULT_TAGS } from "../../cluster/member.ts";
 import { certificateFingerprint, parseJoinToken, secretMatches } from "../http/credential.ts";
 import { action, plain } from "../http/endpoint.ts";
-import { ApiProblem, invalidField, refusalProblem } from "../http/problem.ts";
+import { ApiProblem, conflict, invalidField, refusalProblem } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { TLS_ADVICE } from "../status/warnings.ts";
 import { FEATURE_LEVEL_HEADER } from "./request-admission.ts";
@@ -131,10 +131,9 @@ export const setupRoutes = [
 
 /** Checked before the token is used: an older release could not read the log. */
 function tooOldProblem(version: string): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "release-too-old",
-    detail: "The joining member's release is too old for this cluster; it was refused.",
-    hint: `Install the release that the cluster runs (this member runs ${version}), and join again with the same token.`,
-  });
+  return conflict(
+    "release-too-old",
+    "The joining member's release is too old for this cluster; it was refused.",
+    `Install the release that the cluster runs (this member runs ${version}), and join again with the same token.`,
+  );
 }

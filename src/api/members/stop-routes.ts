@@ -6,7 +6,7 @@ import { ableToAcknowledge, type ClusterSnapshot, seenPrimary } from "../../deci
 import { awaitTarget, PATIENCE_MS, POLL_MS } from "../failover/switchover-target.ts";
 import { operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { conflict } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireFollowedReign } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
 import { StopRequestSchema } from "./member-documents.ts";
@@ -61,11 +61,10 @@ export const stopRoutes = [
 async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
   const { name, id, kind, stopped } = member;
   if (kind === "witness")
-    throw new ApiProblem({
-      status: 409,
-      code: "member-unsuitable",
-      detail: `${name} has no PostgreSQL. Its host can be switched off while most members run.`,
-    });
+    throw conflict(
+      "member-unsuitable",
+      `${name} has no PostgreSQL. Its host can be switched off while most members run.`,
+    );
   const reign = requireFollowedReign(readSnapshot(ports), "to stop");
   if (reign.primaryId === id && stopped === undefined) await awaitTarget(ports, "needed");
   const untilMs = ports.clock.nowMs() + PATIENCE_MS;
@@ -75,12 +74,11 @@ async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
     lack = lackWithout(readSnapshot(ports), id);
   }
   if (lack === null) return;
-  throw new ApiProblem({
-    status: 409,
-    code: "stop-would-block",
-    detail: `Commits need ${lack.k} synchronous ${lack.k === 1 ? "standby" : "standbys"}, and without ${name} too few would be left: commits would wait. Nothing was stopped.`,
-    hint: "Add or start another member first, or let commits continue with fewer copies: 'guacamole topology set --on-quorum-loss degrade'.",
-  });
+  throw conflict(
+    "stop-would-block",
+    `Commits need ${lack.k} synchronous ${lack.k === 1 ? "standby" : "standbys"}, and without ${name} too few would be left: commits would wait. Nothing was stopped.`,
+    "Add or start another member first, or let commits continue with fewer copies: 'guacamole topology set --on-quorum-loss degrade'.",
+  );
 }
 
 /**

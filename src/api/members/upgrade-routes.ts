@@ -3,7 +3,7 @@ import type { PendingUpgrade } from "../../cluster/members/upgrade.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { conflict } from "../http/problem.ts";
 import { heardStatusOf, upgradeOf } from "./describe-releases.ts";
 
 const UpgradeSchema = t.Object(
@@ -64,13 +64,11 @@ function requirePending(snapshot: ClusterSnapshot): PendingUpgrade {
   if (upgrade !== null) return upgrade;
   const silent = snapshot.state.members.filter(({ id }) => heardStatusOf(snapshot, id) === null);
   const names = silent.map(({ name }) => name).join(", ");
-  throw new ApiProblem({
-    status: 409,
-    code: "upgrade-not-pending",
-    detail:
-      silent.length === 0
-        ? "There is no upgrade to finish: it is finished, or a member still runs the old release."
-        : `The upgrade cannot be finished while the release of these members is unknown: ${names}.`,
-    hint: "'guacamole upgrade' shows the release of each member.",
-  });
+  throw conflict(
+    "upgrade-not-pending",
+    silent.length === 0
+      ? "There is no upgrade to finish: it is finished, or a member still runs the old release."
+      : `The upgrade cannot be finished while the release of these members is unknown: ${names}.`,
+    "'guacamole upgrade' shows the release of each member.",
+  );
 }

@@ -1,6 +1,7 @@
 /** The metrics that dashboards and alerts for Patroni use, with Patroni's names. */
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { describeForMonitoring, PATRONI_VERSION } from "../status/compatible-reads.ts";
+import { renderFamily } from "./prometheus-text.ts";
 
 /** The path on the API's port. No token is needed. */
 export const PATRONI_METRICS_PATH = "/metrics/patroni";
@@ -101,11 +102,10 @@ export function renderPatroniMetrics(
     ],
     ["patroni_is_paused", "gauge", "1 if automatic failover is paused.", count(status["pause"])],
   ];
-  const labels = `{scope="${escapeLabel(snapshot?.state.name ?? "")}",name="${escapeLabel(name)}"}`;
+  const labels = [snapshot?.state.name ?? "", name];
   return figures
-    .map(
-      ([figure, type, help, value]) =>
-        `# HELP ${figure} ${help}\n# TYPE ${figure} ${type}\n${figure}${labels} ${value}\n`,
+    .map(([figure, type, help, value]) =>
+      renderFamily({ name: figure, type, help, labels: ["scope", "name"] }, [{ labels, value }]),
     )
     .join("");
 }
@@ -113,8 +113,4 @@ export function renderPatroniMetrics(
 /** 4.1.0 is 40100. */
 function semver(): number {
   return PATRONI_VERSION.split(".").reduce((sum, part) => sum * 100 + Number(part), 0);
-}
-
-function escapeLabel(value: string): string {
-  return value.replaceAll(/["\\]/g, "\\$&").replaceAll("\n", "\\n");
 }

@@ -5,7 +5,7 @@ import {
   parseParameterName,
 } from "../../cluster/parameters/parameters.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { conflict, invalidInput } from "../http/problem.ts";
 import { namedMember } from "../http/read-snapshot.ts";
 import type { ParametersChange } from "./parameter-documents.ts";
 
@@ -17,12 +17,9 @@ export function parseNames(text: string): readonly string[] {
 function requireName(text: string): string {
   const name = parseParameterName(text);
   if (name !== null) return name;
-  throw new ApiProblem({
-    status: 422,
-    code: "invalid-request",
-    detail:
-      "The name of a parameter has letters, digits and underscores, and a dot after the name of an extension. Nothing was changed.",
-  });
+  throw invalidInput(
+    "The name of a parameter has letters, digits and underscores, and a dot after the name of an extension. Nothing was changed.",
+  );
 }
 
 /** @throws {ApiProblem} 422 for an invalid name, 409 for an unknown member or a witness. */
@@ -31,11 +28,7 @@ export function parseChange(state: ClusterState, body: ParametersChange): Parame
   const byId = Object.entries(members ?? {}).map(([name, changes]) => {
     const member = namedMember(state, name);
     if (member.kind === "data") return [member.id, parseChanges(changes)] as const;
-    throw new ApiProblem({
-      status: 409,
-      code: "member-unsuitable",
-      detail: `${member.name} has no PostgreSQL. Nothing was changed.`,
-    });
+    throw conflict("member-unsuitable", `${member.name} has no PostgreSQL. Nothing was changed.`);
   });
   return {
     ...(cluster === undefined ? {} : { cluster: parseChanges(cluster) }),

@@ -28,7 +28,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, firstStep, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.ts";
 import { type Answers, dataMembers, roleIn } from "./describe-parameters.ts";
 
 /**
@@ -84,12 +84,10 @@ function valuesIn({ cluster, primary, standby, members }: ParameterLayersChange)
 function refuseMasks(change: ParameterLayersChange): void {
   const hidden = valuesIn(change).find(([name, value]) => value === MASK && mayCarrySecret(name));
   if (hidden === undefined) return;
-  throw new ApiProblem({
-    status: 422,
-    code: "invalid-request",
-    detail: `${hidden[0]}: '${MASK}' stands for a hidden value, and cannot be set. Nothing was changed.`,
-    hint: "Send the value itself, or leave it out.",
-  });
+  throw invalidInput(
+    `${hidden[0]}: '${MASK}' stands for a hidden value, and cannot be set. Nothing was changed.`,
+    "Send the value itself, or leave it out.",
+  );
 }
 
 /** @throws {ApiProblem} 422 */
@@ -115,11 +113,9 @@ function refuseUnlessAllowed(caller: Caller, present: ParameterLayers, change: P
     ...new Set(valuesIn(change).flatMap(([name, value]) => (needsAdmin(present, name, value) ? [name] : []))),
   ];
   if (guarded.length === 0 || mayDo(caller.scopes, "admin")) return;
-  throw new ApiProblem({
-    status: 403,
-    code: "scope-insufficient",
-    detail: `${guarded.join(", ")}: this can end archiving, run programs, load code, write files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
-  });
+  throw lacksScope(
+    `${guarded.join(", ")}: this can end archiving, run programs, load code, write files or hide damaged data. It needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+  );
 }
 
 /** @throws {ApiProblem} 422 that lists all of them. */
@@ -155,12 +151,11 @@ function refuseTooFewPrepared(
 }
 
 function notInitialized(snapshot: ClusterSnapshot): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "not-initialized",
-    detail: "PostgreSQL is not initialized yet, so it cannot check the parameters. Nothing was changed.",
-    hint: `${firstStep(snapshot)}.`,
-  });
+  return conflict(
+    "not-initialized",
+    "PostgreSQL is not initialized yet, so it cannot check the parameters. Nothing was changed.",
+    `${firstStep(snapshot)}.`,
+  );
 }
 
 /** Asks the servers of all data members at the same time. */

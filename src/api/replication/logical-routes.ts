@@ -10,7 +10,7 @@ import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snap
 import type { Prepared } from "../http/change-spec.ts";
 import { type Call, type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { type ApiProblem, conflict, notFound } from "../http/problem.ts";
 import type { DatabaseRequest } from "../roles/database-documents.ts";
 import { requestedDatabases } from "../roles/database-requests.ts";
 import { declare } from "../roles/declare.ts";
@@ -217,19 +217,17 @@ function resume({ ports, snapshot, state, params: place }: EntryCall): Promise<P
   const present = databaseSpecOf(state.spec.declared, database);
   const spec = present?.subscriptions?.[name];
   if (present === null || spec == null || !isAmong(state.restorePause?.declared ?? [], place))
-    throw new ApiProblem({
-      status: 409,
-      code: "not-paused",
-      detail: `This command resumes no subscription '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}': it is not declared, or not held since a restore. Nothing was changed.`,
-      hint: "'guacamole status' names those that a restore has paused, and how each is resumed. '--state running' of 'guacamole subscription set' ends any other pause.",
-    });
+    throw conflict(
+      "not-paused",
+      `This command resumes no subscription '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}': it is not declared, or not held since a restore. Nothing was changed.`,
+      "'guacamole status' names those that a restore has paused, and how each is resumed. '--state running' of 'guacamole subscription set' ends any other pause.",
+    );
   if (state.restorePause?.reason === "major-upgrade")
-    throw new ApiProblem({
-      status: 409,
-      code: "not-paused",
-      detail: `The subscription '${name}' has lost its list of tables in the major upgrade, and would throw away all that it receives. Nothing was changed.`,
-      hint: `For a new copy: 'guacamole subscription drop ${database} ${name}', wait until it is gone, empty its tables, and set it again.`,
-    });
+    throw conflict(
+      "not-paused",
+      `The subscription '${name}' has lost its list of tables in the major upgrade, and would throw away all that it receives. Nothing was changed.`,
+      `For a new copy: 'guacamole subscription drop ${database} ${name}', wait until it is gone, empty its tables, and set it again.`,
+    );
   const { since: _, ...kept } = present;
   const running = spec.isEnabled === false ? { ...spec, isEnabled: true } : spec;
   const subscriptions = { ...present.subscriptions, [name]: running };
@@ -242,19 +240,20 @@ function resume({ ports, snapshot, state, params: place }: EntryCall): Promise<P
 /** A database that is declared is created: a mistyped name must not do that. */
 async function requireDatabase(ports: ApiPorts, snapshot: ClusterSnapshot, database: string): Promise<void> {
   const report = await askReplication(ports, snapshot);
-  if (report?.ok === true && report.value.databases.includes(database)) return;
-  throw new ApiProblem({
-    status: report?.ok === true ? 404 : 409,
-    code: "database-unknown",
-    detail:
-      report?.ok === true
-        ? `There is no database '${database.slice(0, 80)}'. Nothing was changed.`
-        : `The primary cannot be asked whether the database '${database.slice(0, 80)}' exists. Nothing was changed.`,
-    hint:
-      report?.ok === true
-        ? `There are: ${report.value.databases.join(", ")}.`
-        : "'guacamole status' shows why.",
-  });
+  const shown = database.slice(0, 80);
+  if (report?.ok !== true)
+    throw conflict(
+      "database-unknown",
+      `The primary cannot be asked whether the database '${shown}' exists. Nothing was changed.`,
+      "'guacamole status' shows why.",
+    );
+  const { databases } = report.value;
+  if (databases.includes(database)) return;
+  throw notFound(
+    "database-unknown",
+    `There is no database '${shown}'. Nothing was changed.`,
+    `There are: ${databases.join(", ")}.`,
+  );
 }
 
 /** Null: there is no primary, or it cannot be reached. */
@@ -358,10 +357,9 @@ function requireEntry<Entry extends Place>(all: readonly Entry[], field: Field, 
 }
 
 function unknownEntry(field: Field, { database, name }: Place): ApiProblem {
-  return new ApiProblem({
-    status: 404,
-    code: "replication-unknown",
-    detail: `No ${NOUNS[field]} '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}' is declared.`,
-    hint: `'guacamole ${field === "logicalSlots" ? "slot" : NOUNS[field]} list' shows the declared ones; others are left alone.`,
-  });
+  return notFound(
+    "replication-unknown",
+    `No ${NOUNS[field]} '${name.slice(0, 80)}' of the database '${database.slice(0, 80)}' is declared.`,
+    `'guacamole ${field === "logicalSlots" ? "slot" : NOUNS[field]} list' shows the declared ones; others are left alone.`,
+  );
 }

@@ -1,7 +1,7 @@
 import { declaredSlots, SLOTS_MAX } from "../../cluster/replication/replication-slots.ts";
 import { replicationWithoutDefaults } from "../../cluster/spec/spec.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { type ApiProblem, conflict, notFound } from "../http/problem.ts";
 import { refuseWhileFollowing } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { changeSections } from "../spec/validate-spec.ts";
@@ -64,19 +64,17 @@ function changeSlots(call: ClusterCall, slots: readonly string[]) {
 }
 
 function tooMany(): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "too-many-slots",
-    detail: `${SLOTS_MAX} replication slots are declared already, which is the maximum. Nothing was changed.`,
-    hint: "'guacamole slot list' shows which are unused.",
-  });
+  return conflict(
+    "too-many-slots",
+    `${SLOTS_MAX} replication slots are declared already, which is the maximum. Nothing was changed.`,
+    "'guacamole slot list' shows which are unused.",
+  );
 }
 
 function unknownSlot(slots: readonly string[]): ApiProblem {
-  return new ApiProblem({
-    status: 404,
-    code: "slot-unknown",
-    detail: "No replication slot is declared under this name.",
-    hint: slots.length === 0 ? "None is declared." : `Declared are: ${slots.join(", ")}.`,
-  });
+  return notFound(
+    "slot-unknown",
+    "No replication slot is declared under this name.",
+    slots.length === 0 ? "None is declared." : `Declared are: ${slots.join(", ")}.`,
+  );
 }

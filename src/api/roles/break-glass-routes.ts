@@ -7,7 +7,7 @@ import { breakGlassPolicyOf } from "../../cluster/spec/spec.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { action, type ClusterCall, command, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { invalidInput, notFound } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { changeSections } from "../spec/validate-spec.ts";
 import {
@@ -130,12 +130,10 @@ function showPolicy({ state }: ClusterCall): BreakGlassPolicyDocument {
 function addressOf(text: string): string {
   const address = parseClientAddress(text);
   if (address !== null) return formatIpNetwork(address);
-  throw new ApiProblem({
-    status: 422,
-    code: "invalid-request",
-    detail: "address: must be one IP address, as PostgreSQL sees it. Nothing was changed.",
-    hint: "Behind a proxy or NAT, use the proxy's address: 'SELECT inet_client_addr()' in one of your sessions shows it.",
-  });
+  throw invalidInput(
+    "address: must be one IP address, as PostgreSQL sees it. Nothing was changed.",
+    "Behind a proxy or NAT, use the proxy's address: 'SELECT inet_client_addr()' in one of your sessions shows it.",
+  );
 }
 
 /** Turns a random text into a salt. */
@@ -147,12 +145,7 @@ function saltOf(secret: string): Uint8Array {
 function describeGrant(snapshot: ClusterSnapshot, id: string): BreakGlassDocument {
   const { state } = snapshot;
   const grant = (state.breakGlass ?? []).find((each) => each.id === id);
-  if (grant === undefined)
-    throw new ApiProblem({
-      status: 404,
-      code: "break-glass-unknown",
-      detail: "No break-glass access has this id.",
-    });
+  if (grant === undefined) throw notFound("break-glass-unknown", "No break-glass access has this id.");
   const { role, reason, by, address, approvalsNeeded, ended, openedAtMs } = grant;
   const until = expiresAtMs(grant);
   return {

@@ -15,7 +15,7 @@ import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snap
 import { type Caller, scopesText } from "../http/access.ts";
 import type { Prepared } from "../http/change-spec.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.ts";
 import { refuseWhileFollowing } from "../http/read-snapshot.ts";
 
 /** Checks changes of declared roles and databases. @throws {ApiProblem} 409 or 422 */
@@ -34,8 +34,7 @@ export async function declare(
 export function requireUniqueNames({ spec, generation }: ClusterState, changes: DeclaredChanges): void {
   const after = changedDeclaration(spec.declared, changes, generation + 1);
   const flaw = validateLoginNames(after);
-  if (flaw !== null)
-    throw new ApiProblem({ status: 422, code: "invalid-request", detail: `${flaw}. Nothing was changed.` });
+  if (flaw !== null) throw invalidInput(`${flaw}. Nothing was changed.`);
   const before = declaredLogicalSlots(spec.declared);
   const slots = declaredLogicalSlots(after ?? undefined);
   for (const { name, database } of slots) {
@@ -43,12 +42,11 @@ export function requireUniqueNames({ spec, generation }: ClusterState, changes: 
     // Earlier releases accepted such a pair, and it must not block other changes.
     if (owner === undefined || before.some((each) => each.name === name && each.database === database))
       continue;
-    throw new ApiProblem({
-      status: 409,
-      code: "name-taken",
-      detail: `The slot ${name} is declared for the database ${owner.database}, and all databases share the names of slots. Nothing was changed.`,
-      hint: `Choose another name, or run 'guacamole slot remove ${name}' first.`,
-    });
+    throw conflict(
+      "name-taken",
+      `The slot ${name} is declared for the database ${owner.database}, and all databases share the names of slots. Nothing was changed.`,
+      `Choose another name, or run 'guacamole slot remove ${name}' first.`,
+    );
   }
 }
 
@@ -95,9 +93,7 @@ export function invalidSpec(kind: "role" | "database", name: string, flaw: strin
 
 /** The change gives rights like a superuser's, which needs `admin`. */
 export function tooPowerful(name: string, guarded: readonly string[], caller: Caller): ApiProblem {
-  return new ApiProblem({
-    status: 403,
-    code: "scope-insufficient",
-    detail: `${name}: ${guarded.join(", ")} can give the rights of a superuser. That needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
-  });
+  return lacksScope(
+    `${name}: ${guarded.join(", ")} can give the rights of a superuser. That needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+  );
 }

@@ -12,7 +12,7 @@ import type { Prepared } from "../http/change-spec.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { type ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
 import { declare } from "./declare.ts";
 import { askReport, type ItemState, statesIn } from "./declared-state.ts";
@@ -197,10 +197,9 @@ function requireDeclared<K extends Key, S extends Schemas>(
 }
 
 export function notDeclared(noun: "role" | "database", name: string): ApiProblem {
-  return new ApiProblem({
-    status: 404,
-    code: `${noun}-unknown`,
-    detail: `No ${noun} '${name.slice(0, 80)}' is declared.`,
-    hint: `'guacamole ${noun} list' shows the declared ones; others are left alone.`,
-  });
+  return notFound(
+    `${noun}-unknown`,
+    `No ${noun} '${name.slice(0, 80)}' is declared.`,
+    `'guacamole ${noun} list' shows the declared ones; others are left alone.`,
+  );
 }

@@ -9,7 +9,7 @@ import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import { action, command, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, invalidField } from "../http/problem.ts";
+import { conflict, invalidField, lacksScope } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { ownIssuers } from "../identity/describe-own-tls.ts";
 import { invalidSpec } from "./declare.ts";
@@ -164,21 +164,18 @@ async function requireMayIssue(
   if (role === null) throw notDeclared("role", name);
   requireRole(caller, name, role);
   if (role.isTrusted === true) {
-    throw new ApiProblem({
-      status: 403,
-      code: "scope-insufficient",
-      detail: `The role ${name.slice(0, 80)} was declared with the scope 'admin', so it may have the rights of a superuser. Its certificates need a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was issued.`,
-      hint: "Use a token of scope 'admin', or declare the role again with yours: 'guacamole role set NAME'.",
-    });
+    throw lacksScope(
+      `The role ${name.slice(0, 80)} was declared with the scope 'admin', so it may have the rights of a superuser. Its certificates need a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was issued.`,
+      "Use a token of scope 'admin', or declare the role again with yours: 'guacamole role set NAME'.",
+    );
   }
   const { state, reason } = statesIn(await askReport(ports, snapshot))({ kind: "role", name }, role.since);
   if (state === "in-force") return;
-  throw new ApiProblem({
-    status: 409,
-    code: "role-not-in-force",
-    detail: `${name.slice(0, 80)} is ${state}${reason === null ? "" : `: ${reason}`} Until it exists on the server, its power is unknown. Nothing was issued.`,
-    hint: "'guacamole role show NAME' says why. With a token of scope 'admin' this is not checked.",
-  });
+  throw conflict(
+    "role-not-in-force",
+    `${name.slice(0, 80)} is ${state}${reason === null ? "" : `: ${reason}`} Until it exists on the server, its power is unknown. Nothing was issued.`,
+    "'guacamole role show NAME' says why. With a token of scope 'admin' this is not checked.",
+  );
 }
 
 /** Reasons why PostgreSQL may not accept the certificate yet. */

@@ -12,7 +12,7 @@ import { type Caller, mayDo } from "../http/access.ts";
 import type { Prepared } from "../http/change-spec.ts";
 import { type ClusterCall, specChange } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { type ApiProblem, conflict } from "../http/problem.ts";
 import { declare } from "./declare.ts";
 import { describeOne, notDeclared } from "./declared-routes.ts";
 import {
@@ -146,29 +146,26 @@ function notices(role: string, login: string, rules: readonly HbaRule[]): string
 }
 
 function neverRotated(name: string): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "never-rotated",
-    detail: `The password of ${name.slice(0, 80)} was never rotated. Nothing was changed.`,
-    hint: "'guacamole role rotate' rotates it.",
-  });
+  return conflict(
+    "never-rotated",
+    `The password of ${name.slice(0, 80)} was never rotated. Nothing was changed.`,
+    "'guacamole role rotate' rotates it.",
+  );
 }
 
 function overlapGoesOn(name: string, { logins }: RoleFields): ApiProblem {
   const before = logins === undefined ? name : loginName(name, logins.previous.login);
-  return new ApiProblem({
-    status: 409,
-    code: "overlap-goes-on",
-    detail: `The previous password still works until ${logins?.previous.until}, and a third one would need its login, ${before.slice(0, 80)}. Nothing was changed.`,
-    hint: "'guacamole role overlap --end' ends it now. If the newest password was lost, 'guacamole role rotate --again' replaces it.",
-  });
+  return conflict(
+    "overlap-goes-on",
+    `The previous password still works until ${logins?.previous.until}, and a third one would need its login, ${before.slice(0, 80)}. Nothing was changed.`,
+    "'guacamole role overlap --end' ends it now. If the newest password was lost, 'guacamole role rotate --again' replaces it.",
+  );
 }
 
 function overlapOver(name: string, until: string): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "overlap-over",
-    detail: `The previous password of ${name.slice(0, 80)} expired at ${until}, and cannot be extended. Nothing was changed.`,
-    hint: "'guacamole role rotate' creates a new password.",
-  });
+  return conflict(
+    "overlap-over",
+    `The previous password of ${name.slice(0, 80)} expired at ${until}, and cannot be extended. Nothing was changed.`,
+    "'guacamole role rotate' creates a new password.",
+  );
 }

@@ -1,13 +1,8 @@
 import { t } from "elysia";
 import { LossOfferSchema } from "../failover/failover-documents.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { conflict } from "../http/problem.ts";
 
-const EXAMPLE = new ApiProblem({
-  status: 409,
-  code: "member-unknown",
-  detail: "No member has this name.",
-  hint: "Members are: m1, m2, m3.",
-});
+const EXAMPLE = conflict("member-unknown", "No member has this name.", "Members are: m1, m2, m3.");
 
 /** `ProblemDocument`, for the OpenAPI document. */
 export const ProblemSchema = t.Object(

@@ -4,7 +4,7 @@ import { decodeText } from "../../base/plain-text.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import type { BodyLimits } from "../http/body-limits.ts";
 import type { Endpoint } from "../http/endpoint.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, invalidInput } from "../http/problem.ts";
 
 /** So that a client that sends single bytes cannot hold a connection for ever. */
 const BODY_DEADLINE_MS = 30_000;
@@ -61,7 +61,7 @@ async function readJsonBody(request: Request, { takes, limits }: TakenBody): Pro
   }
   const value = parseBody(text, limits);
   if (typeof value !== "object" || value === null || Array.isArray(value))
-    throw new ApiProblem({ status: 422, code: "invalid-request", detail: "The body must be a JSON object." });
+    throw invalidInput("The body must be a JSON object.");
   return { text, value };
 }
 

@@ -1,5 +1,5 @@
 import type { Endpoint } from "../http/endpoint.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, notFound } from "../http/problem.ts";
 import { type BodyCheck, bodyCheck } from "./body-check.ts";
 
 interface RouteEntry {
@@ -48,12 +48,11 @@ export class RouteTable {
     const route = candidates.find((candidate) => candidate.method === method);
     if (route !== undefined) return route;
     if (candidates.length === 0) {
-      throw new ApiProblem({
-        status: 404,
-        code: "path-unknown",
-        detail: "There is nothing at this path.",
-        hint: "/openapi.json lists every path, /swagger shows them to people.",
-      });
+      throw notFound(
+        "path-unknown",
+        "There is nothing at this path.",
+        "/openapi.json lists every path, /swagger shows them to people.",
+      );
     }
     const allowed = [...new Set(candidates.map((candidate) => candidate.method))].toSorted().join(", ");
     throw new ApiProblem({

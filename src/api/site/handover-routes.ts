@@ -13,7 +13,7 @@ import { type ClusterSnapshot, seenPrimary, statusOf, writability } from "../../
 import { askHook } from "../failover/switchover-routes.ts";
 import { operation, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, outcomeProblem } from "../http/problem.ts";
+import { conflict, outcomeProblem } from "../http/problem.ts";
 import { readSnapshot, requireConsensus, requireReign } from "../http/read-snapshot.ts";
 import { requireAdmitted } from "../http/submit.ts";
 import { exchangeWith, plain } from "./link-client.ts";
@@ -56,12 +56,11 @@ export const handoverRoutes = [
       }
       const { snapshot, reign, other, objections, mark } = checked;
       if (objections.length > 0)
-        throw new ApiProblem({
-          status: 409,
-          code: "site-not-ready",
-          detail: `The site ${other.name} cannot take over now: ${objections.join("; ")}.`,
-          hint: "Nothing was changed. 'guacamole status' on both sites shows what they wait for.",
-        });
+        throw conflict(
+          "site-not-ready",
+          `The site ${other.name} cannot take over now: ${objections.join("; ")}.`,
+          "Nothing was changed. 'guacamole status' on both sites shows what they wait for.",
+        );
       await askHook(ports, snapshot, reign, parseMemberName(other.name).ok ? other.name : "other-site");
       const { generation } = snapshot.state;
       const interrupts = interrupt ? ({ interrupts: true } as const) : {};
@@ -84,23 +83,20 @@ async function check(ports: ApiPorts): Promise<Checked> {
   const snapshot = readSnapshot(ports);
   const { link, following } = snapshot.state;
   if (link?.other == null)
-    throw new ApiProblem({
-      status: 409,
-      code: "link-unknown",
-      detail: "No other site is linked to this cluster.",
-      hint:
-        following == null
-          ? "'guacamole site link' links one."
-          : "To leave a source that is no site of a link, stop it and run 'guacamole site promote' here.",
-    });
+    throw conflict(
+      "link-unknown",
+      "No other site is linked to this cluster.",
+      following == null
+        ? "'guacamole site link' links one."
+        : "To leave a source that is no site of a link, stop it and run 'guacamole site promote' here.",
+    );
   const { other } = link;
   if (following != null)
-    throw new ApiProblem({
-      status: 409,
-      code: "following",
-      detail: `This site follows ${other.name}, and a handover begins on the site that accepts writes.`,
-      hint: `Run 'guacamole site handover' there (${other.apiAddresses.join(", ")}). If that site is lost, run 'guacamole site promote' here.`,
-    });
+    throw conflict(
+      "following",
+      `This site follows ${other.name}, and a handover begins on the site that accepts writes.`,
+      `Run 'guacamole site handover' there (${other.apiAddresses.join(", ")}). If that site is lost, run 'guacamole site promote' here.`,
+    );
   const reign = requireReign(snapshot, "to hand over");
   if (link.own.offer !== null) throw outcomeProblem({ ok: false, code: "site-ceded" });
   requireAdmitted(snapshot.state, { kind: "handover", memberId: reign.primaryId, phase: "stopping" });

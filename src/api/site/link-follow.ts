@@ -7,9 +7,10 @@ import { type Source, withMarks } from "../../cluster/site/following.ts";
 import { LINK_ROLE, type OtherSite, type SiteReport } from "../../cluster/site/link.ts";
 import { certificateFingerprint, type JoinTokenParts } from "../http/credential.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, invalidField, outcomeProblem, refusalProblem } from "../http/problem.ts";
+import { ApiProblem, conflict, invalidField, refusalProblem } from "../http/problem.ts";
 import { readSnapshot, requireConsensus } from "../http/read-snapshot.ts";
 import { requireUnderstood } from "../http/submit.ts";
+import { firstPrimary } from "../members/initialize-routes.ts";
 import { fetchCa } from "../members/request-admission.ts";
 import { awaitRoom } from "../takeover/await-room.ts";
 import { callSite } from "./link-client.ts";
@@ -72,28 +73,19 @@ async function requireNew(ports: ApiPorts, token: JoinTokenParts): Promise<Membe
     });
   const { state, selfId } = readSnapshot(ports);
   if (certificateFingerprint(state.authority.certificatePem) === token.caFingerprint)
-    throw new ApiProblem({
-      status: 409,
-      code: "site-linked",
-      detail: "This cluster has made the token itself, and cannot follow itself.",
-      hint: "Run the command on a host of the second site: a cluster that is formed, and not initialized.",
-    });
+    throw conflict(
+      "site-linked",
+      "This cluster has made the token itself, and cannot follow itself.",
+      "Run the command on a host of the second site: a cluster that is formed, and not initialized.",
+    );
   if (state.initialization !== null)
-    throw new ApiProblem({
-      ...outcomeProblem({ ok: false, code: "already-initialized" }).parts,
-      detail: "This cluster has data already, so it cannot become a copy of another one.",
-      hint: "A second site begins as a cluster that is formed, and not initialized.",
-    });
+    throw conflict(
+      "already-initialized",
+      "This cluster has data already, so it cannot become a copy of another one.",
+      "A second site begins as a cluster that is formed, and not initialized.",
+    );
   requireUnderstood(state, { kind: "remove-link", linkId: token.id });
-  const data = state.members.filter(({ kind }) => kind === "data");
-  const head = data.find(({ id }) => id === selfId) ?? data[0];
-  if (head === undefined)
-    throw new ApiProblem({
-      status: 409,
-      code: "member-unsuitable",
-      detail: "No member has a PostgreSQL: all are witnesses.",
-      hint: "Add a member without the tag witness.",
-    });
+  const head = firstPrimary(state, selfId);
   await awaitRoom(ports, head.id);
   return head.id;
 }
@@ -106,12 +98,11 @@ async function pinnedCa(
   const ca = await fetchCa(address, ports.siteRoute);
   if (!ca.ok) throw refusalProblem(ca.error);
   if (certificateFingerprint(ca.value.caPem) === caFingerprint) return ca.value.caPem;
-  throw new ApiProblem({
-    status: 409,
-    code: "ca-fingerprint-mismatch",
-    detail: `The member at ${address} does not belong to the link token's cluster; nothing was sent to it.`,
-    hint: "Check the address. If that cluster's certificate authority was replaced since, create another token with 'guacamole site link'. Otherwise somebody may intercept the connection.",
-  });
+  throw conflict(
+    "ca-fingerprint-mismatch",
+    `The member at ${address} does not belong to the link token's cluster; nothing was sent to it.`,
+    "Check the address. If that cluster's certificate authority was replaced since, create another token with 'guacamole site link'. Otherwise somebody may intercept the connection.",
+  );
 }
 
 interface Introduction {

@@ -3,7 +3,7 @@ import { memberById } from "../../cluster/state.ts";
 import { certificateFingerprint } from "../http/credential.ts";
 import { action, command, operation } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { conflict } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { formatLinkToken } from "./link-credential.ts";
 import {
@@ -27,20 +27,17 @@ export const linkRoutes = [
     async run({ ports, body }, commit) {
       const { state, selfId } = readSnapshot(ports);
       if (state.following != null)
-        throw new ApiProblem({
-          status: 409,
-          code: "following",
-          detail:
-            "This cluster follows a primary elsewhere, so no site can follow it: links form no chain and no circle.",
-          hint: "Link the new site to the one that accepts writes, or promote this one first.",
-        });
+        throw conflict(
+          "following",
+          "This cluster follows a primary elsewhere, so no site can follow it: links form no chain and no circle.",
+          "Link the new site to the one that accepts writes, or promote this one first.",
+        );
       if (state.link?.other != null)
-        throw new ApiProblem({
-          status: 409,
-          code: "site-linked",
-          detail: `This cluster is linked to the site ${state.link.other.name}, and a cluster has one link.`,
-          hint: "'guacamole site unlink' removes it.",
-        });
+        throw conflict(
+          "site-linked",
+          `This cluster is linked to the site ${state.link.other.name}, and a cluster has one link.`,
+          "'guacamole site unlink' removes it.",
+        );
       const [id, secret] = [ports.newId(), ports.newSecret()];
       const expiresAtMs = ports.clock.wallMs() + (body.ttlSeconds ?? 3600) * 1000;
       await commit({ kind: "add-link", linkId: id, secret, expiresAtMs });

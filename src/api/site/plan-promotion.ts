@@ -12,7 +12,7 @@ import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.
 import { assessPromotion, promotableMembers } from "../../decision/site/assess-promotion.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";
+import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
 import { hasSeal, sealOf } from "../http/seal.ts";
 import { describeDatabaseTroubles } from "../status/describe-fitness.ts";
 
@@ -52,12 +52,11 @@ async function planEnd(
   const [best] = await endsOf(ports, snapshot);
   const source = sourceOf(state);
   if (best === undefined || source === null)
-    throw new ApiProblem({
-      status: 409,
-      code: "member-unsuitable",
-      detail: "No member that may become primary runs with a copy of the data.",
-      hint: "'guacamole status' shows what each one waits for.",
-    });
+    throw conflict(
+      "member-unsuitable",
+      "No member that may become primary runs with a copy of the data.",
+      "'guacamole status' shows what each one waits for.",
+    );
   const { member, position, isShutdown } = best;
   const survey = await ports.ask(member.id, SURVEY_SOURCE, { source });
   const { hosts = [], primary = null } = survey.ok ? survey.value : {};
@@ -152,11 +151,9 @@ export function requireAccepted(
   const [number, epoch, timeline, lsn, expiresAtMs = 0] = fields.split(":").map(Number);
   const shown = { epoch: epoch as Epoch, timeline: timeline as TimelineId, lsn: lsn as Lsn };
   if (number === plan.number && wallMs <= expiresAtMs && compareWal(plan.position, shown) >= 0) return;
-  throw new ApiProblem({
-    status: 409,
-    code: "stale-epoch",
-    detail:
-      "The accepted loss is older than five minutes, or no longer the one that this site would have. Nothing was changed.",
-    hint: "Run 'guacamole site promote' again.",
-  });
+  throw conflict(
+    "stale-epoch",
+    "The accepted loss is older than five minutes, or no longer the one that this site would have. Nothing was changed.",
+    "Run 'guacamole site promote' again.",
+  );
 }

@@ -1,7 +1,7 @@
 import { formatPosition } from "../../base/lsn.ts";
 import { operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { conflict } from "../http/problem.ts";
 import { LOSS_TOKEN_MS, lossToken, planPromotion, requireAccepted } from "./plan-promotion.ts";
 import { PromotionRequestSchema, PromotionSchema } from "./site-documents.ts";
 
@@ -35,12 +35,11 @@ export const promotionRoutes = [
       const plan = await planPromotion(ports, snapshot);
       const { position, loss } = plan;
       if (loss !== null && acceptLoss === undefined)
-        throw new ApiProblem({
-          status: 409,
-          code: "loss-not-accepted",
-          detail: `This would be lost: ${loss}. Nothing was changed.`,
-          hint: "'guacamole site promote --accept-loss' accepts that.",
-        });
+        throw conflict(
+          "loss-not-accepted",
+          `This would be lost: ${loss}. Nothing was changed.`,
+          "'guacamole site promote --accept-loss' accepts that.",
+        );
       if (loss !== null && acceptLoss !== undefined)
         requireAccepted(state, plan, acceptLoss, ports.clock.wallMs());
       if (state.following == null) return { kind: "reclaim", operationId, term: plan.number, loss };

@@ -9,7 +9,7 @@ import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { command, operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem, invalidField, outcomeProblem } from "../http/problem.ts";
+import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
 import { namedMember } from "../http/read-snapshot.ts";
 import { firstPrimary } from "../members/initialize-routes.ts";
 import { awaitRoom } from "../takeover/await-room.ts";
@@ -128,10 +128,9 @@ export async function requireFollowable(
   const sentences = [...Map.groupBy(flaws, ({ flaw }) => flaw)].map(([flaw, all]) =>
     all.length === asked.length ? flaw : `On ${all.map(({ name }) => name).join(", ")}: ${flaw}`,
   );
-  throw new ApiProblem({
-    status: 409,
-    code: "source-unfit",
-    detail: `The source cannot be followed. ${sentences.join(" ")}`,
-    hint: "Nothing was changed. Every member's host must reach the source, and its pg_hba.conf must let them in: see docs/second-site.md.",
-  });
+  throw conflict(
+    "source-unfit",
+    `The source cannot be followed. ${sentences.join(" ")}`,
+    "Nothing was changed. Every member's host must reach the source, and its pg_hba.conf must let them in: see docs/second-site.md.",
+  );
 }

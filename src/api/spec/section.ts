@@ -8,7 +8,7 @@ import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { HbaDocument } from "../hba/access-documents.ts";
 import type { ClusterCall } from "../http/endpoint.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { type ApiProblem, invalidInput } from "../http/problem.ts";
 
 export type SectionKey = keyof ClusterSpec;
 type Stored<Key extends SectionKey> = NonNullable<ClusterSpec[Key]>;
@@ -71,9 +71,5 @@ export function withSections(spec: ClusterSpec, values: SectionValues): ClusterS
 
 /** 422 for a value that does not fit the other settings, or the cluster. */
 export function contradiction(field: string, what: string): ApiProblem {
-  return new ApiProblem({
-    status: 422,
-    code: "invalid-request",
-    detail: `${field}: ${what}. Nothing was changed.`,
-  });
+  return invalidInput(`${field}: ${what}. Nothing was changed.`);
 }

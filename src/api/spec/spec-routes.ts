@@ -5,7 +5,7 @@ import type { SpecVersion } from "../../cluster/spec/spec-version.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { read, specChange } from "../http/endpoint.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
 import { hiddenFrom } from "../parameters/hidden-from.ts";
 import { keepingArchive } from "../parameters/postgres-section.ts";
@@ -213,13 +213,11 @@ function requireVersion(state: ClusterState, generation: number): ClusterSpec {
     });
   }
   const kept = (state.specHistory ?? []).map((version) => version.generation);
-  throw new ApiProblem({
-    status: 404,
-    code: "not-found",
-    detail: `Generation ${generation} is not stored.`,
-    hint:
-      kept.length === 0
-        ? "No version is stored yet, because the settings have not changed."
-        : `The stored ones are ${kept[0]} to ${kept.at(-1)}: see 'guacamole spec history'.`,
-  });
+  throw notFound(
+    "not-found",
+    `Generation ${generation} is not stored.`,
+    kept.length === 0
+      ? "No version is stored yet, because the settings have not changed."
+      : `The stored ones are ${kept[0]} to ${kept.at(-1)}: see 'guacamole spec history'.`,
+  );
 }

@@ -8,7 +8,7 @@ import type { ClusterState } from "../../cluster/state.ts";
 import type { HbaDocument } from "../hba/access-documents.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import { type Prepared, toSpec } from "../http/change-spec.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, lacksScope } from "../http/problem.ts";
 import { withoutUnchangedRoles } from "../http/submit.ts";
 import { declaredChanges } from "../roles/declared-section.ts";
 import { SECTION_SCOPES, type Section, type SectionValues, type SpecCall, withSections } from "./section.ts";
@@ -87,9 +87,5 @@ function requireScopes(caller: Caller, sections: readonly Section[]): void {
     .flatMap((lacking) => sections.filter(({ scope }) => scope === lacking))
     .map(({ key, scope }) => `${key} needs a token of scope '${scope}'`);
   if (needed.length === 0) return;
-  throw new ApiProblem({
-    status: 403,
-    code: "scope-insufficient",
-    detail: `Changing ${needed.join(", ")}; this one has ${scopesText(caller)}. Nothing was changed.`,
-  });
+  throw lacksScope(`Changing ${needed.join(", ")}; this one has ${scopesText(caller)}. Nothing was changed.`);
 }

@@ -3,7 +3,7 @@ import { memberName } from "../../cluster/state.ts";
 import { MAKE_ROOM } from "../../cluster/takeover/make-room.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { ApiProblem, conflict } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 
 /** A member that has just started needs a moment to read its data directory. */
@@ -62,10 +62,5 @@ function refuseOccupied(snapshot: ClusterSnapshot, id: MemberId, runsInitdb: boo
 }
 
 function occupied(detail: string): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "data-directory-not-empty",
-    detail,
-    hint: `Nothing was changed. ${MAKE_ROOM}. Then try again.`,
-  });
+  return conflict("data-directory-not-empty", detail, `Nothing was changed. ${MAKE_ROOM}. Then try again.`);
 }

@@ -12,7 +12,7 @@ import { planTakeover, type TakeoverPlan } from "../../cluster/takeover/plan.ts"
 import { statusOf } from "../../decision/cluster-snapshot.ts";
 import { changeSpec, toSpec } from "../http/change-spec.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { type ApiProblem, conflict } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { changeRequestOf, type RequestCaller, submit } from "../http/submit.ts";
 
@@ -110,10 +110,9 @@ export async function prepareTakeover(
 }
 
 function notTakenOver({ name }: Member, why: string): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "existing-server-unsuitable",
-    detail: `The PostgreSQL on ${name} cannot be taken over: ${why}`,
-    hint: "Nothing was changed.",
-  });
+  return conflict(
+    "existing-server-unsuitable",
+    `The PostgreSQL on ${name} cannot be taken over: ${why}`,
+    "Nothing was changed.",
+  );
 }

@@ -7,7 +7,7 @@ import { type Completion, planCompletion } from "../../cluster/takeover/completi
 import { changeSpec, toSpec } from "../http/change-spec.ts";
 import { action, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { ApiProblem } from "../http/problem.ts";
+import { type ApiProblem, conflict } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { changeRequestOf, type RequestCaller } from "../http/submit.ts";
@@ -91,10 +91,9 @@ function documentOf({
 }
 
 function refused(why: string): ApiProblem {
-  return new ApiProblem({
-    status: 409,
-    code: "existing-server-unsuitable",
-    detail: `The takeover cannot be completed: ${why}`,
-    hint: "Nothing was changed.",
-  });
+  return conflict(
+    "existing-server-unsuitable",
+    `The takeover cannot be completed: ${why}`,
+    "Nothing was changed.",
+  );
 }
