@@ -25,11 +25,7 @@ export function rehearseCommand(ports: CliPorts) {
         body: { member: options.member, backup: options.backup },
         deadlineMs: BEGIN_DEADLINE_MS,
       });
-      await finishOperation(
-        ports,
-        client,
-        await client.get("/v1/operations/:id", { params: { id } }),
-        options,
-      );
+      const begun = await client.get("/v1/operations/:id", { params: { id } });
+      await finishOperation(ports, client, begun, options);
     });
 }

@@ -151,11 +151,7 @@ function rollbackCommand(ports: CliPorts) {
       const { acceptLoss } = options;
       if (acceptLoss === true)
         await warnFirst(ports, options, "This destroys every commit since the upgrade.");
-      await finishOperation(
-        ports,
-        client,
-        await client.post("/v1/postgres/major/rollback", { body: { acceptLoss } }),
-        options,
-      );
+      const begun = await client.post("/v1/postgres/major/rollback", { body: { acceptLoss } });
+      await finishOperation(ports, client, begun, options);
     });
 }

@@ -1,6 +1,12 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { JoinTokenDocument } from "../../api/members/setup-documents.ts";
-import { clientCommand, LINEARIZABLE, openClient, printResult } from "../client/client-command.ts";
+import {
+  askAndPrint,
+  clientCommand,
+  LINEARIZABLE,
+  openClient,
+  printResult,
+} from "../client/client-command.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { seconds } from "../client/typed-values.ts";
@@ -80,10 +86,7 @@ function hostsCommand(ports: CliPorts) {
       "Asks each host which members answer it directly, and how much room its disks have. It needs no majority. A host that the answering member does not reach is shown as unknown: run the command there too.",
     )
     .addHelpText("after", "\nExamples:\n  guacamole member hosts\n  guacamole member hosts --output json")
-    .action(async (options) => {
-      const client = await openClient(ports, options);
-      printResult(ports, options.output, await client.get("/v1/hosts"), renderHosts);
-    });
+    .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/hosts"), renderHosts));
 }
 
 function addCommand(ports: CliPorts) {

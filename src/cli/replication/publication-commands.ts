@@ -82,12 +82,8 @@ function dropCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const params = { database, name };
       const left = await client.delete(ONE, { params });
-      printResult(
-        ports,
-        options.output,
-        await awaitDropped(ports, params, left, () => client.get(PATH)),
-        render,
-      );
+      const shown = await awaitDropped(ports, params, left, () => client.get(PATH));
+      printResult(ports, options.output, shown, render);
     });
 }
 

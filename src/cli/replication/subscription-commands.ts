@@ -126,12 +126,8 @@ function passwordCommand(ports: CliPorts) {
         throw new CliError(EXIT.refused, `There is no subscription ${name} in ${database}.`);
       const password = await passwordOf(ports, options.stdin === true, true, before.source.user);
       if (password === null) throw new CliError(EXIT.usage, "the password is empty");
-      await showChanged(
-        ports,
-        client,
-        await client.put(ONE, { params, body: { ...before, password } }),
-        options,
-      );
+      const saved = await client.put(ONE, { params, body: { ...before, password } });
+      await showChanged(ports, client, saved, options);
     });
 }
 
@@ -164,12 +160,8 @@ function dropCommand(ports: CliPorts) {
       const client = await openClient(ports, options);
       const params = { database, name };
       const left = await client.delete(ONE, { params });
-      printResult(
-        ports,
-        options.output,
-        await awaitDropped(ports, params, left, () => client.get(PATH)),
-        render,
-      );
+      const shown = await awaitDropped(ports, params, left, () => client.get(PATH));
+      printResult(ports, options.output, shown, render);
     });
 }
 

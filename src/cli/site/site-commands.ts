@@ -75,12 +75,8 @@ function promoteCommand(ports: CliPorts) {
         if (plan.token === null) await warnFirst(ports, options, "This site stops following for good.");
         else acceptLoss = await confirmed(ports, plan, (await client.get("/v1/cluster")).name);
       }
-      await finishOperation(
-        ports,
-        client,
-        await client.post("/v1/site/promotion", { body: { acceptLoss }, deadlineMs }),
-        options,
-      );
+      const begun = await client.post("/v1/site/promotion", { body: { acceptLoss }, deadlineMs });
+      await finishOperation(ports, client, begun, options);
     });
 }
 

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { SpecAtDocument, SpecDocument } from "../../api/spec/spec-documents.ts";
-import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
+import { askAndPrint, clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
@@ -112,11 +112,9 @@ function blameCommand(ports: CliPorts) {
     .description("Lists the current values with the version, author and reason of each.")
     .argument("[path]", "only values whose path begins with this")
     .addHelpText("after", "\nExample:\n  guacamole spec blame postgres.parameters")
-    .action(async (path, options) => {
-      const client = await openClient(ports, options);
-      const found = await client.get("/v1/spec/blame", { query: { path } });
-      printResult(ports, options.output, found, renderBlame);
-    });
+    .action((path, options) =>
+      askAndPrint(ports, options, (client) => client.get("/v1/spec/blame", { query: { path } }), renderBlame),
+    );
 }
 
 function rollbackCommand(ports: CliPorts) {

@@ -58,12 +58,8 @@ export function initCommand(ports: CliPorts) {
       if (options.follow !== undefined) {
         const body = { source: await readSource(options.follow, options), head: options.primary };
         const client = await openClient(ports, options);
-        return finishOperation(
-          ports,
-          client,
-          await client.post("/v1/site/source", { body, deadlineMs: SURVEY_DEADLINE_MS }),
-          options,
-        );
+        const begun = await client.post("/v1/site/source", { body, deadlineMs: SURVEY_DEADLINE_MS });
+        return finishOperation(ports, client, begun, options);
       }
       if (options.slot !== undefined || options.passwordFile !== undefined)
         throw new CliError(EXIT.usage, "--slot and --password-file are for --follow");
