@@ -37,6 +37,11 @@ export function hiddenCharacter(text: string): string | null {
   return `${NAMES[found] ?? "an invisible character"} (U+${code})`;
 }
 
+/** Whether it has a control character, such as a line break. */
+export function hasControls(text: string): boolean {
+  return [...text].some((character) => character < " " || character === "\u007f");
+}
+
 const NAMES: Readonly<Record<string, string>> = {
   "\u00a0": "a no-break space",
   "\u202f": "a no-break space",

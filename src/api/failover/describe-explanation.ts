@@ -6,6 +6,7 @@ import { memberName, type Reign, rulesOf } from "../../cluster/state.ts";
 import {
   type ClusterSnapshot,
   firstStep,
+  leadingOf,
   seenPrimary,
   statusOf,
   writability,
@@ -133,7 +134,7 @@ function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string
 
 function describeLeader(snapshot: ClusterSnapshot): ExplanationDocument["leader"] {
   const { leaderId } = snapshot.raft;
-  const leading = leaderId === null ? null : (statusOf(snapshot, leaderId)?.leading ?? null);
+  const leading = leadingOf(snapshot);
   if (leaderId === null || leading === null) return null;
   const { reason, text } = leading;
   return {

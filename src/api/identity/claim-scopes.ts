@@ -1,4 +1,6 @@
 /** Name and scopes of a caller, from the claims of a verified token. */
+
+import { isRecord, own } from "../../base/records.ts";
 import type { IdentityProvider, Scope } from "../../cluster/identity/identity.ts";
 
 export type Claims = Readonly<Record<string, unknown>>;
@@ -34,7 +36,6 @@ function valuesOf(claims: Claims, claim: string): readonly string[] {
 function claimOf(claims: Claims, claim: string): unknown {
   if (Object.hasOwn(claims, claim)) return claims[claim];
   return claim.split(".").reduce<unknown>((at, key) => {
-    const isRecord = typeof at === "object" && at !== null && !Array.isArray(at);
-    return isRecord && Object.hasOwn(at, key) ? (at as Claims)[key] : undefined;
+    return isRecord(at) ? own(at, key) : undefined;
   }, claims);
 }

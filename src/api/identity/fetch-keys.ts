@@ -2,6 +2,7 @@
 
 import type { JSONWebKeySet, JWK } from "jose";
 import { parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
+import { isRecord } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { type IdentityProvider, validateUrl } from "../../cluster/identity/identity.ts";
 import { http } from "../../outside/http.ts";
@@ -52,8 +53,7 @@ async function fetchJson(url: string, { caCertificate }: IdentityProvider): Prom
   if (!answer.value.isOk) return err(`${url} answers with status ${answer.value.status}`);
   try {
     const value: unknown = parseJson(answer.value.text);
-    const isObject = typeof value === "object" && value !== null && !Array.isArray(value);
-    return isObject ? ok(value as Json) : err(`${url} does not answer with a JSON object`);
+    return isRecord(value) ? ok(value) : err(`${url} does not answer with a JSON object`);
   } catch (error) {
     return err(
       error instanceof TooDeepError ? `the answer of ${url} ${TOO_DEEP}` : `${url} does not answer with JSON`,

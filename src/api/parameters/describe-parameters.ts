@@ -1,7 +1,6 @@
 /** Configured and active values of PostgreSQL's parameters. */
 import type { MemberId } from "../../base/ids.ts";
 import type { Result } from "../../base/result.ts";
-import type { Member } from "../../cluster/member.ts";
 import { isInEffect, settingNamed } from "../../cluster/parameters/check-parameters.ts";
 import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
 import { ownerOf } from "../../cluster/parameters/parameter-rules.ts";
@@ -22,6 +21,7 @@ import { isSameValue } from "../../cluster/parameters/shown-value.ts";
 import { type Hides, MASK } from "../../cluster/spec/secrets.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
+import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import type { ParametersDocument } from "./parameter-documents.ts";
 
 type ParameterDocument = ParametersDocument["parameters"][number];
@@ -55,7 +55,7 @@ export function describeParameters(view: ParametersView): ParametersDocument {
     parameters: shownNames(layers, asked, names).map((name) => ({
       ...describeKind(layers, name, of(name)),
       overrides: describeOverrides(name, overridesOf(asked[0]?.said, name), hides),
-      members: dataMembers(state).map((member) => {
+      members: stayingDataMembers(state).map((member) => {
         const answer = answers.get(member.id);
         const setting = answer?.ok === true ? settingNamed(answer.value, name) : null;
         const role = roleIn(state, member.id);
@@ -98,7 +98,7 @@ export function describeParameters(view: ParametersView): ParametersDocument {
 
 /** Members that have not reported the present settings as applied. */
 export function describeUnapplied(snapshot: ClusterSnapshot): ParametersDocument["unapplied"] {
-  return dataMembers(snapshot.state).flatMap(({ id, name }) => {
+  return stayingDataMembers(snapshot.state).flatMap(({ id, name }) => {
     const status = statusOf(snapshot, id);
     if (status === null || (status.spec?.generation ?? 0) >= snapshot.state.generation) return [];
     return [
@@ -144,11 +144,6 @@ function hiddenLayers(
     standby: of(standby),
     members: Object.fromEntries(Object.entries(members).map(([name, values]) => [name, of(values)] as const)),
   };
-}
-
-/** Members with PostgreSQL that are not being removed. */
-export function dataMembers({ members }: ClusterState): readonly Member[] {
-  return members.filter(({ kind, isLeaving }) => kind === "data" && isLeaving !== true);
 }
 
 export function roleIn({ reign }: ClusterState, id: MemberId): ParameterRole {

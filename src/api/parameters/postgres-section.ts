@@ -1,12 +1,13 @@
 /** The spec's section `postgres`: PostgreSQL's parameters. */
 import { t } from "elysia";
+import { own } from "../../base/records.ts";
 import { hasBothArchivers, withArchiveKept } from "../../cluster/parameters/keep-archive.ts";
 import { changedLayers, isSameParameters, layersChange } from "../../cluster/parameters/parameters.ts";
 import { type ClusterSpec, postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { closed, orNull } from "../http/schema.ts";
 import { maskedValues } from "../roles/describe-declared.ts";
-import { own, unmaskedValues } from "../spec/masked-values.ts";
+import { unmaskedValues } from "../spec/masked-values.ts";
 import { contradiction, section, withSections } from "../spec/section.ts";
 import { describeLayers } from "./describe-parameters.ts";
 import { DriftSchema } from "./parameter-documents.ts";

@@ -15,12 +15,13 @@ import {
   weakestOf,
 } from "../../cluster/parameters/suggest-parameters.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import { read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem } from "../http/problem.ts";
 import { namedMember, requireReign } from "../http/read-snapshot.ts";
 import { orNull } from "../http/schema.ts";
-import { dataMembers, roleIn } from "./describe-parameters.ts";
+import { roleIn } from "./describe-parameters.ts";
 
 const workload = t.Union([t.Literal("web"), t.Literal("oltp"), t.Literal("analytics"), t.Literal("mixed")], {
   default: "mixed",
@@ -79,7 +80,7 @@ export const suggestRoutes = [
       const one = query.member === undefined ? null : namedMember(snapshot.state, query.member);
       const { facts, machines, unseen } = await machinesOf(
         ports,
-        one === null ? dataMembers(snapshot.state) : [one],
+        one === null ? stayingDataMembers(snapshot.state) : [one],
       );
       const [asked] = one === null ? primaryOf(snapshot) : [one];
       // Standbys depend on these limits, so they must be the same on all members.

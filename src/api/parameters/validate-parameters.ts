@@ -26,10 +26,11 @@ import { PREPARED_LIMIT, whyTooFewPrepared } from "../../cluster/parameters/valu
 import { MASK, mayCarrySecret } from "../../cluster/spec/secrets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, firstStep, isUnreachable } from "../../decision/cluster-snapshot.ts";
+import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict, invalidInput, lacksScope } from "../http/problem.ts";
-import { type Answers, dataMembers, roleIn } from "./describe-parameters.ts";
+import { type Answers, roleIn } from "./describe-parameters.ts";
 
 /**
  * Checks a change of parameters: the servers are asked, and try to start with it in a scratch directory. Changes
@@ -165,7 +166,7 @@ export async function askAll(
   names: readonly string[] | null,
 ): Promise<Answers> {
   const answers = await Promise.all(
-    dataMembers(snapshot.state).map(async ({ id }) => {
+    stayingDataMembers(snapshot.state).map(async ({ id }) => {
       const answer = isUnreachable(snapshot, id)
         ? err("it cannot be reached")
         : await ports.ask(id, READ_SETTINGS, { names });
@@ -176,7 +177,7 @@ export async function askAll(
 }
 
 function serversThatAnswered(state: ClusterState, answers: Answers): readonly ServerAnswer[] {
-  return dataMembers(state).flatMap(({ id, name }) => {
+  return stayingDataMembers(state).flatMap(({ id, name }) => {
     const answer = answers.get(id);
     if (answer?.ok !== true) return [];
     return [
@@ -197,7 +198,7 @@ function requireServers(
   answers: Answers,
 ): void {
   const isForAll = cluster !== undefined || primary !== undefined || standby !== undefined;
-  const needed = dataMembers(state).filter(
+  const needed = stayingDataMembers(state).filter(
     ({ id }) =>
       (isForAll && (state.reign?.primaryId ?? state.following?.headId) === id) || members?.[id] !== undefined,
   );
@@ -218,7 +219,7 @@ function whyNot(answers: Answers, { id }: Member): string {
 }
 
 function unaskedNotices(state: ClusterState, answers: Answers): readonly string[] {
-  return dataMembers(state).flatMap((member) =>
+  return stayingDataMembers(state).flatMap((member) =>
     answers.get(member.id)?.ok === true
       ? []
       : [

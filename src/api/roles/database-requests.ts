@@ -1,5 +1,6 @@
 /** Checks a request for a database, and merges it with the present declaration. */
 
+import { hasControls } from "../../base/plain-text.ts";
 import { namedTables } from "../../cluster/replication/publications.ts";
 import {
   guardedDatabaseParts,
@@ -8,7 +9,6 @@ import {
   validateDatabase,
   validateDatabaseName,
 } from "../../cluster/roles/check-database.ts";
-import { hasControls } from "../../cluster/roles/check-role.ts";
 import { type DatabaseSpec, databaseSpecOf } from "../../cluster/roles/declared.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo } from "../http/access.ts";

@@ -1,6 +1,7 @@
 /** The spec's section `declared`: roles and databases. */
 import { t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
+import { mapValues, own } from "../../base/records.ts";
 import { isScramVerifier } from "../../base/scram.ts";
 import { mergedPasswords } from "../../cluster/roles/check-database.ts";
 import {
@@ -18,7 +19,7 @@ import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { mayDo } from "../http/access.ts";
 import { outcomeProblem } from "../http/problem.ts";
 import { closed, orNull } from "../http/schema.ts";
-import { maskOfNothing, own, unmaskedValues } from "../spec/masked-values.ts";
+import { maskOfNothing, unmaskedValues } from "../spec/masked-values.ts";
 import { section } from "../spec/section.ts";
 import { type DatabaseRequest, DatabaseRequestSchema } from "./database-documents.ts";
 import { databaseFieldsOf, requireDatabase } from "./database-requests.ts";
@@ -190,11 +191,4 @@ function specChanges<Spec extends { readonly since: number }>(
     return isSame ? [] : [[name, spec] as const];
   });
   return Object.fromEntries([...gone.map((name) => [name, null] as const), ...changed]);
-}
-
-function mapValues<A, B>(
-  byName: Readonly<Record<string, A>>,
-  map: (value: A, name: string) => B,
-): Record<string, B> {
-  return Object.fromEntries(Object.entries(byName).map(([name, value]) => [name, map(value, name)]));
 }

@@ -1,5 +1,6 @@
 /** Versions of the cluster's settings. */
 
+import { isRecord } from "../../base/records.ts";
 import { type Hides, masked, placeAt, SPEC_PLACE } from "../../cluster/spec/secrets.ts";
 import { blame, leavesOf } from "../../cluster/spec/spec-history.ts";
 import type { SpecChange, SpecVersion } from "../../cluster/spec/spec-version.ts";
@@ -89,9 +90,7 @@ function withoutBookkeeping(value: unknown, path: readonly string[]): unknown {
 }
 
 function isEmptyObject(value: unknown): boolean {
-  return (
-    typeof value === "object" && value !== null && Object.keys(value).length === 0 && !Array.isArray(value)
-  );
+  return isRecord(value) && Object.keys(value).length === 0;
 }
 
 /** The author of each value whose path starts with `prefix`. */

@@ -1,4 +1,6 @@
 /** A masked secret that is sent back stands for the present value at the same place. */
+
+import { own } from "../../base/records.ts";
 import { unmasked } from "../../cluster/spec/secrets.ts";
 import { ApiProblem } from "../http/problem.ts";
 
@@ -24,9 +26,4 @@ export function maskOfNothing(field: string): ApiProblem {
     hint: "Write the secret itself, or remove the value.",
     errors: [{ field, message: "*** stands for the current value, and there is none" }],
   });
-}
-
-/** The name comes from the request, and may be `constructor`. */
-export function own<V>(values: Readonly<Record<string, V>> | undefined, name: string): V | undefined {
-  return values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
 }

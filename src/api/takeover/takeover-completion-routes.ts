@@ -4,6 +4,7 @@ import { postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
 import { memberById } from "../../cluster/state.ts";
 import { CLOSE_FORMER_WAYS } from "../../cluster/takeover/calls.ts";
 import { type Completion, planCompletion } from "../../cluster/takeover/completion.ts";
+import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import { changeSpec, toSpec } from "../http/change-spec.ts";
 import { action, read } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -11,7 +12,6 @@ import { type ApiProblem, conflict } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema } from "../http/schema.ts";
 import { changeRequestOf, type RequestCaller } from "../http/submit.ts";
-import { dataMembers } from "../parameters/describe-parameters.ts";
 import { validateParameters } from "../parameters/validate-parameters.ts";
 import { lookAtHosts } from "./existing-server.ts";
 import { type TakeoverCompletionDocument, TakeoverCompletionSchema } from "./existing-server-documents.ts";
@@ -61,7 +61,7 @@ async function complete(ports: ApiPorts, caller: RequestCaller): Promise<Takeove
     return { ...toSpec(snapshot.state, { ...spec, postgres }), result: plan };
   });
   const closed = await Promise.all(
-    dataMembers(readSnapshot(ports).state).map(async ({ id, name }) => {
+    stayingDataMembers(readSnapshot(ports).state).map(async ({ id, name }) => {
       const answer = await ports.ask(id, CLOSE_FORMER_WAYS, null);
       return answer.ok ? [] : [`On ${name}: ${answer.error}`];
     }),

@@ -157,12 +157,8 @@ function restoreCommand(ports: CliPorts) {
         memberName: member,
         makePrimary: makePrimary === true,
       };
-      printResult(
-        ports,
-        output,
-        unwrap(await ports.recover.restore(request, ports.onChange)),
-        renderNewGroup,
-      );
+      const group = unwrap(await ports.recover.restore(request, ports.onChange));
+      printResult(ports, output, group, renderNewGroup);
     });
 }
 

@@ -111,9 +111,9 @@ export function renderConsensus(consensus: ConsensusDocument): string {
   const { group } = consensus;
   const lines = [
     `leader ${consensus.leader ?? "none"} · term ${consensus.term} · committed ${consensus.commitIndex} · applied ${consensus.appliedIndex} · log ${consensus.floorIndex + 1} to ${consensus.lastIndex} · feature level ${consensus.featureLevel}`,
-    `voters   ${list(group.voters)}`,
-    ...(group.outgoing.length === 0 ? [] : [`outgoing ${list(group.outgoing)}`]),
-    `learners ${list([...group.learners, ...group.learnersNext])}`,
+    `voters   ${namesOrNone(group.voters)}`,
+    ...(group.outgoing.length === 0 ? [] : [`outgoing ${namesOrNone(group.outgoing)}`]),
+    `learners ${namesOrNone([...group.learners, ...group.learnersNext])}`,
     ...(consensus.stateHash === null
       ? []
       : [`state    ${consensus.stateHash.hash} at ${consensus.stateHash.index}`]),
@@ -135,6 +135,6 @@ export function renderConsensus(consensus: ConsensusDocument): string {
   return `${head}\n${table}`;
 }
 
-function list(names: readonly string[]): string {
+export function namesOrNone(names: readonly string[]): string {
   return names.length === 0 ? "none" : names.join(", ");
 }

@@ -2,6 +2,7 @@ import { formatPosition } from "../../base/lsn.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Comparison } from "./compare-survivors.ts";
 import type { Inspection, NewGroupPlan } from "./recover-ports.ts";
+import { namesOrNone } from "./render-members.ts";
 
 /** What a stopped member's log contains. */
 export function renderInspection(inspection: Inspection): string {
@@ -10,9 +11,9 @@ export function renderInspection(inspection: Inspection): string {
     `member ${inspection.memberName} (${inspection.memberId}) of cluster '${inspection.clusterName}' (${inspection.clusterId}), recovered ${inspection.recoveryEpoch} times`,
     `last entry   term ${inspection.lastTerm}, index ${inspection.lastIndex} (the higher, the newer)`,
     `newest term  ${inspection.term}; committed ${inspection.commitIndex}, applied ${inspection.appliedIndex}, log from ${inspection.floorIndex + 1}`,
-    `voters       ${list(inspection.voters)}`,
-    `learners     ${list(inspection.learners)}`,
-    `members      ${list(inspection.members)}`,
+    `voters       ${namesOrNone(inspection.voters)}`,
+    `learners     ${namesOrNone(inspection.learners)}`,
+    `members      ${namesOrNone(inspection.members)}`,
     `primary      ${primary === null ? "none yet" : `${primary}, epoch ${epoch}`}`,
     `end of WAL   ${describeWal(inspection)}${whyNoWal === undefined ? "" : `: ${withoutControls(whyNoWal)}`}`,
     flaws.length === 0
@@ -56,8 +57,4 @@ export function renderPlan(plan: NewGroupPlan): string {
     ...part("Lost:", plan.dropped),
     ...part("To be done elsewhere:", plan.elsewhere),
   ].join("\n")}\n`;
-}
-
-function list(names: readonly string[]): string {
-  return names.length === 0 ? "none" : names.join(", ");
 }

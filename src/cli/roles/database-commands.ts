@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import type { DatabaseDocument, DatabaseRequest } from "../../api/roles/database-documents.ts";
+import { mapValues } from "../../base/records.ts";
 import { declaringCommand } from "../client/await-declared.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
@@ -84,14 +85,14 @@ function requestOf(options: SetOptions): DatabaseRequest {
     connectionLimit,
     settings: settings(options.set, options.reset),
     extensions: {
-      ...mapped(pairs(options.extension, ":", ""), (schema) => (schema === "" ? {} : { schema })),
+      ...mapValues(pairs(options.extension, ":", ""), (schema) => (schema === "" ? {} : { schema })),
       ...each(options.withoutExtensions, null),
     },
     schemas: {
-      ...mapped(pairs(options.schema, ":", ""), (role) => (role === "" ? {} : { owner: role })),
+      ...mapValues(pairs(options.schema, ":", ""), (role) => (role === "" ? {} : { owner: role })),
       ...each(options.withoutSchemas, null),
     },
-    privileges: mapped(pairs(options.grant), (text) => checkedByServer<Privilege[]>(list(text))),
+    privileges: mapValues(pairs(options.grant), (text) => checkedByServer<Privilege[]>(list(text))),
     // Others are set by `database grant`, `publication`, `subscription` and `slot`.
   } satisfies Record<
     Exclude<
@@ -100,13 +101,6 @@ function requestOf(options: SetOptions): DatabaseRequest {
     >,
     unknown
   >);
-}
-
-function mapped<T>(
-  entries: Readonly<Record<string, string>>,
-  to: (text: string) => T,
-): Readonly<Record<string, T>> {
-  return Object.fromEntries(Object.entries(entries).map(([name, text]) => [name, to(text)]));
 }
 
 /** The declaration in one line. */

@@ -138,11 +138,7 @@ function unlinkCommand(ports: CliPorts) {
         options,
         "This removes the link. The other site stops following, and needs a new copy to follow again.",
       );
-      printResult(
-        ports,
-        options.output,
-        await client.delete("/v1/site/link"),
-        () => "The link is removed.\n",
-      );
+      const unlinked = await client.delete("/v1/site/link");
+      printResult(ports, options.output, unlinked, () => "The link is removed.\n");
     });
 }

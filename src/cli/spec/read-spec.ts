@@ -16,6 +16,7 @@ import {
 import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
 import { DEPTH_MAX, TOO_DEEP } from "../../base/nesting.ts";
 import { hiddenCharacter } from "../../base/plain-text.ts";
+import { isRecord } from "../../base/records.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { nameOfFile, readText } from "../client/read-text.ts";
 
@@ -211,10 +212,6 @@ class SpecReader {
 interface YamlPair {
   readonly key: Node | null;
   readonly value: Node | null;
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function isParameterValue([section, group, , field]: readonly string[]): boolean {

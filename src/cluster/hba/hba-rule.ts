@@ -4,6 +4,7 @@
  */
 import { nothingLeft } from "../../base/assert.ts";
 import { formatIpNetwork, parseIpAddress, parseIpNetwork } from "../../base/ip-network.ts";
+import { hasControls } from "../../base/plain-text.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { formatToken, readToken, type Token } from "./hba-token.ts";
 
@@ -300,8 +301,4 @@ function isComment(text: string): boolean {
 function trimLines(text: string): string {
   const lines = text.split("\n").map((line) => line.trim());
   return lines.join("\n").trim();
-}
-
-function hasControls(text: string): boolean {
-  return [...text].some((character) => character < " " || character === "\u007f");
 }

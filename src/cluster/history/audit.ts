@@ -4,6 +4,8 @@
  *
  * Members compare hashes of it: what is written here may change only with the feature level.
  */
+
+import { isRecord, own } from "../../base/records.ts";
 import type { Applied } from "../applied.ts";
 import type { AuditedValue, Command } from "../command.ts";
 import {
@@ -167,17 +169,8 @@ function textOf(value: unknown, place: Place, hides: Hides): string | null {
   return text.length <= TEXT_MAX ? text : `${text.slice(0, TEXT_MAX)}…`;
 }
 
-/** A member may be called `constructor`. */
-function own(parts: Parts, key: string): unknown {
-  return Object.hasOwn(parts, key) ? parts[key] : undefined;
-}
-
 function keysOf(a: Parts, b: Parts): readonly string[] {
   return [...new Set([...Object.keys(a), ...Object.keys(b)])].sort();
-}
-
-function isRecord(value: unknown): value is Parts {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function asRecord(state: ClusterState): Parts {

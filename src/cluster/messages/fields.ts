@@ -2,6 +2,7 @@
 
 import { type ClusterId, type Epoch, parseClusterId, type TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
+import { isRecord } from "../../base/records.ts";
 import { WAL_FILE } from "../backup/archive.ts";
 import type { Ancestor } from "../failover/timelines.ts";
 import type { OwnTls } from "../identity/own-tls.ts";
@@ -108,8 +109,7 @@ export function lsn(value: unknown, name: string): Lsn {
 
 /** An object, whose fields are not checked yet. */
 export function record(value: unknown, name: string): Fields {
-  if (typeof value !== "object" || value === null || Array.isArray(value))
-    throw new Error(`${name} must be an object`);
+  if (!isRecord(value)) throw new Error(`${name} must be an object`);
   return Object.fromEntries(Object.entries(value));
 }
 

@@ -1,4 +1,5 @@
 import type { MemberId } from "../../base/ids.ts";
+import { byName } from "../../base/records.ts";
 import { ownerOf, USED_BY_GUACAMOLE } from "./parameter-rules.ts";
 
 /** The operators' parameters: names in lower case, values as in PostgreSQL's files. */
@@ -136,10 +137,6 @@ function changed(present: Parameters | undefined, change: ParameterChanges | und
     value === null ? [] : [[name, value] as const],
   );
   return Object.fromEntries(kept.sort(byName));
-}
-
-function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }
 
 /** Every name in a change, once. */

@@ -1,7 +1,8 @@
 /** Checks of declared publications, subscriptions and logical slots that need no server. */
 
+import { hasControls } from "../../base/plain-text.ts";
 import { validateText } from "../parameters/parameter-value.ts";
-import { hasControls, validateName } from "../roles/check-role.ts";
+import { validateName } from "../roles/check-role.ts";
 import type { DatabaseSpec } from "../roles/declared.ts";
 import {
   type LogicalSlotSpec,

@@ -1,4 +1,6 @@
 /** Checks of declared roles that need no server. */
+
+import { hasControls } from "../../base/plain-text.ts";
 import { isScramVerifier } from "../../base/scram.ts";
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import { isGuarded } from "../parameters/parameter-rules.ts";
@@ -143,9 +145,4 @@ export function mergedMap<T>(
 ): Readonly<Record<string, Readonly<Record<string, T>>>> {
   const merged = { ...present, ...change };
   return Object.keys(merged).length === 0 ? {} : { [key]: merged };
-}
-
-/** Whether it has a control character, such as a line break. */
-export function hasControls(text: string): boolean {
-  return [...text].some((character) => character < " " || character === "\u007f");
 }

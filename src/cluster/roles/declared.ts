@@ -1,3 +1,4 @@
+import { byName } from "../../base/records.ts";
 import type {
   LogicalSlotSpec,
   PublicationSpec,
@@ -219,10 +220,6 @@ function changed<Spec extends object>(
   }
   if (after.size === 0) return null;
   return Object.fromEntries(isOrdered ? after : [...after].sort(byName));
-}
-
-function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }
 
 /** How many roles and databases are declared. */

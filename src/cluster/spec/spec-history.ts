@@ -5,6 +5,7 @@
  */
 
 import { hashJson } from "../../base/json-hash.ts";
+import { isRecord, own } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Applied } from "../applied.ts";
 import type { Command } from "../command.ts";
@@ -220,15 +221,4 @@ function partBefore(value: unknown, { at, before, after, put }: SpecChange): unk
 
 function listOf(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
-}
-
-type Parts = Readonly<Record<string, unknown>>;
-
-function isRecord(value: unknown): value is Parts {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
-/** A role may be called `constructor`. */
-function own(parts: Parts, key: string): unknown {
-  return Object.hasOwn(parts, key) ? parts[key] : undefined;
 }

@@ -6,6 +6,7 @@
  * vote only after it has caught up, so no change waits for it.
  */
 import type { MemberId } from "../../base/ids.ts";
+import { isSameSet } from "../../base/same-set.ts";
 import type { ConfigTarget, RaftStatus } from "../../cluster/consensus.ts";
 import type { Member } from "../../cluster/member.ts";
 import { votersMaxOf } from "../../cluster/spec/spec.ts";
@@ -201,8 +202,4 @@ function namesOf({ state }: GroupView, ids: readonly MemberId[]): string | null 
 
 function hold(reason: Reason, detail: string | null = null): ConfigDecision {
   return { kind: "hold", reason, detail };
-}
-
-function isSameSet(a: readonly MemberId[], b: readonly MemberId[]): boolean {
-  return a.length === b.length && a.every((id) => b.includes(id));
 }

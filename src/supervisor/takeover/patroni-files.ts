@@ -1,11 +1,11 @@
 /** Finds Patroni's configuration for a data directory, also after Patroni has stopped. */
 import { existsSync, readdirSync, readlinkSync } from "node:fs";
 import { basename, join } from "node:path";
+import { isRecord } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
 import type { PatroniDynamic, PatroniFacts, PatroniLocal } from "../../cluster/takeover/patroni/facts.ts";
 import {
-  isSection,
   memberSlotOfPatroni,
   readDynamic,
   readLocal,
@@ -44,7 +44,7 @@ export function dynamicOf(dataDirectory: string): Result<PatroniDynamic, string>
   const file = join(dataDirectory, DYNAMIC_FILE);
   const read = readJson(file);
   // The parser's message may quote the file.
-  return read.ok && isSection(read.value)
+  return read.ok && isRecord(read.value)
     ? ok(readDynamic(read.value))
     : err(`${file} is missing, or cannot be read as JSON`);
 }
@@ -91,7 +91,7 @@ const memoryOf = ({ stateDirectory }: Paths) => join(stateDirectory, "patroni.js
 export function remembered(paths: Paths): PatroniLocal | null {
   const read = readJson(memoryOf(paths));
   // Written by `remember`.
-  return read.ok && isSection(sectionOf(read.value)["tags"]) ? (read.value as PatroniLocal) : null;
+  return read.ok && isRecord(sectionOf(read.value)["tags"]) ? (read.value as PatroniLocal) : null;
 }
 
 function remember(paths: Paths, local: PatroniLocal): void {
@@ -200,7 +200,7 @@ function load(path: string): Section | null {
 function merge(base: Section, over: Section): Section {
   const merged = Object.entries(over).map(([key, value]) => {
     const former = base[key];
-    return [key, isSection(former) && isSection(value) ? merge(former, value) : value];
+    return [key, isRecord(former) && isRecord(value) ? merge(former, value) : value];
   });
   return { ...base, ...Object.fromEntries(merged) };
 }
@@ -208,7 +208,7 @@ function merge(base: Section, over: Section): Section {
 function parse(text: string | null): Section | null {
   try {
     const document: unknown = text === null ? false : (Bun.YAML.parse(text) ?? {});
-    return isSection(document) ? document : null;
+    return isRecord(document) ? document : null;
   } catch {
     // The parser's message may quote a password. The caller names the file.
     return null;

@@ -1,4 +1,6 @@
 /** Reads Patroni's documents as Patroni 3 and 4 do (`tags.py`, `global_config.py`). */
+
+import { isRecord } from "../../../base/records.ts";
 import { CUSTOM_TAG } from "../../member.ts";
 import type { PatroniDynamic, PatroniFeature, PatroniLocal, PatroniSlot, PatroniTags } from "./facts.ts";
 
@@ -6,12 +8,7 @@ export type Section = Readonly<Record<string, unknown>>;
 
 /** Anything else counts as an empty one. */
 export function sectionOf(value: unknown): Section {
-  return isSection(value) ? value : {};
-}
-
-/** Whether it is a map of names to values. */
-export function isSection(value: unknown): value is Section {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
+  return isRecord(value) ? value : {};
 }
 
 const MAX_LAG_BYTES_DEFAULT = 1024 * 1024;
@@ -101,7 +98,7 @@ function slotsOf(document: Section): readonly PatroniSlot[] {
     const [database, plugin] = [textOf(slot["database"]), textOf(slot["plugin"])];
     if ((type ?? "logical") === "logical" && database !== null && plugin !== null)
       return [{ name, type: "logical", database, plugin }];
-    const isPhysical = isSection(value) ? (type ?? "physical") === "physical" : !isSet(value);
+    const isPhysical = isRecord(value) ? (type ?? "physical") === "physical" : !isSet(value);
     return isPhysical ? [{ name, type: "physical", database: null, plugin: null }] : [];
   });
 }
