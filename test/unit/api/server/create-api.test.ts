@@ -246,6 +246,12 @@ function heardWhilePolling(): Fake {
   return fake;
 }
 
+/** A switchover that runs would hold back the next one. */
+function endOperations(fake: ReturnType<typeof createFake>): void {
+  const operations = fake.state?.operations.map((each) => ({ ...each, status: "succeeded" as const }));
+  fake.state = stateOf({ ...fake.state, operations: operations ?? [] });
+}
+
 describe("write requests", () => {
   test("initialize proposes the named member and returns the operation", async () => {
     const fake = createFake();
@@ -338,6 +344,7 @@ describe("write requests", () => {
     const headers = { "idempotency-key": "retry-1" };
     for (const token of [ADMIN, ADMIN, OPERATOR]) {
       expect((await ask(fake, "/v1/switchover", { body: "{}", token, headers })).status).toBe(202);
+      endOperations(fake);
     }
     expect(new Set(fake.commands.map(({ id }) => id)).size).toBe(2);
     expect(fake.commands.map(({ by }) => by)).toEqual(["admin-1", "operator-1"]);
@@ -400,6 +407,7 @@ describe("write requests", () => {
     fake.onCommand = (command) => beginOperation(fake, command);
     await ask(fake, "/v1/switchover", { body: "{}" });
     expect(fake.commands[0]?.change).toMatchObject({ kind: "begin-switchover", epoch: 3 });
+    endOperations(fake);
     fake.observations.clear();
     const problem = await problemOf(await ask(fake, "/v1/switchover", { body: "{}" }));
     expect(problem.code).toBe("member-unsuitable");
