@@ -13,6 +13,8 @@ export interface Need {
 export async function bytesIn(directory: string): Promise<number> {
   let bytes = 0;
   for (const entry of await readdir(directory, { withFileTypes: true })) {
+    // At the top of a file system, and only root may read it.
+    if (entry.name === "lost+found") continue;
     const path = join(directory, entry.name);
     try {
       bytes += entry.isDirectory() ? await bytesIn(path) : (await lstat(path)).blocks * 512;

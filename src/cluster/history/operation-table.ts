@@ -9,7 +9,8 @@ import type { OperationKind } from "./operation-kind.ts";
 
 /**
  * `major`: all servers and their data, which an upgrade stops and replaces. `backups`: a server to copy, and an archive that fits it.
- * `server:ID` is owned by whoever takes that member's PostgreSQL away, and `host:ID` by its removal. The others run one at a time.
+ * `server:ID` is owned by whoever takes that member's PostgreSQL away, and `host:ID` by its removal or an upgrade's rehearsal.
+ * The others run one at a time.
  */
 type Resource =
   | "major"
@@ -177,11 +178,11 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
   },
   "restore-adopt": {
     name: "adoption of restored data",
+    // If its host is lost after the promotion, the restore is repeated on another member, and this one is cloned.
     claims: ({ memberId, phase }) => ({
       shares: phase === ONLY_COPY ? ["major"] : ["major", `server:${memberId}`],
     }),
-    // A restore that is repeated on another member has this one cloned.
-    yieldsTo: { remove: "ends", reinitialize: "ends" },
+    yieldsTo: { remove: "ends" },
     wayOut: "It ends when a second member has the restored data: 'guacamole status' shows the clones.",
     readsBackups: true,
   },
@@ -198,12 +199,12 @@ function upgradeClaims(
   { phase }: Pick<Operation, "phase">,
   { upgrade, switchover, reign }: ClusterState,
 ): Claims {
-  // A trial only reads, and a rehearsal may take hours.
-  if (upgrade?.goal === "check" || upgrade?.goal === "rehearse")
-    return {
-      owns: ["the upgrade"],
-      shares: phase === "rehearsing" ? [`server:${rehearserOf(upgrade)}`] : [],
-    };
+  // A trial only reads, and a rehearsal may take hours. Its copy needs the spare room of one host.
+  if (upgrade?.goal === "check" || upgrade?.goal === "rehearse") {
+    if (phase !== "rehearsing") return { owns: ["the upgrade"] };
+    const id = rehearserOf(upgrade);
+    return { owns: ["the upgrade", `host:${id}`], shares: [`server:${id}`] };
+  }
   if (!["undoing", "starting", "completing"].includes(phase))
     return { owns: ["the upgrade", "major", "backups"] };
   const isStopping = switchover !== null && switchover.operationId === upgrade?.operationId;

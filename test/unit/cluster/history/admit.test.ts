@@ -7,7 +7,7 @@ import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { ownSwitchoverId } from "../../../../src/cluster/failover/apply-switchover.ts";
 import { holderOf } from "../../../../src/cluster/history/admit.ts";
-import { OPERATIONS } from "../../../../src/cluster/history/operation-table.ts";
+import { ONLY_COPY, OPERATIONS } from "../../../../src/cluster/history/operation-table.ts";
 import { isToBeReplaced, UPGRADED_DATA } from "../../../../src/cluster/member.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { appointed, epoch, fenced, id, member } from "../../../support/first-release/life.ts";
@@ -153,13 +153,23 @@ describe("nothing holds back", () => {
     expect(state.switchover?.targetId).toBe(id(2));
   });
 
-  test.each(["start", "restore-adopt"] as const)("the clone of a member whose %s never ends", (kind) => {
+  test("the clone of a member that does not start", () => {
     const state = served(
-      ...(COURSES[kind].before?.(2) ?? []),
-      begin(kind, 2),
+      ...(COURSES.start.before?.(2) ?? []),
+      begin("start", 2),
       begin("reinitialize", 2, "clone"),
     );
     expect(runningIn(state)).toEqual(["clone"]);
+  });
+
+  test("the clone of a former primary whose restored data was the only copy", () => {
+    const promoted: Change = {
+      kind: "progress-operation",
+      operationId: FIRST,
+      phase: ONLY_COPY,
+      message: "",
+    };
+    expect(answerTo(served(begin("restore-adopt", 2), promoted), "reinitialize", 2)).toEqual({ ok: true });
   });
 
   test("a switchover, a restart or a restore during the rehearsal of an upgrade", () => {
