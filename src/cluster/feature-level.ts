@@ -1,4 +1,5 @@
 import type { Change } from "./command.ts";
+import { HOST_OPERATIONS } from "./history/operation-kind.ts";
 import { UPGRADE_CHANGES } from "./major/upgrade-changes.ts";
 import { SITE_CHANGES } from "./site/site-changes.ts";
 import type { ClusterState } from "./state.ts";
@@ -65,6 +66,9 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "recover-group", field: ["newcomer"], level: 6 },
   { kind: "appoint", field: ["continues"], level: 6 },
   { kind: "begin-host-operation", level: 6 },
+  ...Object.entries(HOST_OPERATIONS).map(
+    ([value, level]): Addition => ({ kind: "begin-host-operation", field: ["operationKind"], value, level }),
+  ),
   { kind: "cancel-host-operation", level: 6 },
   { kind: "begin-job", level: 6 },
   { kind: "finish-operation", field: ["rehearsed"], level: 6 },

@@ -1,5 +1,6 @@
 /** Records the progress and the end of this host's backups and restores, and passes cancellations on. It sleeps while none runs. */
 
+import { assert } from "../../base/assert.ts";
 import { type BackupTool, toolFields } from "../../cluster/backup/backup-tool.ts";
 import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import type { Operation } from "../../cluster/state.ts";
@@ -86,7 +87,9 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
   }: Operation): Promise<Pick<HostOperationView, "backups" | "restore" | "rehearsal">> {
     const { supervisor, backupTool: tool } = this.options;
     const none = { backups: null, restore: null, rehearsal: null };
-    if (kind === "backup" && tool !== null) {
+    assert(isHostOperation(kind), "only work on a host is followed here");
+    if (kind === "backup") {
+      if (tool === null) return none;
       const { backups } = await ask(supervisor, {
         kind: "list-backups",
         ...toolFields(tool),
@@ -96,6 +99,7 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
     }
     if (kind === "rehearsal")
       return { ...none, rehearsal: (await ask(supervisor, { kind: "describe-rehearsal" })).rehearsal };
+    kind satisfies "restore" | "restore-adopt" | "restore-forget";
     return { ...none, restore: (await ask(supervisor, { kind: "describe-restore" })).restore };
   }
 }

@@ -15,12 +15,21 @@ export type OperationKind =
   | "authority-change"
   | HostOperationKind;
 
-/** Work on one host, beside its PostgreSQL. `restore` recovers a backup, which `restore-adopt` then makes the cluster's. */
-export const HOST_OPERATIONS = ["backup", "restore", "restore-adopt", "restore-forget", "rehearsal"] as const;
+/**
+ * Work on one host, beside its PostgreSQL, with the first feature level that knows it. `restore` recovers a backup, which `restore-adopt`
+ * then makes the cluster's.
+ */
+export const HOST_OPERATIONS = {
+  backup: 6,
+  restore: 6,
+  "restore-adopt": 6,
+  "restore-forget": 6,
+  rehearsal: 6,
+} as const;
 
-export type HostOperationKind = (typeof HOST_OPERATIONS)[number];
+export type HostOperationKind = keyof typeof HOST_OPERATIONS;
 
 /** Whether `agent/backup/host-operations-loop.ts` follows it. */
 export function isHostOperation(kind: OperationKind): kind is HostOperationKind {
-  return HOST_OPERATIONS.some((each) => each === kind);
+  return Object.hasOwn(HOST_OPERATIONS, kind);
 }

@@ -1,9 +1,11 @@
 /** Brings the record of a backup or a restore in line with its supervisor's report. The member whose host does the work decides. Pure. */
+import { assert } from "../../base/assert.ts";
 import { type BackupReport, completeMessage } from "../../cluster/backup/backup.ts";
 import { historyOf, isOnHistory } from "../../cluster/backup/histories.ts";
 import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Change } from "../../cluster/command.ts";
+import { type HostOperationKind, isHostOperation } from "../../cluster/history/operation-kind.ts";
 import { ONLY_COPY } from "../../cluster/history/operation-table.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 
@@ -20,7 +22,7 @@ export interface HostOperationView {
 }
 
 type Step = Extract<Change, { kind: "progress-operation" | "finish-operation" }>;
-type News =
+type OperationUpdate =
   | Pick<Extract<Step, { kind: "finish-operation" }>, "status" | "message" | "rehearsed">
   | { readonly phase: string; readonly message: string };
 
@@ -34,16 +36,22 @@ const MEGABYTE = 2 ** 20;
 export function followHostOperation(view: HostOperationView): Step | null {
   const { operation, seenForMs, silentForMs } = view;
   const operationId = operation.id;
-  const news = newsOf(view) ?? unheardOf(view);
-  if (news === null) return null;
-  if ("status" in news) return { kind: "finish-operation", operationId, ...news };
+  const update = updateOf(view) ?? unheardOf(view);
+  if (update === null) return null;
+  if ("status" in update) return { kind: "finish-operation", operationId, ...update };
   if (operation.cancelledBy !== undefined) return null;
   // Ever more rarely, so that the log of long work fits its limit.
-  const isDue = news.phase !== operation.phase || silentForMs >= Math.max(PROGRESS_MS_MIN, seenForMs / 4);
-  return isDue ? { kind: "progress-operation", operationId, ...news } : null;
+  const isDue = update.phase !== operation.phase || silentForMs >= Math.max(PROGRESS_MS_MIN, seenForMs / 4);
+  return isDue ? { kind: "progress-operation", operationId, ...update } : null;
 }
 
-function newsOf({ operation, reign, backups, restore, rehearsal }: HostOperationView): News | null {
+function updateOf({
+  operation,
+  reign,
+  backups,
+  restore,
+  rehearsal,
+}: HostOperationView): OperationUpdate | null {
   if (backups?.begun?.operationId === operation.id) return ofBackup(backups, backups.begun);
   if (restore?.operationId === operation.id) return ofRestore(restore);
   if (rehearsal?.operationId === operation.id) return ofRehearsal(rehearsal, reign);
@@ -61,7 +69,7 @@ function newsOf({ operation, reign, backups, restore, rehearsal }: HostOperation
 function ofBackup(
   { running, problem, directory }: BackupReport,
   { name, isComplete, remarks }: NonNullable<BackupReport["begun"]>,
-): News {
+): OperationUpdate {
   if (running?.percent !== undefined)
     return running.percent < 100
       ? { phase: "copying", message: `${Math.floor(running.percent)}% copied` }
@@ -80,7 +88,7 @@ function ofBackup(
     : { status: "failed", message: problem ?? `${name} is not in ${directory}` };
 }
 
-function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport): News {
+function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport): OperationUpdate {
   if (phase === "copying" || phase === "recovering") return { phase, message: progress ?? phase };
   if (phase === "failed") return { status: "failed", message: problem ?? phase };
   const lack = missing === undefined ? "" : `; accepted as missing: ${missing}`;
@@ -88,7 +96,7 @@ function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport
 }
 
 /** A copy that has WAL which the cluster has lost since says nothing about a restore of the cluster's data. */
-function ofRehearsal(report: RehearsalReport, reign: ClusterState["reign"]): News {
+function ofRehearsal(report: RehearsalReport, reign: ClusterState["reign"]): OperationUpdate {
   const { phase, message, point, backup, backupAtMs, fault } = report;
   if (phase === "failed")
     return {
@@ -109,25 +117,27 @@ function ofRehearsal(report: RehearsalReport, reign: ClusterState["reign"]): New
   };
 }
 
+const unreported = (command: string) =>
+  `nobody has reported its result; 'guacamole ${command}' shows what there is`;
+
+/** By kind, how long the supervisor may know nothing of it, and why it has failed then. */
+const UNHEARD: Readonly<Record<HostOperationKind, readonly [waitMs: number, message: string]>> = {
+  backup: [PASSED_ON_MS, unreported("backup list")],
+  restore: [PASSED_ON_MS, unreported("restore status")],
+  "restore-adopt": [ADOPTED_MS, unreported("restore status")],
+  "restore-forget": [ADOPTED_MS, unreported("restore status")],
+  rehearsal: [PASSED_ON_MS, "its host was never asked to begin it"],
+};
+
 /** The supervisor has no report of this operation. */
-function unheardOf({ operation, seenForMs }: HostOperationView): News | null {
-  const isPassedOn = ["backup", "restore", "rehearsal"].includes(operation.kind);
-  if (operation.cancelledBy !== undefined) return { status: "failed", message: "it was cancelled" };
-  if (operation.kind === "restore-adopt" && operation.phase === ONLY_COPY) return null;
-  if (operation.phase !== "starting")
-    return {
-      status: "failed",
-      message:
-        operation.kind === "restore"
-          ? "it was forgotten, or the supervisor was restarted"
-          : "the supervisor was restarted",
-    };
-  if (seenForMs < (isPassedOn ? PASSED_ON_MS : ADOPTED_MS)) return null;
-  if (operation.kind === "rehearsal")
-    return { status: "failed", message: "its host was never asked to begin it" };
-  const where = operation.kind === "backup" ? "backup list" : "restore status";
-  return {
-    status: "failed",
-    message: `nobody has reported its result; 'guacamole ${where}' shows what there is`,
-  };
+function unheardOf({ operation, seenForMs }: HostOperationView): OperationUpdate | null {
+  const { kind, phase, cancelledBy } = operation;
+  assert(isHostOperation(kind), "only work on a host is followed here");
+  const failed = (message: string) => ({ status: "failed", message }) as const;
+  if (cancelledBy !== undefined) return failed("it was cancelled");
+  if (kind === "restore-adopt" && phase === ONLY_COPY) return null;
+  if (phase !== "starting")
+    return failed(`${kind === "restore" ? "it was forgotten, or " : ""}the supervisor was restarted`);
+  const [waitMs, message] = UNHEARD[kind];
+  return seenForMs < waitMs ? null : failed(message);
 }
