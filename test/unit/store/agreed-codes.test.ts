@@ -17,6 +17,8 @@ import type { ClusterState } from "../../../src/cluster/state.ts";
 import { formed, type Life } from "../../support/first-release/life.ts";
 import { livesOfFirstRelease } from "../../support/first-release/lives.ts";
 import { Witness } from "../../support/first-release/recorded-log.ts";
+import { COURSES, RAISED } from "../../support/operation-matrix.ts";
+import { SERVING } from "../../support/release-0-4-0/operation-pairs.ts";
 import { livesOfLevel5, livesOfLevel6, requestsAt } from "../../support/releases/later-lives.ts";
 import { command, inMemory, joinIn, openStore } from "./sample.ts";
 
@@ -41,6 +43,16 @@ function confirmedRecovery(): readonly Command[] {
     command("b", { kind: "recover-group", ...request, former: {} }),
     command("c", { kind: "confirm-recovery" }),
   ];
+}
+
+/** At level 6 fifty operations push a running one off the list, and the next level lists it again. */
+function listedAgain(): readonly Command[] {
+  const newer = Array.from({ length: 50 }, (_, at): readonly Change[] => [
+    COURSES["restore-forget"].begin(`op-${at}`, 3, 1),
+    { kind: "finish-operation", operationId: `op-${at}`, status: "succeeded", message: "done" },
+  ]);
+  const changes = [...SERVING, COURSES["authority-change"].begin("op-ca", 1, 1), ...newer.flat(), RAISED];
+  return changes.map((change, at) => command(`c${at}`, change));
 }
 
 const lives = Object.entries(livesOfFirstRelease()).map(([name, life]) => [name, commandsOf(life)] as const);
@@ -154,6 +166,7 @@ describe("from feature level 5 on", () => {
       ...lives.map(([, commands]) => commands),
       [command("a", formed(4)), command("b", RAISE)],
       confirmedRecovery(),
+      listedAgain(),
       ...Object.values({ ...livesOfLevel5(), ...livesOfLevel6() }).map(commandsOf),
     ].map(agreedIn);
     const events = all.flatMap((agreed) => agreed.events).filter(({ audit }) => audit === undefined);
