@@ -39,13 +39,14 @@ export async function awaitTarget(
     const snapshot = readSnapshot(ports);
     const reign = requireReign(snapshot, "to change");
     const named = to === undefined ? null : namedMember(snapshot.state, to);
+    // At once: a request that waited for another switchover would move the primary twice.
+    if (named?.isLeaving !== true)
+      requireAdmitted(snapshot.state, wantedSwitchover("", named?.id ?? reign.primaryId));
     const among = named === null ? standbysIn(snapshot.state, reign, zone) : [named];
     const request: TargetRequest = { occasion: named === null ? occasion : "named", among };
     const { target, why, mayImprove } = chooseTarget(viewOf(snapshot), reign, request);
     if (!mayImprove || ports.clock.nowMs() >= untilMs) {
       if (target !== null) return { snapshot, reign, targetId: target.id };
-      if (named?.isLeaving !== true)
-        requireAdmitted(snapshot.state, wantedSwitchover("", named?.id ?? reign.primaryId));
       if (named !== null) throw unsuitable(named, reign, why);
       const hint = among.length === 0 ? "There is no other member with PostgreSQL." : `${why}.`;
       throw conflict("member-unsuitable", "No standby can take over now.", hint);

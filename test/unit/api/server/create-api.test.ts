@@ -407,6 +407,9 @@ describe("write requests", () => {
     fake.onCommand = (command) => beginOperation(fake, command);
     await ask(fake, "/v1/switchover", { body: "{}" });
     expect(fake.commands[0]?.change).toMatchObject({ kind: "begin-switchover", epoch: 3 });
+    expect((await problemOf(await ask(fake, "/v1/switchover", { body: "{}" }))).code).toBe(
+      "operation-running",
+    );
     endOperations(fake);
     fake.observations.clear();
     const problem = await problemOf(await ask(fake, "/v1/switchover", { body: "{}" }));
