@@ -66,7 +66,8 @@ describeLife(
       expect(plan).toContain("max_slot_wal_keep_size=-1");
       expect(plan).toContain("starts none without guacamole");
       expect(plan).toMatch(/may have lost the values of.*tcp_keepalives_idle/);
-      expect(socketsWithoutUs().join()).not.toContain("only guacamole");
+      // This release's supervisor guards every member's data, also before the completion.
+      expect(socketsWithoutUs()).toEqual(Array(3).fill("/only guacamole starts this server"));
 
       expect(await life.command("adopt", "--complete")).toEndWith("The takeover is complete.\n");
       const { postgres } = Bun.YAML.parse(await life.command("spec", "export")) as {
