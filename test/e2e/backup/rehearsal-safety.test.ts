@@ -119,7 +119,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     expect(await m1.server.rehearsal({ kind: "begin-rehearsal", rehearsal })).toMatchObject({
       phase: "checking",
     });
-    await expect(m1.begin()).rejects.toThrow("another rehearsal is under way");
+    await expect(m1.begin()).rejects.toThrow("a rehearsal is under way here already");
     await m1.server.rehearsal({ kind: "cancel-work", operationId: rehearsal.operationId });
     expect(await m1.result()).toBe("failed: it was cancelled");
     await untilTrue("its processes have ended", () =>
