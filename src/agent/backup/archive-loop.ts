@@ -72,6 +72,8 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
   #completeAt: number | null = null;
   /** As primary: the first file of the present timeline that the archive was seen to take. It takes them in their order. */
   #firstTaken: string | null = null;
+  /** An inherited segment cannot be archived, so the archive is whole only from the present timeline on. */
+  #hasNewGap = false;
   #told: string | null = null;
   #trials = new Map<string, ArchiveTrial>();
   #status: ArchiveStatus | null = null;
@@ -180,6 +182,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     this.#fromWal = null;
     this.#completeAt = null;
     this.#firstTaken = null;
+    this.#hasNewGap = false;
     this.#trials.clear();
   }
 
@@ -268,7 +271,8 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     const isNewer = taken !== null && taken > (this.#lastWal ?? "");
     if (files.length === 0 && isNewer) {
       this.#lastWal = archiver.lastWal;
-      this.#fromWal ??= this.#firstTaken ?? taken;
+      if (this.#fromWal === null || this.#hasNewGap) this.#fromWal = this.#firstTaken ?? taken;
+      this.#hasNewGap = false;
     }
     // Also of a file that the others have named to a member that has just started.
     if (taken !== null && taken === this.#lastWal)
@@ -314,6 +318,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     for (const step of decideArchive(view)) {
       const { wal, what, why } = step;
       log.info("archive.inherited", { wal, what, why });
+      this.#hasNewGap ||= step.leavesGap === true;
       const answer = await this.#ask(requestOf(step, restoreCommand));
       this.#trials.set(wal, afterStep(step, view, "archived" in answer ? answer.archived : undefined));
     }

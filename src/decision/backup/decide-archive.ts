@@ -37,6 +37,8 @@ export interface ArchiveStep {
   readonly wal: string;
   readonly what: "ask" | "offer" | "put-aside" | "count-as-archived";
   readonly why: string;
+  /** No recovery of this history gets past the file. */
+  readonly leavesGap?: true;
 }
 
 /** An archive that was not reached, or has another file of that name, is asked again after this time. */
@@ -56,6 +58,14 @@ function stepFor({ wal, isOffered, isDoubted }: InheritedFile, view: ArchiveView
   if (isDoubted !== true && isUpTo(wal, lastWal))
     return { wal, what: "count-as-archived", why: "the archive has all WAL up to it" };
   const trial = view.trials.get(wal) ?? { refusals: 0 };
+  // Two sites may have used the number. The given-up history keeps its file, and stays restorable.
+  if (isDoubted === true && trial.asked?.answer === "other")
+    return {
+      wal,
+      what: "count-as-archived",
+      why: "a given-up timeline has that name",
+      ...(wal.endsWith(".history") ? {} : { leavesGap: true }),
+    };
   const isRefused =
     isOffered && archiver.failedWal === wal && archiver.failedCount > (trial.offeredAtFailure ?? 0);
   if (canAsk) return askFirst(wal, isOffered, isRefused, trial, nowMs);

@@ -141,3 +141,21 @@ test("what a successor has archived meanwhile is not offered again", () => {
   played.second();
   expect(played.waiting).toEqual(["1c"]);
 });
+
+test("a name that a given-up timeline has taken holds nothing up, and a segment of that name is a gap", () => {
+  const names = ["00000006.history", "00000006000000000000000A"];
+  const view = {
+    archiver: { failedWal: null, failedCount: 0, takenCount: 0 } as ArchiverReport,
+    trials: new Map(names.map((wal) => [wal, { refusals: 0, asked: { answer: "other" as const, atMs: 0 } }])),
+    lastWal: null,
+    canAsk: true,
+    nowMs: 0,
+  };
+  const files = names.map((wal) => ({ wal, isOffered: false }));
+  expect(decideArchive({ ...view, files })).toEqual([]);
+  const steps = decideArchive({ ...view, files: files.map((file) => ({ ...file, isDoubted: true })) });
+  expect(steps.map(({ what, leavesGap }) => [what, leavesGap])).toEqual([
+    ["count-as-archived", undefined],
+    ["count-as-archived", true],
+  ]);
+});
