@@ -25,7 +25,7 @@ export function overdue(deadlineMs: number): ReachedLimit {
   return { isSignal: false, words: `took longer than ${deadlineMs / 1_000} s and was stopped` };
 }
 
-/** Calls `kill` at the first limit that is reached. After `givenUp` nobody should wait for the process group any longer. */
+/** Calls `kill` at the first limit that is reached. After `givenUp`, which only a time limit brings, nobody should wait for the process group any longer. */
 export function watchLimit({ signal, deadlineMs, stillMs }: Limit, group: number, kill: () => void) {
   const { promise: givenUp, resolve: giveUp } = Promise.withResolvers<void>();
   const timers: Timer[] = [];
@@ -38,10 +38,10 @@ export function watchLimit({ signal, deadlineMs, stillMs }: Limit, group: number
     },
   };
   const reach = (limit: ReachedLimit): void => {
+    if (!limit.isSignal) timers.push(setTimeout(giveUp, KILLED_MS_MAX));
     if (watch.reached !== undefined) return;
     watch.reached = limit;
     kill();
-    timers.push(setTimeout(giveUp, KILLED_MS_MAX));
   };
   const cancel = () => reach({ isSignal: true, words: "was cancelled" });
   signal?.addEventListener("abort", cancel);

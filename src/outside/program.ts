@@ -87,7 +87,9 @@ function resultOf(
 
 /**
  * Runs a program in a process group of its own, so that the limit ends its children too. Resolves when the program and its output have
- * ended, or soon after the limit. Never rejects: a failed program is a result.
+ * ended, or soon after a time limit. Never rejects: a failed program is a result.
+ *
+ * After a cancellation it waits even for a program that hangs, which may still write where its job cleans up, or makes the next attempt.
  */
 export async function runProgram(run: ProgramRun): Promise<ProgramResult> {
   const file = nameOf(run.command);

@@ -52,7 +52,7 @@ test("a silent program whose child works does not stand still", async () => {
   expect((await runProgram({ command, stillMs: 600 })).ok).toBe(true);
 });
 
-test("a cancelled run returns while a child outside its group keeps its pipes", async () => {
+test("a cancelled run waits for a child outside its group, but not beyond its deadline", async () => {
   const cancel = new AbortController();
   const left: StartedProcess[] = [];
   const ran = await runProgram({
@@ -62,7 +62,7 @@ test("a cancelled run returns while a child outside its group keeps its pipes", 
       cancel.abort();
     },
     signal: cancel.signal,
-    deadlineMs: WAIT_MS_MAX,
+    deadlineMs: 5_000,
   });
   const states = left.map(({ pid }) => processStat(pid)?.[0]);
   for (const each of left) signalProcess(each, "SIGKILL");
