@@ -364,6 +364,10 @@ describeStory(
 
     part("forms no empty cluster behind its Services, until the printed command is run", async (story) => {
       await story.ledger.stop();
+      // The recovery's last line has removed that mark, and the leader writes it again at its next look.
+      await story.until("the Service is marked as this cluster's", async () =>
+        (await story.run("kubectl get endpointslice orders-primary -o json")).includes('"guacamole/cluster"'),
+      );
       for (const pod of story.pods) await pod.kill();
       await story.run("kubectl delete pvc --all --wait=false; kubectl delete pod --all --force");
       await story.run(commandIn(await story.untilLogged("orders-0", "has had a cluster")));
