@@ -10,6 +10,9 @@ const UNGUARDED_MAX = 10;
 const IS_HELD_UP = `backend_type = 'startup'
       AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event = 'BufferCleanup' OR wait_event LIKE 'RecoveryConflict%')`;
 
+/** There may be tens of thousands, and `pg_ls_waldir()` asks the file system about each. */
+const WAL_NAMES = "pg_ls_dir('pg_wal') AS name";
+
 /**
  * All that is asked of a server, in one statement and one round trip. Functions that fail in the other role stand behind
  * a CASE on `pg_is_in_recovery()`.
@@ -53,7 +56,8 @@ export const LOOK_QUERY = `
       ELSE greatest(
         (SELECT timeline_id FROM control),
         (SELECT min_recovery_end_timeline FROM pg_control_recovery()),
-        (SELECT max(('x' || substr(name, 1, 8))::bit(32)::int) FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$')
+        (SELECT max(('x' || substr(name, 1, 8))::bit(32)::int) FROM ${WAL_NAMES}
+          WHERE name COLLATE "C" > (SELECT upper(lpad(to_hex(timeline_id + 1), 8, '0')) FROM control) AND name ~ '^[0-9A-F]{24}$')
       )
     END AS timeline,
     CASE WHEN is_standby THEN greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())::text END AS received_lsn,
@@ -85,7 +89,7 @@ export const LOOK_QUERY = `
         ),
         'timeline', (
           SELECT coalesce(max(('x' || substr(name, 1, 8))::bit(32)::int), 1)
-          FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{8}[.]history$'
+          FROM ${WAL_NAMES} WHERE name ~ '^[0-9A-F]{8}[.]history$'
         ),
         'up', extract(epoch FROM clock_timestamp() - pg_postmaster_start_time())
       )

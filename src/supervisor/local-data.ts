@@ -1,10 +1,12 @@
 import { existsSync, linkSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import type { Clock } from "../base/clock.ts";
 import type { ClusterId, TimelineId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { formatLsn, type Lsn, type Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Result } from "../base/result.ts";
+import { historyFileName } from "../cluster/backup/archive.ts";
 import type { FoundData, NotedData, OtherData } from "../cluster/failover/noted-data.ts";
 import type { ForkCare } from "../cluster/machine-request.ts";
 import { MAKE_ROOM } from "../cluster/takeover/make-room.ts";
@@ -23,7 +25,7 @@ import { newestHistory, readAncestors } from "../postgres/wal/timeline-history.t
 import { readTimelineMark } from "../postgres/wal/timeline-mark.ts";
 import { oldestWal } from "../postgres/wal/wal-held.ts";
 import { readJson } from "./json-file.ts";
-import type { Postmaster } from "./postmaster.ts";
+import type { Postmaster, RunningPostmaster } from "./postmaster.ts";
 import type { DataDirectory, SupervisorReport } from "./socket/protocol.ts";
 import { RequestRefused, unavailable } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
@@ -43,11 +45,14 @@ export interface Other extends OtherData {
 }
 
 const FORKS_KEPT = 3;
+/** For a history file whose number is not the next, as after a recovery that passed over numbers in the archive. */
+const LIST_EVERY_MS = 1_000;
 
 export interface LocalDataOptions {
   readonly paths: StatePaths;
   readonly installation: Installation;
   readonly postmaster: Postmaster;
+  readonly clock: Clock;
   readonly log: Log;
 }
 
@@ -60,6 +65,11 @@ export class LocalData {
   #control: { readonly key: string; readonly read: Promise<Result<ControlData, string>> } | null = null;
   #isControlInDoubt = false;
   #mark: { readonly key: string; readonly mark: string } | null = null;
+  #listed: {
+    readonly of: RunningPostmaster;
+    readonly atMs: number;
+    readonly newest: TimelineId | null;
+  } | null = null;
   #noted: NotedData | null;
   /** The latest verdict of `data-watch.ts`. It is on no disk. Null: the data is the member's own, or there is none. */
   other: Other | null = null;
@@ -286,9 +296,22 @@ export class LocalData {
   /** While PostgreSQL runs, the control file lags behind a promotion. So the newest history file counts. */
   history(timeline: TimelineId): Pick<SupervisorReport, "ancestors" | "ancestorsOf"> {
     const { dataDirectory } = this.#paths;
-    const newest = this.#options.postmaster.running === null ? null : newestHistory(dataDirectory);
-    const ancestorsOf = newest ?? timeline;
+    const ancestorsOf = this.#newestHistory() ?? timeline;
     return { ancestors: readAncestors(dataDirectory, ancestorsOf), ancestorsOf };
+  }
+
+  /** Of a running server. A failover has many looks, so thousands of files are not listed at each: PostgreSQL counts timelines up. */
+  #newestHistory(): TimelineId | null {
+    const { postmaster, clock } = this.#options;
+    const { dataDirectory } = this.#paths;
+    const { running } = postmaster;
+    if (running === null) return null;
+    const known = this.#listed;
+    const next = join(dataDirectory, "pg_wal", historyFileName(((known?.newest ?? 1) + 1) as TimelineId));
+    const isCurrent = known?.of === running && clock.nowMs() - known.atMs < LIST_EVERY_MS;
+    if (isCurrent && !existsSync(next)) return known.newest;
+    this.#listed = { of: running, atMs: clock.nowMs(), newest: newestHistory(dataDirectory) };
+    return this.#listed.newest;
   }
 
   /** As in `SupervisorLook`, for the timeline of this history. It never changes, so it is read once. */

@@ -2,6 +2,7 @@ import { join } from "node:path";
 import type { Epoch } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { receivesWal } from "../cluster/managed-settings.ts";
+import { allPostgresIn } from "../outside/own-processes.ts";
 import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
 import { fatalIn } from "../postgres/last-fatal.ts";
@@ -26,6 +27,7 @@ import {
 } from "./failover/fencing-state.ts";
 import { LeaseKeeper } from "./failover/lease-keeper.ts";
 import { PromotionMark } from "./failover/promotion-mark.ts";
+import { SpareWal } from "./failover/spare-wal.ts";
 import type { DiskFacts } from "./front/thread-protocol.ts";
 import { AccessRules } from "./hba/access-rules.ts";
 import { HostJobs } from "./host-jobs.ts";
@@ -92,6 +94,7 @@ export class Supervisor {
   readonly #upgrading: Upgrading;
   readonly #walReach: WalReach;
   readonly #standby: StandbyFiles;
+  readonly #spare: SpareWal;
   #guardLookedAtMs = Number.NEGATIVE_INFINITY;
   readonly #logs: LogRotation;
   readonly #leases: LeaseKeeper;
@@ -155,7 +158,7 @@ export class Supervisor {
       onListening: () => void this.#configuration.guard.dropOptions(),
       onExited: (exit) => this.#postmasterExited(exit),
     });
-    this.#data = new LocalData({ paths, installation, postmaster: this.#postmaster, log });
+    this.#data = new LocalData({ paths, installation, postmaster: this.#postmaster, clock, log });
     this.#jobs = new HostJobs({ stateDirectory: paths.stateDirectory, clock, log });
     this.#task = new CurrentTask({
       jobs: this.#jobs,
@@ -208,6 +211,7 @@ export class Supervisor {
     const { dataDirectory } = paths;
     this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
     this.#standby = new StandbyFiles(parts);
+    this.#spare = new SpareWal({ ...parts, mayWriteWal: () => this.#mayWriteWal });
     // Only the jobs that exist by now are recovered.
     this.#jobs.recover();
     this.#postmaster.adopt();
@@ -252,6 +256,7 @@ export class Supervisor {
       restarting: this.#restarting,
     };
     this.#logs.start();
+    this.#spare.removeAside();
   }
 
   /** Names the PostgreSQL that runs; null: none does, or it was stopped by a signal. */
@@ -275,7 +280,7 @@ export class Supervisor {
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
     this.#task.stopAll();
-    await Promise.all([this.#jobs.close(this.#task.idle()), this.pooler.close()]);
+    await Promise.all([this.#jobs.close(this.#task.idle()), this.pooler.close(), this.#spare.close()]);
     await this.#logs.stop();
     this.#postmaster.release();
   }
@@ -350,7 +355,19 @@ export class Supervisor {
       return;
     }
     if (!this.#postmaster.reload() || settings === null) return;
-    if (settings.upstream === null) this.#postmaster.endWalReceiver(settings.memberName);
+    if (settings.upstream !== null) return;
+    this.#postmaster.endWalReceiver(settings.memberName);
+    // While the leader chooses: whether this standby is promoted or follows, it changes its timeline next.
+    this.#spare.putAsideSoon();
+  }
+
+  get #mayWriteWal(): boolean {
+    const { running } = this.#postmaster;
+    if (this.#task.work !== null || this.#upgrading.lent !== null) return true;
+    // The sessions of a killed postmaster go on with their statements.
+    const directory = ownDirectory(this.#paths.dataDirectory);
+    if (running === null) return directory === null || allPostgresIn(directory).length > 0;
+    return this.#mayReign(running) || this.#isFollowing || this.#postmaster.walReceiverStatus() !== null;
   }
 
   get #isFollowing(): boolean {
@@ -400,6 +417,7 @@ export class Supervisor {
       refuseIf(refusePledged(this.#fencing.current, epoch));
     }
     await this.#data.completeWal();
+    await this.#spare.putAside();
     if (isStandby(this.#paths.dataDirectory)) await this.#inherited.unmark(this.#restoring.isRecovered);
     // As above: what follows is one step.
     refuseIf(refusePledged(this.#fencing.current, epoch));
@@ -437,6 +455,9 @@ export class Supervisor {
     this.#configuration.apply();
     const needed = neededLimits((await this.#data.readControl())?.limits);
     await this.#data.completeWal();
+    // A server that has missed the end of its epoch, or caused it, changes its timeline next.
+    const { walEpoch, pledgedEpoch } = this.#fencing.current;
+    if (walEpoch < epoch || pledgedEpoch >= walEpoch) await this.#spare.putAside();
     const commandOf = () => startCommand(this.#answering, needed);
     this.#task.begin("start", "starting");
     await this.#task.run(null, async () => {

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { closeSync, readSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../base/lsn.ts";
-import { countWritten, segmentsIn } from "../wal/wal-pages.ts";
+import { countWritten, sortWal } from "../wal/wal-pages.ts";
 import { wholeOfPage } from "../wal/wal-records.ts";
 import { openIfThere, type WalForm } from "../wal/wal-segments.ts";
 
@@ -20,11 +20,8 @@ const PAGES = 2;
 
 /** The last two pages that were begun, the newest first. A standby that was just made may have only one. */
 export function newestPieces(walDirectory: string, form: WalForm): readonly WalPiece[] {
-  const segments = segmentsIn(walDirectory, form).sort(
-    (one, other) => other.startLsn - one.startLsn || other.timeline - one.timeline,
-  );
   const pieces: WalPiece[] = [];
-  for (const segment of segments) {
+  for (const segment of sortWal(walDirectory, form).begun) {
     const { name, startLsn } = segment;
     if (pieces.length === PAGES) break;
     // The same segment of an earlier timeline.

@@ -35,10 +35,7 @@ function inNewestSegment<T>(
   writtenMin: number,
   read: (segment: { path: string; file: number; startLsn: Lsn; written: number }) => T,
 ): T | null {
-  const segments = segmentsIn(walDirectory, form).sort(
-    (one, other) => other.startLsn - one.startLsn || other.timeline - one.timeline,
-  );
-  for (const segment of segments) {
+  for (const segment of sortWal(walDirectory, form).begun) {
     const { name, startLsn } = segment;
     const path = join(walDirectory, name);
     const file = openIfThere(path);
@@ -51,6 +48,68 @@ function inNewestSegment<T>(
     }
   }
   return null;
+}
+
+/** The segments of a directory, by whether PostgreSQL has come to them. */
+export interface SortedWal {
+  /** The newest first. The first few of each timeline may be unwritten. */
+  readonly begun: readonly WalSegment[];
+  /** Recycled files that wait for their turn, well beyond the end of their timeline. */
+  readonly spare: readonly WalSegment[];
+}
+
+/** So many unwritten files in a row are the end of a timeline. Fewer may be damaged files, with WAL after them. */
+const UNWRITTEN_AT_END = 3;
+
+/** Opens a few dozen files, also of thousands: PostgreSQL writes the segments of a timeline in their order. */
+export function sortWal(walDirectory: string, form: WalForm): SortedWal {
+  const all = segmentsIn(walDirectory, form).sort((one, other) => one.startLsn - other.startLsn);
+  const timelines = [...Map.groupBy(all, ({ timeline }) => timeline).values()].map((segments) => {
+    const isEnd = (at: number) =>
+      segments.slice(at, at + UNWRITTEN_AT_END).every((each) => isUnwritten(walDirectory, each, form));
+    let from = 0;
+    let end = segments.length;
+    while (from < end) {
+      const middle = Math.floor((from + end) / 2);
+      if (isEnd(middle)) end = middle;
+      else from = middle + 1;
+    }
+    return {
+      begun: segments.slice(0, end + UNWRITTEN_AT_END),
+      spare: segments.slice(end + UNWRITTEN_AT_END),
+    };
+  });
+  return {
+    begun: timelines
+      .flatMap(({ begun }) => begun)
+      .sort((one, other) => other.startLsn - one.startLsn || other.timeline - one.timeline),
+    spare: timelines.flatMap(({ spare }) => spare),
+  };
+}
+
+/**
+ * Whether the file holds no WAL of the position in its name. A file that is gone was written: a checkpoint removes the oldest.
+ *
+ * @param directory where the file lies, if not in the directory of the WAL.
+ */
+export function isUnwritten(
+  walDirectory: string,
+  segment: WalSegment,
+  { segmentBytes, pageBytes }: WalForm,
+  directory = walDirectory,
+): boolean {
+  const file = openIfThere(join(directory, segment.name));
+  if (file === null) return false;
+  try {
+    // The other two pages speak for a file whose first is damaged.
+    return ![0, pageBytes, segmentBytes - pageBytes].some((at) => isWritten(walDirectory, file, at, segment));
+  } finally {
+    closeSync(file);
+  }
+}
+
+function isWritten(walDirectory: string, file: number, at: number, segment: WalSegment): boolean {
+  return hasPageAt(file, at, segment.startLsn) && !isAbandoned(walDirectory, file, at, segment);
 }
 
 /** What each file has at a position. Several timelines may have it. */
@@ -81,15 +140,12 @@ export function countWritten(
   segment: WalSegment,
   { segmentBytes, pageBytes }: WalForm,
 ): number {
-  const isWritten = (at: number) =>
-    hasPageAt(file, at, segment.startLsn) && !isAbandoned(walDirectory, file, at, segment);
-  // Many files only wait to be used again.
-  if (!isWritten(0)) return 0;
+  if (!isWritten(walDirectory, file, 0, segment)) return 0;
   let written = 1;
   let unwritten = segmentBytes / pageBytes + 1;
   while (written + 1 < unwritten) {
     const middle = Math.floor((written + unwritten) / 2);
-    if (isWritten((middle - 1) * pageBytes)) written = middle;
+    if (isWritten(walDirectory, file, (middle - 1) * pageBytes, segment)) written = middle;
     else unwritten = middle;
   }
   return written;
