@@ -8,6 +8,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { cpus, release } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { WAL_SEGMENT_SIZES_MB } from "../../src/api/status/cluster-documents.ts";
 import { systemClock } from "../../src/main/process/system-clock.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { CleanUps } from "./clean-ups.ts";
@@ -15,14 +16,19 @@ import { Contest } from "./failover/contest.ts";
 import {
   BESIDE,
   chosenEffort,
+  type Effort,
   ENTRANTS,
   type Entrant,
   FULL,
+  GROWN,
   nameOf,
   QUICK,
   REPLICATING,
 } from "./failover/effort.ts";
 import { drawGaps } from "./failover/gap-plot.ts";
+import { type GrownReport, grownMarkdown } from "./failover/grown/grown-report.ts";
+import { FULL_SIZE, type Size } from "./failover/grown/growth.ts";
+import { measureGrown } from "./failover/grown/measure-grown.ts";
 import { measureIndependence } from "./failover/independence.ts";
 import { measurePooled, pooledMarkdown } from "./failover/pooled-switchovers.ts";
 import { type FailoverReport, lostRows, markdown, type Sample, summary } from "./failover/report.ts";
@@ -32,13 +38,14 @@ import type { RivalOptions } from "./failover/rivals/common-ground.ts";
 import { type GuacamoleOptions, GuacamoleServers } from "./failover/rivals/guacamole.ts";
 import { PatroniServers } from "./failover/rivals/patroni.ts";
 import { AutoFailoverServers } from "./failover/rivals/pg-auto-failover.ts";
-import { SCENARIO_TEXTS, SCENARIOS } from "./failover/scenario.ts";
+import { isBusy, SCENARIO_TEXTS, SCENARIOS } from "./failover/scenario.ts";
 import { runAndExit, say, testedPostgres, wholeNumber } from "./program.ts";
 import { minuteOf, publishTables } from "./publish.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "failover/gaps.svg");
 const MEASURED = join(import.meta.dir, "failover/measured.json");
+const MEASURED_GROWN = join(import.meta.dir, "failover/grown/measured.json");
 const POOLED_RUNS = 5;
 
 const HELP = `make bench-failover ARGS="[rival …] [options]"
@@ -61,10 +68,16 @@ Without options: sync mode, tight settings of the peers, ours 3 times, theirs on
   --independence         also without --full; with --full --no-independence leaves it out
   --only-pooled          only errors and the longest wait at a switchover behind PgBouncer, ours and Patroni's (3 min);
                          they are also measured when no failures and no rivals are named
+  --grown                only crash and switchover of a grown cluster beside the same one empty: bare, ours and Patroni,
+                         4 times each; --json, --continue and --publish then concern its samples and tables alone
+  --spare-mb N           with --grown: recycled WAL on each host (${FULL_SIZE.spareMb})
+  --tables N             with --grown: tables (${FULL_SIZE.tables})
+  --dirty-mb N           with --grown: dirty buffers of each server (${FULL_SIZE.dirtyMb})
+  --segment-mb A,B       with --grown: ours with each of these sizes of a WAL file; --beside keeps its default
   --json FILE            every sample, as JSON, written after each
   --continue             add to what that file holds (measured in several sittings, say); with --rounds 0, add nothing
   --publish              write the picture, its data and the tables of docs/benchmarks.md and the README anew
-  --keep-logs DIR        keep our members' logs
+  --keep-logs DIR        keep the logs of our members and of their PostgreSQL
 
 It takes root, for network namespaces. Patroni, etcd, HAProxy and pg_auto_failover are looked for on PATH (Debian: patroni,
 etcd-server, haproxy, pg-auto-failover-cli, postgresql-15-auto-failover), PgBouncer first in .tools; who is not there is left out.
@@ -83,6 +96,11 @@ const { values: flags, positionals } = parseArgs({
     runs: { type: "string" },
     independence: { type: "boolean" },
     "only-pooled": { type: "boolean", default: false },
+    grown: { type: "boolean", default: false },
+    "spare-mb": { type: "string" },
+    tables: { type: "string" },
+    "dirty-mb": { type: "string" },
+    "segment-mb": { type: "string" },
     json: { type: "string" },
     continue: { type: "boolean", default: false },
     publish: { type: "boolean", default: false },
@@ -107,13 +125,10 @@ async function main(): Promise<void> {
   say(`bench: ${place}`);
   const common = { binDirectory, postgresVersion, clock: systemClock };
   if (flags["only-pooled"]) return comparePooled(common, place);
-  const chosen = chosenEffort(flags.full ? FULL : QUICK, {
-    names: positionals,
-    scenarios: flags.scenarios.split(",").filter(Boolean),
-    modes: flags.modes.split(",").filter(Boolean),
-    runs: chosenRuns(),
-  });
-  const effort = flags.beside === undefined ? chosen : { ...chosen, entrants: [...chosen.entrants, BESIDE] };
+  if (flags.grown) return compareGrown(common, place);
+  for (const flag of ["spare-mb", "tables", "dirty-mb", "segment-mb"] as const)
+    if (flags[flag] !== undefined) throw new Error(`--${flag} needs --grown`);
+  const effort = effortFrom(flags.full ? FULL : QUICK);
   const contest = new Contest(
     {
       effort,
@@ -124,7 +139,7 @@ async function main(): Promise<void> {
       say,
       keep: () => keep(report()),
     },
-    earlier() ?? { samples: [], bringUps: [], described: [] },
+    earlier<FailoverReport>(MEASURED) ?? { samples: [], bringUps: [], described: [] },
   );
   const { samples, bringUps, described } = contest;
   const report = (): FailoverReport => ({ place, described, bringUps, samples });
@@ -145,6 +160,88 @@ async function main(): Promise<void> {
   if (lostRows(ours) > 0) process.exitCode = 1;
   if (positionals.length === 0 && flags.scenarios === "" && flags.rounds !== "0")
     await comparePooled(common, place);
+}
+
+function effortFrom(base: Effort): Effort {
+  const chosen = chosenEffort(base, {
+    names: positionals,
+    scenarios: flags.scenarios.split(",").filter(Boolean),
+    modes: flags.modes.split(",").filter(Boolean),
+    runs: chosenRuns(),
+  });
+  return flags.beside === undefined ? chosen : { ...chosen, entrants: [...chosen.entrants, BESIDE] };
+}
+
+async function compareGrown(common: Omit<RivalOptions, "mode" | "parameters">, place: string): Promise<void> {
+  const effort = effortFrom(GROWN);
+  if (effort.scenarios.some(isBusy) || effort.modes.includes("async"))
+    throw new Error("--grown has neither the busy failures nor async mode");
+  const size = chosenSize();
+  const before = earlier<GrownReport>(MEASURED_GROWN);
+  if (before !== null && !Bun.deepEquals([before.size, before.place], [size, place]))
+    throw new Error(`--continue: the earlier samples are of ${JSON.stringify(before.size)}, ${before.place}`);
+  const samples = [...(before?.samples ?? [])];
+  const report: GrownReport = { place, size, samples };
+  const segmentSizes = chosenSegmentSizes();
+  const contenders = effort.entrants.flatMap((entrant) =>
+    (entrant.system === "guacamole" && entrant !== BESIDE ? segmentSizes : [undefined]).map((segmentMb) => ({
+      entrant,
+      newRival: (parameters: RivalOptions["parameters"]) =>
+        newRival(entrant, { ...common, mode: "sync", parameters }, segmentMb),
+    })),
+  );
+  for (let round = 0; round < wholeNumber("--rounds", flags.rounds, 0); round += 1) {
+    for (const contender of contenders) {
+      try {
+        for await (const sample of measureGrown({
+          ...contender,
+          effort,
+          size,
+          cleanUps,
+          clock: systemClock,
+          say,
+        })) {
+          samples.push(sample);
+          keep(report);
+        }
+      } catch (error) {
+        // The others are measured still.
+        process.exitCode = 1;
+        say(
+          `bench: ${nameOf(contender.entrant)} fell down: ${error instanceof Error ? error.message : String(error)}`,
+        );
+      }
+      await cleanUps.run();
+    }
+  }
+  if (samples.length === 0) throw new Error("nothing was measured");
+  const tables = `${grownMarkdown(report)}\n\n${place}; ${when(report)}.`;
+  process.stdout.write(`\n${tables}\n`);
+  if (samples.some(({ system, lost }) => system === "guacamole" && lost > 0)) process.exitCode = 1;
+  if (!flags.publish) return;
+  writeFileSync(MEASURED_GROWN, `${JSON.stringify(report)}\n`);
+  publishTables("grown cluster", tables);
+}
+
+function chosenSize(): Size {
+  const chosen = (flag: "spare-mb" | "tables" | "dirty-mb", full: number): number =>
+    wholeNumber(`--${flag}`, flags[flag] ?? String(full), 0);
+  return {
+    spareMb: chosen("spare-mb", FULL_SIZE.spareMb),
+    tables: chosen("tables", FULL_SIZE.tables),
+    dirtyMb: chosen("dirty-mb", FULL_SIZE.dirtyMb),
+  };
+}
+
+/** Undefined: as it comes. */
+function chosenSegmentSizes(): readonly (number | undefined)[] {
+  const sizes = flags["segment-mb"]?.split(",").map((text) => {
+    const size = WAL_SEGMENT_SIZES_MB.find((each) => String(each) === text);
+    if (size === undefined)
+      throw new Error(`--segment-mb ${text}: there are ${WAL_SEGMENT_SIZES_MB.join(", ")}`);
+    return size;
+  });
+  return sizes ?? [undefined];
 }
 
 async function comparePooled(
@@ -175,7 +272,7 @@ function ourOptions(tuning: Tuning, options: RivalOptions): GuacamoleOptions {
   return { ...options, tuning, binary, integer, logsDirectory: flags["keep-logs"] ?? null };
 }
 
-function newRival({ system, tuning }: Entrant, options: RivalOptions): Rival | null {
+function newRival({ system, tuning }: Entrant, options: RivalOptions, segmentMb?: number): Rival | null {
   const peerTuning = tuning === "tight" ? tuning : "default";
   switch (system) {
     case "bare":
@@ -185,17 +282,17 @@ function newRival({ system, tuning }: Entrant, options: RivalOptions): Rival | n
     case "pg_auto_failover":
       return AutoFailoverServers.versions() === null ? null : new AutoFailoverServers(peerTuning, options);
     case "guacamole":
-      return new GuacamoleServers(ourOptions(tuning, options));
+      return new GuacamoleServers({ ...ourOptions(tuning, options), segmentMb });
   }
 }
 
-function earlier(): FailoverReport | null {
+function earlier<Report>(published: string): Report | null {
   if (!flags.continue) return null;
-  const file = flags.json ?? MEASURED;
-  return existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as FailoverReport) : null;
+  const file = flags.json ?? published;
+  return existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as Report) : null;
 }
 
-function keep(report: FailoverReport): void {
+function keep(report: FailoverReport | GrownReport): void {
   if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(report, null, 2)}\n`);
 }
 

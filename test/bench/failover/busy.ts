@@ -2,7 +2,7 @@
 import type { Clock } from "../../../src/base/clock.ts";
 import { within } from "../../../src/base/within.ts";
 import type { RivalServer } from "./rival.ts";
-import { BENCH_USER, superuser } from "./writers.ts";
+import { ask, BENCH_USER } from "./writers.ts";
 
 /** Every rival starts its servers with these. */
 export const BUSY_PARAMETERS: Readonly<Record<string, string>> = {
@@ -91,16 +91,6 @@ async function until({ primary, clock }: BusyPlace, question: string): Promise<v
   while ((await ask(primary, question)) !== true) {
     if (clock.nowMs() > untilMs) throw new Error(`not true in ${WAIT_MS_MAX / 1000} s: ${question}`);
     await clock.sleep(POLL_MS);
-  }
-}
-
-/** The first value of the answer. */
-async function ask(server: RivalServer, statement: string): Promise<unknown> {
-  const sql = superuser(server, BENCH_USER);
-  try {
-    return (await sql.unsafe(statement).values())[0]?.[0];
-  } finally {
-    await sql.end({ timeout: 1 });
   }
 }
 

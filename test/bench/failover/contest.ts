@@ -1,16 +1,14 @@
 /** Brings one rival up after the other, breaks it as often as is wanted, and keeps what was seen. */
-import { randomBytes } from "node:crypto";
 import { loadavg } from "node:os";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { CleanUps } from "../clean-ups.ts";
+import { type Arena, openArena, prepareFor, primaryOf } from "./arena.ts";
 import { BUSY_PARAMETERS, type BusyPlace, loadTables, startSessions } from "./busy.ts";
 import { type Effort, type Entrant, nameOf } from "./effort.ts";
 import type { BringUp, Condition, Described, Sample } from "./report.ts";
-import type { Mode, Rival, RivalServer } from "./rival.ts";
+import type { Mode, Rival } from "./rival.ts";
 import { isBusy, SCENARIO_TEXTS, type Scenario } from "./scenario.ts";
-import { Servers } from "./servers.ts";
 import { runTrial, type Trial } from "./trial.ts";
-import { createLedger, Writers } from "./writers.ts";
 import { ZombieWatch } from "./zombies.ts";
 
 export interface ContestOptions {
@@ -29,21 +27,6 @@ export interface ContestOptions {
   readonly keep: () => void;
 }
 
-/** A rival that stands, with writers at work. */
-export interface Arena {
-  readonly rival: Rival;
-  readonly servers: Servers;
-  readonly writers: Writers;
-  readonly password: string;
-  close(): Promise<void>;
-}
-
-/** Between two failures: checkpoints end, retries come to rest, and no reign is as short as in a loop of crashes. */
-const SETTLE_MS = 3_000;
-/** After the writers have connected. */
-const PREPARED_MS = 500;
-const SETTLED_MS_MAX = 120_000;
-const WHOLE_MS_MAX = 120_000;
 /** A rival that fell down is built anew this often, and then left out. */
 const REBUILDS_MAX = 2;
 
@@ -84,44 +67,23 @@ export class Contest {
       say(`bench: ${nameOf(entrant)} is not on this machine, and is left out`);
       return null;
     }
-    cleanUps.add(() => rival.remove());
     const fromMs = clock.nowMs();
-    await rival.bringUp();
-    const password = randomBytes(18).toString("hex");
-    const primary = await makeLedger(rival.servers, password);
-    const servers = new Servers(rival.servers, password, clock);
-    await this.#until(`${nameOf(entrant)}: three stream (first ${primary.name})`, WHOLE_MS_MAX, () =>
-      servers.areWhole(mode),
-    );
+    const arena = await openArena(rival, cleanUps, clock);
     const tookMs = clock.nowMs() - fromMs;
     if (!isLoaded) this.bringUps.push({ ...entrant, mode, tookMs, atWallMs: clock.wallMs() });
     this.#describe(rival);
     say(`bench: ${nameOf(entrant)} ${mode}: three stream after ${seconds(tookMs)}`);
-    const writers = new Writers({ servers: rival.servers, password, clock });
-    let isClosed = false;
-    const close = async (): Promise<void> => {
-      if (isClosed) return;
-      isClosed = true;
-      await writers.stop();
-      await servers.close();
-    };
-    cleanUps.add(close);
-    const arena = { rival, servers, writers, password, close };
     if (isLoaded) await loadTables(await this.#busyPlace(arena));
-    writers.start();
+    arena.writers.start();
     return arena;
   }
 
   /** One failure, and what there is to say of it. */
   async fail(arena: Arena, scenario: Scenario, condition: Condition): Promise<Sample> {
-    const { rival, writers } = arena;
+    const { rival } = arena;
     const { clock, say, keep } = this.#options;
     const { system, tuning, mode } = rival;
-    // The warm-up of a busy cluster lasts longer than that.
-    if (!isBusy(scenario)) await clock.sleep(SETTLE_MS);
-    await this.#until(`${nameOf(rival)} is at rest`, SETTLED_MS_MAX, () => rival.isSettled(scenario));
-    await writers.prepare(scenario === "deaf-primary" ? "ordinary" : "watchful");
-    await clock.sleep(PREPARED_MS);
+    await prepareFor(scenario, arena, clock);
     const load = loadavg()[0] ?? Number.NaN;
     const trial = await (isBusy(scenario) ? this.#busyTrial(arena, scenario) : this.#trial(arena, scenario));
     const sample: Sample = { system, tuning, mode, scenario, condition, load, ...trial };
@@ -200,36 +162,6 @@ export class Contest {
     if (at >= 0) this.described.splice(at, 1);
     this.described.push({ system, tuning, mode, version, settings });
   }
-
-  async #until(what: string, maxMs: number, condition: () => Promise<boolean>): Promise<void> {
-    const { clock } = this.#options;
-    const untilMs = clock.nowMs() + maxMs;
-    while (!(await condition())) {
-      if (clock.nowMs() > untilMs) throw new Error(`not in ${maxMs / 1000} s: ${what}`);
-      await clock.sleep(20);
-    }
-  }
-}
-
-/** @throws if not exactly one server takes writes. */
-export async function primaryOf({ rival, servers }: Arena): Promise<RivalServer> {
-  const primary = rival.servers[(await servers.primary()) ?? -1];
-  if (primary === undefined) throw new Error("no server takes writes");
-  return primary;
-}
-
-/** On whichever server takes it. */
-export async function makeLedger(servers: readonly RivalServer[], password: string): Promise<RivalServer> {
-  const refusals: unknown[] = [];
-  for (const server of servers) {
-    try {
-      await createLedger(server, password);
-      return server;
-    } catch (error) {
-      refusals.push(error);
-    }
-  }
-  throw new AggregateError(refusals, "no server takes the writers' table");
 }
 
 function seconds(durationMs: number): string {

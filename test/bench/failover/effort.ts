@@ -92,6 +92,15 @@ export const FULL: Effort = {
   independenceRuns: 5,
 };
 
+/** Each run is done to the empty cluster, and to the grown one. */
+export const GROWN: Effort = {
+  entrants: QUICK.entrants.filter((entrant) => entrant !== LAN && entrant.system !== "pg_auto_failover"),
+  modes: ["sync"],
+  scenarios: ["crash", "switchover"],
+  runs: () => 4,
+  independenceRuns: 0,
+};
+
 /** Says how often everything that has a name in `chosen` is done; nothing else is. */
 export function chosenEffort(
   base: Effort,

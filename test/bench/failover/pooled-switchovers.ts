@@ -11,7 +11,7 @@ import type { CleanUps } from "../clean-ups.ts";
 import { median } from "../measured.ts";
 import { say } from "../program.ts";
 import { table } from "../publish.ts";
-import { makeLedger } from "./contest.ts";
+import { makeLedger } from "./arena.ts";
 import { ratioText, short } from "./report.ts";
 import type { Rival, RivalServer } from "./rival.ts";
 import type { GuacamoleServers } from "./rivals/guacamole.ts";

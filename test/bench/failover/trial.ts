@@ -4,12 +4,14 @@ import { postmasterPid, signal } from "./bench-hosts.ts";
 import type { Rival } from "./rival.ts";
 import type { Scenario } from "./scenario.ts";
 import type { Servers } from "./servers.ts";
-import type { Writers } from "./writers.ts";
+import type { Stall, Writers } from "./writers.ts";
 
 export interface Trial {
   readonly atWallMs: number;
   /** The longest silence over all writers, from the failure until three stream again. */
   readonly gapMs: number;
+  /** That silence and the shorter ones around it. Absent in samples that were kept without them. */
+  readonly stalls?: readonly Stall[];
   /** The longest silence of any one of them. */
   readonly worstWriterMs: number;
   /**
@@ -36,10 +38,14 @@ export interface TrialPlace {
   readonly servers: Servers;
   readonly writers: Writers;
   readonly clock: Clock;
+  /** Silences count until this resolves, too. It is given the time at which every writer had gone on. */
+  readonly watch?: (wentOnMs: number) => Promise<void>;
 }
 
 export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<Trial> {
-  const { rival, servers, writers, clock } = place;
+  const { rival, servers, writers, clock, watch } = place;
+  // How the benchmark builds the floor's third server anew is no part of a failover.
+  const isFloor = rival.system === "bare";
   const primary = await servers.primary();
   if (primary === null) throw new Error("no server takes writes");
   const host = rival.hosts.host(primary);
@@ -57,6 +63,7 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
   };
   const waitForWriters = async (isOver = left) => {
     await wait("every writer goes on", isOver);
+    if (isFloor && problem === null) await watch?.(clock.nowMs());
     wentOnMs = clock.nowMs();
   };
 
@@ -123,16 +130,18 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
   }
 
   await wait("three stream", () => servers.areWhole(rival.mode));
+  const wholeMs = clock.nowMs() - wholeFromMs;
+  if (!isFloor && problem === null) await watch?.(wentOnMs);
   const toMs = clock.nowMs();
   await wait("every writer writes", () => writers.allWriteSince(toMs));
-  // How the benchmark builds the floor's third server anew is no part of a failover.
-  const { allMs, worstMs } = writers.silence(fromMs, rival.system === "bare" ? wentOnMs : toMs);
+  const { stalls, allMs, worstMs } = writers.silence(fromMs, isFloor ? wentOnMs : toMs);
   const last = await servers.primary();
   return {
     atWallMs: fromWallMs,
     gapMs: allMs,
+    stalls,
     worstWriterMs: worstMs,
-    wholeMs: problem === null ? toMs - wholeFromMs : null,
+    wholeMs: problem === null ? wholeMs : null,
     acknowledged: writers.acknowledgedCount - before,
     lost: last === null ? 0 : await writers.missing(serverOf(rival, last), fromMs),
     problem: last === null ? (problem ?? "no server takes writes in the end") : problem,

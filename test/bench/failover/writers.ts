@@ -17,6 +17,7 @@ export const BENCH_USER = "bench";
 /** Between two rows of one writer: together about 500 rows a second. */
 const PAUSE_MS = 5;
 const PATIENCE_MS = 100;
+export const STALL_MS = 100;
 const ASK_MS_MAX = 1_000;
 const RETRY_MS = 3;
 const RECONNECT_MS = 20;
@@ -32,7 +33,16 @@ interface Acknowledged {
   readonly connection: number;
 }
 
+/** A time in which no writer got an acknowledgement. */
+export interface Stall {
+  /** Its beginning, counted from the failure. */
+  readonly afterMs: number;
+  readonly forMs: number;
+}
+
 export interface Silence {
+  /** The longest of all, and every other one of at least `STALL_MS`, in their order. */
+  readonly stalls: readonly Stall[];
   /** The longest time in which no writer got an acknowledgement. */
   readonly allMs: number;
   /** The longest time of any one writer. */
@@ -110,19 +120,20 @@ export class Writers {
 
   silence(fromMs: number, toMs: number): Silence {
     const seen = this.#acknowledged.filter(({ atMs }) => atMs >= fromMs && atMs <= toMs);
-    const longest = (times: readonly number[]): number => {
-      let previousMs = fromMs;
-      let longestMs = 0;
-      for (const atMs of [...times, toMs]) {
-        longestMs = Math.max(longestMs, atMs - previousMs);
-        previousMs = atMs;
-      }
-      return longestMs;
-    };
+    const between = (rows: readonly Acknowledged[]): readonly Stall[] =>
+      [...rows.map(({ atMs }) => atMs), toMs].map((atMs, index) => {
+        const previousMs = rows[index - 1]?.atMs ?? fromMs;
+        return { afterMs: previousMs - fromMs, forMs: atMs - previousMs };
+      });
+    const longest = (stalls: readonly Stall[]): number =>
+      stalls.reduce((most, { forMs }) => Math.max(most, forMs), 0);
     const worst = this.#latest.map((_, writer) =>
-      longest(seen.filter((each) => each.writer === writer).map(({ atMs }) => atMs)),
+      longest(between(seen.filter((each) => each.writer === writer))),
     );
-    return { allMs: longest(seen.map(({ atMs }) => atMs)), worstMs: Math.max(...worst) };
+    const all = between(seen);
+    const allMs = longest(all);
+    const stalls = all.filter(({ forMs }) => forMs >= Math.min(STALL_MS, allMs));
+    return { stalls, allMs, worstMs: Math.max(...worst) };
   }
 
   /** Rows acknowledged since then that this server does not have: it should be the primary. */
@@ -361,6 +372,16 @@ export function superuser({ socketDirectory, port }: RivalServer, database = "po
     max: 1,
     fetch_types: false,
   });
+}
+
+/** The first value of the answer, as the superuser in the writers' database. */
+export async function ask(server: RivalServer, statement: string): Promise<unknown> {
+  const sql = superuser(server, BENCH_USER);
+  try {
+    return (await sql.unsafe(statement).values())[0]?.[0];
+  } finally {
+    await sql.end({ timeout: 1 });
+  }
 }
 
 export function connect(server: RivalServer, password: string): postgres.Sql {

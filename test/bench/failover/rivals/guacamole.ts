@@ -19,6 +19,8 @@ export interface GuacamoleOptions extends RivalOptions {
   readonly integer: (min: number, max: number) => number;
   /** Where the members' logs are copied to before they are removed. */
   readonly logsDirectory: string | null;
+  /** Absent: as it comes. */
+  readonly segmentMb?: number | undefined;
   /** Absent: the hosts have no poolers. */
   readonly pgbouncer?: string;
 }
@@ -46,6 +48,7 @@ export class GuacamoleServers implements Rival {
   readonly #cluster: LocalCluster;
   readonly #logsDirectory: string | null;
   readonly #parameters: RivalOptions["parameters"];
+  readonly #segmentMb: number | undefined;
   #token = "";
 
   constructor({
@@ -58,8 +61,10 @@ export class GuacamoleServers implements Rival {
     logsDirectory,
     parameters,
     pgbouncer,
+    segmentMb,
   }: GuacamoleOptions) {
     this.#parameters = parameters;
+    this.#segmentMb = segmentMb;
     this.tuning = tuning;
     this.mode = mode;
     this.version = versionOf(binary);
@@ -97,7 +102,7 @@ export class GuacamoleServers implements Rival {
     const { members } = this.#cluster;
     await Promise.all(members.map((member) => this.#cluster.start(member)));
     this.#token = await this.#cluster.form("bench");
-    await this.#cluster.initialize();
+    await this.#initialize();
     if (this.tuning === "lan") await members[0]?.api.patch("/v1/topology", { timing: { profile: "lan" } });
     if (this.mode === "async") {
       await members[0]?.api.patch<ClusterDocument>("/v1/topology", { durability: { mode: "async" } });
@@ -105,6 +110,13 @@ export class GuacamoleServers implements Rival {
     await this.#cluster.until("every member streams", WHOLE_MS_MAX, () => this.isSettled(null));
     if (Object.keys(this.#parameters).length > 0) await this.#restartWith(this.#parameters);
     if (this.tuning === "replicating") await this.#replicate();
+  }
+
+  async #initialize(): Promise<void> {
+    if (this.#segmentMb === undefined) return this.#cluster.initialize();
+    const body = { primary: "m1", walSegmentMb: this.#segmentMb };
+    await this.#cluster.member("m1").api.post("/v1/cluster/initialize", body);
+    await this.#cluster.until("PostgreSQL is initialised", WHOLE_MS_MAX, () => this.isSettled(null));
   }
 
   async #restartWith(parameters: RivalOptions["parameters"]): Promise<void> {
@@ -200,7 +212,8 @@ export class GuacamoleServers implements Rival {
     for (const { name, logPath, dataDirectory } of this.#cluster.members) {
       // One that fell down is followed by another.
       const began = statSync(dirname(dataDirectory)).ino;
-      const copy = join(this.#logsDirectory, `${this.tuning}-${this.mode}-${began}-${name}`);
+      const segments = this.#segmentMb === undefined ? "" : `-${this.#segmentMb}mb`;
+      const copy = join(this.#logsDirectory, `${this.tuning}${segments}-${this.mode}-${began}-${name}`);
       const serverLog = `${dataDirectory}.guacamole/postgresql.log`;
       if (existsSync(logPath)) copyFileSync(logPath, `${copy}.log`);
       if (existsSync(serverLog)) copyFileSync(serverLog, `${copy}.postgresql.log`);

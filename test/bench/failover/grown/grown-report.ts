@@ -1,0 +1,134 @@
+/** What was found with the grown cluster, and how people read it. */
+import { median } from "../../measured.ts";
+import { table } from "../../publish.ts";
+import { type Entrant, nameOf } from "../effort.ts";
+import { COLUMNS, short } from "../report.ts";
+import { SCENARIO_TEXTS, SCENARIOS, type Scenario } from "../scenario.ts";
+import type { Trial } from "../trial.ts";
+import { STALL_MS } from "../writers.ts";
+import type { Found, Size } from "./growth.ts";
+
+export interface GrownSample extends Trial, Entrant {
+  readonly version: string;
+  readonly settings: string;
+  readonly scenario: Scenario;
+  readonly isGrown: boolean;
+  /** Of each server, right before the failure. */
+  readonly found: readonly Found[];
+  /** The primary that failed. */
+  readonly from: string;
+  /** Of the machine's last minute. */
+  readonly load: number;
+}
+
+export interface GrownReport {
+  readonly place: string;
+  readonly size: Size;
+  readonly samples: readonly GrownSample[];
+}
+
+const PARTS = ["spareMb", "tables", "dirtyMb"] as const;
+/** A server that has less than this share of any part was not grown. */
+const GROWN_SHARE = 0.95;
+
+/** For the terminal. The times of day lead to the lines of the logs. */
+export function trialLines(sample: GrownSample, size: Size): readonly string[] {
+  const { atWallMs, stalls = [], wholeMs, lost, problem } = sample;
+  const timeOfDay = (afterMs: number): string => new Date(atWallMs + afterMs).toISOString().slice(11, 23);
+  const outcome = [
+    short(sample.gapMs),
+    wholeMs === null ? "not whole again" : `whole after ${short(wholeMs)}`,
+    `${sample.acknowledged} rows checked`,
+    ...(lost > 0 ? [`${lost} ROWS LOST`] : []),
+    ...(isShort(sample, size) ? ["NOT FULLY GROWN"] : []),
+    ...(problem === null ? [] : [problem]),
+  ];
+  const title = `${SCENARIO_TEXTS[sample.scenario].title}, ${sample.isGrown ? "grown" : "empty"}`;
+  const silences = stalls.map(({ afterMs, forMs }) => `${short(forMs)} from ${timeOfDay(afterMs)}`);
+  return [
+    `bench: ${titleOf(sample)}: ${title}: ${outcome.join(", ")}`,
+    `  ${sample.from} at ${timeOfDay(0)} UTC; no writes for ${silences.join(", ")}`,
+    ...(sample.isGrown
+      ? [`  ${sample.found.map((each) => `${each.server}: ${sizeText(each)}`).join("; ")}`]
+      : []),
+  ];
+}
+
+export function grownMarkdown({ size, samples }: GrownReport): string {
+  const contenders = [...Map.groupBy(samples, titleOf)];
+  const rows = SCENARIOS.flatMap((scenario) =>
+    contenders.flatMap(([title, own]) => {
+      const done = own.filter((each) => each.scenario === scenario);
+      return done.length === 0 ? [] : [[`${SCENARIO_TEXTS[scenario].title}: ${title}`, ...cells(done, size)]];
+    }),
+  );
+  const header = [
+    "longest silence of writes: median (longest)",
+    "empty",
+    "grown",
+    "grown ÷ empty",
+    `with all other silences from ${STALL_MS} ms: empty, grown`,
+    "three stream again after: empty, grown",
+  ];
+  const lines = contenders.map(([title, own]) => {
+    const found = own.filter(({ isGrown }) => isGrown).flatMap((each) => each.found);
+    const least = (part: keyof Size): number => Math.min(...found.map((each) => each[part]));
+    const smallest = { spareMb: least("spareMb"), tables: least("tables"), dirtyMb: least("dirtyMb") };
+    const sum = (part: "acknowledged" | "lost"): string =>
+      count(own.reduce((total, each) => total + each[part], 0));
+    const facts = [
+      ...new Set(own.flatMap(({ version, settings }) => [version, settings])),
+      ...(found.length === 0 ? [] : [`the least that a server had before a failure: ${sizeText(smallest)}`]),
+      `${sum("lost")} of ${sum("acknowledged")} acknowledged rows lost`,
+    ];
+    return `- ${title}: ${facts.join("; ")}`;
+  });
+  return [`Grown: ${sizeText(size)}.`, table(header, rows), lines.join("\n")].join("\n\n");
+}
+
+function cells(samples: readonly GrownSample[], size: Size): readonly string[] {
+  const empty = samples.filter(({ isGrown }) => !isGrown);
+  const grown = samples.filter(({ isGrown }) => isGrown);
+  const ratio = median(grown.map(({ gapMs }) => gapMs)) / median(empty.map(({ gapMs }) => gapMs));
+  const both = (times: (sample: GrownSample) => number | readonly number[]): string =>
+    [empty, grown].map((each) => short(median(each.flatMap(times)))).join(", ");
+  return [
+    gapCell(empty, size),
+    gapCell(grown, size),
+    Number.isFinite(ratio) ? ratio.toFixed(2) : "–",
+    both(({ stalls = [] }) => stalls.reduce((sum, { forMs }) => sum + forMs, 0)),
+    // The floor's third server is built by the benchmark.
+    both(({ system, wholeMs }) => (system === "bare" ? [] : (wholeMs ?? []))),
+  ];
+}
+
+function gapCell(samples: readonly GrownSample[], size: Size): string {
+  if (samples.length === 0) return "–";
+  const gaps = samples.map(({ gapMs }) => gapMs);
+  const remarks = [
+    [samples.reduce((sum, { lost }) => sum + lost, 0), "rows lost"],
+    [samples.filter(({ problem }) => problem !== null).length, "not mended"],
+    [samples.filter((each) => isShort(each, size)).length, "not fully grown"],
+  ] as const;
+  return [
+    `${short(median(gaps))} (${short(Math.max(...gaps))}), n ${samples.length}`,
+    ...remarks.flatMap(([times, text]) => (times === 0 ? [] : [`**${count(times)} ${text}**`])),
+  ].join(", ");
+}
+
+function isShort({ isGrown, found }: GrownSample, size: Size): boolean {
+  return isGrown && found.some((each) => PARTS.some((part) => each[part] < GROWN_SHARE * size[part]));
+}
+
+function titleOf(sample: GrownSample): string {
+  const title = COLUMNS.find((column) => nameOf(column) === nameOf(sample))?.title ?? nameOf(sample);
+  return `${title}, WAL files of ${sample.found[0]?.segmentMb} MB`;
+}
+
+function sizeText({ spareMb, tables, dirtyMb }: Size): string {
+  return `${count(spareMb)} MB of spare WAL, ${count(tables)} tables, ${count(dirtyMb)} MB of dirty buffers`;
+}
+
+function count(number: number): string {
+  return number.toLocaleString("en-US");
+}
