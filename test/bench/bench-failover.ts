@@ -27,7 +27,7 @@ import {
 } from "./failover/effort.ts";
 import { drawGaps } from "./failover/gap-plot.ts";
 import { type GrownReport, grownMarkdown } from "./failover/grown/grown-report.ts";
-import { FULL_SIZE, type Size } from "./failover/grown/growth.ts";
+import { FULL_SIZE, type Plan } from "./failover/grown/growth.ts";
 import { measureGrown } from "./failover/grown/measure-grown.ts";
 import { measureIndependence } from "./failover/independence.ts";
 import { measurePooled, pooledMarkdown } from "./failover/pooled-switchovers.ts";
@@ -71,6 +71,7 @@ Without options: sync mode, tight settings of the peers, ours 3 times, theirs on
   --grown                only crash and switchover of a grown cluster beside the same one empty: bare, ours and Patroni,
                          4 times each; --json, --continue and --publish then concern its samples and tables alone
   --spare-mb N           with --grown: recycled WAL on each host (${FULL_SIZE.spareMb})
+  --write-spare          with --grown: write those files in full, which is slow; otherwise their blocks are only allocated
   --tables N             with --grown: tables (${FULL_SIZE.tables})
   --dirty-mb N           with --grown: dirty buffers of each server (${FULL_SIZE.dirtyMb})
   --segment-mb A,B       with --grown: ours with each of these sizes of a WAL file; --beside keeps its default
@@ -98,6 +99,7 @@ const { values: flags, positionals } = parseArgs({
     "only-pooled": { type: "boolean", default: false },
     grown: { type: "boolean", default: false },
     "spare-mb": { type: "string" },
+    "write-spare": { type: "boolean" },
     tables: { type: "string" },
     "dirty-mb": { type: "string" },
     "segment-mb": { type: "string" },
@@ -126,7 +128,7 @@ async function main(): Promise<void> {
   const common = { binDirectory, postgresVersion, clock: systemClock };
   if (flags["only-pooled"]) return comparePooled(common, place);
   if (flags.grown) return compareGrown(common, place);
-  for (const flag of ["spare-mb", "tables", "dirty-mb", "segment-mb"] as const)
+  for (const flag of ["spare-mb", "write-spare", "tables", "dirty-mb", "segment-mb"] as const)
     if (flags[flag] !== undefined) throw new Error(`--${flag} needs --grown`);
   const effort = effortFrom(flags.full ? FULL : QUICK);
   const contest = new Contest(
@@ -223,13 +225,14 @@ async function compareGrown(common: Omit<RivalOptions, "mode" | "parameters">, p
   publishTables("grown cluster", tables);
 }
 
-function chosenSize(): Size {
+function chosenSize(): Plan {
   const chosen = (flag: "spare-mb" | "tables" | "dirty-mb", full: number): number =>
     wholeNumber(`--${flag}`, flags[flag] ?? String(full), 0);
   return {
     spareMb: chosen("spare-mb", FULL_SIZE.spareMb),
     tables: chosen("tables", FULL_SIZE.tables),
     dirtyMb: chosen("dirty-mb", FULL_SIZE.dirtyMb),
+    isWritten: flags["write-spare"] === true,
   };
 }
 

@@ -6,7 +6,7 @@ import { COLUMNS, short } from "../report.ts";
 import { SCENARIO_TEXTS, SCENARIOS, type Scenario } from "../scenario.ts";
 import type { Trial } from "../trial.ts";
 import { STALL_MS } from "../writers.ts";
-import type { Found, Size } from "./growth.ts";
+import type { Found, Plan, Size } from "./growth.ts";
 
 export interface GrownSample extends Trial, Entrant {
   readonly version: string;
@@ -23,7 +23,7 @@ export interface GrownSample extends Trial, Entrant {
 
 export interface GrownReport {
   readonly place: string;
-  readonly size: Size;
+  readonly size: Plan;
   readonly samples: readonly GrownSample[];
 }
 
@@ -83,7 +83,11 @@ export function grownMarkdown({ size, samples }: GrownReport): string {
     ];
     return `- ${title}: ${facts.join("; ")}`;
   });
-  return [`Grown: ${sizeText(size)}.`, table(header, rows), lines.join("\n")].join("\n\n");
+  return [
+    `Grown: ${sizeText(size)}; the spare files are ${size.isWritten ? "written in full" : "allocated"}.`,
+    table(header, rows),
+    lines.join("\n"),
+  ].join("\n\n");
 }
 
 function cells(samples: readonly GrownSample[], size: Size): readonly string[] {

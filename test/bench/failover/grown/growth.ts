@@ -14,6 +14,11 @@ export interface Size {
   readonly dirtyMb: number;
 }
 
+export interface Plan extends Size {
+  /** The spare WAL files are written in full. */
+  readonly isWritten: boolean;
+}
+
 export const FULL_SIZE: Size = { spareMb: 8192, tables: 20_000, dirtyMb: 1024 };
 
 /** By a server's own account. */
@@ -44,10 +49,10 @@ export function parametersFor({ spareMb, dirtyMb }: Size): Readonly<Record<strin
 
 export class Growth {
   readonly #arena: Arena;
-  readonly #size: Size;
+  readonly #size: Plan;
   readonly #clock: Clock;
 
-  constructor(arena: Arena, size: Size, clock: Clock) {
+  constructor(arena: Arena, size: Plan, clock: Clock) {
     this.#arena = arena;
     this.#size = size;
     this.#clock = clock;
@@ -128,7 +133,13 @@ export class Growth {
       .bytes();
     const count = Math.ceil((this.#size.spareMb * MB) / segmentBytes);
     for (const { dataDirectory } of this.#arena.rival.servers)
-      laySpareWal(dataDirectory, { current, firstPage, segmentBytes, count });
+      laySpareWal(dataDirectory, {
+        current,
+        firstPage,
+        segmentBytes,
+        count,
+        isWritten: this.#size.isWritten,
+      });
     // All hosts share the file system. Otherwise the first sync of the failover would pay for the growing.
     await Bun.$`sync --file-system ${primary.dataDirectory}`;
   }

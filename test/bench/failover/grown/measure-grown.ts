@@ -10,14 +10,14 @@ import type { Scenario } from "../scenario.ts";
 import { runTrial } from "../trial.ts";
 import { ZombieWatch } from "../zombies.ts";
 import { type GrownSample, trialLines } from "./grown-report.ts";
-import { type Found, Growth, parametersFor, type Size } from "./growth.ts";
+import { type Found, Growth, type Plan, parametersFor } from "./growth.ts";
 
 export interface GrownOptions {
   readonly entrant: Entrant;
   /** Null: it is not on this machine. */
   readonly newRival: (parameters: Readonly<Record<string, string>>) => Rival | null;
   readonly effort: Effort;
-  readonly size: Size;
+  readonly size: Plan;
   readonly cleanUps: CleanUps;
   readonly clock: Clock;
   readonly say: (line: string) => void;

@@ -8,7 +8,7 @@ import {
   openSync,
   statSync,
   unlinkSync,
-  writeSync,
+  writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Lsn } from "../../../../src/base/lsn.ts";
@@ -21,6 +21,8 @@ export interface SpareWal {
   readonly firstPage: Uint8Array;
   readonly segmentBytes: number;
   readonly count: number;
+  /** Every page, and not the first alone: a disk that discards takes longer to free blocks that were written. */
+  readonly isWritten: boolean;
 }
 
 /** PostgreSQL makes the next files itself, so that no commit before the failure goes into a block that was never written. */
@@ -29,12 +31,13 @@ const SEGMENTS_AHEAD = 3;
 /** Lays down those of the `count` files that are missing. It replaces none, and syncs nothing. */
 export function laySpareWal(
   dataDirectory: string,
-  { current, firstPage, segmentBytes, count }: SpareWal,
+  { current, firstPage, segmentBytes, count, isWritten }: SpareWal,
 ): void {
   const segment = parseWalSegment(current, segmentBytes);
   if (segment === null) throw new Error(`${current} is not the name of a WAL file`);
   const { uid, gid } = statSync(dataDirectory);
   const unfinished = join(dirname(dataDirectory), "spare-wal");
+  const content = isWritten ? Buffer.alloc(segmentBytes, firstPage) : firstPage;
   const libc = dlopen("libc.so.6", { posix_fallocate: { args: ["i32", "i64", "i64"], returns: "i32" } });
   try {
     for (let ahead = SEGMENTS_AHEAD; ahead < SEGMENTS_AHEAD + count; ahead += 1) {
@@ -45,7 +48,7 @@ export function laySpareWal(
       try {
         const errno = libc.symbols.posix_fallocate(file, 0, segmentBytes);
         if (errno !== 0) throw new Error(`no blocks for ${path}: errno ${errno}`);
-        writeSync(file, firstPage);
+        writeFileSync(file, content);
         fchownSync(file, uid, gid);
         // The server sees a whole file or none; unlike a rename, a link cannot replace one of its own.
         linkSync(unfinished, path);
