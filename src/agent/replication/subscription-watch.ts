@@ -34,6 +34,7 @@ const ERROR_MAX = 300;
 export class SubscriptionWatch extends LoopBase<SubscriptionWatchOptions> implements SideLoop {
   readonly name = "subscriptions";
   readonly needsPostgres = true;
+  readonly atStop = "interrupt";
   readonly retryMs = LOOK_MS;
   #progress = new Map<number, Progress>();
   /** By the last thorough look. */

@@ -78,6 +78,7 @@ const NOTHING: DeclaredReport = { revision: null, problems: [], corrected: [] };
 export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoop {
   readonly name = "declared-roles";
   readonly needsPostgres = true;
+  readonly atStop = "interrupt";
   readonly retryMs = PASSING_RETRY_MS;
   readonly reports = () => ({ declared: this.status });
   /** What was found when there was nothing to do any more: until one of the two changes, there is nothing again. */

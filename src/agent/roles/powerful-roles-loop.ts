@@ -23,6 +23,7 @@ const CALM_MS = 60_000;
 export class PowerfulRolesLoop extends LoopBase<PowerfulRolesLoopOptions> implements SideLoop {
   readonly name = "powerful-roles";
   readonly needsPostgres = true;
+  readonly atStop = "interrupt";
   readonly retryMs = ATTENTIVE_MS;
   /** Of the catalogs, and of what is declared, when what is agreed was seen to be right. */
   #settled: string | null = null;

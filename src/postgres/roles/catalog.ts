@@ -1,6 +1,5 @@
 import postgres from "postgres";
 import { messageOf } from "../../base/message-of.ts";
-import { withinOr } from "../../base/within.ts";
 import { OLDEST_MAJOR } from "../../cluster/members/tested-majors.ts";
 import type { ReplicationReport } from "../../cluster/replication/logical-replication.ts";
 import type { RestorePause, SubscriptionPlace } from "../../cluster/replication/paused-subscriptions.ts";
@@ -45,10 +44,12 @@ import { SlowStatements } from "./slow-statements.ts";
 /**
  * Beyond what each session of ours has: commits wait for no standby. While one that must acknowledge is missing they would wait for
  * ever. What a failover loses of them the next primary's member finds missing, and does again.
+ *
+ * Only the wait for a lock has a limit. The work grows with the tables, or with a template's bytes, and a statement that is given up begins
+ * again from nothing. A server that hangs is ended by its member, and the sessions with it.
  */
 const SESSION: Readonly<Record<string, string>> = {
   synchronous_commit: "local",
-  statement_timeout: "30s",
   lock_timeout: "2s",
   idle_in_transaction_session_timeout: "60s",
 };
@@ -70,16 +71,13 @@ const LANES = 4;
 /** So many databases ask their publishers at a time. */
 const PUBLISHER_LANES = 8;
 
-/** Nothing here may take longer than this altogether: the server may hang. */
-const DEADLINE_MS = 60_000;
-/** A database that is copied from a large one. */
-const COPY_DEADLINE_MS = 1_800_000;
-
 /** The catalogs of roles and databases, read and written as the superuser over the Unix socket. */
 export class Catalog {
   readonly #options: SuperuserAccess;
   readonly #filters: RowFilterTrials;
   readonly #slow: SlowStatements;
+  /** The sessions of `#in`. */
+  readonly #inside = new Set<postgres.Sql>();
   #sql: postgres.Sql | null = null;
 
   constructor(options: SuperuserAccess) {
@@ -149,9 +147,7 @@ export class Catalog {
     const running = new Set(samples.flatMap(({ database, pid }) => (pid === null ? [] : [database])));
     const read = await inLanes([...running], PUBLISHER_LANES, (database) => {
       const { subscriptions = {} } = Object.hasOwn(declared, database) ? (declared[database] ?? {}) : {};
-      return this.#in(database, SESSION, (sql) =>
-        this.#race(readProgressMarks(sql, subscriptions, own, clock), DEADLINE_MS),
-      );
+      return this.#in(database, SESSION, (sql) => readProgressMarks(sql, subscriptions, own, clock));
     });
     const marks = new Map(read.flat());
     return inLanes(samples, 1, async (each) => ({
@@ -169,14 +165,14 @@ export class Catalog {
     if (!isEnabled) return { exposed: { here: [], atSource: [] } };
     const { subscriptions = {} } = Object.hasOwn(declared, database) ? (declared[database] ?? {}) : {};
     const spec = Object.hasOwn(subscriptions, name) ? (subscriptions[name] ?? null) : null;
-    const ask = <T>(inside: string, read: (sql: postgres.Sql) => Promise<T>) =>
-      this.#in(inside, SESSION, (sql) => this.#race(read(sql), DEADLINE_MS));
     try {
-      const here = await ask(database, (sql) => readExposedHere(sql, id));
+      const here = await this.#in(database, SESSION, (sql) => readExposedHere(sql, id));
       const atSource =
         spec === null || spec.source.hosts !== undefined
           ? []
-          : await ask(spec.source.database, (sql) => readExposedAtSource(sql, spec.publications));
+          : await this.#in(spec.source.database, SESSION, (sql) =>
+              readExposedAtSource(sql, spec.publications),
+            );
       return { exposed: { here, atSource } };
     } catch (error) {
       if (error instanceof postgres.PostgresError && (error.severity === "FATAL" || PASSING.test(error.code)))
@@ -194,7 +190,7 @@ export class Catalog {
   /** As `keepPaused`. */
   keepPaused(pause: RestorePause | null): Promise<readonly SubscriptionPlace[]> {
     const { database } = this.#options.home();
-    return this.#in(database, SESSION, (sql) => this.#race(keepPaused(sql, pause), DEADLINE_MS));
+    return this.#in(database, SESSION, (sql) => keepPaused(sql, pause));
   }
 
   /** Null: it takes no connections. */
@@ -205,20 +201,13 @@ export class Catalog {
     const asked = [extensions, schemas, creators, columnsIn].map((names) => JSON.stringify(names));
     try {
       return await this.#in(database, SESSION, async (sql) => {
-        const work = sql.unsafe<InsideRow[]>(INSIDE_QUERY, asked);
-        const [row] = await this.#race(work, DEADLINE_MS);
+        const [row] = await sql.unsafe<InsideRow[]>(INSIDE_QUERY, asked);
         if (row === undefined) return null;
         const inside = parseInsideRow(row);
         if (logical === undefined) return inside;
         const { home, clock } = this.#options;
-        const replication = readLogical(
-          sql,
-          logical,
-          home().major,
-          clock,
-          this.#filters.judgeIn(database, sql),
-        );
-        return { ...inside, logical: await this.#race(replication, DEADLINE_MS) };
+        const judge = this.#filters.judgeIn(database, sql);
+        return { ...inside, logical: await readLogical(sql, logical, home().major, clock, judge) };
       });
     } catch (error) {
       if (error instanceof postgres.PostgresError) return null;
@@ -233,10 +222,12 @@ export class Catalog {
     work: (sql: postgres.Sql) => Promise<T>,
   ): Promise<T> {
     const sql = this.#connect(database, session, 1);
+    this.#inside.add(sql);
     try {
-      await this.#race(sql.unsafe(eventsSeen(this.#options.home().major)), DEADLINE_MS);
+      await sql.unsafe(eventsSeen(this.#options.home().major));
       return await work(sql);
     } finally {
+      this.#inside.delete(sql);
       await sql.end({ timeout: 0 }).catch(() => undefined);
     }
   }
@@ -263,10 +254,8 @@ export class Catalog {
     if (way === "together") return this.#runGroup(group, 1);
     const [first] = group;
     const database = first !== undefined && "inside" in first ? first.inside : this.#options.home().database;
-    const isCopy = way === "copy";
-    const session = isCopy ? { ...SESSION, statement_timeout: "0" } : SESSION;
     // Each by itself: what makes or drops a database is no part of a transaction, and an extension is a script of its own.
-    return this.#in(database, session, async (sql) => {
+    return this.#in(database, SESSION, async (sql) => {
       const results: (CatalogFailure | null)[] = [];
       for (const statement of group) {
         if (isLogicalStatement(statement)) {
@@ -275,9 +264,9 @@ export class Catalog {
         }
         const place = isUnplaced(statement) ? await this.#placeIn(database) : "";
         const emptied = databaseToEmpty(statement);
-        if (emptied !== null) await this.#race(sql.unsafe(END_POOLED_QUERY, [emptied]), DEADLINE_MS);
+        if (emptied !== null) await sql.unsafe(END_POOLED_QUERY, [emptied]);
         const work = () => sql.unsafe(`${place}${renderCatalogStatement(statement)}`).simple();
-        results.push(await failureOf(() => this.#race(work(), isCopy ? COPY_DEADLINE_MS : DEADLINE_MS)));
+        results.push(await failureOf(work));
       }
       return results;
     });
@@ -285,8 +274,7 @@ export class Catalog {
 
   #replicate(sql: postgres.Sql, statement: LogicalStatement): Promise<CatalogFailure | null> {
     const major = this.#options.home().major ?? OLDEST_MAJOR;
-    if ("publication" in statement)
-      return failureOf(() => this.#race(carryOutLogical(sql, statement, major), DEADLINE_MS));
+    if ("publication" in statement) return failureOf(() => carryOutLogical(sql, statement, major));
     const carryOut = () =>
       this.#in(statement.inside, SESSION, (own) => carryOutLogical(own, statement, major));
     const { ownSource = null, slot = "" } = statement.kind === "create-subscription" ? statement : {};
@@ -305,10 +293,9 @@ export class Catalog {
   #placeIn(database: string): Promise<string> {
     // The driver leaves out what is empty.
     return this.#in(database, { ...SESSION, search_path: "" }, async (sql) => {
-      const asked = sql.unsafe<{ path: string }[]>(
+      const [row] = await sql.unsafe<{ path: string }[]>(
         "SELECT pg_catalog.quote_literal(coalesce(pg_catalog.current_schema(), '')) AS path",
       );
-      const [row] = await this.#race(asked, DEADLINE_MS);
       // Each text after SET is one name, whatever is in it.
       return `SET LOCAL search_path = ${row?.path ?? "''"}; `;
     });
@@ -323,10 +310,11 @@ export class Catalog {
     return (await inLanes(batches, lanes, (batch) => this.#runBatch(batch))).flat();
   }
 
+  /** Statements that still run are rejected, and PostgreSQL takes them back. */
   async close(): Promise<void> {
-    const sql = this.#sql;
+    const open = [this.#sql, ...this.#inside];
     this.#sql = null;
-    await sql?.end({ timeout: 0 });
+    await Promise.all(open.map((sql) => sql?.end({ timeout: 0 })));
   }
 
   async #runBatch(batch: readonly CatalogStatement[]): Promise<readonly (CatalogFailure | null)[]> {
@@ -345,17 +333,11 @@ export class Catalog {
     return failureOf(() => this.#within((sql) => sql.unsafe(text).simple()));
   }
 
-  #race<T>(work: Promise<T>, deadlineMs: number): Promise<T> {
-    return withinOr(work, deadlineMs, this.#options.clock, () => {
-      throw new Error(`PostgreSQL has not answered within ${deadlineMs} ms`);
-    });
-  }
-
   async #within<T>(work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
     this.#sql ??= this.#connect(this.#options.home().database, SESSION, LANES);
     const sql = this.#sql;
     try {
-      return await this.#race(work(sql), DEADLINE_MS);
+      return await work(sql);
     } catch (error) {
       // A login that is refused may have the settings of another major.
       const isUsable = error instanceof postgres.PostgresError && error.severity !== "FATAL";

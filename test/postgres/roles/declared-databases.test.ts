@@ -9,7 +9,9 @@ import {
 } from "../../../src/cluster/roles/declared.ts";
 import type { CatalogPlan } from "../../../src/decision/roles/catalog-step.ts";
 import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
+import { Catalog } from "../../../src/postgres/roles/catalog.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { until } from "../../support/until.ts";
 
 type Wishes = Readonly<Record<string, Omit<DatabaseSpec, "since">>>;
@@ -145,6 +147,28 @@ describePrimary((primary) => {
     await session.exited;
     await converge({ orders: { isAbsent: true }, 'od"d \\name': { isAbsent: true } });
     expect(primary.server.sql("SELECT count(*) FROM pg_database")).toBe("3");
+  });
+
+  test("a long statement has no time limit, and ends when the catalog is closed", async () => {
+    await converge({ slow: {} });
+    primary.sqlIn(
+      "slow",
+      `CREATE FUNCTION dawdle() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+        ASSERT current_setting('statement_timeout') = '0'; PERFORM pg_sleep('infinity'); END $$;
+      CREATE EVENT TRIGGER dawdle ON ddl_command_end EXECUTE FUNCTION dawdle()`,
+    );
+    const { steps } = await planned({ slow: { schemas: { late: {} } } });
+    const { socketDirectory, port, probe } = primary.server;
+    // On this clock every deadline has passed at once.
+    const clock = { ...realClock, sleep: () => Promise.resolve() };
+    const catalog = new Catalog({ socketDirectory, port, home: () => probe.home, clock });
+    const ended = catalog.run(steps.map(({ statement }) => statement)).catch(String);
+    const sleepers = () =>
+      primary.server.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'");
+    await until("it runs", async () => sleepers() === "1" || null);
+    await catalog.close();
+    expect(await ended).toContain("CONNECTION_DESTROYED");
+    await until("it is taken back", async () => sleepers() === "0" || null);
   });
 
   test("a trap that a database's owner has set does not affect guacamole's superuser sessions", async () => {
