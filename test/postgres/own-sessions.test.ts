@@ -45,6 +45,29 @@ describePrimary(
       }
     });
 
+    test("a publisher gets more time for more tables", async () => {
+      run("postgres", "CREATE DATABASE grown");
+      run("grown", "CREATE PUBLICATION every FOR ALL TABLES");
+      const { socketDirectory, port } = primary.server;
+      const own = { socketDirectory, port, major: primary.installation.major };
+      const spec = { source: { database: "grown" }, publications: ["every"] };
+      const longestMs = async () => {
+        const waits: number[] = [];
+        const sleep = (ms: number, signal?: AbortSignal) => {
+          waits.push(ms);
+          return realClock.sleep(ms, signal);
+        };
+        expect(await askPublisher(spec, null, own, { ...realClock, sleep })).toMatchObject({ ok: true });
+        return Math.max(...waits);
+      };
+      const beforeMs = await longestMs();
+      run(
+        "grown",
+        "DO $$ BEGIN FOR i IN 1..50 LOOP EXECUTE format('CREATE TABLE t%s ()', i); END LOOP; END $$",
+      );
+      expect(await longestMs()).toBe(beforeMs + 50);
+    });
+
     test("the source of a clone is asked without any function of the database's owner", async () => {
       const { binDirectory, port, probe, paths } = primary.server;
       await probe.provision(WAIT_MS_MAX);

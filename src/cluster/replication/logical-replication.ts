@@ -153,9 +153,10 @@ export interface ColumnForm {
 
 /** Why rows of published tables could not be stored here, one phrase each. */
 export function whyNotStored(published: readonly TableForm[], here: readonly TableForm[]): readonly string[] {
+  const byName = new Map(here.map((each) => [JSON.stringify([each.schema, each.table]), each]));
   return published.flatMap(({ schema, table, columns }): readonly string[] => {
     const name = `${schema}.${table}`;
-    const own = here.find((each) => each.schema === schema && each.table === table);
+    const own = byName.get(JSON.stringify([schema, table]));
     if (own === undefined) return [`the table ${name} is missing here`];
     const missing = Object.keys(columns).filter((column) => !Object.hasOwn(own.columns, column));
     const required = Object.entries(own.columns).flatMap(([column, { isRequired }]) =>

@@ -298,7 +298,7 @@ function upkeepOf(
   if (hashJson(record) !== hashJson(present.record))
     return { statement: noted(view, present, record), isUpkeep: true };
   const tables = Object.keys(publisher.tables).sort();
-  const waiting = tables.filter((each) => !subscribed.includes(each));
+  const waiting = [...new Set(tables).difference(new Set(subscribed))];
   const obstacles = [
     ...(lacks === null ? [] : [lacks]),
     ...(sharesSlotWith === null

@@ -112,18 +112,15 @@ function planObjects({ schema, kind, wanted, present }: ObjectsSpec, context: Gr
   const { database } = context;
   const unmet = new Set(missing(schema, kind, wanted, present));
   const groups = new Map<string, { readonly names: ObjectName[]; readonly change: Change }>();
-  const dangerous = new Map<string, string[]>();
+  const dangerous = new Map<string, Set<string>>();
   for (const object of present) {
     for (const [role, asked] of grantsOf(object, wanted)) {
       const { possible, reason } = known(asked, context);
       if (reason !== null) unmet.add(reason);
       for (const change of changes(role, possible, object.privileges)) {
         const held = change.isGrant ? whyHeld(kind, object, change.privileges, context) : [];
-        for (const each of held)
-          dangerous.set(`${each} on ${NOUNS[kind]}`, [
-            ...(dangerous.get(`${each} on ${NOUNS[kind]}`) ?? []),
-            object.name,
-          ]);
+        for (const what of held.map((each) => `${each} on ${NOUNS[kind]}`))
+          dangerous.set(what, (dangerous.get(what) ?? new Set<string>()).add(object.name));
         const privileges = change.privileges.filter((each) => !held.includes(each));
         if (privileges.length === 0) continue;
         // A statement about columns concerns one table.
@@ -136,9 +133,7 @@ function planObjects({ schema, kind, wanted, present }: ObjectsSpec, context: Gr
     }
   }
   for (const [what, names] of dangerous)
-    unmet.add(
-      `${what} ${told([...new Set(names)])} in schema ${schema} gives its owner's rights: ${ONLY_ADMIN}.`,
-    );
+    unmet.add(`${what} ${told([...names])} in schema ${schema} gives its owner's rights: ${ONLY_ADMIN}.`);
   const steps = [...groups.values()].flatMap(({ names, change: { role, isGrant, privileges } }) =>
     chunks(names).map((some) => ({
       statement: {

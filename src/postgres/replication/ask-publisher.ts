@@ -39,15 +39,21 @@ export interface OwnServer extends OwnPlace {
 const DEADLINE_MS = 4_000;
 /** Somebody waits for a list. */
 const BRIEF_MS = 2_000;
+/** Ten times what a table adds to the list of a publication. Other declarations wait for that list, so a publisher's word counts only so far. */
+const TABLE_MS = 1;
+const TABLES_MAX = 300_000;
+const COUNT_QUERY = "SELECT count(*)::int AS tables FROM pg_class WHERE relkind IN ('r', 'p')";
+
 /** A session that waits does not notice that its client has given up. */
-const LIMITS = `SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '${DEADLINE_MS}', true);`;
+const limitsOf = (deadlineMs: number) =>
+  `SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '${deadlineMs}', true);`;
 
 interface Address {
   readonly host: string;
   readonly port: number;
 }
 
-type Query = <Row>(text: string) => Promise<Row>;
+type Query = <Row>(text: string, deadlineMs?: number) => Promise<Row>;
 
 /** Asks the publisher of a subscription, as the subscription itself will. The error says why it does not answer. */
 export function askPublisher(
@@ -58,7 +64,9 @@ export function askPublisher(
 ): Promise<Result<PublisherFacts, string>> {
   return askHosts(spec, own, { clock, deadlineMs: DEADLINE_MS }, async (query) => {
     const server = await query<PublisherServer>(PUBLISHER_QUERY);
-    const ask = (names: readonly string[]) => query<Published>(publishedQuery(names, server.major));
+    const { tables } = await query<{ tables: number }>(COUNT_QUERY);
+    const listMs = DEADLINE_MS + TABLE_MS * Math.min(tables, TABLES_MAX);
+    const ask = (names: readonly string[]) => query<Published>(publishedQuery(names, server.major), listMs);
     const [declared, former] = [
       await ask(spec.publications),
       formerPublications === null ? null : await ask(formerPublications),
@@ -81,6 +89,7 @@ export function askSlots(
 
 interface Limit {
   readonly clock: Clock;
+  /** Of each query that names none. */
   readonly deadlineMs: number;
 }
 
@@ -138,12 +147,13 @@ async function ask<Facts>(
     connection: { application_name: OWN_NAME, ...settings },
   });
   try {
-    const query = async <Row>(text: string): Promise<Row> => {
-      const row = (await sql.unsafe<Row[][]>(GUEST_STATEMENTS + LIMITS + text).simple()).at(-1)?.[0];
+    const query = async <Row>(text: string, limitMs = deadlineMs): Promise<Row> => {
+      const asked = sql.unsafe<Row[][]>(GUEST_STATEMENTS + limitsOf(limitMs) + text).simple();
+      const row = (await within(asked, limitMs, { clock, what: "the publisher" })).at(-1)?.[0];
       if (row === undefined) throw new Error("it answers with no row");
       return row;
     };
-    return ok(await within(work(query), deadlineMs, { clock, what: "the publisher" }));
+    return ok(await work(query));
   } catch (error) {
     return err(
       error instanceof postgres.PostgresError && error.code === "55P03" ? PUBLISHER_LOCKED : messageOf(error),

@@ -21,16 +21,16 @@ const IN_KEYS = `
 
 const IN_CHECKS = `EXISTS (SELECT FROM pg_constraint WHERE conrelid = class.oid AND ${acts("conbin")})`;
 
-/** A value of a domain may stand inside of an array, a composite or a range. */
-const IN_TYPES = `EXISTS (
+/** A value of a domain may stand inside of an array, a composite or a range. From the few domains outward, once for all tables. */
+const IN_TYPES = `class.reltype IN (
   WITH RECURSIVE types (id) AS (
-    SELECT atttypid FROM pg_attribute WHERE attrelid = class.oid AND attnum > 0
-    UNION SELECT inner_type FROM types JOIN pg_type ON pg_type.oid = id, LATERAL (
-      VALUES (typbasetype), (typelem)
-      UNION ALL SELECT atttypid FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0
-      UNION ALL SELECT rngsubtype FROM pg_range WHERE id IN (rngtypid, rngmultitypid)) AS inside (inner_type))
-  SELECT FROM types JOIN pg_type ON pg_type.oid = id LEFT JOIN pg_constraint ON contypid = id
-  WHERE ${acts("concat(conbin, typdefaultbin)")})`;
+    SELECT pg_type.oid FROM pg_type LEFT JOIN pg_constraint ON contypid = pg_type.oid
+      WHERE typtype = 'd' AND ${acts("concat(conbin, typdefaultbin)")}
+    UNION SELECT outer_type FROM types JOIN (
+      SELECT unnest(ARRAY[typbasetype, typelem]), oid FROM pg_type
+      UNION ALL SELECT atttypid, reltype FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid WHERE attnum > 0 AND reltype <> 0
+      UNION ALL SELECT rngsubtype, unnest(ARRAY[rngtypid, rngmultitypid]) FROM pg_range) AS inside (inner_type, outer_type) ON inner_type = id)
+  SELECT id FROM types)`;
 
 const IN_WRITES = `${IN_CHECKS} OR ${IN_TYPES}
   OR EXISTS (SELECT FROM pg_attrdef WHERE adrelid = class.oid AND ${acts("adbin")})

@@ -120,6 +120,12 @@ describePrimary(
           ],
           ["ALTER TABLE plain ADD c text DEFAULT pg_read_file('PG_VERSION')", "ALTER TABLE plain DROP c"],
           ["ALTER TABLE plain ADD c checked[]", "ALTER TABLE plain DROP c"],
+          ["CREATE DOMAIN over AS checked; ALTER TABLE plain ADD c over", "ALTER TABLE plain DROP c"],
+          ["CREATE TYPE pair AS (a checked); ALTER TABLE plain ADD c pair[]", "ALTER TABLE plain DROP c"],
+          [
+            "CREATE TYPE span AS RANGE (subtype = checked); ALTER TABLE plain ADD c span_multirange",
+            "ALTER TABLE plain DROP c",
+          ],
           [
             "CREATE TRIGGER c BEFORE INSERT ON plain EXECUTE FUNCTION pass(); ALTER TABLE plain ENABLE ALWAYS TRIGGER c",
             "DROP TRIGGER c ON plain",

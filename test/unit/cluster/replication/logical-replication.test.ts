@@ -50,3 +50,17 @@ test.each<[Fields, string]>([
 ])("%j is refused: %s", (fields, why) => {
   expect(validateDatabase("sales", fields)).toContain(why);
 });
+
+test("many tables are compared with one look at each", () => {
+  const published = Array.from({ length: 500 }, (_, at) => ({ schema: "s", table: `t${at}`, columns: {} }));
+  let looks = 0;
+  const here = published.map((each) => ({
+    ...each,
+    get table() {
+      looks += 1;
+      return each.table;
+    },
+  }));
+  expect(whyNotStored(published, here)).toEqual([]);
+  expect(looks).toBe(published.length);
+});
