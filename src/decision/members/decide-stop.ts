@@ -14,14 +14,11 @@ import { type ClusterView, isHeard, isHostAway, silentMs, statusIfHeard } from "
 import { chooseTarget } from "../failover/choose-target.ts";
 import { PATIENCE_MS, whyNoSwitchover } from "../failover/decide-schedule.ts";
 import { handOver } from "../failover/hand-over.ts";
-import { REASONS, type Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { whyNotFollowing } from "../site/back-in-service.ts";
 
 /** A member that says nothing for so long stops its PostgreSQL when it is back. */
 const SILENT_MS_MAX = 10_000;
-/** How long a member may take until it streams, unless it is being rebuilt. */
-const START_MS_MAX = 120_000;
 
 /**
  * @param otherwise the leader's decision without this. A switchover waits while that is a hold with a problem.
@@ -94,6 +91,7 @@ function stopPrimary(
   return handOver(view, reign, { id, targetId: target.id, reason: "stop-by-switchover" }, giveUp);
 }
 
+/** The replay before a member streams grows with the WAL that it has missed. `decide-overdue.ts` ends a start that stands still. */
 function decideStarting(
   view: ClusterView,
   reign: Reign,
@@ -110,15 +108,7 @@ function decideStarting(
         (id === reign.primaryId
           ? isWritable(view.state, id, primary)
           : isReceivingWal(view, reign, primary, member));
-  if (isBack) return end(operation, "succeeded", `${name} runs`);
-  const status = statusIfHeard(view, id);
-  const isLate = view.nowWallMs - operation.startedAtMs >= START_MS_MAX;
-  if (!isLate || (status !== undefined && status.work !== null)) return null;
-  const why =
-    status === undefined
-      ? "it does not answer"
-      : [REASONS[status.reason as Reason] ?? status.reason, status.detail ?? ""].join(" ").trim();
-  return end(operation, "failed", `${name} does not stream yet, and goes on trying: ${why}`);
+  return isBack ? end(operation, "succeeded", `${name} runs`) : null;
 }
 
 function end({ id }: Operation, status: "succeeded" | "failed", message: string): ClusterDecision {

@@ -151,15 +151,8 @@ describe("a member that is started again", () => {
     expect(say({ operations, seen: lost, cohort: ["m2"] })).toBe("hold: steady");
   });
 
-  test("is given up with its reason, unless it is being rebuilt", () => {
-    const more = { reason: "disk-full", detail: "no room for WAL" };
-    const seen = { ...lost, m3: { ...lost.m3, more } };
-    expect(say({ operations: late, seen, cohort: ["m2"] })).toBe(
-      "failed: m3 does not stream yet, and goes on trying: The disk is full. no room for WAL",
-    );
-    const work = { kind: "clone", phase: "copying", doneBytes: null, totalBytes: null } as const;
-    const cloning = { ...lost, m3: { ...lost.m3, more: { work } } };
-    expect(say({ operations: late, seen: cloning, cohort: ["m2"] })).toBe("hold: steady");
+  test("is not given up for the time that it has taken", () => {
+    expect(say({ operations: late, seen: lost, cohort: ["m2"] })).toBe("hold: steady");
   });
 });
 
