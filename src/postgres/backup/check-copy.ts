@@ -30,11 +30,9 @@ export type Finding = { readonly passed: string } | { readonly skipped: string }
 type Settings = Readonly<Record<string, string>>;
 
 const PORT = 5432;
-const QUERY_MINUTES_MAX = 10;
 const TOLD_MAX = 3;
 const REPORT_LINES_MAX = 1_000;
 const LOG_BYTES_MAX = 4 * 2 ** 20;
-const QUERY_CANCELED = "57014";
 const UNDEFINED_TABLE = "42P01";
 const INSUFFICIENT_PRIVILEGE = "42501";
 const FROM_THE_CLUSTER =
@@ -363,7 +361,6 @@ async function filesOf(
 /** The server judges the result, so no row leaves it. A cursor takes only one statement, which returns rows. */
 function judging(sql: string): string {
   return `
-    SET statement_timeout = '${QUERY_MINUTES_MAX}min';
     SET default_transaction_read_only = on;
     DO $$
     DECLARE item record; verdict text := 'returned no row'; is_seen boolean := false;
@@ -425,9 +422,5 @@ async function whyNotTrue(
   const code = codeOf(done.error);
   if (code === INSUFFICIENT_PRIVILEGE)
     return { why: `${failureOf(copy, done.error)}: it runs as a role that only reads`, isOfData: false };
-  const why =
-    code === QUERY_CANCELED
-      ? `did not end within its time limit, at most ${QUERY_MINUTES_MAX} minutes`
-      : failureOf(copy, done.error);
-  return { why, isOfData: isDamage(code) || code === UNDEFINED_TABLE };
+  return { why: failureOf(copy, done.error), isOfData: isDamage(code) || code === UNDEFINED_TABLE };
 }

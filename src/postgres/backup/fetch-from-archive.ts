@@ -10,16 +10,18 @@ export interface ArchiveFetch {
   readonly path: string;
   /** Further variables for the command. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** Ends the command. Absent: only its deadline does. */
+  /** That of the job. Absent: the command has a deadline. */
   readonly signal?: AbortSignal;
 }
 
-/** An archive that hangs is asked again later. */
+/** A job waits for a slow archive, since a segment may have a gigabyte. One that hangs is asked again later. */
+const STILL_MS = 30_000;
+/** Nobody can cancel a command outside a job, and its member soon asks anew. */
 const DEADLINE_MS = 60_000;
 
 /** How `restore_command` ended without a file. */
 export interface Miss {
-  /** Null: a signal or the deadline has ended it. */
+  /** Null: a signal or a time limit has ended it. */
   readonly exitCode: number | null;
   /** It may contain a key. */
   readonly said: string;
@@ -39,7 +41,8 @@ export function runWalCommand(
   const values: Readonly<Record<string, string>> = { p: path, f: wal, r: wal, "%": "%" };
   const command = ["/bin/sh", "-c", template.replaceAll(placeholders, (_all, name) => values[name] ?? "")];
   const environment = { ...serverEnvironment(process.env, directory), ...more };
-  return runProgram({ command, directory, environment, signal, deadlineMs: DEADLINE_MS });
+  const limit = signal === undefined ? { deadlineMs: DEADLINE_MS } : { signal, stillMs: STILL_MS };
+  return runProgram({ command, directory, environment, ...limit });
 }
 
 /** @returns null if it succeeded. */

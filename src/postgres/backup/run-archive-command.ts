@@ -9,12 +9,14 @@ export interface ArchiveRun {
   readonly wal: string;
   /** PostgreSQL's log. What the command says may have its key in it, so it goes nowhere else. */
   readonly logFile: string;
+  /** As in `ArchiveFetch`. */
+  readonly signal?: AbortSignal;
 }
 
 /** Runs `archive_command` as PostgreSQL does. @returns why it failed; null: the archive has the file. */
 export async function runArchiveCommand(run: ArchiveRun): Promise<string | null> {
-  const { dataDirectory, archiveCommand, wal, logFile } = run;
-  const ran = await runWalCommand(archiveCommand, /%([pf%])/g, { dataDirectory, wal, path: `pg_wal/${wal}` });
+  const { archiveCommand, wal, logFile } = run;
+  const ran = await runWalCommand(archiveCommand, /%([pf%])/g, { ...run, path: `pg_wal/${wal}` });
   if (ran.ok) return null;
   appendFileSync(logFile, `guacamole: archive_command for ${wal}: ${ran.error.message}\n`, { mode: 0o600 });
   return `archive_command failed for ${wal} (${logFile} has what it said)`;

@@ -12,7 +12,7 @@ import {
   stat,
   writeFile,
 } from "node:fs/promises";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { parseJson } from "../../base/nesting.ts";
@@ -197,6 +197,18 @@ async function readBackup(directory: string, ownData: string): Promise<Result<Ba
     });
   } catch (error) {
     if (error instanceof SyntaxError) return unreadable;
+    throw error;
+  }
+}
+
+/** What a backup took when it was made: to measure one with many files on a share takes minutes. Null: it has no sound description. */
+export async function describedBytes(directory: string): Promise<number | null> {
+  const text = await unlessMissing(readFile(`${resolve(directory)}${DESCRIPTION}`, "utf8"));
+  try {
+    const value = text === null ? null : parseJson(text);
+    return isBackup(value) && typeof value.bytes === "number" ? value.bytes : null;
+  } catch (error) {
+    if (error instanceof SyntaxError) return null;
     throw error;
   }
 }

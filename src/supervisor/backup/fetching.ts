@@ -5,7 +5,8 @@
  * beside the WAL first, and are put in place while no server runs and no pledge of the epoch was given. The next start replays them as WAL
  * that the server had, and its position counts only after that (F1, F3, F12).
  */
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, renameSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { MachineRequest } from "../../cluster/machine-request.ts";
 import { syncDirectory, syncPath } from "../../disk/durable-file.ts";
@@ -68,7 +69,8 @@ export class Fetching {
       syncDirectory(this.#walDirectory);
       log.info("supervisor.wal.fetched", { files: segments.length });
     };
-    await task.run(request.epoch, fetch).finally(() => rmSync(this.#place, { recursive: true, force: true }));
+    // A pledge may have ended it, and must not wait for the removal of thousands of files.
+    await task.run(request.epoch, fetch).finally(() => rm(this.#place, { recursive: true, force: true }));
   }
 
   /** @throws {RequestRefused} if there is no room, or a clone is less to copy. */

@@ -24,8 +24,8 @@ import { jobProgram } from "../process/left-program.ts";
 import type { BackupDriver, BackupJob } from "./backup-driver.ts";
 import { requireWritable } from "./backup-room.ts";
 
-/** Longer than pgBackRest waits for a storage that does not answer, so that its own reason is heard. */
-const INFO_MS_MAX = 150_000;
+/** Longer than pgBackRest waits for one answer of its storage, so that its own reason is heard. */
+const INFO_STILL_MS = 75_000;
 const SECOND_MS = 1_000;
 const FILES_TOLD_MAX = 3;
 
@@ -46,12 +46,12 @@ async function ask(command: readonly string[], dataDirectory: string, signal?: A
     environment,
     keepsAllOutput: true,
     signal,
-    deadlineMs: INFO_MS_MAX,
+    stillMs: INFO_STILL_MS,
   });
   if (ran.ok) return ran.value.stdout.trim();
   throw new Error(
     ran.error.hasTimedOut
-      ? `pgBackRest's repository has not answered for ${INFO_MS_MAX / SECOND_MS} seconds`
+      ? `pgBackRest's repository has not answered for ${INFO_STILL_MS / SECOND_MS} seconds`
       : ran.error.message,
   );
 }

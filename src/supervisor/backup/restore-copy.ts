@@ -20,7 +20,7 @@ import { endLeftProgram, jobProgram } from "../process/left-program.ts";
 import type { Programs } from "../programs.ts";
 import { unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { DESCRIPTION } from "./basebackup-driver.ts";
+import { DESCRIPTION, describedBytes } from "./basebackup-driver.ts";
 import { type BackupTablespace, makePlaces, removePlaces, tablespacesIn } from "./restore-tablespaces.ts";
 
 export interface CopyOptions {
@@ -83,7 +83,7 @@ async function requireRoom(
   tablespaces: readonly BackupTablespace[],
 ): Promise<void> {
   const needs: Need[] = [];
-  let rest = (await bytesIn(backup)) + 256 * MEGABYTE;
+  let rest = ((await describedBytes(backup)) ?? (await bytesIn(backup))) + 256 * MEGABYTE;
   for (const { contents, home } of tablespaces)
     for (const directory of contents) {
       const bytes = await bytesIn(directory);

@@ -60,7 +60,7 @@ export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
         ? `the archive has ${wal} with other contents`
         : answer === "same"
           ? null
-          : await runArchiveCommand({ dataDirectory, archiveCommand, wal, logFile });
+          : await runArchiveCommand({ dataDirectory, archiveCommand, wal, logFile, signal });
     if (failure === null) inherited.mark({ kind: "mark-wal", wal, as: "archived" });
     // Many commands refuse a file that an earlier primary has archived.
     else if (answer !== "absent" && earlier.includes(wal))

@@ -77,7 +77,13 @@ async function requireArchiving(
   const file = join(dataDirectory, "pg_wal", wal);
   try {
     await writeFile(file, "guacamole has tried this archive before a major upgrade.\n", { mode: 0o600 });
-    const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal, logFile });
+    const failure = await runArchiveCommand({
+      dataDirectory,
+      archiveCommand,
+      wal,
+      logFile,
+      signal: job.signal,
+    });
     if (failure !== null) throw new Error(`the new ${failure}`);
   } finally {
     await rm(file, { force: true });

@@ -93,7 +93,8 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
       "CREATE UNLOGGED TABLE cache AS SELECT 1 AS n",
       "BEGIN; LOCK account; INSERT INTO account VALUES (0, ''); PREPARE TRANSACTION 'open'",
     );
-    const result = await m1.rehearse(checksOf("SELECT count(*) = 1000 FROM account"));
+    const check = "SELECT count(*) = 1000 AND current_setting('statement_timeout') = '0' FROM account";
+    const result = await m1.rehearse(checksOf(check));
     m1.sql("ROLLBACK PREPARED 'open'");
     expect(result).toStartWith("succeeded");
   });

@@ -1,5 +1,6 @@
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, expect, jest, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { exists, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
@@ -117,4 +118,27 @@ test("what a lost primary archived beyond the fork closes no gap of the next tim
   };
   expect(firstAfterGap([name(4, 8), name(4, 9)], history)).toBeNull();
   expect(firstAfterGap([name(4, 14), name(4, 15)], history)).toBe(name(4, 14));
+});
+
+test("a job waits for a restore_command as long as it works", async () => {
+  const [working, done] = [join(directory, "working"), join(directory, "done")];
+  const restoreCommand = "until test -e done; do touch working; sleep 0.01; done";
+  const { signal } = new AbortController();
+  jest.useFakeTimers();
+  try {
+    let isOver = false;
+    const fetched = fetchFromArchive({ dataDirectory: directory, wal: "", path: "", restoreCommand, signal });
+    void fetched.then(() => {
+      isOver = true;
+    });
+    for (let halfMinutes = 0; halfMinutes < 6; halfMinutes += 1) {
+      await rm(working, { force: true });
+      while (!isOver && !(await exists(working)));
+      jest.advanceTimersByTime(30_000);
+    }
+    writeFileSync(done, "");
+    expect(await fetched).toBe(true);
+  } finally {
+    jest.useRealTimers();
+  }
 });

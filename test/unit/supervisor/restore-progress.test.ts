@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { systemClock } from "../../../src/main/process/system-clock.ts";
 import { recoveryLogOf } from "../../../src/postgres/backup/recover-backup.ts";
+import { describedBytes } from "../../../src/supervisor/backup/basebackup-driver.ts";
 import { RestoreProgress } from "../../../src/supervisor/backup/restore-progress.ts";
 import type { StatePaths } from "../../../src/supervisor/state-directory.ts";
 
@@ -22,4 +23,13 @@ test("the log of the recovery before may go while it is read", async () => {
   }
   said.delete("writing the recovered data to disk");
   expect([...said]).toEqual(["starting PostgreSQL"]);
+});
+
+test("a backup's size is read from its description, if that is sound", async () => {
+  const backup = join(stateDirectory, "backup");
+  expect(await describedBytes(backup)).toBeNull();
+  writeFileSync(`${backup}.json`, "{");
+  expect(await describedBytes(backup)).toBeNull();
+  writeFileSync(`${backup}.json`, JSON.stringify({ name: "backup", startWal: "", endedAtMs: 1, bytes: 7 }));
+  expect(await describedBytes(`${backup}/`)).toBe(7);
 });
