@@ -48,6 +48,7 @@ import { newsOf } from "./news.ts";
 import type { OwnMember } from "./own-member.ts";
 import type { HooksPort, LocalPostgres } from "./ports.ts";
 import { BackupCloneWatch } from "./replication/backup-clone-watch.ts";
+import { CopyWatch } from "./replication/copy-watch.ts";
 import { ReplayWatch } from "./replication/replay-watch.ts";
 import { SlotWatch } from "./replication/slot-watch.ts";
 import { StreamKeeper } from "./replication/stream-keeper.ts";
@@ -135,6 +136,7 @@ export class MemberLoop {
   readonly #failedStarts = new FailedStarts();
   readonly #remedies = new TriedRemedies();
   readonly #backupClone = new BackupCloneWatch(() => this.#options.clock.nowMs());
+  readonly #copies: CopyWatch;
   #isOutOfSpace = false;
   /** How often WAL was fetched from the archive since this member streamed last. */
   #fetches = 0;
@@ -172,6 +174,7 @@ export class MemberLoop {
     const { local, clock } = options;
     this.#checks = local === null ? null : new HealthChecks(local.probe, clock, () => this.#loop.wake());
     this.#streams = local === null ? null : new StreamKeeper(local, clock, options.log);
+    this.#copies = new CopyWatch(local, clock, options.log);
     this.#loop = new WakeableLoop(options.clock, async () => {
       const delayMs = await this.#turn();
       this.#turnedAtMs = options.clock.nowMs();
@@ -337,6 +340,7 @@ export class MemberLoop {
       lacksWalRoom: status.lacksWalRoom === true,
       lacksLimits: lacksLimits(status, this.#checks?.told.limits),
       ...this.#failedStarts.seen,
+      failedCopies: this.#copies.failures({ state: consensus.state, selfId }, nowMs),
       triedRemedy: this.#remedies.seen(nowMs),
       ...this.#backupClone.seen(this.#running !== null),
       ...this.#cutOff.look(consensus.raft.leaderId !== null, status, nowMs),
@@ -353,14 +357,15 @@ export class MemberLoop {
       canCopySlots: status.canCopySlots === true,
       avoidsSlot: this.#slot.isAvoided(nowMs),
     };
-    const work = { progress: status.work, plan: this.#running?.plan ?? null, gone: this.#watch.gone };
-    const judged = this.#streams?.note(view, { ...work, disks: status.disks }, nowMs) ?? view.postgres;
+    const facts = { gone: this.#watch.gone, disks: status.disks };
+    const judged = this.#streams?.note(view, facts, nowMs) ?? view.postgres;
     this.#lastView = this.#replay.note({ ...view, postgres: judged }, nowMs);
     const plan = decideMember(this.#lastView);
     this.#remedies.noteLook(postgres, status.refusal !== undefined || view.refusal !== null);
     this.#upstream.note(this.#lastView, consensus.state.reign, nowMs);
     this.#slot.note(view, nowMs);
     this.#backupClone.notePlan(plan);
+    this.#copies.note(view, plan, status.work, nowMs);
     this.#publish({ ...status, postgres: judged }, plan, cohortKnown);
     const streamMs = this.#streams?.isInDoubt === true ? ATTENTION_MS_MIN : CALM_MS;
     const delayMs = Math.min(this.#carryOut(plan, local), this.#attentionMs(status), streamMs);
@@ -482,6 +487,7 @@ export class MemberLoop {
       isRebuilt: status.hasAside,
       ...status.data,
       work: status.work,
+      ...this.#copies.status,
       reason: plan.reason,
       detail,
       leading: this.#options.leading(),
@@ -598,7 +604,8 @@ export class MemberLoop {
         current = action.kind;
         if (this.#running === null || this.#running.plan === plan) this.#acting = current;
         if (endsServer(action)) this.#down.noteStop(clock.nowMs());
-        await this.#backupClone.perform(action, local, () => performStep(action, local, log));
+        const step = () => this.#copies.perform(action, () => performStep(action, local, log));
+        await this.#backupClone.perform(action, local, step);
         // Other data: what the old could not do says nothing of it.
         if (action.kind === "clone") {
           this.#failedStarts.forget();

@@ -443,6 +443,8 @@ export type Change =
       readonly status: "succeeded" | "failed";
       readonly message: string;
       readonly rehearsed?: Rehearsed;
+      /** Of a `reinitialize` that fails: the member's present data counts again. */
+      readonly keepsData?: true;
     };
 
 /** The result of a command. A refused command has changed nothing. */

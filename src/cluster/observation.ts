@@ -17,6 +17,7 @@ import type { FormersReport } from "./members/former-clusters.ts";
 import type { ReceiverStatus } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
 import type { PoolerStatus } from "./pooler/pooler.ts";
+import type { CopyTrouble } from "./replication/copies.ts";
 import type { LogicalStatus } from "./replication/logical-slots.ts";
 import type { SubscriptionPlace } from "./replication/paused-subscriptions.ts";
 import type { SlotsStatus } from "./replication/replication-slots.ts";
@@ -65,6 +66,8 @@ export interface MemberStatus extends FormersReport {
   readonly presence?: Presence;
   /** Long work that is running on this member. Null: none. */
   readonly work: WorkProgress | null;
+  /** Absent: no clone or rewind keeps failing, or an older release. */
+  readonly copyTrouble?: CopyTrouble;
   /** What the member does or waits for, as a code (`decision/reasons.ts`). */
   readonly reason: string;
   readonly detail: string | null;
@@ -361,6 +364,8 @@ export interface WorkProgress {
   readonly totalBytes: number | null;
   /** Since the copying began. Absent: nothing is copied, or an older release. */
   readonly copyingMs?: number;
+  /** For how long the program of a clone or a rewind has done nothing. Absent: none runs, or an older release. */
+  readonly stillMs?: number;
 }
 
 /** The state of a member's PostgreSQL. */

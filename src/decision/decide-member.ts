@@ -54,8 +54,9 @@ import { REASONS, type Reason } from "./reasons.ts";
 import { chooseUpstream } from "./replication/choose-upstream.ts";
 import { decideGivingUp, planClone } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
-import { cloneSource } from "./replication/clone-source.ts";
+import { chooseCloneSource } from "./replication/clone-source.ts";
 import { decideDelayed } from "./replication/decide-delayed.ts";
+import { describeFailure, spentCopy } from "./replication/failed-copies.ts";
 import { decideHeldReplay, isReplayHeld } from "./replication/held-replay.ts";
 import { fetchOf, type Lack, whatIsGone } from "./replication/missing-wal.ts";
 import {
@@ -76,7 +77,11 @@ type UnknownStatus = Extract<PostgresStatus, { kind: "unknown" }>;
 
 export function decideMember(given: MemberView): Plan {
   const view = asFollower(given);
-  const isRequested = memberById(view.state, view.selfId)?.data === "replace";
+  const isRequested = isToBeReplaced(
+    memberById(view.state, view.selfId),
+    view.promises.dataId,
+    view.hasAside,
+  );
   return withUpgradeWork(view, unlessSpent(decideServer(view), isRequested ? null : view.triedRemedy));
 }
 
@@ -222,7 +227,9 @@ function decideRemedy(view: MemberView): Plan | null {
   if (isToRestart(view, "standby")) return stopSickStandby();
   if (whyReplace(view) !== CLONE_REASONS.requested) return null;
   const clone = decideClone(view, CLONE_REASONS.requested);
-  return clone.actions.length === 0 && clone.reason !== "leaving-cohort" ? null : clone;
+  return clone.actions.length > 0 || clone.reason === "leaving-cohort" || clone.reason === "clone-failed"
+    ? clone
+    : null;
 }
 
 /** After this time a standby that hangs is restarted, unless the cluster is more patient. */
@@ -274,6 +281,8 @@ function decideClone(view: MemberView, why: string | null): Plan {
   if (kept !== null) return kept;
   if (view.isDiskFull) return wait("disk-full", "there is not enough space for a clone");
   if (!isPrimaryReady(view, reign) || !mayCopyFeeder(view)) return wait("waiting-for-primary");
+  const source = chooseCloneSource(view, reign);
+  if ("actions" in source) return source;
   // The supervisor expects one line, but the message of PostgreSQL's programs may have several.
   const replace = why === null ? null : why.trim().replace(/\s*[\n\r\0]+\s*/g, "; ");
   const { cloneRateMax: rateMax } = view.state.spec.replication ?? {};
@@ -283,7 +292,7 @@ function decideClone(view: MemberView, why: string | null): Plan {
     kind: "clone",
     clusterId: view.state.clusterId,
     ...reignOf(reign),
-    source: upstreamOf(view.state, cloneSource(view.state, reign, view.selfId, view.observations)),
+    source,
     replace,
     ...(rateMax === undefined ? {} : { rateMax }),
     ...(replace === null || isNamedByReign(view.state, view.selfId) ? {} : { mayRemoveFirst: true }),
@@ -543,12 +552,15 @@ function decideFollow(view: MemberView, reign: Reign, postgres: StandbyStatus): 
       if (!isPrimaryReady(view, reign)) return wait("waiting-for-primary", REASONS.rewinding);
       const cutOff = cutOffFirst(view, reign, postgres);
       if (cutOff !== null) return cutOff;
+      const source = upstreamOf(view.state, reign.primaryId);
+      const spent = spentCopy(view, "rewind", source);
+      if (spent !== null) return decideClone(view, `${CLONE_REASONS.notRewound}: ${describeFailure(spent)}`);
       const settings = followingSettings(view, reign.primaryId);
       const fork = { forkTimeline: relation.timeline, forkLsn: relation.atLsn, ...forkCare(view, reign) };
       return act(
         "rewinding",
         { kind: "stop", mode: "fast" },
-        { kind: "rewind", ...reignOf(reign), source: upstreamOf(view.state, reign.primaryId), ...fork },
+        { kind: "rewind", ...reignOf(reign), source, ...fork },
         { kind: "configure", ...reignOf(reign), settings },
         { kind: "start", epoch: reign.epoch },
       );

@@ -8,6 +8,7 @@ import type { BackupAttempt, SeenBackups } from "../cluster/replication/backup-c
 import type { ClusterState } from "../cluster/state.ts";
 import type { LastingRefusal } from "../cluster/status/refusal.ts";
 import type { TriedRemedy } from "./members/spent-remedy.ts";
+import type { FailedCopy } from "./replication/failed-copies.ts";
 
 export interface WalReach {
   /** The start of the first WAL segment that this standby lacks for its replay. */
@@ -91,6 +92,8 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly isDamaged?: boolean;
   /** Absent or null: none since the server was healthy. */
   readonly triedRemedy?: TriedRemedy | null;
+  /** In this epoch, and since the latest `member reinit`. Absent: none. */
+  readonly failedCopies?: readonly FailedCopy[];
   /** Hash of the settings in PostgreSQL's files. Null: unknown. */
   readonly settingsHash: string | null;
   /** Identifies the running server instance. Absent or null: none runs, or it is unknown. */

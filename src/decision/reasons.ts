@@ -177,9 +177,11 @@ export const REASONS = {
   "waiting-for-primary": "There is no primary to follow yet.",
   cloning: "The data is being cloned from the primary.",
   "listing-backups": "The member needs a clone, and looks for a backup to begin with.",
-  "leaving-cohort": "The member leaves the synchronous standbys before it is cloned from a backup.",
+  "leaving-cohort":
+    "The member leaves the synchronous standbys before it is cloned from a backup or a standby.",
   "giving-up-backup": "The clone from a backup is being ended. A running server is copied instead.",
   "cloning-from-backup": "The data is being cloned from a backup and the archive.",
+  "clone-failed": "The clone has failed from every source. It is tried again after a pause.",
   "fetching-wal": "WAL that the primary no longer has is fetched from the archive.",
   recloning: "The data cannot follow the primary, and is being cloned again.",
   starting: "PostgreSQL is starting.",

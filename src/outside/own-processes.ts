@@ -111,13 +111,18 @@ export function hasGroupIn(directory: DirectoryId, group: number): boolean {
   );
 }
 
-/** Changes whenever a process of the group begins, ends, computes, reads or writes. No disk is asked. */
+/** Changes whenever the process computes, reads or writes. No disk is asked. */
+export function activityOf(pid: number): string {
+  const stat = processStat(pid);
+  return [pid, stat?.[11], stat?.[12], readProcess(pid, "io")].join();
+}
+
+/** The same for all processes of a group, and whenever one begins or ends. */
 export function activityOfGroup(group: number): string {
-  const activities = allProcesses().flatMap((pid) => {
-    const stat = processStat(pid);
-    return Number(stat?.[2]) === group ? [pid, stat?.[11], stat?.[12], readProcess(pid, "io")] : [];
-  });
-  return activities.join();
+  return allProcesses()
+    .filter((pid) => Number(processStat(pid)?.[2]) === group)
+    .map(activityOf)
+    .join();
 }
 
 /** A program that this process has just started. Null: it has ended already. */

@@ -29,9 +29,14 @@ export function renderConninfo(connection: ReplicationConnection): string {
   return render(connection, connection.outside === undefined ? NEAR_LIMITS : FAR_LIMITS);
 }
 
-/** The same for a stream, a clone or a rewind. */
+/** The same for a stream. */
 export function renderStreamConninfo(connection: ReplicationConnection): string {
-  return render(connection, STREAM_LIMITS);
+  return render(connection, lastingLimits(STREAM_TIMEOUT_S));
+}
+
+/** The same for a clone or a rewind. */
+export function renderCopyConninfo(connection: ReplicationConnection): string {
+  return render(connection, lastingLimits(COPY_TIMEOUT_S));
 }
 
 function render(connection: ReplicationConnection, limits: readonly (readonly [string, string])[]): string {
@@ -57,23 +62,29 @@ function render(connection: ReplicationConnection, limits: readonly (readonly [s
  */
 export const STREAM_TIMEOUT_S = 120;
 
-/** A standby replies each second, so probes are sent only to a silent one. The supervisor counts them (`supervisor/process/client-socket.ts`). */
-const SENDER_SETTINGS = [
-  `wal_sender_timeout=${STREAM_TIMEOUT_S}s`,
-  `tcp_user_timeout=${STREAM_TIMEOUT_S * 1_000}`,
-  "tcp_keepalives_idle=2",
-  "tcp_keepalives_interval=1",
-  `tcp_keepalives_count=${STREAM_TIMEOUT_S}`,
-];
+/** A copy cannot connect anew. After an outage of two minutes TCP's next try may take two more (`TCP_RTO_MAX`). */
+const COPY_TIMEOUT_S = 300;
 
-const STREAM_LIMITS = [
-  ["connect_timeout", "10"],
-  ["keepalives_idle", "10"],
-  ["keepalives_interval", "5"],
-  ["keepalives_count", String(STREAM_TIMEOUT_S / 5)],
-  ["tcp_user_timeout", String(STREAM_TIMEOUT_S * 1_000)],
-  ["options", SENDER_SETTINGS.map((setting) => `-c ${setting}`).join(" ")],
-] as const;
+/** For both ends of a connection. */
+function lastingLimits(timeoutS: number): readonly (readonly [string, string])[] {
+  // A standby replies each second, so probes are sent only to a silent one. The supervisor counts them (`supervisor/process/client-socket.ts`).
+  const ofSender = [
+    `wal_sender_timeout=${timeoutS}s`,
+    `tcp_user_timeout=${timeoutS * 1_000}`,
+    "tcp_keepalives_idle=2",
+    "tcp_keepalives_interval=1",
+    // Linux takes at most 127, and goes by `tcp_user_timeout` instead.
+    `tcp_keepalives_count=${STREAM_TIMEOUT_S}`,
+  ];
+  return [
+    ["connect_timeout", "10"],
+    ["keepalives_idle", "10"],
+    ["keepalives_interval", "5"],
+    ["keepalives_count", String(timeoutS / 5)],
+    ["tcp_user_timeout", String(timeoutS * 1_000)],
+    ["options", ofSender.map((setting) => `-c ${setting}`).join(" ")],
+  ];
+}
 
 /** A peer that has disappeared is noticed within seconds, not after hours as by the kernel's default. */
 const NEAR_LIMITS = [

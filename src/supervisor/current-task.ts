@@ -6,6 +6,7 @@ import type { WorkProgress } from "../cluster/observation.ts";
 import type { JobProgram, ProgramFailure } from "../outside/program.ts";
 import type { CopyProgress } from "../postgres/replication/clone.ts";
 import { CANCELLED, type HostJob, type HostJobs } from "./host-jobs.ts";
+import { Stillness } from "./process/stillness.ts";
 import { RequestRefused } from "./socket/refused.ts";
 
 export interface CurrentTaskOptions {
@@ -29,6 +30,8 @@ export class CurrentTask {
   #queue: Promise<void> = Promise.resolve();
   readonly #preparation: HostJob<never>;
   #running: { readonly job: HostJob<unknown>; readonly epoch: Epoch | null } | null = null;
+  #stillness: Stillness | null = null;
+  #isPastReturn = false;
   #stopCount = 0;
 
   constructor(options: CurrentTaskOptions) {
@@ -37,7 +40,12 @@ export class CurrentTask {
   }
 
   get work(): WorkProgress | null {
-    return this.#work;
+    const work = this.#work;
+    if (work === null) return null;
+    // A child of `pg_basebackup` goes on receiving WAL while the files stand still.
+    const children = work.kind === "clone" && work.phase === "copying" ? "ignored" : "count";
+    const stillMs = this.#stillness?.stillMs(this.#options.clock.nowMs(), children) ?? null;
+    return stillMs === null ? work : { ...work, stillMs };
   }
 
   /** Whether a clone or a rewind runs, or is about to. */
@@ -78,14 +86,31 @@ export class CurrentTask {
     this.#running = { job, epoch };
     return job.run(undefined, async ({ signal }) => {
       try {
-        await work(job.program(signal));
+        const program = job.program(signal);
+        const onStarted = (pid: number): void => {
+          program.onStarted(pid);
+          if (epoch !== null) this.follow(pid);
+        };
+        await work({ ...program, onStarted });
       } finally {
+        this.#stillness = null;
+        this.#isPastReturn = false;
         this.#running = null;
         this.#work = null;
         rmSync(this.#options.programFile, { force: true });
         this.#options.onFinished();
       }
     });
+  }
+
+  /** The work stands still when this program does. */
+  follow(pid: number): void {
+    this.#stillness = new Stillness(pid, this.#options.clock.nowMs());
+  }
+
+  /** From now on an interruption leaves data that must be cloned, so only `endCopy` ends the task. */
+  passPointOfNoReturn(): void {
+    this.#isPastReturn = true;
   }
 
   /** Ends the present clone or rewind. */
@@ -104,15 +129,15 @@ export class CurrentTask {
     if (this.#running?.epoch != null && this.#running.epoch <= epoch) this.#interrupt();
   }
 
-  /** Only `endCopy` ends a job for which even the supervisor's exit waits. */
   #interrupt(): void {
-    if (this.#running?.job.rules.atExit !== "wait") this.#running?.job.abort(CANCELLED);
+    if (!this.#isPastReturn) this.#running?.job.abort(CANCELLED);
   }
 
   progressed(kind: WorkProgress["kind"], phase: string, progress: CopyProgress | null): void {
     const isNewPhase = this.#work?.phase !== phase;
     const nowMs = this.#options.clock.nowMs();
     if (isNewPhase) this.#phaseSinceMs = nowMs;
+    if (isNewPhase || progress?.doneBytes !== this.#work?.doneBytes) this.#stillness?.noteProgress(nowMs);
     const work: WorkProgress = {
       kind,
       phase,

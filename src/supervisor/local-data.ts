@@ -276,7 +276,7 @@ export class LocalData {
   /** Copies the WAL after a fork aside, before a rewind or a clone removes it. @returns the directory. */
   async keepFork({ timeline, lsn }: Position, care?: ForkCare): Promise<string> {
     const { dataDirectory, forkedDirectory } = this.#paths;
-    const segmentBytes = (await this.requireControl()).walSegmentBytes;
+    const form = formOf(await this.requireControl());
     const fromLsn = Math.max(lsn, readAncestors(dataDirectory, timeline).at(-1)?.endLsn ?? 0);
     // This server may have left that timeline sooner than the other did.
     const own = readAncestors(dataDirectory, newestHistory(dataDirectory) ?? timeline);
@@ -285,12 +285,12 @@ export class LocalData {
       own.find((each) => each.timeline === timeline)?.endLsn ?? fromLsn,
     ) as Lsn;
     // The restartpoint of a stop may have removed it since the member looked.
-    if (care === "whole" && forkLsn < (oldestWal(join(dataDirectory, "pg_wal"), segmentBytes) ?? 0))
+    if (care === "whole" && forkLsn < (oldestWal(join(dataDirectory, "pg_wal"), form.segmentBytes) ?? 0))
       throw unavailable(
         `its WAL from ${formatLsn(forkLsn)} on is gone, and cannot be kept as a fork: 'guacamole site set --anew' gives up the data of all members`,
       );
     const keeping = { keep: FORKS_KEPT, isLasting: care !== undefined };
-    return archiveFork({ dataDirectory, forkedDirectory, timeline, forkLsn, segmentBytes, ...keeping });
+    return archiveFork({ dataDirectory, forkedDirectory, timeline, forkLsn, ...form, ...keeping });
   }
 
   /** While PostgreSQL runs, the control file lags behind a promotion. So the newest history file counts. */

@@ -182,7 +182,7 @@ export class Supervisor {
     };
     this.#starting = new Starting(parts);
     this.#existing = new ExistingData(parts);
-    const cloning = new Cloning(parts);
+    const cloning = new Cloning(parts, () => this.#restoring.noteReplaced());
     const rewinding = new Rewinding(parts);
     this.#inherited = new InheritedWal(parts);
     this.#backups = new Backups(parts);

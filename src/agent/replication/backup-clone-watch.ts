@@ -30,7 +30,7 @@ export class BackupCloneWatch {
   noteWork(work: WorkProgress | null): void {
     const [last, nowMs] = [this.#attempt, this.#nowMs()];
     if (work?.kind !== "clone" || !work.phase.startsWith(FROM_BACKUP)) this.#attempt = null;
-    else if (work.phase !== last?.work.phase || work.doneBytes !== last.work.doneBytes)
+    else if (work.phase !== last?.work.phase || work.doneBytes !== last.work.doneBytes || work.stillMs === 0)
       this.#attempt = { work, sinceMs: last?.sinceMs ?? nowMs, movedAtMs: nowMs };
   }
 

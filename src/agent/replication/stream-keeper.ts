@@ -1,12 +1,11 @@
-/** Beside the member's plans: asks a quiet upstream for a sign of life, and ends a receiver, a sender or a copy that leads nowhere. */
+/** Beside the member's plans: asks a quiet upstream for a sign of life, and ends a receiver or a sender that leads nowhere. */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
-import type { DiskStatus, PostgresStatus, WalSender, WorkProgress } from "../../cluster/observation.ts";
+import type { DiskStatus, PostgresStatus, WalSender } from "../../cluster/observation.ts";
 import type { MemberView } from "../../decision/member-view.ts";
-import type { Plan } from "../../decision/plan.ts";
-import { seeUpstream, sendersInTheWay, whyEndCopy } from "../../decision/replication/stream-ends.ts";
+import { seeUpstream, sendersInTheWay } from "../../decision/replication/stream-ends.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { LocalPostgres } from "../ports.ts";
 import { StreamWatch } from "./stream-watch.ts";
@@ -19,9 +18,6 @@ const SLOW_DISK_MS = 500;
 
 /** What a view does not have. */
 export interface StreamFacts {
-  readonly progress: WorkProgress | null;
-  /** The plan that is being carried out. */
-  readonly plan: Plan | null;
   /** As in `PrimaryWatch`. */
   readonly gone: readonly WalSender[];
   readonly disks: readonly DiskStatus[];
@@ -33,7 +29,6 @@ export class StreamKeeper {
   readonly #log: Log;
   readonly #watch = new StreamWatch();
   #isInDoubt = false;
-  #copy: { readonly at: string; readonly sinceMs: number } | null = null;
   #endedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(local: LocalPostgres, clock: Clock, log: Log) {
@@ -58,8 +53,7 @@ export class StreamKeeper {
     const { postgres, asks, whyRedial, isInDoubt } = this.#watch.note(look, nowMs);
     this.#isInDoubt = isInDoubt;
     if (asks && upstream !== null) void this.#ask(upstream.address);
-    if (whyRedial !== null) void this.#hangUp("receiver", whyRedial);
-    this.#considerCopy(view, facts, nowMs);
+    if (whyRedial !== null) void this.#hangUp(whyRedial);
     this.#considerSenders(view, facts, nowMs);
     return postgres;
   }
@@ -67,20 +61,6 @@ export class StreamKeeper {
   async #ask(address: string): Promise<void> {
     if ((await this.#local.askForSign?.(address, DEADLINE_MS)) === true)
       this.#watch.noteAnswer(address, this.#clock.nowMs());
-  }
-
-  #considerCopy(view: MemberView, { progress, plan }: StreamFacts, nowMs: number): void {
-    const action = plan?.actions.find((each) => each.kind === "clone" || each.kind === "rewind");
-    // A clone from a backup has its own watch, and a complete copy needs no source while it is synced.
-    const isComplete = progress?.doneBytes != null && progress.doneBytes === progress.totalBytes;
-    if (action === undefined || "backup" in action || progress?.kind !== action.kind || isComplete) {
-      this.#copy = null;
-      return;
-    }
-    const at = `${progress.phase} ${progress.doneBytes}`;
-    if (this.#copy?.at !== at) this.#copy = { at, sinceMs: nowMs };
-    const why = whyEndCopy(view, action.source, nowMs - this.#copy.sinceMs, nowMs);
-    if (why !== null && this.#isDue(nowMs)) void this.#hangUp("copy", why);
   }
 
   #considerSenders(view: MemberView, { gone }: StreamFacts, nowMs: number): void {
@@ -99,7 +79,8 @@ export class StreamKeeper {
     return true;
   }
 
-  async #hangUp(what: "receiver" | "copy", why: string): Promise<void> {
+  async #hangUp(why: string): Promise<void> {
+    const what = "receiver";
     try {
       await ask(this.#local.supervisor, { kind: "hang-up", what });
       this.#log.info("member.hung-up", { what, why });

@@ -11,6 +11,7 @@ export const WorkSchema = t.Object(
     doneBytes: orNull(t.Number()),
     totalBytes: orNull(t.Number()),
     copyingMs: t.Optional(t.Number({ description: "For how long it has been copying" })),
+    stillMs: t.Optional(t.Number({ description: "For how long its program has done nothing" })),
   },
   { title: "Work", description: "Long work in progress on a member" },
 );

@@ -98,7 +98,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "not-steerable": {
     message: "This operation cannot be paused or cancelled.",
-    hint: "A rolling restart and the replacement of the CA can ('guacamole certificates'), and a switchover can be cancelled until its primary shuts down. A backup, a rehearsal and the recovery of a restore can be cancelled. 'guacamole member reinit --from-primary' ends a clone from a backup. Others end by themselves when they make no progress.",
+    hint: "A rolling restart and the replacement of the CA can ('guacamole certificates'), and a switchover can be cancelled until its primary shuts down. A new clone, a backup, a rehearsal and the recovery of a restore can be cancelled. Others end by themselves when they make no progress.",
   },
   "operation-running": {
     message: "Another operation is in the way.",

@@ -14,6 +14,7 @@ import {
   seenPrimary,
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
+import { cancelReinit } from "../../decision/replication/failed-copies.ts";
 import type { Caller } from "../http/access.ts";
 import { showOperation } from "../http/describe-operation.ts";
 import { action, command, operation } from "../http/endpoint.ts";
@@ -91,8 +92,8 @@ export const restartRoutes = [
   steeringRoute("resume", "Resume a paused rolling restart"),
   steeringRoute(
     "cancel",
-    "Cancel a rolling restart, a switchover, a major upgrade, a backup, a restore or a rehearsal",
-    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down, and a major upgrade until the new data is the cluster's. A backup, a rehearsal and a restore that copies or recovers are stopped by their member, which then ends the operation.",
+    "Cancel a rolling restart, a switchover, a major upgrade, a new clone, a backup, a restore or a rehearsal",
+    "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down, and a major upgrade until the new data is the cluster's. After a new clone is cancelled, its member goes on with the data that it has. A backup, a rehearsal and a restore that copies or recovers are stopped by their member, which then ends the operation.",
   ),
 ];
 
@@ -125,6 +126,8 @@ function steering(snapshot: ClusterSnapshot, operationId: string, wish: Steering
   )
     return { kind: "cancel-host-operation", operationId };
   const by = caller.name ?? snapshot.state.tokens.find(({ id }) => id === caller.by)?.name ?? caller.by;
+  const reinit = operations.find(({ id, kind }) => id === operationId && kind === "reinitialize");
+  if (wish === "cancel" && reinit !== undefined) return cancelReinit(snapshot, reinit, by);
   const isLossless = reign?.cohort.isLeased !== true && reign?.pendingCohort?.isLeased !== true;
   const isEarly =
     switchover?.operationId === operationId && reign?.fence === null && seenPrimary(snapshot) !== null;

@@ -1,5 +1,6 @@
 /** The warnings in `status`, each with a code, a sentence and a hint. */
 
+import { copyWayOut } from "../../cluster/replication/copies.ts";
 import { isMemberSlot } from "../../cluster/replication/logical-slots.ts";
 import { dropSlotsSql, type NamedSlot, slotAddCommand } from "../../cluster/replication/slot-advice.ts";
 import { expiresAtMs } from "../../cluster/roles/break-glass.ts";
@@ -66,6 +67,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeOverlaps(snapshot.state, now),
     ...describeBreakGlass(snapshot.state),
     ...describeStartProblems(snapshot),
+    ...describeCopyTroubles(snapshot),
     ...describeMissedWindow(snapshot, now),
     ...describePlacement(snapshot),
     ...describeEntryProblems(snapshot),
@@ -247,6 +249,14 @@ function describeOverlaps({ spec }: ClusterState, now: string): Warning[] {
       hint: "'guacamole role overlap' ends or extends that time.",
     },
   ];
+}
+
+function describeCopyTroubles(snapshot: ClusterSnapshot): Warning[] {
+  return snapshot.state.members.flatMap(({ id, name }) => {
+    const why = statusOf(snapshot, id)?.copyTrouble?.why;
+    if (why === undefined) return [];
+    return [{ code: "clone-failing", member: name, text: `${name}: ${why}.`, hint: copyWayOut(why, name) }];
+  });
 }
 
 function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {

@@ -43,7 +43,7 @@ export function operationCommand(ports: CliPorts) {
   return new Command("operation")
     .summary("show long-running operations; pause, resume or cancel one")
     .description(
-      "Shows long-running operations and their results. A rolling restart can be paused, resumed and cancelled, and a switchover, a backup, a restore or a rehearsal cancelled. An operation that makes no progress ends by itself, and says what it waited for.",
+      "Shows long-running operations and their results. A rolling restart can be paused, resumed and cancelled, and a switchover, a new clone, a backup, a restore or a rehearsal cancelled. An operation that makes no progress ends by itself, and says what it waited for.",
     )
     .addCommand(list)
     .addCommand(show)
@@ -63,9 +63,9 @@ const STEERING = {
     description: "Continues a rolling restart after 'guacamole operation pause'.",
   },
   cancel: {
-    summary: "cancel a rolling restart, a switchover, a backup, a restore or a rehearsal",
+    summary: "cancel a rolling restart, a switchover, a new clone, a backup, a restore or a rehearsal",
     description:
-      "Cancels a rolling restart. The member that is restarting comes back first, and no further member is restarted. A switchover can be cancelled until its primary begins to shut down. A backup, a rehearsal and a restore that copies or recovers are stopped, and their copy is removed; the command waits for that.",
+      "Cancels a rolling restart. The member that is restarting comes back first, and no further member is restarted. A switchover can be cancelled until its primary begins to shut down. After 'member reinit' is cancelled, the member goes on with the data that it has. A backup, a rehearsal and a restore that copies or recovers are stopped, and their copy is removed; the command waits for that.",
   },
 } as const;
 

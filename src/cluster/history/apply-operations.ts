@@ -1,10 +1,11 @@
 /** The progress and the end of operations that members carry out. */
 
 import type { Applied, ChangeOf } from "../applied.ts";
-import { accept, event, refuse } from "../applied.ts";
+import { accept, event, refuse, withMember } from "../applied.ts";
 import type { Command } from "../command.ts";
+import { withData } from "../members/apply-members.ts";
 import { withoutStop } from "../members/apply-stop.ts";
-import type { ClusterState } from "../state.ts";
+import { type ClusterState, memberById } from "../state.ts";
 import { closeOperation, isRunning, logOperation } from "./operations.ts";
 
 /** Sets the next phase of an operation, and adds a line to its log. */
@@ -35,8 +36,9 @@ export function finishOperation(
     operation.kind === "initialize" && change.status === "failed" && state.systemIdentifier === null;
   const isNotStopped = operation.kind === "stop" && change.status === "failed";
   const running = isNotStopped ? withoutStop(closed, operation.memberId) : closed;
+  const keeper = change.keepsData === true ? memberById(running, operation.memberId) : undefined;
   const ended = {
-    ...running,
+    ...(keeper?.data === "replace" ? withMember(running, withData(keeper, "ready")) : running),
     ...(running.restart?.operationId === change.operationId ? { restart: null } : {}),
     ...(running.upgrade?.operationId === change.operationId ? { upgrade: null } : {}),
   };

@@ -110,8 +110,8 @@ export const OPERATIONS: { readonly [Kind in OperationKind]: OperationRules } = 
     name: "new clone",
     claims: ({ memberId }) => ({ owns: [`server:${memberId}`], shares: ["major"] }),
     // A clone may wait for a primary that only restored data brings back.
-    yieldsTo: { remove: "ends", "restore-adopt": "goes-on" },
-    wayOut: "It fails if it makes no progress. 'guacamole member remove MEMBER' ends it.",
+    yieldsTo: { remove: "ends", stop: "ends", "restore-adopt": "goes-on" },
+    wayOut: CANCEL,
   },
   remove: {
     name: "removal",

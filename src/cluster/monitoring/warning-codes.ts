@@ -109,6 +109,10 @@ export const STATUS_WARNINGS = {
     "After a rotation, the previous password of a role still works.",
     "Give all clients the new one. `guacamole role overlap --help` says how to end or extend that time.",
   ),
+  "clone-failing": warning(
+    "A member's clone or rewind has failed twice from one source, or a complete clone is replaced by another.",
+    "`guacamole status` has the cause. After a checksum failure on the primary, switch over to a sound standby. `guacamole member reinit NAME` tries again at once.",
+  ),
   "start-refused": critical(
     "PostgreSQL does not start on a member.",
     "`guacamole status` has its message. Repair what it names, such as a missing directory or a full disk: PostgreSQL then starts by itself. After correcting a parameter (`guacamole config show`), run `guacamole restart --pending-only`.",

@@ -160,7 +160,7 @@ function nextStep(view: ClusterView, reign: Reign, primary: PrimaryStatus): Step
       reason: "cohort-replacing",
     };
 
-  // It is cloned from a backup once no rule names it (`replication/clone-from-backup.ts`).
+  // It is cloned from a backup or a standby once no rule names it (`replication/clone-from-backup.ts`, `clone-source.ts`).
   const isToBeCloned = (id: MemberId) => view.observations.get(id)?.status.reason === "leaving-cohort";
   const cloned = standbyIds.find(isToBeCloned);
   if (cloned !== undefined && present.filter((id) => id !== cloned).length >= k)

@@ -2,6 +2,7 @@
  * Ends operations that make no progress, with what they wait for. An operation that runs keeps others from its member, and its command
  * from returning. What was asked for stays in the cluster state where it cannot be taken back, and the message says so.
  */
+
 import { unreachable } from "../../base/assert.ts";
 import type { MemberId } from "../../base/ids.ts";
 import { isHostOperation } from "../../cluster/history/operation-kind.ts";
@@ -10,6 +11,7 @@ import { memberName, type Operation } from "../../cluster/state.ts";
 import { type ClusterDecision, finish, progress, propose } from "../cluster-decision.ts";
 import { type ClusterView, dataMembers, silentMs, statusIfHeard } from "../cluster-view.ts";
 import { REASONS, type Reason } from "../reasons.ts";
+import { failReinit } from "../replication/failed-copies.ts";
 import { PRIMARY_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
 import { waitedMs } from "./waits-seen.ts";
 
@@ -27,6 +29,8 @@ export function decideOverdue(view: ClusterView, otherwise: ClusterDecision): Cl
     const { id: operationId, status } = operation;
     const passedMs = waitedMs(view, operationId);
     if (status !== "running") continue;
+    const failed = failReinit(view, operation);
+    if (failed !== null) return propose(failed, "operation-overdue");
     const refusal = passedMs < REFUSED_MS_TOLD ? null : untoldRefusal(view, operation);
     if (refusal !== null) return progress(operationId, operation.phase, refusal);
     if (passedMs < STILL_MS_MAX) continue;

@@ -4,5 +4,6 @@ export const CLONE_REASONS = {
   notAdopted: "the cluster goes on with other data than was restored here",
   failedStarts: "PostgreSQL ended",
   timelineGone: "it needs WAL up to",
+  notRewound: "it cannot be rewound",
   walGone: "it needs WAL from",
 } as const;

@@ -1,10 +1,8 @@
-/** What a member knows of the other end of its streams and copies, and which of them are in the way. */
+/** What a member knows of the other end of its streams, and which of them are in the way. */
 
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { isSameAddress } from "../../base/same-address.ts";
-import { patienceOf } from "../../cluster/failover/patience.ts";
-import type { Upstream } from "../../cluster/managed-settings.ts";
 import { type Observation, servedAs, type WalSender } from "../../cluster/observation.ts";
 import { memberById, standbyNameOf } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
@@ -64,7 +62,7 @@ function addressOf(view: MemberView): string | null {
   return memberById(state, chooseUpstream(view, reign))?.postgresAddress ?? null;
 }
 
-function memberAt(
+export function memberAt(
   { state, observations }: MemberView,
   address: string,
 ): { readonly id: MemberId; readonly observation: Observation | undefined } | null {
@@ -74,7 +72,7 @@ function memberAt(
   return member === undefined ? null : { id: member.id, observation: observations.get(member.id) };
 }
 
-function isHeard(observation: Observation | undefined, nowMs: number): observation is Observation {
+export function isHeard(observation: Observation | undefined, nowMs: number): observation is Observation {
   return observation?.isConnected === true && nowMs - observation.heardAtMs < UNHEARD_MS;
 }
 
@@ -111,31 +109,4 @@ export function sendersInTheWay(
     return !isSameAddress(theirs.walReceiver?.upstream ?? "", ownAddress);
   };
   return gone.filter(({ name }) => isLeft(name)).map(({ pid }) => pid);
-}
-
-/** A copy begins again from nothing, so it gets at least this long. */
-const COPY_STILL_MS_MIN = 10_000;
-
-/** Why a clone or a rewind is given up that has not moved for `stillMs`. Null: its source may come back, or there is no other. */
-export function whyEndCopy(
-  view: MemberView,
-  source: Upstream,
-  stillMs: number,
-  nowMs: number,
-): string | null {
-  const limitMs = Math.max(COPY_STILL_MS_MIN, patienceOf(view.state.spec).streamMs);
-  if (stillMs < limitMs) return null;
-  const { following, reign } = view.state;
-  const address = `${source.host}:${source.port}`;
-  const still = `nothing has come from ${address} for ${Math.round(stillMs / 1_000)} s`;
-  if (source.outside !== undefined) {
-    const isReplaced = following?.address != null && !isSameAddress(following.address, address);
-    return isReplaced ? `${still}, and the source has another primary` : null;
-  }
-  const seen = memberAt(view, address);
-  const nextId = following?.headId ?? reign?.primaryId;
-  if (nextId === undefined || nextId === seen?.id) return null;
-  const hasOther = nextId === view.selfId || isHeard(view.observations.get(nextId), nowMs);
-  const isSilent = nowMs - (seen?.observation?.heardAtMs ?? Number.NEGATIVE_INFINITY) >= limitMs;
-  return hasOther && isSilent ? `${still}, its member is silent, and another server can be copied` : null;
 }

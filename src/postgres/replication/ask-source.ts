@@ -1,4 +1,5 @@
 import { err, ok, type Result } from "../../base/result.ts";
+import { BRIEF_MS_MAX } from "../../outside/program.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { psql } from "../psql.ts";
 
@@ -25,6 +26,7 @@ export async function askSource(
     session: { kind: "guest", server: source },
     script: STATEMENTS,
     signal,
+    deadlineMs: BRIEF_MS_MAX,
   });
   if (!asked.ok) return err(asked.error.message);
   const [version = "", ...locations] = asked.value.lines;

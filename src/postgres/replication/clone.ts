@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { type JobProgram, type ProgramFailure, runProgram } from "../../outside/program.ts";
-import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
+import { type ReplicationConnection, renderCopyConninfo } from "../conninfo.ts";
 import { ensureStandbySignal, markDataDirectory } from "../data-directory.ts";
 import { mappingOption } from "../tablespaces.ts";
 
@@ -19,7 +19,8 @@ export interface CloneRun {
   /** In bytes a second. Null: as fast as it can. */
   readonly rateMax: number | null;
   readonly program: JobProgram;
-  readonly onProgress: (progress: CopyProgress) => void;
+  /** `finishing`: all files have come. The rest of the WAL follows, and the sync. */
+  readonly onProgress: (progress: CopyProgress, phase: "copying" | "finishing") => void;
 }
 
 export interface CopyProgress {
@@ -54,9 +55,9 @@ export async function tryBaseBackup(run: CloneRun): Promise<Result<void, Program
 /** A slot keeps the WAL at the source that comes meanwhile. Where none is free, WAL is received as it comes, mostly in time. */
 async function copy(run: CloneRun): Promise<Result<void, ProgramFailure>> {
   let hasBegun = false;
-  const onProgress = (progress: CopyProgress): void => {
+  const onProgress: CloneRun["onProgress"] = (progress, phase) => {
     hasBegun = true;
-    run.onProgress(progress);
+    run.onProgress(progress, phase);
   };
   const withSlot = await copyOnce({ ...run, onProgress }, []);
   if (withSlot.ok || hasBegun || withSlot.error.wasCancelled) return withSlot;
@@ -69,7 +70,7 @@ async function copyOnce(run: CloneRun, options: readonly string[]): Promise<Resu
   const copied = await runProgram({
     command: [
       join(run.binDirectory, "pg_basebackup"),
-      `--dbname=${renderStreamConninfo(run.source)}`,
+      `--dbname=${renderCopyConninfo(run.source)}`,
       `--pgdata=${run.workDirectory}`,
       ...(run.walDirectory === null ? [] : [`--waldir=${run.walDirectory}`]),
       ...run.tablespaces.map(([location, place]) => mappingOption(location, place)),
@@ -84,7 +85,8 @@ async function copyOnce(run: CloneRun, options: readonly string[]): Promise<Resu
     ...run.program,
     onErrorLine: (line) => {
       const progress = parseCopyProgress(line);
-      if (progress !== null) run.onProgress(progress);
+      if (progress !== null)
+        run.onProgress(progress, / (\d+)\/\1 tablespace/.test(line) ? "finishing" : "copying");
     },
   });
   if (copied.ok) return ok(undefined);

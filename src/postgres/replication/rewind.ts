@@ -1,9 +1,10 @@
-import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { copyFile, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { Result } from "../../base/result.ts";
+import { AWAITS_FILE_LIST } from "../../cluster/replication/copies.ts";
 import { lacksConnection } from "../../cluster/status/crowding.ts";
 import { syncDirectory } from "../../disk/durable-file.ts";
 import {
@@ -12,8 +13,9 @@ import {
   type ProgramOutput,
   runProgram,
 } from "../../outside/program.ts";
-import { type ReplicationConnection, renderStreamConninfo } from "../conninfo.ts";
-import { segmentsFrom } from "../wal/wal-segments.ts";
+import { type ReplicationConnection, renderCopyConninfo } from "../conninfo.ts";
+import { countWritten } from "../wal/wal-pages.ts";
+import { openIfThere, segmentsFrom, type WalForm, type WalSegment } from "../wal/wal-segments.ts";
 import { type CopyProgress, parseCopyProgress } from "./clone.ts";
 
 export interface RewindRun {
@@ -22,7 +24,9 @@ export interface RewindRun {
   readonly configFile: string;
   readonly source: ReplicationConnection;
   readonly program: JobProgram;
-  readonly onProgress: (progress: CopyProgress) => void;
+  readonly onProgress: (phase: string, progress: CopyProgress | null) => void;
+  /** From now on the directory is being rewritten. It is called before the result, even if the program is killed. */
+  readonly onTouching: () => void;
 }
 
 /**
@@ -37,49 +41,35 @@ export async function runRewind(run: RewindRun): Promise<Result<ProgramOutput, P
     command: [
       join(run.binDirectory, "pg_rewind"),
       `--target-pgdata=${run.dataDirectory}`,
-      `--source-server=${renderStreamConninfo(run.source)}`,
+      `--source-server=${renderCopyConninfo(run.source)}`,
       `--config-file=${run.configFile}`,
       "--progress",
     ],
     ...run.program,
     onErrorLine: (line) => {
       const progress = parseCopyProgress(line);
-      if (progress !== null) run.onProgress(progress);
+      // `pg_rewind` prints this just before its "point of no return".
+      if (progress !== null || line.includes("need to copy")) run.onTouching();
+      if (progress !== null) run.onProgress("copying", progress);
+      else if (line.includes("reading source file list")) run.onProgress(AWAITS_FILE_LIST, null);
+      else if (line.includes("reading target file list")) run.onProgress("comparing", null);
     },
   });
-}
-
-/**
- * True if pg_rewind gave up because it could not reach the source, before it changed anything: it may be tried again.
- * (Lost on the way, it says so differently, and the directory is half rewritten.)
- */
-export function failedBeforeTouching(stderr: string): boolean {
-  return (
-    !stderr.includes("servers diverged") &&
-    /connection to server .*failed|could not translate host/s.test(stderr)
-  );
-}
-
-/** True if the source answered, and its rules or grants keep the login out of the database. */
-export function isKeptOutOfSql(stderr: string): boolean {
-  return /pg_hba\.conf|permission denied for database/.test(stderr);
 }
 
 /** True if it may go better in another database of the source: it was not let into this one, or not at files there. */
 export function mayGoElsewhere(stderr: string): boolean {
   // A connection that comes free just then would lead to a database where files may not be read, and so to a clone.
-  if (lacksConnection(stderr)) return false;
-  const lacksFiles = !stderr.includes("servers diverged") && stderr.includes("could not fetch remote file");
-  return lacksFiles || failedBeforeTouching(stderr);
+  if (lacksConnection(stderr) || stderr.includes("servers diverged")) return false;
+  return /could not fetch remote file|connection to server .*failed|could not translate host/s.test(stderr);
 }
 
-export interface ForkArchive {
+export interface ForkArchive extends WalForm {
   readonly dataDirectory: string;
   /** Holds one directory for each fork that was kept. */
   readonly forkedDirectory: string;
   readonly timeline: TimelineId;
   readonly forkLsn: Lsn;
-  readonly segmentBytes: number;
   /** How many forks are kept; the oldest go. */
   readonly keep: number;
   /** This one is not among them: only a person removes it. */
@@ -103,7 +93,7 @@ export async function archiveFork(archive: ForkArchive): Promise<string> {
     archive.timeline,
     archive.forkLsn,
     archive.segmentBytes,
-  );
+  ).filter((segment) => isWritten(walDirectory, segment, archive));
   const files = segments.map((segment) => segment.name);
   let target = join(archive.forkedDirectory, name);
   for (let count = 2; await isOtherLastingFork(target, walDirectory, files); count += 1)
@@ -119,6 +109,17 @@ export async function archiveFork(archive: ForkArchive): Promise<string> {
   syncDirectory(archive.forkedDirectory);
   prune(archive.forkedDirectory, archive.keep);
   return target;
+}
+
+/** A server keeps up to `max_wal_size` of files ready for later WAL. The others are kept whole, as `pg_waldump` needs them. */
+function isWritten(walDirectory: string, segment: WalSegment, form: WalForm): boolean {
+  const file = openIfThere(join(walDirectory, segment.name));
+  if (file === null) return false;
+  try {
+    return countWritten(walDirectory, file, segment, form) > 0;
+  } finally {
+    closeSync(file);
+  }
 }
 
 /** A source that is set back twice may be left at the same place twice. An attempt that is repeated has the same files. */

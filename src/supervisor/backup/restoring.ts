@@ -446,6 +446,13 @@ export class Restoring {
     this.#job.save(null);
   }
 
+  /** A clone has replaced restored data that was changing places. Going on with that would make the clone count as restored. */
+  noteReplaced(): void {
+    const kept = this.#kept;
+    if (kept?.phase === "moving")
+      this.#job.save({ ...kept, phase: "failed", problem: "a clone has replaced it" });
+  }
+
   /** This server is about to be promoted. It takes a number above `taken`, and with restored data one that the cluster has not used. */
   noteAdopted(taken?: TimelineId): void {
     const kept = this.#kept;

@@ -50,6 +50,8 @@ export interface BackupCopyRun {
   readonly askPrimary: () => Promise<PrimaryFacts>;
   readonly clock: Clock;
   readonly signal: AbortSignal;
+  /** With the process that syncs the copy, and tells no progress. */
+  readonly onSyncing: (pid: number) => void;
   readonly onProgress: (phase: string, progress: CopyProgress | null) => void;
 }
 
@@ -213,6 +215,7 @@ async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
   const synced = await runProgram({
     command: [join(binDirectory, "initdb"), "--sync-only", "-D", copy],
     signal,
+    onStarted: run.onSyncing,
   });
   if (!synced.ok) throw new Error(synced.error.message);
 }

@@ -5,6 +5,7 @@ import type { Epoch } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import { type BackupToClone, FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
+import { AWAITS_CHECKPOINT } from "../../cluster/replication/copies.ts";
 import { removeDurably, writeDurably } from "../../disk/durable-file.ts";
 import type { JobProgram } from "../../outside/program.ts";
 import type { ReplicationConnection } from "../../postgres/conninfo.ts";
@@ -40,8 +41,11 @@ export class Cloning {
   readonly #paths: StatePaths;
   readonly #backupCopies: BackupCopies;
   readonly #job: HostJob<CloneMark>;
+  readonly #onReplaced: () => void;
 
-  constructor(parts: Parts) {
+  /** @param onReplaced called once a copy is in place, and again after a crash. */
+  constructor(parts: Parts, onReplaced: () => void) {
+    this.#onReplaced = onReplaced;
     this.#parts = parts;
     this.#paths = parts.paths;
     this.#backupCopies = new BackupCopies(parts);
@@ -158,7 +162,7 @@ export class Cloning {
         await endStandby();
       }
       data.requireStopped();
-      task.begin("clone", backup === undefined ? "waiting for a checkpoint" : `${FROM_BACKUP}${backup.name}`);
+      task.begin("clone", backup === undefined ? AWAITS_CHECKPOINT : `${FROM_BACKUP}${backup.name}`);
       data.markOther();
       if (request.fork !== undefined) await data.keepFork(request.fork, request.forkCare);
       if (mustRemoveFirst) await this.#removeFirst(request, requireWanted);
@@ -226,7 +230,7 @@ export class Cloning {
       source: this.#connection(source, null),
       rateMax: rateMax ?? null,
       program,
-      onProgress: (progress) => task.progressed("clone", "copying", progress),
+      onProgress: (progress, phase) => task.progressed("clone", phase, progress),
     };
   }
 
@@ -261,6 +265,7 @@ export class Cloning {
       askPrimary: () => askAgain(),
       clock,
       signal,
+      onSyncing: (pid) => task.follow(pid),
       onProgress: (phase, progress) => task.progressed("clone", phase, progress),
     };
   }
@@ -327,6 +332,7 @@ export class Cloning {
     for (const logs of [logsOf(keepOldAt), this.#paths.keptLogsDirectory])
       putLogsBack(logs, dataDirectory, log);
     installation.follow(dataDirectory);
+    this.#onReplaced();
     const following = withWal(fencing.current, reign);
     const isNew = reign.dataId !== undefined && reign.dataId !== following.dataId;
     fencing.keep(isNew ? withNewData(following, reign.dataId, reign.formerDataId) : following);

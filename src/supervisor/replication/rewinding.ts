@@ -1,15 +1,10 @@
 import type { ClusterId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { MEMBER_DATABASES } from "../../cluster/hba/hba-own.ts";
-import type { JobProgram } from "../../outside/program.ts";
+import type { JobProgram, ProgramFailure } from "../../outside/program.ts";
 import { ensureStandbySignal, markDataDirectory } from "../../postgres/data-directory.ts";
 import { forgetCommonWal, keepCommonWal, putCommonWalBack } from "../../postgres/replication/common-wal.ts";
-import {
-  failedBeforeTouching,
-  isKeptOutOfSql,
-  mayGoElsewhere,
-  runRewind,
-} from "../../postgres/replication/rewind.ts";
+import { mayGoElsewhere, runRewind } from "../../postgres/replication/rewind.ts";
 import { keepOwnFiles } from "../../postgres/site/source-files.ts";
 import { requireSuccess } from "../current-task.ts";
 import { refusePledged, withNewest, withWal } from "../failover/fencing-state.ts";
@@ -70,6 +65,7 @@ export class Rewinding {
       const isOutside = request.source.outside !== undefined;
       const putOwnFilesBack = isOutside ? keepOwnFiles(this.#paths.dataDirectory) : null;
       task.progressed("rewind", "comparing", null);
+      let isTouched = false;
       const rewindBy = (database: string) =>
         runRewind({
           binDirectory: installation.binDirectory,
@@ -77,16 +73,20 @@ export class Rewinding {
           configFile: this.#paths.configFile,
           source: configuration.connection(request.source, "guacamole_rewind", database),
           program,
-          onProgress: (progress) => task.progressed("rewind", "copying", progress),
+          onProgress: (phase, progress) => task.progressed("rewind", phase, progress),
+          onTouching: () => {
+            isTouched = true;
+            task.passPointOfNoReturn();
+          },
         });
       const [first, second] = MEMBER_DATABASES;
       let rewound = await rewindBy(first);
       if (!rewound.ok && mayGoElsewhere(rewound.error.stderr)) rewound = await rewindBy(second);
       data.forgetControl();
-      // A source may let its login replicate and nothing else. Then only a clone helps.
-      const isHopeless = (stderr: string) =>
-        !failedBeforeTouching(stderr) || (isOutside && isKeptOutOfSql(stderr));
-      if (!rewound.ok && isHopeless(rewound.error.stderr)) {
+      // Only a program whose output was read to its end shows that it has changed nothing.
+      const isUntouched = ({ exitCode, wasCancelled }: ProgramFailure) =>
+        !isTouched && (exitCode !== undefined || wasCancelled);
+      if (!rewound.ok && !isUntouched(rewound.error)) {
         data.giveUpOn(`a rewind failed: ${rewound.error.message}`, directory);
         requireSuccess(rewound);
       }

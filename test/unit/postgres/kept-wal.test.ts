@@ -1,6 +1,6 @@
 /** Which WAL is compared with a source's, and which is kept and read as a fork. */
 import { afterAll, expect, test } from "bun:test";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { listForks, runsOf } from "../../../src/postgres/failover/forks.ts";
@@ -46,11 +46,22 @@ test("a fork is read only where its files are", () => {
 
 test("later forks do not push a lasting one out, and one without its beginning says so", async () => {
   const forkedDirectory = join(dataDirectory, "forked");
-  const place = { dataDirectory, forkedDirectory, timeline: timeline(9), segmentBytes: 1024, keep: 1 };
+  const place = { dataDirectory, forkedDirectory, timeline: timeline(9), ...FORM, keep: 1 };
   for (const at of [1, 2, 3, 4]) await archiveFork({ ...place, forkLsn: lsn(at), isLasting: at === 1 });
   expect(readdirSync(forkedDirectory)).toHaveLength(2);
   expect(readdirSync(forkedDirectory)).toContain("9-0_1");
   expect((await listForks(forkedDirectory, ""))[0]?.problem).toContain("removed before it could be kept");
+});
+
+test("a fork has the segments that were written, and no spare ones", async () => {
+  writePages(1024, 4);
+  writePages(2048, 1);
+  writePages(3072, 0);
+  copyFileSync(join(walDirectory, nameOf(1, 1024)), join(walDirectory, nameOf(1, 4096)));
+  mkdirSync(join(walDirectory, "pgsql_tmp_spare"));
+  const place = { dataDirectory, forkedDirectory: join(dataDirectory, "small"), ...FORM, keep: 1 };
+  const fork = await archiveFork({ ...place, timeline: timeline(1), forkLsn: lsn(1100), isLasting: false });
+  expect(readdirSync(fork).sort()).toEqual([nameOf(1, 1024), nameOf(1, 2048)]);
 });
 
 test("other WAL from the same place does not replace a lasting fork", async () => {
@@ -60,7 +71,7 @@ test("other WAL from the same place does not replace a lasting fork", async () =
     forkedDirectory,
     timeline: timeline(1),
     forkLsn: lsn(1024),
-    segmentBytes: 1024,
+    ...FORM,
     keep: 1,
     isLasting: true,
   };

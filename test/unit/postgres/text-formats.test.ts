@@ -16,7 +16,7 @@ import {
 import { doubtfulLimits, neededLimits } from "../../../src/postgres/parameters/standby-limits.ts";
 import { fitsHugePages, fitsMemory, saidOf } from "../../../src/postgres/parameters/try-config.ts";
 import { parseCopyProgress } from "../../../src/postgres/replication/clone.ts";
-import { failedBeforeTouching } from "../../../src/postgres/replication/rewind.ts";
+import { mayGoElsewhere } from "../../../src/postgres/replication/rewind.ts";
 import { parseServerVersion } from "../../../src/postgres/versions.ts";
 import { parseTimelineHistory } from "../../../src/postgres/wal/timeline-history.ts";
 import { parseWalSegment, segmentsFrom } from "../../../src/postgres/wal/wal-segments.ts";
@@ -199,15 +199,11 @@ test("the progress of pg_basebackup and pg_rewind is read", () => {
   expect(parseCopyProgress("waiting for checkpoint")).toBeNull();
 });
 
-test("only a rewind that never reached its source may be tried again", () => {
+test("only a rewind that got nowhere in one database tries another", () => {
   const refused = 'pg_rewind: error: connection to server at "127.0.0.1", port 1 failed: Connection refused';
-  expect(failedBeforeTouching(refused)).toBe(true);
-  expect(failedBeforeTouching(`pg_rewind: servers diverged at WAL location 0/3000000\n${refused}`)).toBe(
-    false,
-  );
-  expect(failedBeforeTouching("pg_rewind: error: could not find previous WAL record at 0/3000000")).toBe(
-    false,
-  );
+  expect(mayGoElsewhere(refused)).toBe(true);
+  expect(mayGoElsewhere(`pg_rewind: servers diverged at WAL location 0/3000000\n${refused}`)).toBe(false);
+  expect(mayGoElsewhere("pg_rewind: error: could not find previous WAL record at 0/3000000")).toBe(false);
 });
 
 test("versions are read as PostgreSQL's programs print them", () => {

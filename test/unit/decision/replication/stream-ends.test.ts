@@ -1,9 +1,8 @@
 import { expect, test } from "bun:test";
 import type { WalSender } from "../../../../src/cluster/observation.ts";
 import { standbyNameOf } from "../../../../src/cluster/state.ts";
-import { upstreamOf } from "../../../../src/decision/desired-settings.ts";
 import { judgeCommits } from "../../../../src/decision/failover/stalled-commits.ts";
-import { sendersInTheWay, whyEndCopy } from "../../../../src/decision/replication/stream-ends.ts";
+import { sendersInTheWay } from "../../../../src/decision/replication/stream-ends.ts";
 import {
   clusterState,
   clusterView,
@@ -34,20 +33,6 @@ test("a sender that does not reply is ended only if its standby has left it", ()
   expect(ended({ postgres: without, silentMs: 60_000 })).toEqual([]);
   expect(ended({ postgres: without })).toEqual([7]);
   expect(ended({ postgres: standby() }, ["m2"])).toEqual([7]);
-});
-
-test("a copy is given up only if it stands still, its source is silent, and there is another", () => {
-  const isEnded = (source: string, stillMs: number, silentMs: number) => {
-    const observations = seenAs({
-      m1: { postgres: primary(1, []) },
-      [source]: { postgres: standby(), silentMs },
-    });
-    return whyEndCopy(memberView({ observations }), upstreamOf(STATE, id(source)), stillMs, NOW_MS) !== null;
-  };
-  expect(isEnded("m3", 20_000, 20_000)).toBe(true);
-  expect(isEnded("m3", 7_000, 20_000)).toBe(false);
-  expect(isEnded("m3", 20_000, 10)).toBe(false);
-  expect(isEnded("m1", 20_000, 20_000)).toBe(false);
 });
 
 test("commits that have waited for long blame the primary only if standbys were ready for long", () => {

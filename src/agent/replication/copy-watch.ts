@@ -1,0 +1,205 @@
+/** Beside the member's plans: ends a clone or a rewind that stands still or is not wanted, and remembers those that have failed. */
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import type { MemberStatus, WorkProgress } from "../../cluster/observation.ts";
+import { FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
+import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
+import { memberById } from "../../cluster/state.ts";
+import { upstreamOf } from "../../decision/desired-settings.ts";
+import type { MemberView } from "../../decision/member-view.ts";
+import type { Action, Plan } from "../../decision/plan.ts";
+import {
+  hearsSource,
+  type RunningCopy,
+  whyStalled,
+  whyUnwanted,
+} from "../../decision/replication/copy-ends.ts";
+import {
+  describeFailure,
+  type FailedCopy,
+  isSpent,
+  nameOfSource,
+  reinitOf,
+} from "../../decision/replication/failed-copies.ts";
+import { ActionFailed } from "../execute.ts";
+import type { LocalPostgres } from "../ports.ts";
+
+type Copy = Extract<Action, { kind: "clone" | "rewind" }>;
+
+/** What could not be ended is tried again after this time. */
+const AGAIN_MS = 5_000;
+/** After an outage of this host's own network, one member is heard a little later than another. */
+const CONFIRM_MS = 3_000;
+const CAUSE_CHARACTERS = 600;
+
+interface Attempt extends Pick<RunningCopy, "reinitId"> {
+  readonly sinceMs: number;
+  wasRequested: boolean;
+  unheardAtMs: number;
+  stalledSinceMs: number | null;
+  endedAtMs: number;
+}
+
+export class CopyWatch {
+  readonly #local: LocalPostgres | null;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  #action: Copy | null = null;
+  #attempt: Attempt | null = null;
+  /** Why the present action was ended. The supervisor only says that it was cancelled. */
+  #stalled: string | null = null;
+  /** The latest last. */
+  #failures: readonly (Omit<FailedCopy, "agoMs"> & { readonly atMs: number })[] = [];
+  /** The epoch and the `member reinit` that the failures belong to. */
+  #round = "";
+  #hasCloned = false;
+  #whyAgain: string | null = null;
+  #status: Pick<MemberStatus, "copyTrouble"> = {};
+
+  constructor(local: LocalPostgres | null, clock: Clock, log: Log) {
+    this.#local = local;
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  get status(): Pick<MemberStatus, "copyTrouble"> {
+    return this.#status;
+  }
+
+  /** Another primary, or an operator's new request, gives every source a new chance. */
+  failures(view: Pick<MemberView, "state" | "selfId">, nowMs: number): readonly FailedCopy[] {
+    const round = `${reignFollowedBy(view.state)?.epoch} ${reinitOf(view)?.id}`;
+    if (round !== this.#round) this.#failures = [];
+    this.#round = round;
+    return this.#failures.map(({ atMs, ...failure }) => ({ ...failure, agoMs: nowMs - atMs }));
+  }
+
+  /** Adds a look, and what was decided on it. Never waits. */
+  note(view: MemberView, plan: Plan, work: WorkProgress | null, nowMs: number): void {
+    if (plan.reason === "streaming" || plan.reason === "serving") {
+      this.#failures = [];
+      this.#hasCloned = false;
+      this.#whyAgain = null;
+    }
+    const spent = this.failures(view, nowMs).findLast(isSpent);
+    const why = spent === undefined ? this.#whyAgain : describeFailure(spent);
+    const reinit = plan.reason === "clone-failed" ? reinitOf(view) : undefined;
+    const fails = reinit?.status === "running" ? { failsOperationId: reinit.id } : {};
+    this.#status = why === null ? {} : { copyTrouble: { why, ...fails } };
+    // While the supervisor does not answer, nothing is known of its work.
+    if (view.postgres.kind !== "unknown") this.#consider(view, plan, work, nowMs);
+  }
+
+  /** Carries out an action by `perform`, and notes the result of a copy. */
+  async perform(action: Action, perform: () => Promise<void>): Promise<void> {
+    if (action.kind !== "clone" && action.kind !== "rewind") return perform();
+    if (action.kind === "clone" && this.#hasCloned && action.replace !== null)
+      this.#whyAgain = `its new clone has not streamed, and is replaced by another: ${action.replace}`;
+    this.#action = action;
+    this.#attempt = null;
+    this.#stalled = null;
+    try {
+      await perform();
+      this.#failures = [];
+      this.#hasCloned ||= action.kind === "clone";
+    } catch (error) {
+      const why = this.#stalled ?? lastingCause(action, error);
+      if (why !== null && !("backup" in action)) this.#noteFailure(action, why);
+      throw this.#stalled === null ? error : new ActionFailed(action.kind, "unavailable", this.#stalled);
+    } finally {
+      this.#action = null;
+    }
+  }
+
+  #noteFailure({ kind, source: upstream }: Copy, why: string): void {
+    const source = nameOfSource(upstream);
+    const before = this.#failures.find((each) => each.kind === kind && each.source === source);
+    const withoutNumbers = (text: string) => text.replace(/[0-9A-F]*\d[0-9A-F]*/g, "");
+    const isSame = before !== undefined && withoutNumbers(before.why) === withoutNumbers(why);
+    const counts = { count: (before?.count ?? 0) + 1, sameCount: isSame ? before.sameCount + 1 : 1 };
+    const failure = { kind, source, why, ...counts, atMs: this.#clock.nowMs() };
+    this.#failures = [...this.#failures.filter((each) => each !== before), failure];
+  }
+
+  #consider(view: MemberView, plan: Plan, work: WorkProgress | null, nowMs: number): void {
+    const action = this.#action;
+    // A clone shows no work while the standby still runs, and one from before this process has no action.
+    const kind = work?.kind === "clone" || work?.kind === "rewind" ? work.kind : action?.kind;
+    if (kind === undefined) {
+      this.#attempt = null;
+      return;
+    }
+    this.#attempt ??= {
+      reinitId: reinitOf(view)?.id ?? null,
+      sinceMs: nowMs,
+      wasRequested: false,
+      unheardAtMs: nowMs,
+      stalledSinceMs: null,
+      endedAtMs: Number.NEGATIVE_INFINITY,
+    };
+    const attempt = this.#attempt;
+    const source = sourceOf(view, action, work);
+    attempt.wasRequested ||= memberById(view.state, view.selfId)?.data === "replace";
+    if (source !== null && !hearsSource(view, source, nowMs)) attempt.unheardAtMs = nowMs;
+    const { stillMs = 0, phase = "" } = work ?? {};
+    const times = {
+      stillMs,
+      workedMs: nowMs - attempt.sinceMs - stillMs,
+      heardMs: nowMs - attempt.unheardAtMs,
+    };
+    const copy: RunningCopy = { ...attempt, ...times, kind, phase, source };
+    const stalled = whyStalled(view, copy, nowMs);
+    attempt.stalledSinceMs = stalled === null ? null : (attempt.stalledSinceMs ?? nowMs);
+    const unwanted = whyUnwanted(view, plan, copy);
+    const why = unwanted ?? (nowMs - (attempt.stalledSinceMs ?? nowMs) >= CONFIRM_MS ? stalled : null);
+    if (why === null || nowMs - attempt.endedAtMs < AGAIN_MS) return;
+    attempt.endedAtMs = nowMs;
+    this.#stalled = unwanted === null ? why : null;
+    void this.#end(kind, why);
+  }
+
+  async #end(kind: Copy["kind"], why: string): Promise<void> {
+    const fields = { what: "copy", why };
+    try {
+      let answer = await this.#local?.supervisor.request({ kind: "hang-up", what: "copy" });
+      // A supervisor before 0.5.0 ends a clone only with a stop, and a rewind not at all.
+      if (answer?.ok === false && kind === "clone" && this.#action !== null)
+        answer = await this.#local?.supervisor.request({
+          kind: "stop",
+          mode: "fast",
+          deadlineMs: 2 * AGAIN_MS,
+        });
+      if (answer?.ok === false) throw new Error(answer.message);
+      this.#log.info("member.hung-up", fields);
+    } catch (error) {
+      this.#log.info("member.hang-up-failed", { ...fields, error: messageOf(error) });
+    }
+  }
+}
+
+/** A copy from before this process is judged as one of the primary. */
+function sourceOf(view: MemberView, action: Copy | null, work: WorkProgress | null): RunningCopy["source"] {
+  if (action !== null) return "backup" in action ? null : action.source;
+  const reign = reignFollowedBy(view.state);
+  return reign === null || work?.phase.startsWith(FROM_BACKUP) === true
+    ? null
+    : upstreamOf(view.state, reign.primaryId);
+}
+
+/**
+ * The program's complaints in one line. Null: it was cancelled, or was not let in. That costs nothing, and mostly passes; but another site
+ * may let its login replicate and nothing else.
+ */
+function lastingCause(action: Copy, error: unknown): string | null {
+  if (!(error instanceof ActionFailed) || error.code !== "program-failed") return null;
+  const { message } = error;
+  const isKeptOutOfSql =
+    action.kind === "rewind" && action.source.outside !== undefined && KEPT_OUT.test(message);
+  if (NOT_LET_IN.test(message) && !isKeptOutOfSql) return null;
+  const complaints = message.match(/\b(error|WARNING|ERROR|FATAL|PANIC): .*/g) ?? [message];
+  return complaints.join("; ").replace(/\s+/g, " ").slice(-CAUSE_CHARACTERS);
+}
+
+const NOT_LET_IN = /connection to server (at|on) .*failed|could not translate host/;
+const KEPT_OUT = /pg_hba\.conf|permission denied for database/;

@@ -1,0 +1,23 @@
+/** What members and supervisors tell of clones and rewinds, which are both called copies here. */
+
+/** Phases in which the source works, and PostgreSQL shows no progress. */
+export const AWAITS_CHECKPOINT = "waiting for a checkpoint";
+export const AWAITS_FILE_LIST = "listing the source's files";
+
+/** Why a member's copies fail, or do not help. */
+export interface CopyTrouble {
+  /** A clause. */
+  readonly why: string;
+  /** Every source has failed since this `member reinit` began. Absent: not yet, or nobody has asked for the copy. */
+  readonly failsOperationId?: string;
+}
+
+/** The way out of this trouble, in sentences. */
+export function copyWayOut(why: string, name: string): string {
+  const again = `'guacamole member reinit ${name}'`;
+  if (/checksum/.test(why))
+    return `The source has damaged pages. If it is the primary, make a sound standby primary with 'guacamole switchover'. Then run ${again} for this member, and the same for the damaged one.`;
+  if (/needs WAL from/.test(why))
+    return "The primary removes WAL before the new copy asks for it. Give its WAL more disk space, or set up an archive.";
+  return `Repair what the message names, on the source or on ${name}. Then ${again} tries again at once.`;
+}
