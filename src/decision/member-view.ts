@@ -5,10 +5,10 @@ import type { UpgradeReport } from "../cluster/major/major-upgrade.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { BackupAttempt, SeenBackups } from "../cluster/replication/backup-clone.ts";
+import type { FailedCopy } from "../cluster/replication/copies.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { LastingRefusal } from "../cluster/status/refusal.ts";
 import type { TriedRemedy } from "./members/spent-remedy.ts";
-import type { FailedCopy } from "./replication/failed-copies.ts";
 
 export interface WalReach {
   /** The start of the first WAL segment that this standby lacks for its replay. */

@@ -14,13 +14,14 @@ import { defined } from "../../src/base/assert.ts";
 import type { TimelineId } from "../../src/base/ids.ts";
 import type { Lsn } from "../../src/base/lsn.ts";
 import type { TimelineEpoch } from "../../src/cluster/failover/timelines.ts";
+import { REPLICATION_ROLE } from "../../src/cluster/hba/hba-own.ts";
 import { hashSettings } from "../../src/postgres/parameters/render-config.ts";
 import { withoutGuard } from "../../src/postgres/takeover/start-guard.ts";
 import { makeOwned } from "../support/backup/backup-tools.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
-import { until } from "../support/until.ts";
+import { until, untilTrue } from "../support/until.ts";
 
 const INITDB = {
   kind: "initdb",
@@ -345,6 +346,21 @@ describe.each(majors.map((installation) => [installation.major, installation] as
         writeFileSync(join(logs, `postgresql-${name}.log`), name);
       }
       expect(await m1.refusal({ ...rewind, source: { host: "127.0.0.1", port: 1 } })).toBe("program-failed");
+      expect((await m1.look()).needsClone).toBeNull();
+
+      // It fails after the comparison has begun, and before anything is rewritten.
+      const listing = "EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean)";
+      m2.sql(`SET synchronous_commit = local; REVOKE ${listing} FROM ${REPLICATION_ROLE}`);
+      expect(await m1.refusal({ ...rewind, source: m2.upstream })).toBe("program-failed");
+      expect(await m1.look()).toMatchObject({ needsClone: null, hasStandbySignal: true });
+      m2.sql(`SET synchronous_commit = local; GRANT ${listing} TO ${REPLICATION_ROLE}`);
+
+      const mute = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data: () => undefined } });
+      const hanging = m1.refusal({ ...rewind, source: { host: "127.0.0.1", port: mute.port } });
+      await untilTrue("the rewind stands still", async () => ((await m1.look()).work?.stillMs ?? 0) > 0);
+      await m1.ask({ kind: "hang-up", what: "copy" });
+      expect(await hanging).toBe("unavailable");
+      mute.stop(true);
       expect((await m1.look()).needsClone).toBeNull();
 
       const rewound = await m1.ask({ ...rewind, source: m2.upstream });

@@ -1,9 +1,11 @@
 /** Beside the member's plans: ends a clone or a rewind that stands still or is not wanted, and remembers those that have failed. */
+
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { MemberStatus, WorkProgress } from "../../cluster/observation.ts";
 import { FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
+import type { FailedCopy } from "../../cluster/replication/copies.ts";
 import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import { memberById } from "../../cluster/state.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
@@ -17,7 +19,6 @@ import {
 } from "../../decision/replication/copy-ends.ts";
 import {
   describeFailure,
-  type FailedCopy,
   isSpent,
   nameOfSource,
   reinitOf,

@@ -4,6 +4,19 @@
 export const AWAITS_CHECKPOINT = "waiting for a checkpoint";
 export const AWAITS_FILE_LIST = "listing the source's files";
 
+/** The latest failure of one kind of copy from one source. */
+export interface FailedCopy {
+  readonly kind: "clone" | "rewind";
+  /** host:port. */
+  readonly source: string;
+  /** One line. */
+  readonly why: string;
+  /** How often in a row with this cause, and with any. */
+  readonly sameCount: number;
+  readonly count: number;
+  readonly agoMs: number;
+}
+
 /** Why a member's copies fail, or do not help. */
 export interface CopyTrouble {
   /** A clause. */

@@ -88,7 +88,7 @@ function whyOverdue(view: ClusterView, operation: Operation, wait: Wait): string
     case "rollback":
       return null;
     case "reinitialize":
-      return mayWork
+      return mayWork || (!isLong && isSourceAtWork(view))
         ? null
         : `${name} does not stream from a new copy yet, and goes on trying. ${memberSays(view, memberId)}`;
     case "start":
@@ -155,6 +155,12 @@ function isAtWork(status: MemberStatus | undefined): boolean {
     status !== undefined &&
     (status.work !== null || (status.isRebuilt && status.postgres.kind === "starting"))
   );
+}
+
+/** A standby shows no work until its clone is known to start, which takes a checkpoint of the primary. */
+function isSourceAtWork(view: ClusterView): boolean {
+  const postgres = view.state.reign && statusIfHeard(view, view.state.reign.primaryId)?.postgres;
+  return postgres?.kind === "primary" && postgres.standbys.some(({ name }) => name === "guacamole_clone");
 }
 
 function leaderSays(decision: ClusterDecision): string | null {

@@ -66,6 +66,7 @@ export function planClone(view: MemberView, reign: Reign, clone: Clone): Plan {
   return { ...act("cloning-from-backup", { ...clone, source, backup }), detail: clone.replace };
 }
 
+/** Whether it is worth waiting for the leader to take this member out of the cohort. */
 export function mayLeaveCohort(view: MemberView, reign: Reign): boolean {
   return doOthersSuffice(view, reign) && (view.leavingCohortMs ?? 0) < LEAVING_MS_MAX;
 }

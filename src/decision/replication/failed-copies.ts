@@ -9,23 +9,10 @@ import { doubtOf } from "../../cluster/failover/known-data.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { Observation } from "../../cluster/observation.ts";
-import { copyWayOut } from "../../cluster/replication/copies.ts";
+import { copyWayOut, type FailedCopy } from "../../cluster/replication/copies.ts";
 import { type ClusterState, memberName, type Operation } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
-
-/** The latest failure of one kind of copy from one source. */
-export interface FailedCopy {
-  readonly kind: "clone" | "rewind";
-  /** As of `nameOfSource`. */
-  readonly source: string;
-  /** One line. */
-  readonly why: string;
-  /** How often in a row with this cause, and with any. */
-  readonly sameCount: number;
-  readonly count: number;
-  readonly agoMs: number;
-}
 
 const TRIES = 2;
 /** Errors that differ each time are no better. */
@@ -33,10 +20,12 @@ const TRIES_MAX = 4;
 const FIRST_PAUSE_MS = 10_000;
 const PAUSE_MS_MAX = 10 * 60_000;
 
+/** host:port. */
 export function nameOfSource({ host, port }: Upstream): string {
   return `${host}:${port}`;
 }
 
+/** Whether its source is passed over. */
 export function isSpent({ sameCount, count }: FailedCopy): boolean {
   return sameCount >= TRIES || count >= TRIES_MAX;
 }

@@ -62,6 +62,7 @@ function addressOf(view: MemberView): string | null {
   return memberById(state, chooseUpstream(view, reign))?.postgresAddress ?? null;
 }
 
+/** Null: no data member has this host:port. */
 export function memberAt(
   { state, observations }: MemberView,
   address: string,
@@ -72,6 +73,7 @@ export function memberAt(
   return member === undefined ? null : { id: member.id, observation: observations.get(member.id) };
 }
 
+/** Its latest status is not overdue. */
 export function isHeard(observation: Observation | undefined, nowMs: number): observation is Observation {
   return observation?.isConnected === true && nowMs - observation.heardAtMs < UNHEARD_MS;
 }

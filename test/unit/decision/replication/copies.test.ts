@@ -1,0 +1,191 @@
+/** When clones and rewinds are ended, and what follows from their failures. */
+import { expect, test } from "bun:test";
+import { ActionFailed } from "../../../../src/agent/execute.ts";
+import { CopyWatch } from "../../../../src/agent/replication/copy-watch.ts";
+import type { Clock } from "../../../../src/base/clock.ts";
+import type { Log } from "../../../../src/base/log.ts";
+import { AWAITS_CHECKPOINT } from "../../../../src/cluster/replication/copies.ts";
+import { type ClusterState, memberById } from "../../../../src/cluster/state.ts";
+import { decideMember } from "../../../../src/decision/decide-member.ts";
+import { upstreamOf } from "../../../../src/decision/desired-settings.ts";
+import type { MemberView } from "../../../../src/decision/member-view.ts";
+import { wait } from "../../../../src/decision/plan.ts";
+import { type RunningCopy, whyStalled, whyUnwanted } from "../../../../src/decision/replication/copy-ends.ts";
+import {
+  cancelReinit,
+  failReinit,
+  nameOfSource,
+} from "../../../../src/decision/replication/failed-copies.ts";
+import { accepted } from "../../../support/applied-commands.ts";
+import {
+  clusterState,
+  cohort,
+  epoch,
+  id,
+  lsn,
+  member,
+  memberView,
+  NOW_MS,
+  observation,
+  primary,
+  promises,
+  reign,
+  type Seen,
+  standby,
+  timeline,
+} from "../../../support/situation.ts";
+
+const STATE = clusterState({
+  featureLevel: 7,
+  members: ["m1", "m2", "m3"].map((name) => member(name, { postgresAddress: `${name}:5432` })),
+});
+const ASKED = accepted(STATE, { kind: "reinitialize-member", memberId: id("m2"), operationId: "anew" });
+const [REINIT] = ASKED.operations;
+const RELEASED = { ...ASKED, reign: reign({ cohort: cohort(1, "m3") }) };
+const CHECKSUM =
+  "pg_basebackup ended with exit code 1: 1/2 kB\npg_basebackup: error: checksum error occurred";
+const MINUTE_MS = 60_000;
+
+const seenAs = (seen: Record<string, Seen>) =>
+  new Map(Object.entries(seen).map(([name, each]) => [id(name), observation(name, each)]));
+const SOUND = seenAs({ m1: { postgres: primary(1, ["m3"]) }, m3: { postgres: standby() } });
+
+function copy(extra: Partial<RunningCopy>): RunningCopy {
+  const times = { stillMs: 0, workedMs: 0, heardMs: 600 * MINUTE_MS };
+  const source = upstreamOf(STATE, id("m1"));
+  return { kind: "clone", phase: "copying", source, reinitId: null, wasRequested: false, ...times, ...extra };
+}
+
+test.each<[string, Partial<RunningCopy>, boolean]>([
+  ["advances for hours", { workedMs: 600 * MINUTE_MS }, false],
+  ["stands still while its source's host answers", { stillMs: 31_000 }, true],
+  ["pauses after hours of work", { stillMs: 5 * MINUTE_MS, workedMs: 120 * MINUTE_MS }, false],
+  ["waits for a checkpoint", { stillMs: 20 * MINUTE_MS, phase: AWAITS_CHECKPOINT }, false],
+  ["waits for one for ever", { stillMs: 30 * MINUTE_MS, phase: AWAITS_CHECKPOINT }, true],
+  ["has no network", { stillMs: 2 * MINUTE_MS, heardMs: 0 }, false],
+  ["waits for TCP after a minute's outage", { stillMs: 2 * MINUTE_MS, heardMs: MINUTE_MS }, false],
+  ["does not go on after that", { stillMs: 3 * MINUTE_MS, heardMs: 2 * MINUTE_MS }, true],
+])("a copy that %s", (_, extra, isEnded) => {
+  const view = memberView({ state: STATE, observations: SOUND });
+  expect(whyStalled(view, copy(extra), NOW_MS) !== null).toBe(isEnded);
+});
+
+test("a copy from a silent member is given up early only if there is another", () => {
+  const isEnded = (name: string, stillMs: number, silentMs: number) => {
+    const observations = seenAs({
+      m1: { postgres: primary(1, []) },
+      [name]: { postgres: standby(), silentMs },
+    });
+    const running = copy({ source: upstreamOf(STATE, id(name)), stillMs, heardMs: 0 });
+    return whyStalled(memberView({ state: STATE, observations }), running, NOW_MS) !== null;
+  };
+  expect(isEnded("m3", 20_000, 20_000)).toBe(true);
+  expect(isEnded("m3", 7_000, 20_000)).toBe(false);
+  expect(isEnded("m3", 20_000, 10)).toBe(false);
+  expect(isEnded("m1", 20_000, 20_000)).toBe(false);
+});
+
+test("operators end a copy by a stop, a new clone or a cancellation", () => {
+  const isEnded = (state: ClusterState, extra: Partial<RunningCopy>, plan = wait("starting")) =>
+    whyUnwanted(memberView({ state }), plan, copy(extra)) !== null;
+  expect(isEnded(STATE, {})).toBe(false);
+  expect(isEnded(STATE, {}, wait("stopped-by-operator"))).toBe(true);
+  expect(isEnded(STATE, { wasRequested: true })).toBe(true);
+  expect(isEnded(ASKED, { kind: "rewind" })).toBe(true);
+  expect(isEnded(ASKED, { wasRequested: true })).toBe(false);
+  expect(isEnded(ASKED, { wasRequested: true, stillMs: 10_000 })).toBe(true);
+  expect(isEnded(ASKED, { wasRequested: true, stillMs: 10_000, reinitId: "anew" })).toBe(false);
+});
+
+/** A member whose every copy ends with `error`. A turn gives the source's host, or the reason to wait. */
+function failingMember(error: string | null, extra: Partial<MemberView> = {}) {
+  const time = { nowMs: 0 };
+  const watch = new CopyWatch(null, { nowMs: () => time.nowMs } as Clock, {} as Log);
+  async function turn(state: ClusterState): Promise<string> {
+    const seen = memberView({ state, observations: SOUND, ...extra });
+    const view = { ...seen, failedCopies: watch.failures(seen, time.nowMs) };
+    const plan = decideMember(view);
+    watch.note(view, plan, null, time.nowMs);
+    const action = plan.actions.find((each) => each.kind === "clone" || each.kind === "rewind");
+    if (action === undefined) return plan.reason;
+    const result = async () => {
+      if (error !== null) throw new ActionFailed(action.kind, "program-failed", error);
+    };
+    await Promise.allSettled([watch.perform(action, result)]);
+    time.nowMs += 1;
+    return `${action.kind} ${nameOfSource(action.source)}`;
+  }
+  async function turns(state: ClusterState, count: number): Promise<string[]> {
+    const done: string[] = [];
+    while (done.length < count) done.push(await turn(state));
+    return done;
+  }
+  return { time, watch, turns };
+}
+
+test("after the same error twice a standby is copied, but only once no rule names the member", async () => {
+  const { time, watch, turns } = failingMember(CHECKSUM);
+  expect(await turns(ASKED, 3)).toEqual(["clone m1:5432", "clone m1:5432", "leaving-cohort"]);
+  expect(watch.status.copyTrouble).toEqual({
+    why: "the clone from m1:5432 has failed 2 times: error: checksum error occurred",
+  });
+  expect(await turns(RELEASED, 3)).toEqual(["clone m3:5432", "clone m3:5432", "clone-failed"]);
+  expect(watch.status.copyTrouble?.failsOperationId).toBe("anew");
+  time.nowMs += 10_000;
+  expect(await turns(RELEASED, 2)).toEqual(["clone m1:5432", "clone-failed"]);
+  time.nowMs += 10_000;
+  expect(await turns(RELEASED, 1)).toEqual(["clone-failed"]);
+});
+
+test("a source that lets nobody in just now is not passed over", async () => {
+  const { turns } = failingMember(
+    'error: connection to server at "m1", port 5432 failed: FATAL: too many clients',
+  );
+  expect(new Set(await turns(RELEASED, 6))).toEqual(new Set(["clone m1:5432"]));
+});
+
+test("a rewind that has changed nothing is repeated before it becomes a clone", async () => {
+  const forked = {
+    postgres: standby({
+      walReceiver: null,
+      replayedLsn: lsn(900),
+      receivedLsn: lsn(900),
+      timeline: timeline(1),
+    }),
+    promises: promises({ pledgedEpoch: epoch(1) }),
+    primary: observation("m1", { postgres: primary(1, ["m3"]), promises: { walEpoch: epoch(2) } }),
+  };
+  const { turns } = failingMember("pg_rewind: error: could not find previous WAL record", forked);
+  expect(await turns({ ...STATE, reign: reign({ epoch: epoch(2) }) }, 3)).toEqual([
+    "rewind m1:5432",
+    "rewind m1:5432",
+    "clone m1:5432",
+  ]);
+});
+
+test("the second clone without a stream in between is a warning", async () => {
+  const { watch, turns } = failingMember(null, { needsClone: "it needs WAL from 0/1" });
+  await turns(STATE, 2);
+  expect(watch.status).toEqual({});
+  await turns(STATE, 1);
+  expect(watch.status.copyTrouble?.why).toEndWith("replaced by another: it needs WAL from 0/1");
+});
+
+test("a failed or cancelled clone is taken back only if the member has data to go on with", () => {
+  if (REINIT === undefined) throw new Error("the operation has begun");
+  const dataAfter = (m2: Seen, how: "failure" | "cancellation") => {
+    const copyTrouble = { why: "checksum error occurred", failsOperationId: "anew" };
+    const seen = { state: ASKED, observations: seenAs({ m2: { ...m2, more: { ...m2.more, copyTrouble } } }) };
+    const change = how === "failure" ? failReinit(seen, REINIT) : cancelReinit(seen, REINIT, "ada");
+    if (change === null) return null;
+    const state = accepted(ASKED, change);
+    expect(state.operations[0]?.log.at(-1)?.message).toContain(how === "failure" ? "switchover" : "ada");
+    return memberById(state, id("m2"))?.data;
+  };
+  const restored = { postgres: standby(), more: { isRestored: true } } as const;
+  expect(dataAfter({ postgres: standby() }, "failure")).toBe("ready");
+  expect(dataAfter({ postgres: standby() }, "cancellation")).toBe("ready");
+  expect(dataAfter(restored, "failure")).toBe("replace");
+  expect(dataAfter({ postgres: { kind: "absent" } }, "cancellation")).toBe("replace");
+  expect(dataAfter({ postgres: standby({ systemIdentifier: "1" }) }, "cancellation")).toBe("replace");
+});
