@@ -433,6 +433,8 @@ export interface StandbyStatus {
   /** The WAL that a promotion would keep, unless `isReplayingOwnWal`. Without a WAL receiver it is the end of a whole record. */
   readonly receivedLsn: Lsn;
   readonly replayedLsn: Lsn;
+  /** Of replay (`failover/replay-forecast.ts`). A null rate is not known. Absent: nothing is, or a release before 0.5.0. */
+  readonly pace?: { readonly bytesPerSecond: number | null; readonly isSlow?: true };
   readonly walReceiver: WalReceiver | null;
   /**
    * For how long it could have taken WAL and got none. It is 0 while it waits for its own replay or disk, and for a moment after its

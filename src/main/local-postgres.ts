@@ -14,6 +14,7 @@ import { readCodeAuthors } from "../postgres/major/code-authors.ts";
 import { hashSettings } from "../postgres/parameters/render-config.ts";
 import { PoolerRole } from "../postgres/pooler/pooler-role.ts";
 import { Probe, type ProbeOptions } from "../postgres/probe.ts";
+import { releaseHorizon } from "../postgres/replication/release-horizon.ts";
 import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
 import { Catalog } from "../postgres/roles/catalog.ts";
 import { LinkRole } from "../postgres/site/link-role.ts";
@@ -89,6 +90,7 @@ export interface OwnPostgres extends LocalPostgres {
   readonly poolerRole: PoolerRole;
   readonly linkRole: LinkRole;
   readonly idAges: () => Promise<IdAges>;
+  readonly releaseHorizon: (slot: string) => Promise<void>;
   readonly unloggedTables: (deadlineMs: number) => Promise<UnloggedTables>;
   readonly codeAuthors: (deadlineMs: number) => Promise<readonly string[]>;
   readonly backupTool: BackupTool | null;
@@ -112,6 +114,7 @@ export function ownPostgres(
     poolerRole: new PoolerRole({ ...place, home }),
     linkRole: new LinkRole({ ...place, home }),
     idAges: () => readIdAges(place, probe.home),
+    releaseHorizon: (slot) => releaseHorizon(place, probe.home, slot),
     unloggedTables: (deadlineMs) => readUnloggedTables(place, probe.home, deadlineMs),
     codeAuthors: (deadlineMs) => readCodeAuthors(place, probe.home, deadlineMs),
     settings,

@@ -137,8 +137,9 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
     codeAuthors: async () => [],
     idAges: async () => {
       clock.count("SQL idAges");
-      return { transaction: young, multixact: young, holder: null };
+      return { transaction: young, multixact: young, holder: null, changedRows: 0, holdingSlots: [] };
     },
+    releaseHorizon: () => Promise.reject(new Error("no slot has a horizon")),
     settings: { listenAddresses: "", port: 1, socketDirectory: "" },
     hashSettings: () => "",
     backupTool: null,

@@ -1,3 +1,4 @@
+import { meterReplay, type ReplayMeter, withPace } from "../../cluster/failover/replay-forecast.ts";
 import type { PostgresStatus, WalReceiver } from "../../cluster/observation.ts";
 
 /** A WAL receiver reports streaming until the primary's refusal arrives. Only after this time does it really receive WAL. */
@@ -18,16 +19,19 @@ function hasLasted({ sinceMs, untilMs }: Stream): boolean {
   return untilMs - sinceMs >= FED_MS;
 }
 
-/** Since when a standby has received no WAL, and when to check how far its own WAL reaches. */
+/** Since when a standby has received no WAL, when to check how far its own WAL reaches, and how fast it replays. */
 export class StreamingMonitor {
   #hungrySinceMs: number | null = null;
   /** The first and the last look that saw the present stream. */
   #fed: Stream | null = null;
   #lookedAtMs = 0;
   #refusals = 0;
+  #replay: ReplayMeter | null = null;
 
   /** Adds a look. @returns what it shows: after a refusal a stream is only starting, until it has lasted. */
-  note<T extends PostgresStatus>(postgres: T, nowMs: number): T {
+  note<T extends PostgresStatus>(seen: T, nowMs: number): T {
+    this.#replay = meterReplay(this.#replay, seen, nowMs);
+    const postgres = withPace(seen, this.#replay);
     const isStandby = postgres.kind === "standby" || postgres.kind === "starting";
     const receiver = postgres.kind === "standby" ? postgres.walReceiver : null;
     const isReceivingWal = receiver?.status === "streaming";

@@ -4,55 +4,34 @@ import type { MemberId } from "../../base/ids.ts";
 import { parseIpAddress } from "../../base/ip-network.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { memberById } from "../../cluster/state.ts";
-import {
-  type IdAges,
-  type Obstacles,
-  type UnresolvedName,
-  type UpstreamRefusal,
-  type Wraparound,
-  wraparoundOf,
-} from "../../cluster/status/obstacles.ts";
+import type { Obstacles, UnresolvedName, UpstreamRefusal } from "../../cluster/status/obstacles.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
-import type { OwnMember } from "../own-member.ts";
-import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
+import { HorizonWatch, type HorizonWatchOptions } from "./horizon-watch.ts";
 
-export interface ObstacleWatchOptions extends OwnMember {
+export interface ObstacleWatchOptions extends HorizonWatchOptions {
   /** Null: this host resolves the name. Never rejects. */
   readonly whyUnresolved: (host: string) => Promise<string | null>;
-  /** Null: a witness. */
-  readonly local: {
-    readonly supervisor: Pick<SupervisorPort, "request">;
-    readonly idAges: () => Promise<IdAges>;
-  } | null;
 }
 
 const TURN_MS = 2_000;
 /** Each name takes a process. */
 const NAMES_MS = 10_000;
-/** The margin of the warning lasts for hours on the busiest server. */
-const AGES_MS = 60_000;
 
 export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
+  readonly #horizon = new HorizonWatch(this.options);
   /** One for each question, because each can take seconds. The member's end waits for none, and so for no name server. */
   readonly loops: readonly SideLoop[] = [
     { name: "host-names", atStop: "leave", turn: () => this.#resolveNames() },
     { name: "upstream-trial", atStop: "leave", turn: () => this.#tryUpstream() },
-    {
-      name: "wraparound",
-      atStop: "leave",
-      needsPostgres: true,
-      retryMs: [TURN_MS, AGES_MS],
-      turn: () => this.#readAges(),
-    },
+    this.#horizon,
     { name: "obstacles", reports: () => ({ obstacles: this.status }) },
   ];
   #names: readonly UnresolvedName[] = [];
   /** The primary that this standby did not stream from at the last turn. */
   #missed: string | null = null;
   #upstream: UpstreamRefusal | null = null;
-  #wraparound: Wraparound | null = null;
 
   /** Null: there are none. */
   get status(): Obstacles | null {
@@ -60,7 +39,7 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
     const found: Obstacles = {
       ...(this.#names.length === 0 ? {} : { names: this.#names }),
       ...(upstream === null ? {} : { upstream }),
-      ...(this.#wraparound === null ? {} : { wraparound: this.#wraparound }),
+      ...this.#horizon.found,
     };
     return Object.keys(found).length === 0 ? null : found;
   }
@@ -119,16 +98,5 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
       log.info("obstacles.upstream-not-tried", { why: messageOf(error) });
     }
     return TURN_MS;
-  }
-
-  async #readAges(): Promise<Pause> {
-    const { local, status } = this.options;
-    const isPrimary = () => status()?.postgres.kind === "primary";
-    if (local === null || !isPrimary()) {
-      this.#wraparound = null;
-      return { until: () => local !== null && isPrimary() };
-    }
-    this.#wraparound = wraparoundOf(await local.idAges());
-    return this.#wraparound === null ? { until: () => !isPrimary(), atMostMs: AGES_MS } : TURN_MS;
   }
 }

@@ -2,6 +2,7 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import { formatPosition } from "../../base/lsn.ts";
+import { wordForecast } from "../../cluster/failover/replay-forecast.ts";
 import { memberName, type Reign, rulesOf } from "../../cluster/state.ts";
 import {
   type ClusterSnapshot,
@@ -23,6 +24,8 @@ import { formatLossOffer } from "./loss-offer.ts";
 
 /** How long a person may accept a loss after it was shown. */
 const OFFER_MS = 300_000;
+/** A busy standby always has a little WAL left. */
+const REPLAY_TOLD_MS = 100;
 
 export function describeExplanation(
   snapshot: ClusterSnapshot,
@@ -55,6 +58,7 @@ export function describeExplanation(
     })),
     detectionMs,
     writableAfterMs,
+    replay: explained.replay.map(({ memberId, ...forecast }) => ({ member: nameOf(memberId), ...forecast })),
     loss,
     lossOffer: lostIds.length === 0 ? describeOffer(snapshot, explained) : null,
     archive: explainArchive(snapshot),
@@ -127,7 +131,13 @@ function sentenceOf(snapshot: ClusterSnapshot, explained: ExplainedLoss): string
       const waited = isDecided
         ? ""
         : ` That includes ${detectionMs} ms of silence; a crash is proof, and is not waited for.`;
-      return `${name} takes over; writes stop for about ${writableAfterMs} ms; ${lost}.${waited}`;
+      const replays = explained.replay
+        .filter(({ ms }) => ms >= REPLAY_TOLD_MS)
+        .map((each) => {
+          const role = each.memberId === successorId ? "" : ", which must acknowledge commits,";
+          return ` ${memberName(snapshot.state, each.memberId)}${role} ${wordForecast(each)}.`;
+        });
+      return `${name} takes over; writes stop for about ${writableAfterMs} ms; ${lost}.${waited}${replays.join("")}`;
     }
   }
 }

@@ -104,6 +104,22 @@ export const ExplanationSchema = t.Object(
       }),
     ),
     writableAfterMs: orNull(t.Number({ description: "From the loss to the first acknowledged commit" })),
+    replay: t.Optional(
+      t.Array(
+        t.Object({
+          member: t.String(),
+          leftBytes: t.Number(),
+          bytesPerSecond: orNull(
+            t.Number({ description: "As measured. Null: not known, and `ms` assumes 64 MB/s" }),
+          ),
+          ms: t.Number(),
+        }),
+        {
+          description:
+            "WAL that the successor and the standbys that must acknowledge replay first, the slowest first. It is part of `writableAfterMs`",
+        },
+      ),
+    ),
     loss: orNull(t.String({ description: "Which acknowledged commits may be lost. Null: none" })),
     lossOffer: orNull(LossOfferSchema),
     archive: orNull(t.String({ description: "What becomes of WAL that is not archived yet" })),

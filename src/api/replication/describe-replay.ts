@@ -1,14 +1,19 @@
-/** Warnings about standbys whose replay stands still. */
+/** Warnings about standbys whose replay stands still, or is far behind. */
+import { forecastReplay, wordForecast } from "../../cluster/failover/replay-forecast.ts";
+import type { Member } from "../../cluster/member.ts";
 import type { MemberStatus, StandbyStatus } from "../../cluster/observation.ts";
 import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
-import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
+import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
+import { isNamedByReign } from "../../cluster/state.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
 /** What replay was paused for may be forgotten. A query that holds it up is no news while WAL arrives. */
 export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
   const { members, reign } = snapshot.state;
   const primary = reign === null ? null : statusOf(snapshot, reign.primaryId);
-  return members.flatMap(({ id, name }): Warning[] => {
+  return members.flatMap((member): Warning[] => {
+    const { id, name } = member;
     const status = statusOf(snapshot, id);
     const postgres = status?.postgres;
     // An operator wants it so.
@@ -23,7 +28,8 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
           hint: `Check the disk with its data, and its startup process. 'guacamole member restart ${name}' starts replay anew.`,
         },
       ];
-    if (postgres.isHeldUp !== true || isReceiving(postgres) || postgres.late !== undefined) return [];
+    if (postgres.isHeldUp !== true || isReceiving(postgres) || postgres.late !== undefined)
+      return describeSlowReplay(snapshot, member, postgres);
     return [
       {
         code: "replay-held-up",
@@ -33,6 +39,22 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
       },
     ];
   });
+}
+
+/** The successor is whichever standby has received most at that moment, so each counts that may take over or acknowledge. */
+function describeSlowReplay(snapshot: ClusterSnapshot, member: Member, postgres: StandbyStatus): Warning[] {
+  const { state } = snapshot;
+  const { id, name } = member;
+  if (postgres.pace?.isSlow !== true || isUnreachable(snapshot, id)) return [];
+  if (whyNeverPrimary(state.spec, member) !== null && !isNamedByReign(state, id)) return [];
+  return [
+    {
+      code: "replay-slow",
+      member: name,
+      text: `${name} ${wordForecast(forecastReplay(postgres))}. Writes would wait that long after a failover in which it takes over or must acknowledge.`,
+      hint: `Write more slowly, or look at the disk, the memory and long queries of ${name}. 'guacamole explain' says how long writes would stop now.`,
+    },
+  ];
 }
 
 const WHEN_NEEDED = "guacamole ends that only if commits need this standby.";

@@ -1,7 +1,7 @@
 /** Warnings of what members have found in the way of applications (`cluster/status/obstacles.ts`). */
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName } from "../../cluster/state.ts";
-import { type Holder, type Obstacles, stopsWrites, type Wraparound } from "../../cluster/status/obstacles.ts";
+import type { Obstacles } from "../../cluster/status/obstacles.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
@@ -9,6 +9,7 @@ import {
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
 import { lacksRoomToStart } from "./describe-disks.ts";
+import { describeWraparound } from "./describe-horizon.ts";
 import type { Warning } from "./warning.ts";
 
 export function describeObstacles(snapshot: ClusterSnapshot): Warning[] {
@@ -122,55 +123,4 @@ export function namesBeforeMajority({ selfStatus }: ClusterSnapshot): string {
   return selfStatus?.obstacles?.names === undefined
     ? ""
     : "First make the names of the other members resolve on this host. If that is not enough: ";
-}
-
-function describeWraparound(snapshot: ClusterSnapshot): Warning[] {
-  const { reign } = snapshot.state;
-  const wraparound = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.obstacles?.wraparound;
-  if (reign === null || wraparound === undefined) return [];
-  const { kind, database, left, holder } = wraparound;
-  const primary = memberName(snapshot.state, reign.primaryId);
-  const refused = kind === "transaction" ? "all writes" : "locks that transactions share";
-  const when = left === 0 ? `refuses ${refused}` : `will refuse ${refused} after ${left} more ${kind} IDs`;
-  const [cause, remedy] = holder === null ? ["", ""] : describeHolder(holder);
-  return [
-    {
-      code: "wraparound",
-      text: `PostgreSQL ${when}, to prevent a wraparound: VACUUM has not frozen the old rows of database ${database}${cause}. A failover does not help.`,
-      hint: `On ${primary}: ${remedy}${vacuumAdvice(wraparound)}`,
-    },
-  ];
-}
-
-/** `vacuumdb` cannot connect to `template0`. */
-function vacuumAdvice(wraparound: Wraparound): string {
-  const what = stopsWrites(wraparound) ? "Writes go on" : "The warning ends";
-  return `run 'vacuumdb --all' as superuser, without --full, --freeze or --analyze. ${what} when autovacuum has done template0, too.`;
-}
-
-/** The end of the warning's sentence, and the beginning of the hint. */
-function describeHolder({ kind, name, database }: Holder): readonly [cause: string, remedy: string] {
-  const literal = `'${name.replaceAll("'", "''")}'`;
-  switch (kind) {
-    case "prepared":
-      return [
-        `, and cannot while the prepared transaction ${literal} is open`,
-        `in database ${database}, COMMIT PREPARED ${literal} or ROLLBACK PREPARED ${literal}, as its transaction manager has decided. Then `,
-      ];
-    case "slot":
-      return [
-        `, and cannot while the replication slot ${name} needs them`,
-        `let the slot's user catch up, or give it up with SELECT pg_drop_replication_slot(${literal}). Then `,
-      ];
-    case "session":
-      return [
-        `, and cannot while the transaction of process ${name} is open`,
-        `end it with SELECT pg_terminate_backend(${name}). Then `,
-      ];
-    case "standby":
-      return [
-        `, and cannot while a transaction on the standby ${name} needs them`,
-        `when the oldest transaction on ${name} has been ended, `,
-      ];
-  }
 }

@@ -39,6 +39,7 @@ import type { ClusterDocument } from "./cluster-documents.ts";
 import { describeCrowding } from "./describe-crowding.ts";
 import { describeDisks, goneWithLowDisk, lacksRoomToStart } from "./describe-disks.ts";
 import { describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
+import { type SlotWarning, withHeldHorizon } from "./describe-horizon.ts";
 import { describeUntestedMajors } from "./describe-majors.ts";
 import { describeObstacles, namesBeforeMajority } from "./describe-obstacles.ts";
 import { adviceOnReadOnly, describeReadOnly } from "./describe-read-only.ts";
@@ -78,9 +79,8 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describePoolerRules(snapshot.state),
     ...describeStopped(snapshot),
     ...describeHeldReplay(snapshot),
-    ...describeIdleSlots(snapshot),
+    ...withHeldHorizon(snapshot, [...describeIdleSlots(snapshot), ...describeDeclaredSlots(snapshot)]),
     ...describeLostSlots(snapshot),
-    ...describeDeclaredSlots(snapshot),
     ...describeArchiveFailure(snapshot),
     ...describeArchiveConflicts(snapshot),
     ...describeForeignTimeline(snapshot),
@@ -324,7 +324,7 @@ const KEPT_BYTES_TOLD = 2 ** 30;
  * Slots are not copied to other members. After a change of the primary they stay on the old one, and keep WAL until
  * its disk is full.
  */
-function describeIdleSlots(snapshot: ClusterSnapshot): Warning[] {
+function describeIdleSlots(snapshot: ClusterSnapshot): SlotWarning[] {
   const { members, reign } = snapshot.state;
   const ours = describeSlots(snapshot).map(({ name }) => name);
   const isOurs = (name: string) => ours.includes(name) || isMemberSlot(name);
@@ -341,6 +341,7 @@ function describeIdleSlots(snapshot: ClusterSnapshot): Warning[] {
       {
         code: "slot-unused",
         member: name,
+        keeping: { member: name, slots: told.map((slot) => slot.name) },
         text: `${where} keeps WAL for replication slots that nothing uses: ${slots.join(", ")}. Slots stay behind at a failover or switchover.`,
         hint: idleSlotHint(snapshot.state, first, name, isPrimary),
       },
@@ -359,7 +360,7 @@ function idleSlotHint({ spec }: ClusterState, slot: NamedSlot, member: string, i
 }
 
 /** A declared slot that keeps much WAL on the primary, or that a member does not have as declared. */
-function describeDeclaredSlots(snapshot: ClusterSnapshot): Warning[] {
+function describeDeclaredSlots(snapshot: ClusterSnapshot): SlotWarning[] {
   const { reign } = snapshot.state;
   const primary = reign === null ? null : memberName(snapshot.state, reign.primaryId);
   return describeSlots(snapshot).flatMap(({ name, owner, isDeclared, members }) => {
@@ -382,6 +383,7 @@ function describeDeclaredSlots(snapshot: ClusterSnapshot): Warning[] {
         ? []
         : [
             {
+              keeping: { member: primary ?? "", slots: [name] },
               text: `The replication slot ${slot} keeps ${Math.round(kept / 2 ** 20)} MB of WAL on the primary ${primary}: ${owner ?? "whatever uses it"} is behind, or away.`,
               hint: `If nothing needs it: ${remove}. PostgreSQL keeps at most max_slot_wal_keep_size ('guacamole config show').`,
             },

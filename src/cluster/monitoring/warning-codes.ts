@@ -77,6 +77,10 @@ export const STATUS_WARNINGS = {
     "Transaction IDs run out, and PostgreSQL stops writes to prevent a wraparound. A failover does not help.",
     "End the transaction or drop the slot that `guacamole status` names, and run `VACUUM` in that database.",
   ),
+  "vacuum-held-back": warning(
+    "For an hour, an old transaction or a replication slot has kept VACUUM from removing rows. Tables and indexes grow.",
+    "`guacamole status` names the session, prepared transaction, slot or standby, the member on which it is, and the statement that ends it.",
+  ),
   "standby-name-shared": warning(
     "Two servers receive WAL under one standby's name, so commits do not wait for that standby.",
     "If a host was copied, stop guacamole and PostgreSQL on the copy. Give any other program another `application_name`.",
@@ -184,6 +188,10 @@ export const STATUS_WARNINGS = {
   "replay-stuck": warning(
     "A standby has replayed none of its WAL for 15 seconds, without a pause or a query as the cause. It is of no use in a failover.",
     "Check the disk with its data, and its startup process. `guacamole member restart NAME` starts replay anew.",
+  ),
+  "replay-slow": warning(
+    "A standby has so much WAL left to replay that a failover would wait for more than five seconds. No commit is at risk.",
+    "`guacamole status` has the amount and the measured rate. Write more slowly, or give that standby a faster disk, more memory or fewer queries. `guacamole explain` says how long writes would stop.",
   ),
   "slot-unused": warning(
     "A member keeps WAL for a replication slot that nothing uses.",

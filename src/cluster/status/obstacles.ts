@@ -1,4 +1,5 @@
 /** What a member has found to stand in the way of applications, outside guacamole. It is only told: no decision depends on it. */
+import type { Lsn } from "../../base/lsn.ts";
 
 export interface Obstacles {
   /** Host names of other members that this host cannot resolve. Absent: there are none. */
@@ -7,6 +8,10 @@ export interface Obstacles {
   readonly upstream?: UpstreamRefusal;
   /** Only from a primary. Absent: far from it. */
   readonly wraparound?: Wraparound;
+  /** Only from a primary. Absent: the horizon moves, or no rows pile up behind it. */
+  readonly horizon?: HeldHorizon;
+  /** The oldest on a standby, while the primary reports one. Absent: there is none, or an older release. */
+  readonly holder?: Holder;
 }
 
 /** The member's test login waits for a lock, and another way into the server shows that it works. */
@@ -46,6 +51,22 @@ export interface Holder {
   /** The transaction's identifier, the slot's name, the process id, or the standby's `application_name`. */
   readonly name: string;
   readonly database: string | null;
+  /** Of a session. Absent, like `xid`: an older release. */
+  readonly role?: string | null;
+  /** The oldest transaction whose rows it needs. */
+  readonly xid?: string;
+}
+
+/** VACUUM has had to keep the rows of the same old transaction for long, while rows were changed. */
+export interface HeldHorizon {
+  readonly forMs: number;
+  readonly holder: Holder;
+}
+
+/** An inactive physical slot that has a horizon. */
+export interface HoldingSlot {
+  readonly name: string;
+  readonly restartLsn: Lsn | null;
 }
 
 /** The database with the oldest ID of a kind, and how many were assigned since. */
@@ -59,6 +80,44 @@ export interface IdAges {
   readonly multixact: OldestId;
   /** The oldest. */
   readonly holder: (Holder & { readonly age: number }) | null;
+  /** Rows that were updated or deleted, in all databases, since their statistics began. */
+  readonly changedRows: number;
+  readonly holdingSlots: readonly HoldingSlot[];
+}
+
+/** The horizon at the first look that showed it. */
+export interface Standstill {
+  readonly xid: string;
+  readonly sinceMs: number;
+  readonly changedRows: number;
+}
+
+/** Longer than most reports and dumps take. */
+const STILL_MS = 3_600_000;
+/** Rows tell whether a database is idle. Transaction IDs do not: the member's own test writes use some. */
+const CHANGED_ROWS_MIN = 10_000;
+
+/** Updates the record. Null: nothing holds the horizon. */
+export function seeStandstill(
+  before: Standstill | null,
+  { holder, changedRows }: IdAges,
+  nowMs: number,
+): Standstill | null {
+  if (holder?.xid === undefined) return null;
+  if (before?.xid !== holder.xid) return { xid: holder.xid, sinceMs: nowMs, changedRows };
+  // Statistics may be reset.
+  return { ...before, changedRows: Math.min(before.changedRows, changedRows) };
+}
+
+/** Null: it is no harm yet. */
+export function heldHorizonOf(
+  still: Standstill | null,
+  { holder, changedRows }: IdAges,
+  nowMs: number,
+): HeldHorizon | null {
+  if (still === null || holder === null) return null;
+  const forMs = Math.round(nowMs - still.sinceMs);
+  return forMs >= STILL_MS && changedRows - still.changedRows >= CHANGED_ROWS_MIN ? { forMs, holder } : null;
 }
 
 /** At this age PostgreSQL stops: three million before the IDs wrap around. */
@@ -74,13 +133,7 @@ export function wraparoundOf({ transaction, multixact, holder }: IdAges): Wrapar
   const { database, age } = kind === "multixact" ? multixact : transaction;
   const left = Math.max(0, AGE_MAX - age);
   if (left > LEFT_TOLD) return null;
-  if (holder === null || holder.age < HOLDER_AGE_MIN) return { kind, database, left, holder: null };
-  return {
-    kind,
-    database,
-    left,
-    holder: { kind: holder.kind, name: holder.name, database: holder.database },
-  };
+  return { kind, database, left, holder: holder !== null && holder.age >= HOLDER_AGE_MIN ? holder : null };
 }
 
 /** Without multixact IDs only some statements fail: those that lock a row together with another transaction. */

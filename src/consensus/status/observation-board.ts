@@ -196,7 +196,7 @@ export class ObservationBoard {
 }
 
 /** What changes with every status of a server that is written to. The leader decides by it, and the next regular digest tells the others. */
-const MOVING = /"(?:(?:written|flushed|received|replayed)Lsn|heldMs)":\d+/g;
+const MOVING = /"(?:(?:written|flushed|received|replayed)Lsn|heldMs|bytesPerSecond)":\d+/g;
 
 /** The parts of a status that the leader should learn at once: not milliseconds and bytes that change all the time. */
 function contentOf({ lease, disks, checks, ...status }: MemberStatus): string {

@@ -5,6 +5,7 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
+import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
 import { type Cohort, type FailoverRecord, leaseMsOf, memberName, type Reign } from "../../cluster/state.ts";
 import { streamingOf } from "../../cluster/status/writable.ts";
@@ -37,10 +38,16 @@ export interface ExplainedLoss {
   /** Times from the loss to the reaction, and to the next acknowledged commit. Null: it never happens automatically. */
   readonly detectionMs: number | null;
   readonly writableAfterMs: number | null;
+  /** Of the successor, and of the standbys that must acknowledge: those that have WAL left to replay, the slowest first. */
+  readonly replay: readonly MemberReplay[];
   /** Which acknowledged commits may be lost. Null: none. */
   readonly loss: string | null;
   /** If the failover is held: the member that an operator could have appointed by accepting a loss. */
   readonly offer: { readonly memberId: MemberId; readonly position: Position } | null;
+}
+
+export interface MemberReplay extends ReplayForecast {
+  readonly memberId: MemberId;
 }
 
 const NOTHING = {
@@ -51,6 +58,7 @@ const NOTHING = {
   passedOver: [],
   detectionMs: null,
   writableAfterMs: null,
+  replay: [],
   loss: null,
   offer: null,
 } as const;
@@ -158,15 +166,30 @@ function explainSuccession(
   const endsMs = needsLease(view.state)
     ? Math.max(detectionMs, electionMs + leaseMsOf(view.state))
     : detectionMs;
+  const replay = awaitedReplay(view, succession.memberId, succession.cohort);
   return {
     outcome: "failover",
     successorId: succession.memberId,
     cohort: succession.cohort,
     passedOver: succession.passedOver,
     detectionMs,
-    writableAfterMs: endsMs + usualMs(view.state.failovers ?? []),
+    // Replay goes on while the silence is waited out.
+    writableAfterMs: Math.max(endsMs, replay[0]?.ms ?? 0) + usualMs(view.state.failovers ?? []),
+    replay,
     loss: succession.loss,
   };
+}
+
+/** All replay at the same time. Commits wait for the k fastest standbys, and with `degrade` for none that is slow. */
+function awaitedReplay(view: ClusterView, successorId: MemberId, cohort: Cohort): readonly MemberReplay[] {
+  const of = (memberId: MemberId): MemberReplay[] => {
+    const standby = heardStandby(view, memberId);
+    return standby === null ? [] : [{ memberId, ...forecastReplay(standby) }];
+  };
+  const standbys = cohort.standbyIds.flatMap(of).sort((a, b) => a.ms - b.ms);
+  return [...of(successorId), ...standbys.slice(0, mayDegrade(view.state.spec) ? 0 : cohort.k)]
+    .filter(({ ms }) => ms > 0)
+    .sort((a, b) => b.ms - a.ms);
 }
 
 /**

@@ -41,7 +41,9 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       server.sql("DROP DATABASE dropped");
 
       const session = server.sqlInBackground("SELECT txid_current(), pg_sleep(3600)");
-      const { name: pid } = await until("a session holds an ID", async () => (await ages()).holder);
+      const holder = await until("a session holds an ID", async () => (await ages()).holder);
+      const { name: pid } = holder;
+      expect(holder).toMatchObject({ kind: "session", role: "postgres", database: "postgres" });
       expect(server.sql(`SELECT pg_terminate_backend(${pid}, 3600000)`)).toBe("t");
       expect(await session).toContain("terminating connection");
 

@@ -52,8 +52,8 @@ const PRIMARY: Budget = {
   "break-glass: SQL look": 6,
   "crowding: turns": 12,
   "crowding: SQL crowd": 12,
-  "wraparound: turns": 1,
-  "wraparound: SQL idAges": 1,
+  "horizon: turns": 1,
+  "horizon: SQL idAges": 1,
   "subscriptions: turns": 2,
   "subscriptions: SQL sampleSubscriptions": 1,
 };

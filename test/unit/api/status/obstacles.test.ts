@@ -84,6 +84,8 @@ function ages(transaction: number, multixact = 0, holderAge = transaction): IdAg
     transaction: { database: "orders", age: transaction },
     multixact: { database: "queue", age: multixact },
     holder: { kind: "prepared", name: "it's", database: "orders", age: holderAge },
+    changedRows: 0,
+    holdingSlots: [],
   };
 }
 

@@ -258,3 +258,30 @@ test("everything that explain() waits for has a way out too (F10)", () => {
   const dead = said.filter((reason) => !goesOn.includes(reason) && !Object.hasOwn(WAYS_OUT, reason));
   expect(dead).toEqual([]);
 });
+
+describe("WAL that is left to replay", () => {
+  /** It has all WAL up to `end`, and needs so long for it. */
+  const behind = (end: number, ms: number): Seen => ({
+    postgres: standby({ receivedLsn: lsn(end), replayedLsn: lsn(end - ms), pace: { bytesPerSecond: 1_000 } }),
+  });
+  const forecast = (successorMs: number, otherMs: number, state = STATE) => {
+    const seen = { ...HEALTHY, m2: behind(90_000, successorMs), m3: behind(80_000, otherMs) };
+    const { writableAfterMs, replay } = ask(["m1"], state, seen);
+    return [writableAfterMs, ...replay.map(({ memberId }) => memberId)];
+  };
+
+  test("writes wait for the slower of the successor and the standby that must acknowledge", () => {
+    expect(forecast(20_000, 5_000)).toEqual([20_300, id("m2"), id("m3")]);
+    expect(forecast(0, 5_000)).toEqual([5_300, id("m3")]);
+  });
+
+  test("what is replayed during the silence adds nothing", () => {
+    expect(forecast(900, 0)).toEqual([1_300, id("m2")]);
+  });
+
+  test("with degrade, commits wait for no slow standby", () => {
+    const durability = { ...DEFAULT_SPEC.durability, onQuorumLoss: "degrade" };
+    const spec = { ...STATE.spec, durability } as ClusterSpec;
+    expect(forecast(0, 5_000, { ...STATE, spec })).toEqual([1_300]);
+  });
+});

@@ -1,0 +1,118 @@
+/**
+ * Watches the horizon: the oldest transaction whose rows VACUUM must keep. A primary looks once a minute. A standby looks once after its
+ * start and after each promotion elsewhere, to free slots that were left behind, and otherwise only while the primary seeks a holder.
+ */
+import type { Lsn } from "../../base/lsn.ts";
+import { isOpen } from "../../cluster/observation.ts";
+import {
+  heldHorizonOf,
+  type IdAges,
+  type Obstacles,
+  type Standstill,
+  seeStandstill,
+  wraparoundOf,
+} from "../../cluster/status/obstacles.ts";
+import { leftHorizons } from "../../decision/replication/left-horizons.ts";
+import type { OwnMember } from "../own-member.ts";
+import type { SupervisorPort } from "../ports.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { FOR_EVER, type Pause } from "../wakeable-loop.ts";
+
+export interface HorizonServer {
+  readonly supervisor: Pick<SupervisorPort, "request">;
+  readonly idAges: () => Promise<IdAges>;
+  readonly releaseHorizon: (slot: string) => Promise<void>;
+}
+
+export interface HorizonWatchOptions extends OwnMember {
+  /** Null: a witness. */
+  readonly local: HorizonServer | null;
+}
+
+const SOON_MS = 2_000;
+/** The margin of the warning of a wraparound lasts for hours on the busiest server. */
+const AGES_MS = 60_000;
+/** A slot's user that goes on with this server is back by then: a standby tries every five seconds. */
+const RETURN_MS = 15_000;
+
+export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideLoop {
+  readonly name = "horizon";
+  readonly atStop = "leave";
+  readonly needsPostgres = true;
+  readonly retryMs = [SOON_MS, AGES_MS] as const;
+  found: Pick<Obstacles, "wraparound" | "horizon" | "holder"> = {};
+  #standstill: Standstill | null = null;
+  /** The last `#stream`, and whether the slots were looked at since it began. */
+  #last: { readonly stream: string; isTended: boolean } | null = null;
+
+  async turn(): Promise<Pause> {
+    const { local } = this.options;
+    if (local === null) return FOR_EVER;
+    if (this.#isPrimary()) return this.#watchPrimary(local);
+    const stream = this.#stream();
+    const isAsked = stream !== null && this.#isHolderSought();
+    if (!isAsked || this.found.holder === undefined) this.found = {};
+    if (stream === null) return { until: () => this.#isPrimary() || this.#stream() !== null };
+    if (stream !== this.#last?.stream) {
+      this.#last = { stream, isTended: false };
+      return { until: () => this.#isPrimary(), atMostMs: RETURN_MS };
+    }
+    if (isAsked || !this.#last.isTended) {
+      const { holder } = await this.#freeSlots(local);
+      this.#last.isTended = true;
+      this.found = isAsked && holder !== null ? { holder } : {};
+    }
+    const until = () => this.#stream() !== stream || this.#isHolderSought() !== isAsked;
+    return isAsked ? { until, atMostMs: AGES_MS } : { until };
+  }
+
+  async #watchPrimary(local: HorizonServer): Promise<Pause> {
+    const ages = await local.idAges();
+    const nowMs = this.options.clock.nowMs();
+    this.#standstill = seeStandstill(this.#standstill, ages, nowMs);
+    const [wraparound, horizon] = [wraparoundOf(ages), heldHorizonOf(this.#standstill, ages, nowMs)];
+    this.found = { ...(wraparound === null ? {} : { wraparound }), ...(horizon === null ? {} : { horizon }) };
+    return wraparound === null ? { until: () => !this.#isPrimary(), atMostMs: AGES_MS } : SOON_MS;
+  }
+
+  /** @returns the server as it is afterwards. */
+  async #freeSlots(local: HorizonServer): Promise<IdAges> {
+    const { consensus, log } = this.options;
+    const before = await local.idAges();
+    if (before.holdingSlots.length === 0) return before;
+    const left = leftHorizons(consensus.state.spec, before.holdingSlots, await timelineLsnOf(local));
+    for (const { name } of left) await local.releaseHorizon(name);
+    const after = await local.idAges();
+    for (const { name: slot, reason } of left) {
+      if (after.holdingSlots.some(({ name }) => name === slot))
+        throw new Error(`the replication slot ${slot} still holds back VACUUM`);
+      log.info("slots.horizon-released", { slot, reason });
+    }
+    return after;
+  }
+
+  #isPrimary(): boolean {
+    return this.options.status()?.postgres.kind === "primary";
+  }
+
+  /** Names the server and its timeline. Null: it does not stream, so it sends no feedback, and may be primary in a moment. */
+  #stream(): string | null {
+    const { postgres, instance } = this.options.status() ?? {};
+    const isFed = postgres?.kind === "standby" && postgres.walReceiver?.status === "streaming";
+    return isFed && isOpen(postgres) ? `${instance} ${postgres.timeline}` : null;
+  }
+
+  #isHolderSought(): boolean {
+    const { state, observations } = this.options.consensus;
+    const theirs =
+      state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.obstacles;
+    return (theirs?.horizon ?? theirs?.wraparound)?.holder != null;
+  }
+}
+
+/** Where the server's present timeline began. Null: it is the first. */
+async function timelineLsnOf({ supervisor }: HorizonServer): Promise<Lsn | null> {
+  const answer = await supervisor.request({ kind: "look" });
+  if (!answer.ok) throw new Error(answer.message);
+  return answer.look.ancestors.at(-1)?.endLsn ?? null;
+}

@@ -1,0 +1,148 @@
+/** Warnings of rows that VACUUM cannot remove or freeze, with whoever holds them. */
+import { formatDuration } from "../../base/duration.ts";
+import type { MemberId } from "../../base/ids.ts";
+import type { Member } from "../../cluster/member.ts";
+import { memberSlotOf } from "../../cluster/replication/logical-slots.ts";
+import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
+import { declaredLogicalSlots } from "../../cluster/roles/declared.ts";
+import { type ClusterState, memberName, standbyNameOf } from "../../cluster/state.ts";
+import { type Holder, stopsWrites, type Wraparound } from "../../cluster/status/obstacles.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import type { Warning } from "./warning.ts";
+
+/** A warning about replication slots on one member. */
+export interface SlotWarning extends Warning {
+  /** Those that it names for the WAL that they keep there. */
+  readonly keeping?: { readonly member: string; readonly slots: readonly string[] };
+}
+
+/** A holder, and the member on whose server it is. */
+interface Placed extends Holder {
+  readonly member: string;
+}
+
+/** `vacuumdb` cannot connect to `template0`. */
+function vacuumAdvice(wraparound: Wraparound): string {
+  const what = stopsWrites(wraparound) ? "Writes go on" : "The warning ends";
+  return `run 'vacuumdb --all' as superuser, without --full, --freeze or --analyze. ${what} when autovacuum has done template0, too.`;
+}
+
+export function describeWraparound(snapshot: ClusterSnapshot): Warning[] {
+  const { reign } = snapshot.state;
+  const wraparound = reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.obstacles?.wraparound;
+  if (reign === null || wraparound === undefined) return [];
+  const { kind, database, left, holder } = wraparound;
+  const primary = memberName(snapshot.state, reign.primaryId);
+  const refused = kind === "transaction" ? "all writes" : "locks that transactions share";
+  const when = left === 0 ? `refuses ${refused}` : `will refuse ${refused} after ${left} more ${kind} IDs`;
+  const held =
+    holder === null ? null : describeHolder(snapshot.state, follow(snapshot, reign.primaryId, holder));
+  const cause = held === null ? "" : `, and cannot while ${held.cause}`;
+  return [
+    {
+      code: "wraparound",
+      text: `PostgreSQL ${when}, to prevent a wraparound: VACUUM has not frozen the old rows of database ${database}${cause}. A failover does not help.`,
+      hint: `${held === null ? "On" : `${held.remedy} Then, on`} ${primary}: ${vacuumAdvice(wraparound)}`,
+    },
+  ];
+}
+
+/** Adds a horizon that stands still to these warnings, unless one of them or that of a wraparound names its holder already. */
+export function withHeldHorizon(
+  snapshot: ClusterSnapshot,
+  ofSlots: readonly SlotWarning[],
+): readonly Warning[] {
+  const { reign } = snapshot.state;
+  const { horizon, wraparound } =
+    (reign === null ? null : statusOf(snapshot, reign.primaryId))?.obstacles ?? {};
+  if (reign === null || horizon === undefined || wraparound?.holder != null) return ofSlots;
+  const holder = follow(snapshot, reign.primaryId, horizon.holder);
+  const lasted = formatDuration(Math.floor(horizon.forMs / 60_000) * 60_000);
+  const isOfCatalogs = holder.kind === "slot" && holder.database !== null;
+  const harm = `For ${lasted} VACUUM has had to keep deleted and updated rows${isOfCatalogs ? " of the system catalogs" : ""}`;
+  const { cause, remedy } = describeHolder(snapshot.state, holder);
+  const same = ofSlots.find(
+    ({ keeping }) =>
+      holder.kind === "slot" && keeping?.member === holder.member && keeping.slots.includes(holder.name),
+  );
+  if (same === undefined)
+    return [...ofSlots, { code: "vacuum-held-back", text: `${harm}, because ${cause}.`, hint: remedy }];
+  return ofSlots.map((each) =>
+    each === same ? { ...each, text: `${each.text} ${harm} for the slot ${holder.name}.` } : each,
+  );
+}
+
+/** Follows the feedback of members to the server that has the cause. A standby's oldest holder is the cause only if it is as old. */
+function follow(
+  snapshot: ClusterSnapshot,
+  id: MemberId,
+  holder: Holder,
+  passed: readonly MemberId[] = [],
+): Placed {
+  const next = memberBehind(snapshot.state, holder);
+  const isHeard = next !== undefined && !passed.includes(next.id) && !isUnreachable(snapshot, next.id);
+  const theirs = isHeard ? statusOf(snapshot, next.id)?.obstacles?.holder : undefined;
+  return next !== undefined && theirs !== undefined && theirs.xid === holder.xid
+    ? follow(snapshot, next.id, theirs, [...passed, id])
+    : { ...holder, member: memberName(snapshot.state, id) };
+}
+
+/** The member whose feedback this is. */
+function memberBehind(state: ClusterState, { kind, name }: Holder): Member | undefined {
+  return state.members.find(({ id }) =>
+    kind === "slot"
+      ? name === memberSlotOf(id)
+      : kind === "standby" && name.toLowerCase() === standbyNameOf(state, id).toLowerCase(),
+  );
+}
+
+/** `cause` is a clause, `remedy` a sentence. */
+function describeHolder(
+  state: ClusterState,
+  holder: Placed,
+): { readonly cause: string; readonly remedy: string } {
+  const { kind, name, database, role, member } = holder;
+  const literal = `'${name.replaceAll("'", "''")}'`;
+  const standby = memberBehind(state, holder)?.name;
+  if (standby !== undefined)
+    return {
+      cause: `the standby ${standby} has asked for them (hot_standby_feedback)`,
+      remedy: `See that ${standby} runs and replays its WAL, and end its oldest transaction (pg_stat_activity there).`,
+    };
+  switch (kind) {
+    case "prepared":
+      return {
+        cause: `the prepared transaction ${literal} is open`,
+        remedy: `On ${member}, in database ${database}: COMMIT PREPARED ${literal} or ROLLBACK PREPARED ${literal}, as its transaction manager has decided.`,
+      };
+    case "slot": {
+      const declared = [
+        ...declaredSlots(state.spec),
+        ...declaredLogicalSlots(state.spec.declared).map((each) => each.name),
+      ];
+      const isOfPrimary = state.reign !== null && member === memberName(state, state.reign.primaryId);
+      const drop =
+        isOfPrimary && declared.includes(name)
+          ? `'guacamole slot remove ${name}'`
+          : `SELECT pg_drop_replication_slot(${literal}) on ${member}`;
+      const first =
+        database === null
+          ? "Start the slot's standby, or end its oldest transaction"
+          : "Let the slot's user catch up";
+      return {
+        cause: `the replication slot ${name} on ${member} needs them`,
+        remedy: `${first}. If nothing needs the slot: ${drop}.`,
+      };
+    }
+    case "session":
+      return {
+        cause: `the transaction of process ${name} on ${member} is open (${role == null ? "" : `role ${role}, `}database ${database})`,
+        remedy: `Let it end, or run SELECT pg_terminate_backend(${name}) on ${member}.`,
+      };
+    case "standby":
+      return {
+        cause: `the standby ${name}, which streams from ${member}, has asked for them (hot_standby_feedback)`,
+        remedy: `End the oldest transaction on ${name}, or turn hot_standby_feedback off there.`,
+      };
+  }
+}

@@ -1,0 +1,93 @@
+/** A horizon that stands still: when it is told, and whom the warning names. */
+import { expect, test } from "bun:test";
+import { findWarnings } from "../../../../src/api/status/warnings.ts";
+import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { memberSlotOf } from "../../../../src/cluster/replication/logical-slots.ts";
+import { standbyNameOf } from "../../../../src/cluster/state.ts";
+import {
+  type Holder,
+  heldHorizonOf,
+  type IdAges,
+  type Standstill,
+  seeStandstill,
+} from "../../../../src/cluster/status/obstacles.ts";
+import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
+import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
+
+const HOUR_MS = 3_600_000;
+const SESSION: Holder = { kind: "session", name: "4711", database: "shop", role: "report", xid: "700" };
+const SLOT: Holder = { kind: "slot", name: "etl", database: null, xid: "700" };
+const FEEDBACK: Holder = { ...SLOT, kind: "standby", name: standbyNameOf(stateOf(), M2) };
+
+/** After looks that are half an hour apart. */
+function isTold(...looks: readonly (readonly [xid: string, changedRows: number])[]): boolean {
+  const young = { database: "shop", age: 5 };
+  let [still, isHeld] = [null as Standstill | null, false];
+  for (const [index, [xid, changedRows]] of looks.entries()) {
+    const holder = { ...SESSION, xid, age: 5 };
+    const ages: IdAges = { transaction: young, multixact: young, holder, changedRows, holdingSlots: [] };
+    still = seeStandstill(still, ages, (index * HOUR_MS) / 2);
+    isHeld = heldHorizonOf(still, ages, (index * HOUR_MS) / 2) !== null;
+  }
+  return isHeld;
+}
+
+test("it is told after an hour in which rows were changed, and not if it moves or the database is idle", () => {
+  expect(isTold(["7", 0], ["7", 1e6])).toBe(false);
+  expect(isTold(["7", 0], ["7", 1e6], ["7", 1e6])).toBe(true);
+  expect(isTold(["7", 0], ["8", 1e6], ["8", 2e6])).toBe(false);
+  expect(isTold(["7", 1e6], ["7", 1e6], ["7", 1e6])).toBe(false);
+  expect(isTold(["7", 1e9], ["7", 0], ["7", 1e6])).toBe(true);
+});
+
+function told(m1: Partial<MemberStatus>, m2: Partial<MemberStatus> = {}): readonly string[] {
+  const observations = new Map([
+    [M1, observed(statusOf(M1, PRIMARY, m1))],
+    [M2, observed(statusOf(M2, STANDBY, m2))],
+  ]);
+  const raft = createFake().ports.consensus()?.raft;
+  const snapshot = { selfId: M3, selfStatus: null, state: stateOf(), observations, raft };
+  return findWarnings(snapshot as unknown as ClusterSnapshot, "2027-01-01T00:00:00Z")
+    .filter(({ code }) => /^(vacuum|wraparound|slot|replay)/.test(code))
+    .map(({ code, text, hint }) => `${code}: ${text} ${hint}`);
+}
+
+const held = (holder: Holder) => ({ obstacles: { horizon: { forMs: HOUR_MS + 999, holder } } });
+const one = (pattern: RegExp) => [expect.stringMatching(pattern)];
+
+test("the warning names the holder, also behind a member's feedback", () => {
+  expect(told(held(SESSION))).toEqual(
+    one(/^vacuum-held-back: For 1h .*4711 on m1 .*role report, database shop/),
+  );
+  const behind = { obstacles: { holder: SESSION } };
+  expect(told(held(FEEDBACK), behind)).toEqual(one(/pg_terminate_backend\(4711\) on m2/));
+  expect(told(held({ ...SLOT, name: memberSlotOf(M2) }), behind)).toEqual(one(/4711 on m2/));
+  expect(told(held({ ...FEEDBACK, name: "outside" }), behind)).toEqual(
+    one(/standby outside, which streams from m1/),
+  );
+});
+
+test("a standby of an older release, or one whose holders are younger, is named itself", () => {
+  const younger = { obstacles: { holder: { ...SESSION, xid: "900" } } };
+  for (const m2 of [{}, younger]) expect(told(held(FEEDBACK), m2)).toEqual(one(/the standby m2 has asked/));
+});
+
+test("a holder that another warning names gets no second one", () => {
+  const left = { obstacles: { holder: SLOT }, idleSlots: [{ name: "etl", keptBytes: 2 ** 20 }] };
+  expect(told(held(FEEDBACK), left)).toEqual(one(/^slot-unused: .*VACUUM .* slot etl.*'etl'\) on m2/));
+  const wraparound = { kind: "transaction", database: "shop", left: 5, holder: FEEDBACK } as const;
+  const both = { obstacles: { ...held(FEEDBACK).obstacles, wraparound } };
+  expect(told(both, { obstacles: { holder: SESSION } })).toEqual(
+    one(/^wraparound: .*4711 on m2.* Then, on m1: run/),
+  );
+});
+
+test("a standby whose replay is slow is a warning, unless its pause is one", () => {
+  const pace = { bytesPerSecond: 2 ** 20, isSlow: true } as const;
+  const postgres = { ...STANDBY, receivedLsn: STANDBY.replayedLsn + 20 * 2 ** 20, pace } as typeof STANDBY;
+  expect(told({}, { postgres })).toEqual(
+    one(/^replay-slow: m2 has 20.0 MB .* about 20s at the measured 1.0 MB\/s/),
+  );
+  expect(told({}, { postgres: { ...postgres, isPaused: true } })).toEqual(one(/^replay-paused/));
+  expect(told({}, { postgres: { ...postgres, pace: { bytesPerSecond: 2 ** 20 } } })).toEqual([]);
+});

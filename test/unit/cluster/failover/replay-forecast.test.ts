@@ -1,0 +1,62 @@
+/** The rate of replay as a member measures it, and when the time that follows is a lasting trouble. */
+import { expect, test } from "bun:test";
+import {
+  forecastReplay,
+  meterReplay,
+  type ReplayMeter,
+  withPace,
+  wordForecast,
+} from "../../../../src/cluster/failover/replay-forecast.ts";
+import { replayObjection } from "../../../../src/cluster/failover/replay-objection.ts";
+import type { StandbyStatus } from "../../../../src/cluster/observation.ts";
+import { lsn, standby } from "../../../support/situation.ts";
+
+const MB = 2 ** 20;
+
+/** A standby that replays 4 MB a second, and is looked at once a second. */
+function replaying() {
+  let [received, replayed, nowMs, meter] = [8, 8, 0, null as ReplayMeter | null];
+  /** @returns what its member reports after each second. */
+  return (seconds: number, writtenMb: number, over: Partial<StandbyStatus> = {}) =>
+    Array.from({ length: seconds }, () => {
+      [received, nowMs] = [received + writtenMb * MB, nowMs + 1_000];
+      if (over.isPaused !== true) replayed = Math.min(received, replayed + 4 * MB);
+      const seen = standby({ receivedLsn: lsn(received), replayedLsn: lsn(replayed), ...over });
+      meter = meterReplay(meter, seen, nowMs);
+      return withPace(seen, meter);
+    });
+}
+
+const slowOf = (seen: readonly StandbyStatus[]) => seen.map(({ pace }) => pace?.isSlow === true);
+
+test("only time in which replay had work counts, so neither a quiet primary nor a pause lowers the rate", () => {
+  const run = replaying();
+  expect(run(60, 1).at(-1)?.pace).toBeUndefined();
+  expect(run(3, 24).map(forecastReplay).at(-1)).toEqual({
+    leftBytes: 60 * MB,
+    bytesPerSecond: 4 * MB,
+    ms: 15_000,
+  });
+  run(10, 0, { isPaused: true });
+  expect(run(600, 0).at(-1)?.pace).toEqual({ bytesPerSecond: 4 * MB });
+});
+
+test("a rate that is not known is said to be so", () => {
+  const [words] = replaying()(1, 128, { isPaused: true }).map(forecastReplay).map(wordForecast);
+  expect(words).toBe(
+    "has 128 MB of WAL left to replay; its rate is not known, and at 64.0 MB/s that takes 2s",
+  );
+});
+
+test("short bursts are never slow; a lasting backlog is, until it is nearly gone", () => {
+  const run = replaying();
+  for (let burst = 0; burst < 5; burst += 1)
+    expect(slowOf([...run(1, 100), ...run(30, 0)])).not.toContain(true);
+  const lasting = [...run(1, 28), ...run(40, 4)];
+  expect(slowOf(lasting).at(-1)).toBe(true);
+  expect(lasting.map(replayObjection).at(-1)).toContain(
+    "24.0 MB of WAL left to replay, which takes about 6s",
+  );
+  expect(slowOf([...run(3, 0), ...run(3, 8)])).not.toContain(false);
+  expect(slowOf(run(6, 0)).at(-1)).toBe(false);
+});
