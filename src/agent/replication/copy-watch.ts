@@ -18,7 +18,7 @@ import {
   whyUnwanted,
 } from "../../decision/replication/copy-ends.ts";
 import {
-  describeFailure,
+  describeFailures,
   isSpent,
   nameOfSource,
   reinitOf,
@@ -83,8 +83,8 @@ export class CopyWatch {
       this.#hasCloned = false;
       this.#whyAgain = null;
     }
-    const spent = this.failures(view, nowMs).findLast(isSpent);
-    const why = spent === undefined ? this.#whyAgain : describeFailure(spent);
+    const spent = this.failures(view, nowMs).filter(isSpent);
+    const why = spent.length === 0 ? this.#whyAgain : describeFailures(spent);
     const reinit = plan.reason === "clone-failed" ? reinitOf(view) : undefined;
     const fails = reinit?.status === "running" ? { failsOperationId: reinit.id } : {};
     this.#status = why === null ? {} : { copyTrouble: { why, ...fails } };

@@ -43,6 +43,14 @@ export function describeFailure({ kind, source, count, why }: FailedCopy): strin
   return `the ${kind} from ${source} has failed ${count} times: ${why}`;
 }
 
+/** The latest one, and what else was tried. @param failures at least one, the latest last. */
+export function describeFailures(failures: readonly FailedCopy[]): string {
+  const told = failures.map((each) =>
+    each === failures.at(-1) ? describeFailure(each) : `the ${each.kind} from ${each.source} was given up`,
+  );
+  return told.join(", and ");
+}
+
 /** The wait after all sources have failed. Null: it is over. */
 export function pauseAfter(failures: readonly FailedCopy[]): Plan | null {
   const [last] = failures.toSorted((one, other) => one.agoMs - other.agoMs);

@@ -124,3 +124,23 @@ test("a backup that was recovered by itself raises no alarm once the right data 
     await farm.remove();
   }
 });
+
+test("a clone that replaces restored data on its way does not count as restored", async () => {
+  if (installation === undefined) throw new Error("there is a PostgreSQL to test with");
+  const farm = await PostgresFarm.create(installation);
+  try {
+    const m1 = await farm.addPrimary("m1");
+    await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+    await m1.endSupervisor("SIGKILL");
+    const position = { timeline: 1, lsn: "0/3000000" };
+    const kept = { phase: "moving", target, reached: null, position, problem: null };
+    writeFileSync(m1.paths.restoreFile, JSON.stringify(kept));
+    const cloned = JSON.stringify({ epoch: 1, timelines: [] });
+    writeFileSync(join(m1.paths.stateDirectory, "clone-complete.json"), cloned);
+    await m1.supervise();
+    expect(await m1.restore({ kind: "describe-restore" })).toMatchObject({ phase: "failed" });
+    expect((await m1.look()).isRestored).toBeUndefined();
+  } finally {
+    await farm.remove();
+  }
+});

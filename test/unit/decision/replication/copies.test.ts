@@ -131,6 +131,7 @@ test("after the same error twice a standby is copied, but only once no rule name
   });
   expect(await turns(RELEASED, 3)).toEqual(["clone m3:5432", "clone m3:5432", "clone-failed"]);
   expect(watch.status.copyTrouble?.failsOperationId).toBe("anew");
+  expect(watch.status.copyTrouble?.why).toMatch(/m1:5432 was given up, and .*m3:5432 has failed 2 times/);
   time.nowMs += 10_000;
   expect(await turns(RELEASED, 2)).toEqual(["clone m1:5432", "clone-failed"]);
   time.nowMs += 10_000;
