@@ -26,8 +26,8 @@ export function saysOfArchive(error: unknown): boolean {
 
 const SECOND_MS = 1_000;
 const HOUR_MS = 3_600_000;
-/** How long sessions and standbys may hold up a clean stop before it becomes an immediate one. */
-const FAST_STOP_MS_MAX = 10 * SECOND_MS;
+/** How long a clean stop may stand still before it becomes an immediate one. */
+const STOP_STILL_MS = 10 * SECOND_MS;
 
 /** @throws {ActionFailed} if the supervisor refused or failed; any error of the connections beneath. */
 export async function perform(action: Action, postgres: LocalPostgres): Promise<void> {
@@ -46,7 +46,7 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
     case "end-sessions":
       return postgres.probe.endClients(action.whose, SECOND_MS);
     case "checkpoint":
-      return postgres.probe.checkpoint(action.attemptMs ?? HOUR_MS, action.attemptMs !== undefined);
+      return checkpoint(action, postgres);
     default: {
       const ask = (what: SupervisorAction) => postgres.supervisor.request(requestOf(what, postgres));
       let response = await ask(action);
@@ -70,6 +70,18 @@ export async function performStep(action: Action, postgres: LocalPostgres, log: 
     if (action.kind !== "checkpoint" || action.attemptMs === undefined) throw error;
     log.warn("member.checkpoint-skipped", { error: messageOf(error) });
   }
+}
+
+function checkpoint(
+  { attemptMs, whileAdvancing }: Extract<Action, { kind: "checkpoint" }>,
+  { probe, supervisor }: LocalPostgres,
+): Promise<void> {
+  if (attemptMs === undefined) return probe.checkpoint(HOUR_MS);
+  const moreMs = async () => {
+    const answer = await supervisor.request({ kind: "look", watches: "checkpoint", isPatient: true });
+    return attemptMs - ((answer.ok ? answer.look.headway?.advancedAgoMs : undefined) ?? attemptMs);
+  };
+  return probe.checkpoint(attemptMs, true, whileAdvancing ? moreMs : undefined);
 }
 
 /** What was ended is told also if the rest fails. */
@@ -102,6 +114,8 @@ type SupervisorAction = Exclude<
 function requestOf(action: SupervisorAction, { backupTool }: LocalPostgres): SupervisorRequest {
   if (action.kind === "begin-upgrade-step" && backupTool != null) return { ...action, tool: backupTool };
   if (action.kind !== "stop") return action;
-  const { kind, mode, withinMs = FAST_STOP_MS_MAX } = action;
-  return { kind, mode, deadlineMs: mode === "fast" ? withinMs : 2 * SECOND_MS };
+  const { kind, mode, withinMs = STOP_STILL_MS } = action;
+  if (mode === "immediate") return { kind, mode, deadlineMs: 2 * SECOND_MS };
+  const isPatient = action.whileAdvancing === true || action.withinMs === undefined;
+  return { kind, mode, deadlineMs: withinMs, ...(isPatient ? { whileAdvancing: true } : {}) };
 }

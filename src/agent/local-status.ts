@@ -23,7 +23,9 @@ import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
 import { whyNoCopies } from "../cluster/replication/logical-slots.ts";
 import type { ClusterState } from "../cluster/state.ts";
+import type { Headway, WatchedWork } from "../cluster/status/headway.ts";
 import { keepsAllOut, type Refusal } from "../cluster/status/refusal.ts";
+import type { MemberView } from "../decision/member-view.ts";
 import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
@@ -51,7 +53,12 @@ export interface LocalStatus {
   readonly takesPassword?: boolean;
   readonly takesSites?: boolean;
   /** What else decisions need to know of its data. Absent: nothing. */
-  readonly data?: Pick<MemberStatus, "isRestored" | "foundRestore" | "reach" | "presence" | "upgrade">;
+  readonly data?: Pick<
+    MemberStatus,
+    "isRestored" | "foundRestore" | "reach" | "presence" | "upgrade" | "headway"
+  >;
+  /** As in `MemberView`. */
+  readonly told?: Pick<MemberView, "tellsHeadway" | "hasRule">;
   /** As in `SupervisorReport`. */
   readonly startProblem?: string | undefined;
   /** Why PostgreSQL has ended by itself, while it does not run again. Absent: it has not, or did not say. */
@@ -83,6 +90,8 @@ export interface ReadOptions {
   readonly witnesses?: Witnesses;
   /** Absent: a standby that gives no session is starting, or unresponsive. */
   readonly unopened?: UnopenedStandby;
+  /** Also the `headway` of this work. */
+  readonly watches?: WatchedWork | null;
 }
 
 /** What one look does not tell. */
@@ -110,8 +119,8 @@ export async function readLocalStatus(
   watch: WatchPrimary,
   options: ReadOptions = {},
 ): Promise<LocalStatus> {
-  const { wantsWal = false, wantsLimits = false } = options;
-  const first = await askSupervisor(local);
+  const { wantsWal = false, wantsLimits = false, watches = null } = options;
+  const first = await askSupervisor(local, { kind: "look", ...(watches === null ? {} : { watches }) });
   if (typeof first === "string") return unknown(first, local, watch);
   const seen = await readPostgres(local, first, watch, options);
   const { supervisor } = seen;
@@ -122,6 +131,7 @@ export async function readLocalStatus(
   const isStandby = postgres.kind === "standby" || (postgres.kind === "starting" && supervisor.work === null);
   const isDown = postgres.kind === "stopped" || (postgres.kind === "starting" && supervisor.work === null);
   const fatal = isDown ? supervisor.lastExit?.fatal : undefined;
+  const headway = await headwayOf(local, first, postgres);
   return {
     ...(fatal === undefined ? {} : { fatal }),
     walUntilLsn: wantsWal && isStandby ? await walUntil(local) : null,
@@ -148,7 +158,12 @@ export async function readLocalStatus(
     takesMembers: supervisor.supervisor !== undefined,
     takesPassword: supervisor.ownTls !== undefined,
     takesSites: supervisor.knowsSites === true,
+    told: {
+      tellsHeadway: supervisor.tellsHeadway === true,
+      hasRule: supervisor.hasRule === true && supervisor.settingsHash !== null,
+    },
     data: {
+      ...(headway === undefined ? {} : { headway }),
       ...(supervisor.isRestored === true ? { isRestored: true } : {}),
       ...(supervisor.foundRestore === undefined ? {} : { foundRestore: supervisor.foundRestore }),
       ...(reach === undefined ? {} : { reach }),
@@ -162,6 +177,17 @@ export async function readLocalStatus(
       ? Number.parseInt(supervisor.postgresVersion, 10)
       : null,
   };
+}
+
+/** A primary's shutdown may have begun between the supervisor's look and SQL's. Without a word of it the leader takes the server for crashed. */
+async function headwayOf(
+  local: LocalPostgres,
+  { headway, tellsHeadway, hasStandbySignal }: SupervisorReport,
+  { kind }: PostgresStatus,
+): Promise<Headway | undefined> {
+  if (kind !== "starting" || hasStandbySignal || !tellsHeadway || headway?.isShuttingDown) return headway;
+  const again = await askSupervisor(local);
+  return typeof again === "string" ? headway : (again.headway ?? headway);
 }
 
 /**

@@ -55,7 +55,7 @@ import { StreamKeeper } from "./replication/stream-keeper.ts";
 import { StreamingMonitor } from "./replication/streaming-monitor.ts";
 import { UpstreamWatch } from "./replication/upstream-watch.ts";
 import { RetryLater } from "./retry-later.ts";
-import { endsServer, isFailoverStep, keyOf, mayOvertake, stepOf } from "./running-plans.ts";
+import { endsServer, isFailoverStep, keyOf, mayOvertake, stepOf, workToWatch } from "./running-plans.ts";
 import { HealthChecks } from "./status/health-checks.ts";
 import { witnessesOf } from "./status/outside-view.ts";
 import { SilenceWatch } from "./status/silence-watch.ts";
@@ -291,6 +291,7 @@ export class MemberLoop {
       wantsLimits: consensus.state.following != null,
       witnesses: () => witnessesOf(consensus.state, consensus.observations, selfId),
       unopened: this.#unopened,
+      watches: workToWatch(this.#status, this.#running && this.#acting, beganAtMs - this.#awaited.sinceMs),
     };
     const seen = local === null ? WITNESS : await readLocalStatus(local, watch, wanted);
     if (seen.postgres.kind !== "unknown") this.#fencingState = seen.promises;
@@ -323,6 +324,7 @@ export class MemberLoop {
       needsClone: status.needsClone,
       hasAside: status.hasAside,
       ...status.data,
+      ...status.told,
       walReach:
         status.walUntilLsn == null || primaryWal === null
           ? null

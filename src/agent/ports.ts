@@ -36,7 +36,8 @@ export interface ProbePort {
   /** @param instance names the server that runs. Absent: not known. */
   look(deadlineMs: number, instance?: string | null): Promise<ProbedStatus>;
   provision(deadlineMs: number): Promise<void>;
-  checkpoint(deadlineMs: number, isBeforeStop?: boolean): Promise<void>;
+  /** @param moreMs asked at each deadline for how much longer it may take. */
+  checkpoint(deadlineMs: number, isBeforeStop?: boolean, moreMs?: () => Promise<number>): Promise<void>;
   /** Ends what holds up a standby's replay, if anything does. `onEnded` is told each session; null stands for a pause. */
   freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void>;
   /** Ends the sessions of clients, as `Action` says it. */

@@ -1,7 +1,9 @@
 /** How a plan relates to the one that is being carried out. */
 
+import type { MemberStatus } from "../cluster/observation.ts";
 import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
 import type { ClusterState } from "../cluster/state.ts";
+import type { WatchedWork } from "../cluster/status/headway.ts";
 import type { Action, Plan } from "../decision/plan.ts";
 
 /**
@@ -35,6 +37,25 @@ export function mayOvertake(
   if (running.reason === "handing-over" && waitedMs < LAST_PROCESSES_MS) return false;
   const isPromise = plan.reason === "pledging" || plan.reason === "superseded";
   return (isPromise || plan.reason === "giving-up-backup") && running.reason !== plan.reason;
+}
+
+/** Work that is through sooner is not watched, so an ordinary failover pays nothing for that. */
+const LONG_MS = 1_000;
+
+/** Null: PostgreSQL is at no long work. @param waitedMs for how long the plan has had its reason. */
+export function workToWatch(
+  last: Pick<MemberStatus, "postgres"> | null,
+  acting: Action["kind"] | null,
+  waitedMs: number,
+): WatchedWork | null {
+  if (last === null || waitedMs < LONG_MS) return null;
+  if (acting === "checkpoint") return "checkpoint";
+  const { postgres } = last;
+  const isRecovering =
+    postgres.kind === "standby"
+      ? postgres.isPromoting === true || (postgres.isReplayingOwnWal === true && postgres.late === undefined)
+      : postgres.kind === "starting" || postgres.kind === "unresponsive";
+  return isRecovering ? "recovery" : null;
 }
 
 /** Names the step of a failover that the cluster is at. */

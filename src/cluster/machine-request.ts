@@ -29,6 +29,9 @@ import type { InitdbOptions } from "./state.ts";
 import type { StandbyToBe } from "./takeover/existing-data.ts";
 
 const HOUR_MS = 3_600_000;
+/** How long a member waits for a stop that the supervisor itself ends when it stands still. */
+export const ADVANCING_MS = 24 * HOUR_MS;
+const RESTART = { epoch, withinMs: whole, whileAdvancing: flag, needsLease: isTrue };
 
 /** `lasting`: later forks never push this one out. `whole`: the same, and the request is refused if its first WAL is gone. */
 export type ForkCare = "lasting" | "whole";
@@ -155,10 +158,11 @@ export const MACHINE_MESSAGES = {
   /**
    * Ends the primary of `epoch` cleanly and starts it again as the primary of that very reign. Refused, and left to be a
    * standby that waits to be appointed, where it did not end cleanly in `withinMs`, or its reign was pledged away meanwhile.
+   * `whileAdvancing`: as of a stop.
    */
   "restart-in-place": message({
-    request: { epoch, withinMs: whole, needsLease: isTrue },
-    deadlineMs: 60_000,
+    request: RESTART,
+    deadlineMs: ({ whileAdvancing }) => (whileAdvancing ? ADVANCING_MS : 60_000),
     lane: "queue",
   }),
   reload: message({ deadlineMs: 10_000 }),

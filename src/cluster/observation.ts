@@ -30,6 +30,7 @@ import type { CohortName } from "./state.ts";
 import type { Crowding } from "./status/crowding.ts";
 import type { DatabasesStatus } from "./status/database-troubles.ts";
 import type { LowDisk } from "./status/disk-room.ts";
+import type { Headway } from "./status/headway.ts";
 import type { LockWait, Obstacles } from "./status/obstacles.ts";
 import type { ReadOnlyDefaults } from "./status/read-only.ts";
 import type { LastingRefusal } from "./status/refusal.ts";
@@ -68,6 +69,8 @@ export interface MemberStatus extends FormersReport {
   readonly work: WorkProgress | null;
   /** Absent: no clone or rewind keeps failing, or an older release. */
   readonly copyTrouble?: CopyTrouble;
+  /** Of a checkpoint, shutdown, recovery or promotion that takes long. Absent: there is none, or an older release. */
+  readonly headway?: Headway;
   /** What the member does or waits for, as a code (`decision/reasons.ts`). */
   readonly reason: string;
   readonly detail: string | null;

@@ -48,7 +48,7 @@ import type { Lost, Suspect } from "./failover/judgement.ts";
 import { pausedBeforeMs } from "./failover/paused-before.ts";
 import { isLeasedReign } from "./failover/quorum.ts";
 import { prefersReturn } from "./failover/restart-first.ts";
-import { isShuttingDown, judgePrimary, PROMOTION_MS_MAX } from "./failover/suspicion.ts";
+import { isShuttingDown, judgePrimary, PROMOTION_STILL_MS } from "./failover/suspicion.ts";
 import { decideAuthority } from "./identity/decide-authority.ts";
 import { decidePausedUpgrade, decideUpgrade } from "./major/decide-upgrade.ts";
 import { decideWayBack } from "./major/decide-way-back.ts";
@@ -389,13 +389,12 @@ function decidePhase(view: ClusterView, reign: Reign, primary: PrimaryStatus): C
 }
 
 /**
- * Waits for the promotion. If the member neither finishes it nor replays any more WAL, another one is tried, except
- * for the very first primary, which has no alternative. As long as the replay makes progress, another member would
- * not be faster: it would have to replay the same WAL.
+ * Waits for the promotion. If it stands still, another member is tried, except for the very first primary, which has
+ * no alternative. As long as it advances, another member would not be faster: it would have the same work to do.
  */
 function decidePromotion(view: ClusterView, reign: Reign): ClusterDecision {
   const movedAtMs = view.replaySeen?.sinceMs ?? view.reignSinceMs;
-  const stuckAtMs = Math.max(view.leadingSinceMs, view.reignSinceMs, movedAtMs) + PROMOTION_MS_MAX;
+  const stuckAtMs = Math.max(view.leadingSinceMs, view.reignSinceMs, movedAtMs) + PROMOTION_STILL_MS;
   if (view.nowMs < stuckAtMs || reign.appointedAt === null)
     return hold("promotion-under-way", null, stuckAtMs);
   return propose(

@@ -494,7 +494,9 @@ function decidePromotion(view: MemberView, reign: Reign, postgres: StandbyStatus
   // If synchronous standbys are already set, only their names change. Otherwise a checkpoint must prove that the
   // checkpointer has read the new setting (see `configurePrimary`).
   const isPrepared =
-    settings.synchronousStandbyNames === null || isConfigured(view, standbySettings(view, null));
+    settings.synchronousStandbyNames === null ||
+    view.hasRule === true ||
+    isConfigured(view, standbySettings(view, null));
   // Without a session there is no checkpoint, but a server that starts with the rule needs none.
   const isShut = postgres.whyShut !== undefined && postgres.isPromoting !== true;
   if (!isPrepared && isShut) return restartWith(reign, settings);

@@ -108,6 +108,10 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly lacksLimits?: boolean;
   /** The supervisor knows other sites. Absent: it does; one of release 0.3.0 does not. */
   readonly takesSites?: boolean;
+  /** The supervisor sees whether PostgreSQL advances. Absent: it does not, as before release 0.5.0. */
+  readonly tellsHeadway?: boolean;
+  /** PostgreSQL's files name synchronous standbys. Absent: that is not known. */
+  readonly hasRule?: boolean;
   readonly upgrade?: UpgradeReport;
   /** Computes the hash of settings. It is passed in, because `postgres/` renders them. */
   readonly hashSettings: (settings: ManagedSettings) => string;

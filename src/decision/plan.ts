@@ -26,6 +26,8 @@ export type Action =
       readonly mode: "fast" | "immediate";
       /** After this time a fast stop becomes an immediate one. Absent: the default for open sessions. */
       readonly withinMs?: number;
+      /** `withinMs` counts from the last advance of the shutdown. */
+      readonly whileAdvancing?: true;
       /** Nothing else has ended what holds up replay. */
       readonly freesReplay?: true;
     }
@@ -71,8 +73,8 @@ export type Action =
       /** The server may go on, so nothing is said of transactions that still run. */
       readonly isQuiet?: true;
     }
-  /** SQL `CHECKPOINT`. With `attemptMs` the plan goes on without it if it fails, or takes longer. */
-  | { readonly kind: "checkpoint"; readonly attemptMs?: number };
+  /** SQL `CHECKPOINT`. With `attemptMs` the plan goes on without it if it fails, or takes longer; with `whileAdvancing`, stands still for longer. */
+  | { readonly kind: "checkpoint"; readonly attemptMs?: number; readonly whileAdvancing?: true };
 
 /** Does nothing until something changes, and says what it waits for. */
 export function wait(reason: Reason, detail: string | null = null, pace: Pace = "calm"): Plan {

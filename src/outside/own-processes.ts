@@ -89,10 +89,13 @@ export function allPostgresIn(directory: DirectoryId): readonly OwnProcess[] {
 
 /** The children of a postmaster. Much quicker than `allPostgresIn` on a host with many processes, but it may miss one while others end. */
 export function postgresChildrenOf({ pid, directory }: OwnProcess): readonly OwnProcess[] {
+  return childIdsOf(pid)?.flatMap((child) => postgresIn(directory, child) ?? []) ?? allPostgresIn(directory);
+}
+
+/** Null: the process has ended, or this kernel does not list children. */
+export function childIdsOf(pid: number): readonly number[] | null {
   const children = readProcess(pid, `task/${pid}/children`);
-  // Not every kernel has that file.
-  if (children === null) return allPostgresIn(directory);
-  return (children.match(/\d+/g) ?? []).flatMap((child) => postgresIn(directory, Number(child)) ?? []);
+  return children === null ? null : (children.match(/\d+/g) ?? []).map(Number);
 }
 
 /** The children of a process, by the process table alone: no disk is asked. None if it has ended. */
@@ -175,7 +178,7 @@ export function startTicksIn(stat: readonly string[]): number {
 /** A file of a process in `/proc`. Null: the process has ended, or cannot be inspected. */
 export function readProcess(
   pid: number,
-  file: "stat" | "io" | "comm" | "cmdline" | "environ" | `task/${number}/${"stat" | "children"}`,
+  file: "stat" | "status" | "io" | "comm" | "cmdline" | "environ" | `task/${number}/${"stat" | "children"}`,
 ): string | null {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");

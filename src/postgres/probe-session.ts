@@ -119,11 +119,24 @@ export async function inTransaction(sql: postgres.Sql, statements: readonly stri
 }
 
 /** @throws {DeadlinePassed} */
-export function byDeadline<T>(clock: Clock, untilMs: number, work: Promise<T>): Promise<T> {
-  return withinOr(work, Math.max(0, untilMs - clock.nowMs()), clock, () => {
-    throw new DeadlinePassed("no answer in time");
-  });
+export async function byDeadline<T>(
+  clock: Clock,
+  untilMs: number,
+  work: Promise<T>,
+  moreMs?: MoreMs,
+): Promise<T> {
+  for (let leftMs = Math.max(0, untilMs - clock.nowMs()); ; ) {
+    const result = await withinOr(work, leftMs, clock, (): typeof LATE => LATE);
+    if (result !== LATE) return result;
+    leftMs = (await moreMs?.()) ?? 0;
+    if (leftMs <= 0) throw new DeadlinePassed(moreMs === undefined ? "no answer in time" : "it stands still");
+  }
 }
+
+/** Asked at each deadline for how much longer the work may take. */
+export type MoreMs = () => Promise<number>;
+
+const LATE = Symbol("late");
 
 /** As one who replicates, which takes no database: the members' role, or else the superuser. Null: neither may. */
 export async function lookFromOutside(options: Place, untilMs: number): Promise<OutsideLook | null> {

@@ -12,6 +12,7 @@ import type { DatabaseTrouble } from "../cluster/status/database-troubles.ts";
 import type { LockWait } from "../cluster/status/obstacles.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 import { prepare } from "./backup/prepare.ts";
+import { checkpointUntilShort } from "./checkpoint.ts";
 import {
   AllLoginsRefused,
   LacksPrivilege,
@@ -45,6 +46,7 @@ import {
   type LookingSession,
   lookBy,
   lookFromOutside,
+  type MoreMs,
   makeWitness,
   PREPARED,
   pendingRestart,
@@ -193,13 +195,14 @@ export class Probe {
   /**
    * Writes a checkpoint: from then on the control file shows the present timeline. Rejects if it took too long.
    *
-   * @param isBeforeStop a second one writes the pages that were changed during the first, which the shutdown would have to write.
+   * @param isBeforeStop more follow while they shorten the shutdown.
    */
-  async checkpoint(deadlineMs: number, isBeforeStop = false): Promise<void> {
-    await this.#work(deadlineMs, false, async (sql) => {
-      await sql.unsafe("CHECKPOINT");
-      if (isBeforeStop) await sql.unsafe("CHECKPOINT");
-    });
+  async checkpoint(deadlineMs: number, isBeforeStop = false, moreMs?: MoreMs): Promise<void> {
+    const write = async (sql: postgres.Sql) => {
+      const once = () => sql.unsafe("CHECKPOINT");
+      await (isBeforeStop ? checkpointUntilShort(once, this.#options.clock) : once());
+    };
+    await this.#work(deadlineMs, false, write, moreMs);
   }
 
   /** Ends a pause of replay, or the sessions that it waits for, one after the other. Rejects if that took too long. */
@@ -581,6 +584,7 @@ export class Probe {
     deadlineMs: number,
     needsSuperuser: boolean,
     work: (sql: postgres.Sql) => Promise<void>,
+    moreMs?: MoreMs,
   ): Promise<void> {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
     await this.#logins.take(async (login) => {
@@ -588,7 +592,7 @@ export class Probe {
       this.#working?.end({ timeout: 0 }).catch(ignoreClosed);
       this.#working = sql;
       try {
-        await this.#within(untilMs, work(sql));
+        await byDeadline(this.#options.clock, untilMs, work(sql), moreMs);
       } finally {
         if (this.#working === sql) this.#working = null;
         sql.end({ timeout: 0 }).catch(ignoreClosed);

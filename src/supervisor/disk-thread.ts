@@ -159,6 +159,7 @@ class DiskWork {
       front: {
         disks: () => this.#disks,
         onServer: (server) => tell({ kind: "server", server }),
+        onStopAdvances: () => tell({ kind: "stop-advances" }),
         onLease: (lease) => tell({ kind: "lease", lease }),
       },
       hostTime: hostTime(),

@@ -5,6 +5,8 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import { withinOr } from "../base/within.ts";
+import type { DiskStatus } from "../cluster/observation.ts";
+import type { Headway, WatchedWork } from "../cluster/status/headway.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
 import {
@@ -31,7 +33,8 @@ import {
 import { forgetReachedData, hasReachedData } from "../postgres/parameters/dry-start.ts";
 import { saidOf } from "../postgres/parameters/try-config.ts";
 import { lostSocket } from "./lost-socket.ts";
-import { clientSocketOf } from "./process/client-socket.ts";
+import { FastStop, type StopLimit } from "./process/fast-stop.ts";
+import { HeadwayWatch } from "./process/headway-watch.ts";
 import { onProcessEnd } from "./process/process-end.ts";
 import { parentOf, processState, processTitle } from "./process/process-table.ts";
 import { IMMEDIATE_DEADLINE_MS } from "./socket/protocol.ts";
@@ -67,6 +70,10 @@ export interface PostmasterOptions {
   readonly log: Log;
   /** Told of a start before any file is touched, and of an end together with `onExited`. */
   readonly onServer?: (server: StartedProcess | null) => void;
+  /** Absent: they are taken to work. */
+  readonly disks?: () => readonly DiskStatus[];
+  /** A fast stop has got more time. */
+  readonly onStopAdvances?: (() => void) | undefined;
   readonly onStarted: (postmaster: RunningPostmaster) => void;
   /** A server that was started here has its sockets, and has written `postmaster.opts`. */
   readonly onListening?: () => void;
@@ -77,12 +84,7 @@ export interface PostmasterOptions {
 const STRANGER_END_MS = 20;
 const POLL_MS = 3;
 const STRANGER_LOOK_MS = 250;
-/** During a fast stop: how often the senders are looked at, and how long a standby may take to confirm the last byte. */
-const SENDERS_LOOK_MS = 150;
-const SENDERS_GRACE_MS = 400;
-const SENDER_STUCK_MS = 1_000;
-/** Linux gives a connection no smaller buffer. */
-const FULL_SOCKET_BYTES_MIN = 16 * 1024;
+const STOP_LOOK_MS = 150;
 /** From spawn to sockets bound; PostgreSQL needs some 20 ms. */
 const START_DEADLINE_MS = 10_000;
 const KILL_DEADLINE_MS = 10_000;
@@ -95,6 +97,7 @@ interface Held extends RunningPostmaster {
   /** Null: it was gone too soon to ask. */
   readonly own: OwnProcess | null;
   readonly ended: PromiseWithResolvers<void>;
+  readonly headway: HeadwayWatch | null;
 }
 
 /**
@@ -109,6 +112,8 @@ export class Postmaster {
   /** Ends the watch of a postmaster that is not our child. */
   #unwatch: (() => void) | null = null;
   #isStopping = false;
+  /** The stop that goes on while it advances. */
+  #patientStop: FastStop | null = null;
   #isReloadOwed = false;
   #logStart = 0;
   #socket: { readonly of: Held; readonly at: PidFile["socket"] } | null = null;
@@ -138,6 +143,18 @@ export class Postmaster {
   processes(): readonly OwnProcess[] {
     const own = this.#running?.own ?? null;
     return own === null ? [] : allPostgresIn(own.directory);
+  }
+
+  /** @param work null: only a stop is told of. @returns null if nothing is watched. */
+  headway(work: WatchedWork | null): Headway | null {
+    const [watch, stop] = [this.#running?.headway ?? null, this.#patientStop];
+    if (watch === null || (work === null && stop === null)) return null;
+    const nowMs = this.#options.clock.nowMs();
+    if (work !== null && stop === null) watch.look(work, nowMs);
+    return {
+      ...(watch.advancedAtMs === null ? {} : { advancedAgoMs: Math.round(nowMs - watch.advancedAtMs) }),
+      ...(stop?.isWritten === false ? { isShuttingDown: true } : {}),
+    };
   }
 
   /** Finds a postmaster that an earlier supervisor started, and watches it. */
@@ -234,9 +251,11 @@ export class Postmaster {
    */
   async stop(
     mode: "fast" | "immediate",
-    deadlineMs: number,
+    limit: number | StopLimit,
     immediateMs: number = IMMEDIATE_DEADLINE_MS,
   ): Promise<boolean> {
+    const { deadlineMs, whileAdvancing }: StopLimit =
+      typeof limit === "number" ? { deadlineMs: limit } : limit;
     this.adopt();
     const running = this.#running;
     // It may have been moved with its server: then both are cleared, the one that it has and the one that is there now.
@@ -246,14 +265,15 @@ export class Postmaster {
       // One that is stopped by a signal hears no other; its children end with it.
       const isFrozen = processState(running.pid) === "stopped";
       if (isFrozen) this.#options.log.warn("supervisor.stop.escalated", { to: "kill", why: "frozen" });
-      this.#signal(isFrozen ? "SIGKILL" : mode === "fast" ? "SIGINT" : "SIGQUIT");
+      if (isFrozen || mode === "immediate") this.#signal(isFrozen ? "SIGKILL" : "SIGQUIT");
       const hasEnded =
         mode === "fast"
-          ? await this.#endsFast(running.ended.promise, deadlineMs)
+          ? await this.#endsFast(running, { deadlineMs, whileAdvancing })
           : await this.#endsWithin(running.ended.promise, deadlineMs);
       if (!hasEnded && mode === "fast") {
         this.#signal("SIGQUIT");
-        this.#options.log.warn("supervisor.stop.escalated", { to: "immediate", deadlineMs });
+        const why = whileAdvancing ? "stood still" : "took too long";
+        this.#options.log.warn("supervisor.stop.escalated", { to: "immediate", why, deadlineMs });
         await this.#endsWithin(running.ended.promise, immediateMs);
       }
       if (this.#running === running) {
@@ -349,8 +369,10 @@ export class Postmaster {
     this.#unwatch = null;
   }
 
-  #begin(postmaster: Omit<Held, "ended">): void {
-    this.#running = { ...postmaster, ended: Promise.withResolvers<void>() };
+  #begin(postmaster: Omit<Held, "ended" | "headway">): void {
+    const { disks = () => [] } = this.#options;
+    const headway = postmaster.own === null ? null : new HeadwayWatch(postmaster.own, disks);
+    this.#running = { ...postmaster, headway, ended: Promise.withResolvers<void>() };
     this.#isStopping = false;
     this.#isReloadOwed = false;
     this.#options.onServer?.(postmaster.own);
@@ -369,32 +391,22 @@ export class Postmaster {
     running.ended.resolve();
   }
 
-  /**
-   * A fast stop ends once each standby has confirmed everything. One that is frozen never does, and would hold the stop up for
-   * `wal_sender_timeout`: once the shutdown's checkpoint is written, a sender that is still there after a while is ended. One whose
-   * socket is full holds up that checkpoint, too, and is ended once nothing leaves.
-   */
-  async #endsFast(ended: Promise<void>, deadlineMs: number): Promise<boolean> {
-    const { clock } = this.#options;
-    const untilMs = clock.nowMs() + deadlineMs;
-    let writtenAtMs: number | null = null;
-    const unsent = new Map<number, { readonly bytes: number; readonly sinceMs: number }>();
-    const isStuck = (pid: number): boolean => {
-      const { unsentBytes: bytes = 0, muteMs = 0 } = clientSocketOf(pid) ?? {};
-      if (unsent.get(pid)?.bytes !== bytes) unsent.set(pid, { bytes, sinceMs: clock.nowMs() });
-      const stillMs = Math.max(muteMs, clock.nowMs() - (unsent.get(pid)?.sinceMs ?? 0));
-      return bytes >= FULL_SOCKET_BYTES_MIN && stillMs >= SENDER_STUCK_MS;
-    };
-    while (clock.nowMs() < untilMs) {
-      const leftMs = untilMs - clock.nowMs();
-      if (await this.#endsWithin(ended, Math.min(leftMs, SENDERS_LOOK_MS))) return true;
-      if (hasShutDown(this.#options.dataDirectory)) writtenAtMs ??= clock.nowMs();
-      const isOver = clock.nowMs() - (writtenAtMs ?? Number.POSITIVE_INFINITY) >= SENDERS_GRACE_MS;
-      for (const own of this.processes())
-        if (processTitle(own.pid)?.includes(": walsender ") && (isOver || isStuck(own.pid)))
-          signalOwn(own, "SIGTERM");
+  async #endsFast({ ended, headway, own }: Held, limit: StopLimit): Promise<boolean> {
+    const { clock, dataDirectory, onStopAdvances } = this.#options;
+    const parts = { headway, postmaster: own, hasShutDown: () => hasShutDown(dataDirectory) };
+    const stop = new FastStop({ ...limit, ...parts }, clock.nowMs());
+    if (limit.whileAdvancing) this.#patientStop = stop;
+    this.#signal("SIGINT");
+    try {
+      for (let nowMs = clock.nowMs(); nowMs < stop.untilMs; ) {
+        if (await this.#endsWithin(ended.promise, Math.min(stop.untilMs - nowMs, STOP_LOOK_MS))) return true;
+        nowMs = clock.nowMs();
+        if (stop.look(nowMs)) onStopAdvances?.();
+      }
+      return false;
+    } finally {
+      if (this.#patientStop === stop) this.#patientStop = null;
     }
-    return false;
   }
 
   #endsWithin(ended: Promise<void>, durationMs: number): Promise<boolean> {

@@ -84,16 +84,17 @@ export class Restarting {
     return JSON.stringify(settings);
   }
 
-  async #end({ withinMs }: RestartRequest): Promise<void> {
+  async #end({ withinMs, whileAdvancing }: RestartRequest): Promise<void> {
     const { postmaster, data } = this.#parts;
-    const isGone = await postmaster.stop("fast", withinMs);
+    const isGone = await postmaster.stop("fast", { deadlineMs: withinMs, whileAdvancing });
     if (!isGone) throw unavailable("processes of PostgreSQL do not end, even killed");
     data.forgetControl();
     const control = await data.readControl();
     if (control?.state === "shut down") return;
-    throw unavailable(
-      `it did not end cleanly within ${withinMs} ms, so it is not opened again before it is appointed`,
-    );
+    const why = whileAdvancing
+      ? `it did not end cleanly (a shutdown may stand still for ${withinMs} ms)`
+      : `it did not end cleanly within ${withinMs} ms`;
+    throw unavailable(`${why}, so it is not opened again before it is appointed`);
   }
 
   async #begin(

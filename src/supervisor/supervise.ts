@@ -19,7 +19,7 @@ export interface RunSupervisorOptions extends SupervisorSettings {
   readonly clock: Clock;
   /** Ends the supervisor. PostgreSQL continues, and the next supervisor finds it (except in a container). */
   readonly shutdown: AbortSignal;
-  /** How long PostgreSQL's stop in a container may take. An immediate stop follows, which takes at most six seconds. */
+  /** How long PostgreSQL's stop in a container may stand still. An immediate stop follows, which takes at most six seconds. */
   readonly stopMs: number;
 }
 
@@ -61,7 +61,7 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
       if (!isGranted) front.refuseWork();
       const stopped =
         !isGranted && settings.isContainer
-          ? front.handle({ kind: "stop", mode: "fast", deadlineMs: stopMs }, null)
+          ? front.handle({ kind: "stop", mode: "fast", deadlineMs: stopMs, whileAdvancing: true }, null)
           : null;
       // First: the runtime removes the file when it stops listening, and would wait for a disk that hangs.
       await link.call("removeSocket", null);

@@ -27,6 +27,7 @@ export interface SupervisorOptions {
   readonly front: {
     readonly disks: () => readonly DiskStatus[];
     readonly onServer: (server: StartedProcess | null) => void;
+    readonly onStopAdvances?: () => void;
     readonly onLease: (lease: Lease | null) => void;
   };
   readonly hostTime: HostTime;

@@ -36,6 +36,7 @@ import { Upgrading } from "./major/upgrading.ts";
 import type { Parts } from "./parts.ts";
 import { PoolerKeeper } from "./pooler/pooler-keeper.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
+import type { StopLimit } from "./process/fast-stop.ts";
 import { LogRotation } from "./process/log-rotation.ts";
 import { processState } from "./process/process-table.ts";
 import type { Programs } from "./programs.ts";
@@ -109,7 +110,7 @@ export class Supervisor {
     configure: (_, request, { isCurrentMember }) => this.#configureInTurn(request, isCurrentMember),
     reload: () => this.#reload(),
     start: (_, request, { stopCount }) => this.#start(request, stopCount),
-    stop: (_, { mode, deadlineMs }) => this.#stop(mode, deadlineMs),
+    stop: (_, request) => this.#stop(request.mode, request),
     pledge: (_, { epoch }) => this.#pledge(epoch),
     promote: (_, request) => this.#promote(request),
   };
@@ -153,7 +154,9 @@ export class Supervisor {
       logFile: paths.postgresLogFile,
       clock,
       log,
+      disks: options.front.disks,
       onServer: options.front.onServer,
+      onStopAdvances: options.front.onStopAdvances,
       onStarted: ({ pid }) => options.onEvent({ kind: "postmaster-started", pid }),
       onListening: () => void this.#configuration.guard.dropOptions(),
       onExited: (exit) => this.#postmasterExited(exit),
@@ -478,10 +481,10 @@ export class Supervisor {
     });
   }
 
-  async #stop(mode: "fast" | "immediate", deadlineMs: number): Promise<void> {
+  async #stop(mode: "fast" | "immediate", limit: number | StopLimit): Promise<void> {
     this.#task.stopAll();
     this.#data.refuseStranger();
-    if (!(await this.#postmaster.stop(mode, deadlineMs))) {
+    if (!(await this.#postmaster.stop(mode, limit))) {
       throw unavailable(NO_END);
     }
     this.#leases.reignIsOver();
@@ -526,12 +529,16 @@ export class Supervisor {
     const { problem } = this.#starting;
     const { found } = this.#restoring;
     const presence = this.#watch.presence.current;
+    const headway = this.#postmaster.headway(asked.watches ?? null);
     return {
       ...data,
       ...standby,
       supervisor: { pid: process.pid, release: this.#options.release },
       clonesFromBackups: true,
       knowsSites: true,
+      tellsHeadway: true,
+      ...(headway === null ? {} : { headway }),
+      ...(this.#configuration.effective?.synchronousStandbyNames == null ? {} : { hasRule: true }),
       postgresVersion: this.#installation.version,
       postmaster: reportPostmaster(this.#postmaster, this.#promotion, this.#configuration.effective, asked),
       hasStandbySignal: isStandby(this.#paths.dataDirectory),

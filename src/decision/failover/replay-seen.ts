@@ -2,15 +2,16 @@ import type { Epoch, MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import type { Reign } from "../../cluster/state.ts";
+import { advancedAtMs } from "../../cluster/status/headway.ts";
 
-/** How far the appointed member has replayed before it opens, and since when it is there, by the leader's monotonic clock. */
+/** How far the appointed member has replayed before it opens, and when its promotion last advanced, by the leader's monotonic clock. */
 export interface ReplaySeen {
   readonly epoch: Epoch;
   readonly replayedLsn: Lsn;
   readonly sinceMs: number;
 }
 
-/** Updates the record. Null: nobody is being promoted, or the member does not report its position. */
+/** Updates the record. Null: nobody is being promoted, or the member reports neither its position nor an advance. */
 export function seeReplay(
   seen: ReplaySeen | null,
   reign: Reign | null,
@@ -20,10 +21,13 @@ export function seeReplay(
   if (reign === null || reign.lineage !== null) return null;
   const { epoch, primaryId } = reign;
   const before = seen?.epoch === epoch ? seen : null;
-  const postgres = observations.get(primaryId)?.status.postgres;
-  if (postgres?.kind !== "standby") return before;
-  const { replayedLsn } = postgres;
-  return before !== null && replayedLsn <= before.replayedLsn
-    ? before
-    : { epoch, replayedLsn, sinceMs: nowMs };
+  const observation = observations.get(primaryId);
+  const postgres = observation?.status.postgres;
+  if (postgres?.kind === "standby" && (before === null || postgres.replayedLsn > before.replayedLsn))
+    return { epoch, replayedLsn: postgres.replayedLsn, sinceMs: nowMs };
+  // After its replay PostgreSQL removes spare WAL and looks at every relation's files, and no position shows that.
+  const sinceMs = advancedAtMs(observation);
+  return sinceMs > (before?.sinceMs ?? Number.NEGATIVE_INFINITY)
+    ? { epoch, replayedLsn: before?.replayedLsn ?? (0 as Lsn), sinceMs }
+    : before;
 }

@@ -32,8 +32,8 @@ import { hasReignedBefore } from "./lineage.ts";
 import { areEnoughPledged, isLeasedReign } from "./quorum.ts";
 import { judgeCommits } from "./stalled-commits.ts";
 
-/** How long a promotion may take before another member is tried. Crash recovery is not included. */
-export const PROMOTION_MS_MAX = 30_000;
+/** How long a promotion may stand still before another member is tried. */
+export const PROMOTION_STILL_MS = 30_000;
 
 /** Judges the present primary by all observations. */
 export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
@@ -165,10 +165,13 @@ function streamingFrom(view: ClusterView, reign: Reign, patienceMs = 0): readonl
 
 /**
  * A server that shuts down cleanly refuses connections like one that starts, and sends its last WAL after that. Its streams end with it, and
- * those of a crashed one end at once.
+ * those of a crashed one end at once. Where no standby is to take over, as in an upgrade, there may be no stream, and only a clean end is of
+ * use: the supervisor's word counts then.
  */
 export function isShuttingDown(view: ClusterView, reign: Reign): boolean {
-  const postgres = view.observations.get(reign.primaryId)?.status.postgres;
+  const { postgres, headway } = view.observations.get(reign.primaryId)?.status ?? {};
+  const needsCleanEnd = view.state.switchover?.targetId === reign.primaryId;
+  if (needsCleanEnd && headway?.isShuttingDown === true && isHeard(view, reign.primaryId)) return true;
   return postgres?.kind === "starting" && streamingFrom(view, reign).length > 0;
 }
 

@@ -26,7 +26,7 @@ import { isAwaitedAfterUpgrade } from "./awaited-primary.ts";
 
 /** A member that restarts is back sooner, and its supervisor works on meanwhile. */
 const SILENT_MS_MAX = 5_000;
-/** For a primary to end cleanly, and to come back as a standby after an undo. */
+/** For a primary to pledge after its shutdown's checkpoint (`isShuttingDown`), and for its start after an undo to stand still. */
 const PRIMARY_MS_MAX = 10_000;
 /** For a host to begin a step, and for standbys to relink or to stream. */
 const STEP_MS_MAX = 60_000;

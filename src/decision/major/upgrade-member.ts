@@ -9,7 +9,7 @@ import {
   type UpgradeStep,
 } from "../../cluster/major/major-upgrade.ts";
 import type { MemberView } from "../member-view.ts";
-import { STANDBY_STOP_MS_MAX } from "../members/planned-stops.ts";
+import { stopStandby } from "../members/planned-stops.ts";
 import { type Action, act, type Plan, wait } from "../plan.ts";
 import { isReplayHeld } from "../replication/held-replay.ts";
 
@@ -29,8 +29,7 @@ export function decideUpgradeStop(view: MemberView): Plan | null {
   if (postgres.kind === "standby") {
     const { replayedLsn, receivedLsn, isReplayingOwnWal } = postgres;
     const isReplaying = replayedLsn <= endLsn && (receivedLsn > endLsn || isReplayingOwnWal === true);
-    if (!isReplaying)
-      return act("major-stopped", { kind: "stop", mode: "fast", withinMs: STANDBY_STOP_MS_MAX });
+    if (!isReplaying) return act("major-stopped", stopStandby(view));
     return isReplayHeld(postgres)
       ? act("replaying-own-wal", { kind: "free-replay", replayedLsn })
       : wait("replaying-own-wal", null, "soon");

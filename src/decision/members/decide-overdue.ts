@@ -12,11 +12,11 @@ import { type ClusterDecision, finish, progress, propose } from "../cluster-deci
 import { type ClusterView, dataMembers, silentMs, statusIfHeard } from "../cluster-view.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { failReinit } from "../replication/failed-copies.ts";
-import { PRIMARY_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
+import { UNWATCHED_CHECKPOINT_MS } from "./planned-stops.ts";
 import { waitedMs } from "./waits-seen.ts";
 
-/** Longer than the checkpoint and the shutdown of a primary may take. */
-export const STILL_MS_MAX = PRIMARY_CHECKPOINT_MS_MAX + 60_000;
+/** Longer than the checkpoint and the shutdown of a primary that reports no headway may take. */
+export const STILL_MS_MAX = UNWATCHED_CHECKPOINT_MS.primary + 60_000;
 /** For work that shows no progress: initdb, the checkpoint before a clone, the replay after it. And for hosts that are being set up. */
 export const WORK_MS_MAX = 30 * 60_000;
 

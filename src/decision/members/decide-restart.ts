@@ -38,12 +38,12 @@ import { judgePrimary } from "../failover/suspicion.ts";
 import { REASONS, type Reason } from "../reasons.ts";
 import { isReceivingWal } from "../replication/receives-wal.ts";
 import { whyNotFollowing } from "../site/back-in-service.ts";
-import { PRIMARY_CHECKPOINT_MS_MAX } from "./planned-stops.ts";
-import { NO_RESTART_SEEN } from "./restart-seen.ts";
+import { UNWATCHED_CHECKPOINT_MS } from "./planned-stops.ts";
+import { fromLastAdvance, NO_RESTART_SEEN } from "./restart-seen.ts";
 import { isWindowOpen, whyNotUnattended } from "./unattended.ts";
 import { waitedMs } from "./waits-seen.ts";
 
-/** After this time the primary counts as lost, and the ordinary rules apply. */
+/** After this time without an advance the primary counts as lost, and the ordinary rules apply. */
 export const IN_PLACE_MS_MAX = 30_000;
 /** How long a primary that counts as lost may take to begin its restart. */
 const SICK_PRIMARY_MS_MAX = 15_000;
@@ -205,14 +205,18 @@ function whyGivenUp(
   { memberId, method }: RestartStep,
   missing: string,
 ): string | null {
-  const { sinceMs, downSinceMs } = view.restartSeen ?? { ...NO_RESTART_SEEN, sinceMs: view.nowMs };
+  const {
+    sinceMs,
+    downSinceMs,
+    advancedAtMs = sinceMs,
+  } = view.restartSeen ?? { ...NO_RESTART_SEEN, sinceMs: view.nowMs };
   const status = view.observations.get(memberId)?.status;
   const said = status?.detail == null ? "" : ` (${status.detail})`;
-  const passedMs = view.nowMs - sinceMs;
+  const passedMs = view.nowMs - Math.max(sinceMs, advancedAtMs);
   if (method === "in-place") {
     const isRefused = status?.detail?.startsWith("restart-in-place:") === true && downSinceMs === null;
-    if (isRefused && passedMs >= REFUSAL_MS_MIN) return status?.detail ?? missing;
-    const maxMs = PRIMARY_CHECKPOINT_MS_MAX + Math.max(IN_PLACE_MS_MAX, timeoutMs);
+    if (isRefused && view.nowMs - sinceMs >= REFUSAL_MS_MIN) return status?.detail ?? missing;
+    const maxMs = UNWATCHED_CHECKPOINT_MS.primary + Math.max(IN_PLACE_MS_MAX, timeoutMs);
     return passedMs < maxMs ? null : `after ${Math.round(passedMs / 1000)} s it ${missing}${said}`;
   }
   return passedMs < timeoutMs ? null : `after ${Math.round(passedMs / 1000)} s it ${missing}${said}`;
@@ -225,7 +229,7 @@ function whyGivenUp(
  */
 export function awaitInPlace(view: ClusterView, step: RestartStep, isDown: boolean): ClusterDecision | null {
   const status = view.observations.get(step.memberId)?.status;
-  const { sinceMs, downSinceMs } = view.restartSeen ?? NO_RESTART_SEEN;
+  const { sinceMs, downSinceMs } = fromLastAdvance(view.restartSeen ?? NO_RESTART_SEEN);
   if (!isDown) {
     const isThere =
       isHeard(view, step.memberId) && view.observations.get(step.memberId)?.isConnected === true;
@@ -246,7 +250,7 @@ export function awaitStreams(
   reign: Reign,
   primary: PrimaryStatus,
 ): ClusterDecision | null {
-  const { downSinceMs } = view.restartSeen ?? NO_RESTART_SEEN;
+  const { downSinceMs } = fromLastAdvance(view.restartSeen ?? NO_RESTART_SEEN);
   const isAwaited = inPlaceStep(view.state) !== null && !isWritable(view.state, reign.primaryId, primary);
   if (!isAwaited || downSinceMs === null || view.nowMs >= downSinceMs + IN_PLACE_MS_MAX) return null;
   const name = memberName(view.state, reign.primaryId);

@@ -1,9 +1,9 @@
 /** What a member does whose PostgreSQL an operator has stopped (`roadmap/0017-upstreams.md`). */
 import { isNamedByReign, memberById, type Reign } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
-import { type Action, act, type Plan, wait } from "../plan.ts";
+import { act, type Plan, wait } from "../plan.ts";
 import { drainFirst } from "../pooler/planned-stop.ts";
-import { checkpointFirst, STANDBY_STOP_MS_MAX } from "./planned-stops.ts";
+import { checkpointFirst, stopStandby } from "./planned-stops.ts";
 
 /**
  * An operator stopped this member. Null: nobody did, or it still runs because a commit may rest on it. Until the stop has ended, that is
@@ -17,7 +17,7 @@ export function decideStoppedMember(view: MemberView): Plan | null {
     ({ kind, status, memberId }) => kind === "stop" && status === "running" && memberId === selfId,
   );
   if (isUnderWay && !isSettled(state.reign)) return null;
-  const stop: Action = { kind: "stop", mode: "fast", withinMs: STANDBY_STOP_MS_MAX };
+  const stop = stopStandby(view);
   if (postgres.kind === "standby") return act("stopping", checkpointFirst(view), ...drainFirst(view), stop);
   if (postgres.kind === "starting" || postgres.kind === "unresponsive") return act("stopping", stop);
   if (isBeingStarted === true) return wait("stopping", null, "urgent");

@@ -10,22 +10,40 @@ import type { MemberView } from "../member-view.ts";
 import { type Action, act, type Plan } from "../plan.ts";
 import { drainFirst } from "../pooler/planned-stop.ts";
 
-/** How long a standby may write a restartpoint. Without one it would have to replay more WAL after its start. */
-export const STANDBY_STOP_MS_MAX = 20_000;
-/** If a clean shutdown takes longer than this, the switchover becomes an ordinary failover. */
-const HAND_OVER_MS_MAX = 3_000;
-/** If a clean shutdown takes longer than this, the primary is not restarted in place, and a failover follows. */
-const IN_PLACE_STOP_MS_MAX = 5_000;
-/** How long the checkpoint before a primary's shutdown may take. It accepts writes meanwhile. */
-export const PRIMARY_CHECKPOINT_MS_MAX = 120_000;
-const STANDBY_CHECKPOINT_MS_MAX = 30_000;
+/**
+ * How long a clean shutdown may stand still before it becomes an immediate one. A switchover goes on as an ordinary failover then, and a primary
+ * is not restarted in place. Beside an older supervisor or leader the whole shutdown gets this time.
+ */
+const STOP_STILL_MS = { handOver: 3_000, inPlace: 5_000, standby: 20_000 } as const;
+/** The same for the checkpoint before it, which is left out then. */
+const CHECKPOINT_STILL_MS = 10_000;
+/** For the whole checkpoint, beside an older supervisor or leader. */
+export const UNWATCHED_CHECKPOINT_MS = { primary: 120_000, standby: 30_000 } as const;
 /** For whatever is asked of a server that does not answer its member. */
 const SICK_MS_MAX = 3_000;
 
-/** Makes the shutdown short. The shutdown follows also if it fails, or takes too long. */
-export function checkpointFirst({ postgres }: Pick<MemberView, "postgres">): Action {
-  const limitMs = postgres.kind === "primary" ? PRIMARY_CHECKPOINT_MS_MAX : STANDBY_CHECKPOINT_MS_MAX;
-  return { kind: "checkpoint", attemptMs: isOpen(postgres) ? limitMs : SICK_MS_MAX };
+type Watching = Pick<MemberView, "state" | "tellsHeadway">;
+
+/** An older supervisor sees no advance, and an older leader would give up on a member that reports one. */
+function isWatched({ state, tellsHeadway }: Watching): boolean {
+  return tellsHeadway === true && state.featureLevel >= 7;
+}
+
+function limitOf(view: Watching, stop: keyof typeof STOP_STILL_MS) {
+  return { withinMs: STOP_STILL_MS[stop], ...(isWatched(view) ? ({ whileAdvancing: true } as const) : {}) };
+}
+
+/** With a restartpoint: without one it would have to replay more WAL after its start. */
+export function stopStandby(view: Watching): Action {
+  return { kind: "stop", mode: "fast", ...limitOf(view, "standby") };
+}
+
+/** Makes the shutdown short. The shutdown follows also if it fails, or stands still. */
+export function checkpointFirst(view: Watching & Pick<MemberView, "postgres">): Action {
+  if (!isOpen(view.postgres)) return { kind: "checkpoint", attemptMs: SICK_MS_MAX };
+  if (isWatched(view)) return { kind: "checkpoint", attemptMs: CHECKPOINT_STILL_MS, whileAdvancing: true };
+  const role = view.postgres.kind === "primary" ? "primary" : "standby";
+  return { kind: "checkpoint", attemptMs: UNWATCHED_CHECKPOINT_MS[role] };
 }
 
 /** It is this member's turn in a planned restart, and the server to restart still runs. */
@@ -48,7 +66,7 @@ export function restartStandby(view: MemberView, reign: Reign): Plan {
     checkpointFirst(view),
     // No failover waits for a pooler.
     ...(reign.fence === null && isToRestart(view, "standby") ? drainFirst(view) : []),
-    { kind: "stop", mode: "fast", withinMs: STANDBY_STOP_MS_MAX },
+    stopStandby(view),
     { kind: "configure", ...reignOf(reign), settings },
     { kind: "start", epoch: reign.epoch },
   );
@@ -63,7 +81,7 @@ export function stopSickStandby(): Plan {
 export function decideHandOver(view: MemberView, { epoch }: Reign): Plan | null {
   if (view.state.switchover?.epoch !== epoch) return null;
   // With the pledge the last checkpoint proves which standbys have everything, without asking others.
-  const stop: Action = { kind: "stop", mode: "fast", withinMs: HAND_OVER_MS_MAX };
+  const stop: Action = { kind: "stop", mode: "fast", ...limitOf(view, "handOver") };
   return act("handing-over", checkpointFirst(view), ...drainFirst(view), stop, { kind: "pledge", epoch });
 }
 
@@ -73,7 +91,7 @@ export function decideRestartInPlace(view: MemberView, { epoch }: Reign): Plan |
   return act("restarting", checkpointFirst(view), ...drainFirst(view), {
     kind: "restart-in-place",
     epoch,
-    withinMs: IN_PLACE_STOP_MS_MAX,
+    ...limitOf(view, "inPlace"),
     needsLease: needsLease(view.state),
   });
 }

@@ -1,6 +1,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { RestartStep } from "../../cluster/members/restart.ts";
 import type { Observation } from "../../cluster/observation.ts";
+import { advancedAtMs } from "../../cluster/status/headway.ts";
 
 /** When the leader first saw the present step of a planned restart, and the missing server, by its monotonic clock. */
 export interface RestartSeen {
@@ -9,6 +10,8 @@ export interface RestartSeen {
   readonly sinceMs: number;
   /** Null: the old server instance still runs. */
   readonly downSinceMs: number | null;
+  /** When its checkpoint, shutdown or start last advanced. Absent: its member has told of no advance. */
+  readonly advancedAtMs?: number;
 }
 
 /** A leader that has seen nothing yet. */
@@ -23,8 +26,19 @@ export function seeRestart(
 ): RestartSeen {
   if (step === null) return seen.step === null ? seen : NO_RESTART_SEEN;
   const name = `${step.memberId} ${step.instance}`;
-  const { sinceMs, downSinceMs } = name === seen.step ? seen : { sinceMs: nowMs, downSinceMs: null };
+  const before: RestartSeen = name === seen.step ? seen : { step: name, sinceMs: nowMs, downSinceMs: null };
   const status = observations.get(step.memberId)?.status;
   const isThere = status === undefined || status.instance === step.instance;
-  return { step: name, sinceMs, downSinceMs: downSinceMs ?? (isThere ? null : nowMs) };
+  const toldMs = advancedAtMs(observations.get(step.memberId));
+  return {
+    ...before,
+    downSinceMs: before.downSinceMs ?? (isThere ? null : nowMs),
+    ...(toldMs > (before.advancedAtMs ?? before.sinceMs) ? { advancedAtMs: toldMs } : {}),
+  };
+}
+
+/** The times from which limits count: each advance moves them. */
+export function fromLastAdvance(seen: RestartSeen): Pick<RestartSeen, "sinceMs" | "downSinceMs"> {
+  const { sinceMs, downSinceMs, advancedAtMs: atMs = sinceMs } = seen;
+  return { sinceMs: atMs, downSinceMs: downSinceMs === null ? null : Math.max(downSinceMs, atMs) };
 }

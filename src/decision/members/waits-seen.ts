@@ -1,6 +1,8 @@
 import type { MemberId } from "../../base/ids.ts";
+import { isHostOperation } from "../../cluster/history/operation-kind.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
+import { advancedAtMs } from "../../cluster/status/headway.ts";
 
 /** Since when an operation has not advanced, by the leader's monotonic clock. */
 export interface WaitSeen {
@@ -43,9 +45,19 @@ export function seeWaits(
       const hasAdvanced =
         (mayCopy && grew(before.copiedBytes, progress.copiedBytes)) ||
         grew(before.replayedLsn, progress.replayedLsn);
-      return [operation.id, { ...progress, setbacks, sinceMs: hasAdvanced ? nowMs : before.sinceMs }];
+      const toldMs = awaitedIds(state, operation).map((id) => advancedAtMs(observations.get(id)));
+      const sinceMs = hasAdvanced ? nowMs : Math.max(before.sinceMs, ...toldMs);
+      return [operation.id, { ...progress, setbacks, sinceMs }];
     }),
   );
+}
+
+/** The members for whose checkpoints, shutdowns, starts or promotions an operation may wait. */
+function awaitedIds({ members, reign }: ClusterState, { kind, memberId }: Operation): readonly MemberId[] {
+  if (isHostOperation(kind)) return [];
+  if (kind === "initialize" || kind === "restart" || kind === "upgrade" || kind === "rollback")
+    return members.map(({ id }) => id);
+  return reign === null ? [memberId] : [memberId, reign.primaryId];
 }
 
 function grew(was: number | null, is: number | null): boolean {

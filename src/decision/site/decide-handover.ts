@@ -13,8 +13,8 @@ import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
 import { type ClusterView, heardStandby, isHeard, runningDataMembers } from "../cluster-view.ts";
 import { cleanEnd } from "../failover/choose-successor.ts";
 
-/** After this time without a clean end of the primary, the epoch ends like any other. */
-const STOP_MS_MAX = 4_000;
+/** The fence comes after the shutdown's checkpoint (`isShuttingDown`). Without a pledge after this time, the epoch ends like any other. */
+const PLEDGE_MS_MAX = 4_000;
 /** How long the members get to receive the last record. The other site accepts no writes meanwhile. */
 const OFFER_MS_MAX = 3_000;
 
@@ -44,7 +44,7 @@ export function decideCeding(view: ClusterView, reign: Reign): ClusterDecision |
   if (link?.own.offer != null) return hold("site-ceded", link.other?.name ?? null);
   const end = cleanEnd(view, reign);
   if (end !== null) return propose({ kind: "cede", epoch: reign.epoch, lsn: end.lsn }, "site-ceded");
-  const untilMs = (fenceSinceMs ?? nowMs) + STOP_MS_MAX;
+  const untilMs = (fenceSinceMs ?? nowMs) + PLEDGE_MS_MAX;
   const mayStillEnd = isHeard(view, reign.primaryId) && heardStandby(view, reign.primaryId) === null;
   return mayStillEnd && nowMs < untilMs ? hold("switchover-stopping", null, untilMs) : null;
 }

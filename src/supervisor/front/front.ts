@@ -246,6 +246,7 @@ export class Front {
     if (news.kind === "event") this.#pass(news.event);
     else if (news.kind === "server") this.#guard.watch(news.server);
     else if (news.kind === "lease") this.#guard.enforce(news.lease);
+    else if (news.kind === "stop-advances") this.#guard.noteAdvance();
     else this.#options.onTurn(news.kind);
   }
 }

@@ -34,6 +34,7 @@ export class ServerGuard {
   #leaseTimer: Timer | undefined;
   /** The server that is being ended because its lease is over. */
   #expired: StartedProcess | null = null;
+  #advancedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ServerGuardOptions) {
     this.#options = options;
@@ -72,12 +73,18 @@ export class ServerGuard {
     this.#lookAtLease();
   }
 
+  /** The disk thread says so again and again while a stop advances. One that waits for a disk says nothing. */
+  noteAdvance(): void {
+    this.#advancedAtMs = this.#options.clock.nowMs();
+  }
+
   /** Ends the present server, unless the disk thread answers the same request in a moment. */
-  async backUp({ mode, deadlineMs }: SupervisorRequest<"stop">, isAnswered: () => boolean): Promise<void> {
+  async backUp(request: SupervisorRequest<"stop">, isAnswered: () => boolean): Promise<void> {
+    const { mode, deadlineMs, whileAdvancing } = request;
     const server = this.#server;
     await this.#options.clock.sleep(GRACE_MS);
     if (server === null || isAnswered()) return;
-    if (mode === "fast") await this.#end(server, deadlineMs, IMMEDIATE_DEADLINE_MS);
+    if (mode === "fast") await this.#end(server, deadlineMs, IMMEDIATE_DEADLINE_MS, whileAdvancing);
     else await this.#end(server, null, deadlineMs);
   }
 
@@ -96,11 +103,18 @@ export class ServerGuard {
   }
 
   /** @param fastMs null: it begins with an immediate stop. */
-  async #end(server: StartedProcess, fastMs: number | null, immediateMs: number): Promise<void> {
+  async #end(
+    server: StartedProcess,
+    fastMs: number | null,
+    immediateMs: number,
+    whileAdvancing = false,
+  ): Promise<void> {
     const { clock, log } = this.#options;
     if (fastMs !== null) {
       signalProcess(server, "SIGINT");
       await clock.sleep(fastMs);
+      const leftMs = () => this.#advancedAtMs + fastMs + GRACE_MS - clock.nowMs();
+      while (whileAdvancing && leftMs() > 0) await clock.sleep(leftMs());
     }
     signalProcess(server, "SIGQUIT");
     if (this.#options.isDiskStalled()) killChildren(server);

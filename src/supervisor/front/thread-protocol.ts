@@ -75,6 +75,8 @@ export type DiskNews =
   | { readonly kind: "server"; readonly server: StartedProcess | null }
   /** The lease under which PostgreSQL is primary, or is about to be. Null: there is none for this process to enforce. */
   | { readonly kind: "lease"; readonly lease: Lease | null }
+  /** A fast stop has got more time. */
+  | { readonly kind: "stop-advances" }
   /** The next supervisor was told that it can take over. */
   | { readonly kind: "granted" }
   /** The data's volume was mounted after this supervisor began. */

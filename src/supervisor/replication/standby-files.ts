@@ -1,4 +1,5 @@
 /** How far a running standby is, by its WAL files and its processes. It takes no session, so nothing that a standby replays can block it. */
+
 import { readdir, readlink } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
@@ -14,6 +15,7 @@ import { ancestorsIn } from "../../postgres/wal/timeline-history.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import type { Parts } from "../parts.ts";
 import type { RunningPostmaster } from "../postmaster.ts";
+import { WORKER_TITLES } from "../process/headway-watch.ts";
 import { processTitle } from "../process/process-table.ts";
 import type { Replay, SupervisorReport } from "../socket/protocol.ts";
 import { exists } from "../status/disk-probe.ts";
@@ -57,7 +59,9 @@ export class StandbyFiles {
   /** Null: no process replays, as at the very start or end of a server. */
   async #replay(server: RunningPostmaster, control: ControlData): Promise<Replay | null> {
     const { postmaster } = this.#parts;
-    const startup = postmaster.processes().find(({ pid }) => STARTUP.test(processTitle(pid) ?? ""));
+    const startup = postmaster
+      .processes()
+      .find(({ pid }) => WORKER_TITLES.recovery.test(processTitle(pid) ?? ""));
     if (startup === undefined) return null;
     // A recovery target holds until the next start, whatever the files say by now.
     const isLate =
@@ -131,9 +135,6 @@ export class StandbyFiles {
     }
   }
 }
-
-/** Also with `update_process_title = off`. A session's title has its role, database and client in that place. */
-const STARTUP = /^postgres: (?:\S+: )?startup(?: (?:recovering|waiting)\b.*)?$/;
 
 /** Where the WAL segment begins that a process has open. Null: it has none. */
 async function openSegment(pid: number, segmentBytes: number): Promise<Lsn | null> {

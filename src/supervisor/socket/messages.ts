@@ -9,7 +9,7 @@ import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Fork } from "../../cluster/failover/fork.ts";
 import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
 import { trusted } from "../../cluster/host-call.ts";
-import { MACHINE_MESSAGES } from "../../cluster/machine-request.ts";
+import { ADVANCING_MS, MACHINE_MESSAGES } from "../../cluster/machine-request.ts";
 import type { PiecePlace } from "../../cluster/major/calls.ts";
 import { UPGRADE_STEPS } from "../../cluster/major/major-upgrade.ts";
 import {
@@ -44,6 +44,7 @@ import { LEAVE_MS_MIN, type PooledTransaction, type PoolerReport } from "../../c
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
 import type { Likeness } from "../../cluster/site/following.ts";
 import { SOURCE_LOOK_MS_MAX, type SourceFacts, type SourceLook } from "../../cluster/site/source-facts.ts";
+import { WATCHED_WORK } from "../../cluster/status/headway.ts";
 import type { ExistingServer } from "../../cluster/takeover/existing-server.ts";
 import type { HostFacts } from "../../cluster/takeover/host.ts";
 import { pooledServer, poolerPause, poolerSettings } from "../pooler/pooler-fields.ts";
@@ -82,8 +83,10 @@ const LOOK = {
   endFrom: optional(lsn),
   /** The answer has `understands`: the kinds of all messages. Releases before 0.5.0 do not tell them. */
   wantsKinds: flag,
+  /** The report has the `headway` of this work. It takes two such looks to see an advance. */
+  watches: optional(oneOf(WATCHED_WORK)),
 };
-const STOP = { mode: oneOf(["fast", "immediate"]), deadlineMs: whole };
+const STOP = { mode: oneOf(["fast", "immediate"]), deadlineMs: whole, whileAdvancing: flag };
 const SOURCE_HOSTS = { hosts: listOf(upstream), wantsFacts: flag };
 const DRAIN = { server: pooledServer, withinMs: whole, pauseId: optional(text) };
 
@@ -103,10 +106,13 @@ export const MESSAGES = {
     deadlineMs: ({ isPatient }) => (isPatient ? 5_000 : 2_000),
     lane: "interruptible",
   }),
-  /** `fast` escalates to `immediate` after the request's `deadlineMs`. Answered once the postmaster is gone, and a disk that hangs is back. */
+  /**
+   * `fast` escalates to `immediate` after the request's `deadlineMs`, which `whileAdvancing` counts from the last advance (releases before 0.5.0
+   * ignore that). Answered once the postmaster is gone, and a disk that hangs is back.
+   */
   stop: message({
     request: STOP,
-    deadlineMs: (stop) => Math.max(60_000, stop.deadlineMs + 20_000),
+    deadlineMs: (stop) => (stop.whileAdvancing ? ADVANCING_MS : Math.max(60_000, stop.deadlineMs + 20_000)),
   }),
   /**
    * PostgreSQL may reign under `epoch` until `stampMs + durationMs` by this host's own time, which a look reported as `stampMs`. An

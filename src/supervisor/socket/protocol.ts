@@ -17,6 +17,7 @@ import type {
   WorkProgress,
 } from "../../cluster/observation.ts";
 import type { GuardedStatus } from "../../cluster/roles/break-glass.ts";
+import type { Headway } from "../../cluster/status/headway.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
 import type { Refusal } from "../../cluster/status/refusal.ts";
 import type { ExistingData } from "../../cluster/takeover/existing-data.ts";
@@ -66,6 +67,12 @@ export interface SupervisorReport {
   readonly clonesFromBackups?: true;
   /** It reads `outside` of an upstream, and `admitsLink`. Absent in older releases, which ignore these fields. */
   readonly knowsSites?: true;
+  /** It reads `watches` of a look, and `whileAdvancing` of a stop. Absent in older releases, which ignore these fields. */
+  readonly tellsHeadway?: true;
+  /** Absent: not asked for, and no such stop is under way. */
+  readonly headway?: Headway;
+  /** The settings name synchronous standbys. Absent: they do not, or an older release. */
+  readonly hasRule?: true;
   readonly postgresVersion: string;
   readonly dataDirectory: DataDirectory;
   readonly postmaster: {

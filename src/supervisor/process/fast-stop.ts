@@ -1,0 +1,148 @@
+/**
+ * Follows a fast stop through PostgreSQL's steps: the sessions end, the checkpoint is written, the standbys confirm it. Only the step that
+ * the stop waits for counts as its advance. So nothing that merely keeps busy holds it, such as an archiver with a backlog.
+ */
+import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
+import { LINK_ROLE } from "../../cluster/site/link.ts";
+import { allPostgresIn, childIdsOf, type OwnProcess, signalOwn } from "../../outside/own-processes.ts";
+import { clientSocketOf } from "./client-socket.ts";
+import { bytesMovedBy, type HeadwayWatch, WORKER_TITLES } from "./headway-watch.ts";
+import { processTitle } from "./process-table.ts";
+
+export interface StopLimit {
+  /** How long the stop may take; with `whileAdvancing`, how long it may stand still. */
+  readonly deadlineMs: number;
+  readonly whileAdvancing?: true | undefined;
+}
+
+export interface FastStopOptions extends StopLimit {
+  readonly headway: HeadwayWatch | null;
+  /** Null: it was gone too soon to ask. */
+  readonly postmaster: OwnProcess | null;
+  readonly hasShutDown: () => boolean;
+}
+
+/** How long a standby may take to confirm the last byte. */
+const SENDERS_GRACE_MS = 400;
+const SENDER_STUCK_MS = 1_000;
+/** Linux gives a connection no smaller buffer. */
+const FULL_SOCKET_BYTES_MIN = 16 * 1024;
+/** For the checkpoint to begin, once the senders that held it up are ended. */
+const RELEASED_MS = 1_000;
+/** These outlive the sessions. */
+const LATE_TITLE = /^postgres: (?:\S+: )?(?:walsender |archiver\b|logger$|io worker\b)/;
+
+interface Sender extends OwnProcess {
+  readonly title: string;
+}
+
+export class FastStop {
+  readonly #options: FastStopOptions;
+  #untilMs: number;
+  #writtenAtMs: number | null = null;
+  /** Those that the first look found, and that have not ended. Later ones are only refused. */
+  #sessions: ReadonlySet<number> | null = null;
+  readonly #sent = new Map<number, { readonly sign: string; readonly sinceMs: number }>();
+  /** The members' senders of the last look that were left to run. */
+  #spared: readonly number[];
+  #hasStandbyConfirmed = false;
+  #hasReleased = false;
+
+  /** Before the signal: a standby may have confirmed everything by the first look. */
+  constructor(options: FastStopOptions, nowMs: number) {
+    const { postmaster, whileAdvancing } = options;
+    const pids = postmaster !== null && whileAdvancing ? (childIdsOf(postmaster.pid) ?? []) : [];
+    this.#spared = pids.filter((pid) => isOf({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE));
+    this.#options = options;
+    this.#untilMs = nowMs + options.deadlineMs;
+  }
+
+  /** When it is given up, unless it advances before. */
+  get untilMs(): number {
+    return this.#untilMs;
+  }
+
+  get isWritten(): boolean {
+    return this.#writtenAtMs !== null;
+  }
+
+  /** @returns whether it has got more time. */
+  look(nowMs: number): boolean {
+    const { postmaster, hasShutDown, headway, whileAdvancing, deadlineMs } = this.#options;
+    if (hasShutDown()) this.#writtenAtMs ??= nowMs;
+    const all = postmaster === null ? [] : allPostgresIn(postmaster.directory);
+    const titled = all
+      .filter(({ pid }) => pid !== postmaster?.pid)
+      .map((own) => ({ ...own, title: processTitle(own.pid) ?? "" }));
+    const senders = titled.filter(({ title }) => title.includes(": walsender "));
+    const isSending = this.#endSenders(senders, nowMs);
+    if (whileAdvancing !== true || headway === null) return false;
+    const sessions = titled.filter(
+      ({ pid, title }) => isSession(title) && this.#sessions?.has(pid) !== false,
+    );
+    if (isSending || sessions.length < (this.#sessions?.size ?? 0)) headway.note(nowMs);
+    this.#sessions = new Set(sessions.map(({ pid }) => pid));
+    // Before that the checkpointer may be at a timed checkpoint, for minutes.
+    if (sessions.length === 0 && !this.isWritten) headway.look("checkpoint", nowMs);
+    const before = this.#untilMs;
+    this.#untilMs = Math.max(before, (headway.advancedAtMs ?? Number.NEGATIVE_INFINITY) + deadlineMs);
+    if (nowMs >= this.#untilMs && sessions.length === 0 && this.#release(senders))
+      this.#untilMs = nowMs + RELEASED_MS;
+    return this.#untilMs > before;
+  }
+
+  /**
+   * A fast stop ends once each standby has confirmed everything. One that is frozen never does, and would hold the stop up for
+   * `wal_sender_timeout`: once the shutdown's checkpoint is written, a sender that is still there after a while is ended. One whose
+   * socket is full holds up that checkpoint, too, and is ended once nothing leaves.
+   *
+   * @returns whether no standby has the checkpoint yet, and one is on its way there. Its sender is left to run.
+   */
+  #endSenders(senders: readonly Sender[], nowMs: number): boolean {
+    const hasEnded = (pid: number) => !senders.some((each) => each.pid === pid);
+    this.#hasStandbyConfirmed ||= this.isWritten && this.#spared.some(hasEnded);
+    const isOver = nowMs - (this.#writtenAtMs ?? Number.POSITIVE_INFINITY) >= SENDERS_GRACE_MS;
+    const isAwaited = this.#options.whileAdvancing === true && !this.#hasStandbyConfirmed;
+    const spared = senders.filter((sender) => {
+      const { unsentBytes = 0, muteMs = 0 } = clientSocketOf(sender.pid) ?? {};
+      const isFull = unsentBytes >= FULL_SOCKET_BYTES_MIN;
+      const stillMs = Math.max(muteMs, this.#stillMs(sender.pid, unsentBytes, nowMs));
+      const isOfMember = isOf(sender, REPLICATION_ROLE);
+      const isNeeded = isAwaited && isOfMember && stillMs < SENDERS_GRACE_MS;
+      const isToEnd = (isOver && !isNeeded) || (isFull && stillMs >= SENDER_STUCK_MS);
+      if (isToEnd) signalOwn(sender, "SIGTERM");
+      return isOfMember && !isToEnd;
+    });
+    this.#spared = spared.map(({ pid }) => pid);
+    return isOver && spared.length > 0;
+  }
+
+  /** For how long a sender has read no WAL, and nothing has left its socket. */
+  #stillMs(pid: number, unsentBytes: number, nowMs: number): number {
+    // Each signal that wakes it is a small read.
+    const sign = `${unsentBytes} ${Math.floor(bytesMovedBy(pid) / FULL_SOCKET_BYTES_MIN)}`;
+    if (this.#sent.get(pid)?.sign !== sign) this.#sent.set(pid, { sign, sinceMs: nowMs });
+    return nowMs - (this.#sent.get(pid)?.sinceMs ?? nowMs);
+  }
+
+  /**
+   * The checkpoint does not begin before each logical consumer has everything. An immediate stop would end their senders, too, and cost a crash
+   * recovery. @returns whether any was ended.
+   */
+  #release(senders: readonly Sender[]): boolean {
+    if (this.#hasReleased || this.isWritten) return false;
+    this.#hasReleased = true;
+    const others = senders.filter((sender) => !isOf(sender, REPLICATION_ROLE) && !isOf(sender, LINK_ROLE));
+    for (const sender of others) signalOwn(sender, "SIGTERM");
+    return others.length > 0;
+  }
+}
+
+function isOf({ title }: Pick<Sender, "title">, role: string): boolean {
+  return title.includes(`: walsender ${role} `);
+}
+
+/** Or any other process that has to end before the checkpoint begins. */
+function isSession(title: string): boolean {
+  return !LATE_TITLE.test(title) && !WORKER_TITLES.checkpoint.test(title);
+}
