@@ -51,7 +51,7 @@ export const restartRoutes = [
     group: "members",
     summary: "Restart a member's PostgreSQL",
     description:
-      "The primary shuts down cleanly and comes back as primary. If that takes more than half a minute, a failover may follow. With the strategy `switchover` another member becomes primary first.",
+      "The primary shuts down cleanly and comes back as primary. If that stands still for half a minute, a failover may follow. With the strategy `switchover` another member becomes primary first.",
     params: MEMBER_PARAM,
     body: MemberRestartRequestSchema,
     repeatAs: ({ params }) => `restart ${params.name}`,

@@ -27,7 +27,11 @@ export function restartCommand(ports: CliPorts) {
     .option("--pending-only", "only members with a pending restart ('guacamole config diff')")
     .option("--members <members>", "the same as the argument: m2,m3", parseNames)
     .addOption(strategyOption().default("auto" as const))
-    .option("--timeout <duration>", "how long a member may take to come back: 30s, 5m, 1h", seconds)
+    .option(
+      "--timeout <duration>",
+      "how long a member may take to come back, from its last progress: 30s, 5m, 1h",
+      seconds,
+    )
     .option("--allow-stall", "restart even if commits have to wait meanwhile");
   return withWait(command)
     .option(...YES)
@@ -76,7 +80,7 @@ export function memberRestartCommand(ports: CliPorts) {
   const command = clientCommand("restart")
     .summary("restart a member's PostgreSQL; the primary's without a failover")
     .description(
-      "Restarts a member's PostgreSQL. The primary shuts down cleanly and comes back as primary. If that takes more than half a minute, a failover may follow.",
+      "Restarts a member's PostgreSQL. The primary shuts down cleanly and comes back as primary. If that stands still for half a minute, a failover may follow.",
     )
     .argument("<member>", "name of the member")
     .option("--pending-only", "only if a restart is pending")
@@ -89,7 +93,11 @@ export function memberRestartCommand(ports: CliPorts) {
         "switchover",
       ] as const),
     )
-    .option("--timeout <duration>", "how long it may take to come back: 30s, 5m, 1h", seconds)
+    .option(
+      "--timeout <duration>",
+      "how long it may take to come back, from its last progress: 30s, 5m, 1h",
+      seconds,
+    )
     .option("--allow-stall", "restart even if commits have to wait meanwhile");
   return withWait(command)
     .option(...YES)

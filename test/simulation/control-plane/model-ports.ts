@@ -135,7 +135,12 @@ export class ModelSupervisorPort implements SupervisorPort {
     if (asked.kind === "look") {
       respond({
         ok: true,
-        look: { ...this.#look(asked.isStarting), ...this.#wal(asked), ...this.#files(asked) },
+        look: {
+          ...this.#look(asked.isStarting),
+          ...this.#wal(asked),
+          ...this.#files(asked),
+          ...this.#headway(asked),
+        },
       });
       return;
     }
@@ -224,9 +229,19 @@ export class ModelSupervisorPort implements SupervisorPort {
     return { walEnd: { timeline: postgres.timeline as TimelineId, lsn: end as Lsn } };
   }
 
+  #headway({ watches }: SupervisorRequest<"look">): Partial<SupervisorReport> {
+    const { supervisor } = this.#host;
+    const isAtIt = watches !== undefined && supervisor.isSlowAt(watches, this.#world.nowMs);
+    return isAtIt && supervisor.slowWork?.advances === true ? { headway: { advancedAgoMs: 0 } } : {};
+  }
+
   #look(isStarting?: true): SupervisorReport {
     this.#sabotage.beforeALook(this.#invariants, this.#process);
-    const look = this.#host.supervisor.look(isStarting);
+    const { supervisor } = this.#host;
+    const look: SupervisorReport = {
+      ...supervisor.look(isStarting),
+      ...(supervisor.tellsHeadway && { tellsHeadway: true }),
+    };
     return this.#world.theme === "sites"
       ? { ...look, knowsSites: true }
       : (this.#host.upgrading?.added(look) ?? look);
@@ -315,9 +330,18 @@ export class ModelProbePort implements ProbePort {
     await this.#work(deadlineMs, () => this.#invariants.letClientsGo(this.#host));
   }
 
-  async checkpoint(deadlineMs: number): Promise<void> {
-    const { postgres } = this.#host;
+  async checkpoint(
+    deadlineMs: number,
+    _isBeforeStop?: boolean,
+    moreMs?: () => Promise<number>,
+  ): Promise<void> {
+    const { postgres, supervisor } = this.#host;
     this.#world.observer?.acts(this.#host, { kind: "checkpoint" });
+    const isThrough = () => (supervisor.isSlowAt("checkpoint", this.#world.nowMs) ? null : true);
+    for (let leftMs = deadlineMs; isThrough() === null && !(await this.#ask(leftMs, false, isThrough)); ) {
+      leftMs = (await moreMs?.()) ?? 0;
+      if (leftMs <= 0) throw new Error("no answer in time");
+    }
     await this.#work(deadlineMs, () => {
       if (postgres.kind === "primary") postgres.checkpointTimeline = postgres.timeline;
     });

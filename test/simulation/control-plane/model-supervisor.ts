@@ -2,6 +2,7 @@
  * A model of the supervisor beside one PostgreSQL. What it promises and how it counts a lease is production code; what it
  * does to PostgreSQL it does to the model. What it keeps on disk survives its own end, what it has in memory does not.
  */
+
 import { type ClusterId, EPOCH_ZERO, type Epoch, type TimelineId } from "../../../src/base/ids.ts";
 import type { Lsn, Position } from "../../../src/base/lsn.ts";
 import type { MachineRequest } from "../../../src/cluster/machine-request.ts";
@@ -13,6 +14,7 @@ import type {
   Presence,
   WorkProgress,
 } from "../../../src/cluster/observation.ts";
+import type { WatchedWork } from "../../../src/cluster/status/headway.ts";
 import {
   INITIAL_FENCING_STATE,
   refusePledged,
@@ -126,6 +128,11 @@ export class ModelSupervisor {
   /** The next rewind breaks off in the middle. */
   breaksRewind = false;
   isDiskFull = false;
+  /** Otherwise its member has fixed limits, as beside an older supervisor. */
+  tellsHeadway = false;
+  /** This work of its PostgreSQL is not through before that true time. */
+  slowWork: { readonly work: WatchedWork; readonly untilMs: number; readonly advances: boolean } | null =
+    null;
   /** Its process has ended, and with it all that it ran. */
   onEnd = () => {};
   /** Ways in which it is broken on purpose. */
@@ -218,6 +225,10 @@ export class ModelSupervisor {
   forgetPledges(): void {
     this.promises = { ...this.promises, pledgedEpoch: 0 as Epoch };
     this.#kept = this.#lastFollowed ?? this.#kept;
+  }
+
+  isSlowAt(work: WatchedWork, nowMs: number): boolean {
+    return this.slowWork?.work === work && nowMs < this.slowWork.untilMs;
   }
 
   get isBusy(): boolean {

@@ -1,0 +1,137 @@
+/** Checkpoints, shutdowns and promotions go on while they advance, and end when they stand still. */
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { perform } from "../../src/agent/execute.ts";
+import type { LocalPostgres } from "../../src/agent/ports.ts";
+import { defined } from "../../src/base/assert.ts";
+import type { WatchedWork } from "../../src/cluster/status/headway.ts";
+import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../src/outside/own-processes.ts";
+import { WORKER_TITLES } from "../../src/supervisor/process/headway-watch.ts";
+import { processTitle } from "../../src/supervisor/process/process-table.ts";
+import { WAIT_MS_MAX } from "../support/limits.ts";
+import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
+import { postgresMajors } from "../support/postgres/postgres-majors.ts";
+import { until } from "../support/until.ts";
+
+const STILL_MS = 1_500;
+const STOP = { kind: "stop", mode: "fast", deadlineMs: STILL_MS, whileAdvancing: true } as const;
+const STEP_MS = 50;
+
+function processOf({ paths }: TestServer, title: RegExp): OwnProcess | undefined {
+  const directory = defined(directoryId(paths.dataDirectory), "it has data");
+  return allPostgresIn(directory).find(({ pid }) => title.test(processTitle(pid) ?? ""));
+}
+
+/** The worker stands still. `crawl` lets it do a tiny step again and again for twice the limit, and then lets it go. */
+function hold(server: TestServer, work: WatchedWork) {
+  const worker = defined(processOf(server, WORKER_TITLES[work]), "the worker runs");
+  signalOwn(worker, "SIGSTOP");
+  return {
+    crawl: async (look: () => Promise<unknown>): Promise<void> => {
+      for (let step = 0; step < (2 * STILL_MS) / STEP_MS; step += 1) {
+        process.kill(worker.pid, "SIGCONT");
+        process.kill(worker.pid, "SIGSTOP");
+        await Promise.all([look(), Bun.sleep(STEP_MS)]);
+      }
+      signalOwn(worker, "SIGCONT");
+    },
+    [Symbol.dispose]: () => signalOwn(worker, "SIGCONT"),
+  };
+}
+
+describe.each(postgresMajors().map((installation) => [installation.major, installation] as const))(
+  "PostgreSQL %d",
+  (_major, installation) => {
+    let farm: PostgresFarm;
+    let m1: TestServer;
+    const log = () => readFileSync(m1.paths.supervisorLogFile, "utf8");
+    const dirty = () => m1.sql("CREATE TABLE t WITH (fillfactor = 10) AS SELECT generate_series(1, 100000)");
+    const checkpoint = () => {
+      const supervisor = { request: m1.respond.bind(m1) };
+      const action = { kind: "checkpoint", attemptMs: STILL_MS, whileAdvancing: true } as const;
+      return perform(action, { probe: m1.probe, supervisor } as unknown as LocalPostgres);
+    };
+
+    beforeEach(async () => {
+      farm = await PostgresFarm.create(installation);
+      m1 = await farm.addPrimary("m1");
+    });
+
+    afterEach(() => farm.remove());
+
+    test("a slow checkpoint and a slow shutdown outlast their limit, and end cleanly", async () => {
+      dirty();
+      using first = hold(m1, "checkpoint");
+      await Promise.all([checkpoint(), first.crawl(() => m1.ask({ kind: "look", watches: "checkpoint" }))]);
+      m1.sql("UPDATE t SET generate_series = 0");
+      using second = hold(m1, "checkpoint");
+      const told = new Set<boolean | undefined>();
+      const look = async () => told.add((await m1.look()).headway?.isShuttingDown);
+      const [stopped] = await Promise.all([m1.ask(STOP), second.crawl(look)]);
+      expect(stopped.dataDirectory).toMatchObject({ state: "shut down" });
+      expect(told).toContain(true);
+      expect(log()).not.toContain("stop.escalated");
+    });
+
+    test("with a checkpointer that stands still both are given up", async () => {
+      using _ = hold(m1, "checkpoint");
+      await expect(checkpoint()).rejects.toThrow("it stands still");
+      const stopping = m1.ask(STOP);
+      await until("the stop is escalated", async () => (log().includes("stood still") ? true : null));
+      _[Symbol.dispose]();
+      await stopping;
+    });
+
+    test("an archiver that hangs, and a logical consumer that confirms nothing, cost no clean end", async () => {
+      const parameters = { wal_level: "logical", archive_mode: "on", archive_command: "sleep 600" };
+      for (const [name, value] of Object.entries(parameters)) m1.sql(`ALTER SYSTEM SET ${name} = '${value}'`);
+      await m1.ask({ kind: "restart-in-place", epoch: epoch(1), withinMs: WAIT_MS_MAX, needsLease: false });
+      await until("it serves", async () =>
+        (await m1.probe.look(WAIT_MS_MAX)).kind === "primary" ? true : null,
+      );
+      m1.sql("SELECT pg_create_logical_replication_slot('s', 'test_decoding')");
+      const { socketDirectory, port } = m1.settings();
+      const place = ["-h", socketDirectory, "-p", `${port}`, "-U", "postgres", "-d", "postgres"];
+      const consumer = `${m1.binDirectory}/pg_recvlogical ${place.join(" ")} -S s --start --no-loop -f /dev/null`;
+      m1.runAsOwner([
+        "sh",
+        "-c",
+        `cd ${m1.paths.stateDirectory}; ${consumer} >/dev/null 2>&1 & echo $! >consumer`,
+      ]);
+      const pid = Number(readFileSync(`${m1.paths.stateDirectory}/consumer`, "utf8"));
+      try {
+        await until("it streams", async () =>
+          m1.sql("SELECT state FROM pg_stat_replication") === "streaming" ? true : null,
+        );
+        process.kill(pid, "SIGSTOP");
+        m1.sql("CREATE TABLE t AS SELECT 1");
+        expect((await m1.ask(STOP)).dataDirectory).toMatchObject({ state: "shut down" });
+      } finally {
+        process.kill(pid, "SIGKILL");
+      }
+    });
+
+    test("a standby that polls for WAL does not advance, and a slow promotion does", async () => {
+      const m2 = await farm.add("m2");
+      await farm.installCertificates(m2);
+      await m1.probe.provision(WAIT_MS_MAX);
+      const reign = { epoch: epoch(1), timelines: [] };
+      await m2.ask({ kind: "clone", clusterId: CLUSTER_ID, ...reign, source: m1.upstream, replace: null });
+      await m2.follow(m1, epoch(1));
+      await m2.ask({ kind: "start", epoch: epoch(1) });
+      await m2.isStreaming();
+      await m1.ask(STOP);
+      const agoMs = async () => (await m2.ask({ kind: "look", watches: "recovery" })).headway?.advancedAgoMs;
+      for (let step = 0; step < 4; step += 1) await Promise.all([agoMs(), Bun.sleep(300)]);
+      await until("it stands still", async () => (((await agoMs()) ?? STILL_MS) >= STILL_MS ? true : null));
+      const startup = defined(processOf(m2, WORKER_TITLES.recovery), "it recovers");
+      using _ = hold(m2, "recovery");
+      await m2.ask({ kind: "promote", epoch: epoch(2), timelines: [], needsLease: false });
+      await until("it advances", async () => {
+        process.kill(startup.pid, "SIGCONT");
+        process.kill(startup.pid, "SIGSTOP");
+        return ((await agoMs()) ?? STILL_MS) < STILL_MS ? true : null;
+      });
+    });
+  },
+);
