@@ -5,7 +5,8 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "not-initialized": "Run 'guacamole init'.",
   initializing: "It continues by itself; 'guacamole operation list' shows the progress.",
   "promotion-under-way": "It continues by itself. A promotion that makes no progress is given up after 30 s.",
-  "primary-started-again": "It continues by itself, or is given up after 30 s; then a failover may follow.",
+  "primary-started-again":
+    "It continues by itself, or is given up after 30 s without progress; then a failover may follow.",
   "restart-waiting":
     "It continues by itself, or is given up after its timeout. 'guacamole operation pause' or 'guacamole operation cancel' stops it.",
   "restart-under-way": "It continues by itself.",
@@ -69,7 +70,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "successor-too-far-behind":
     "Start the old primary, raise the limit ('guacamole topology set --max-lag'), or accept the loss: 'guacamole failover --accept-loss'.",
   "switchover-stopping":
-    "It continues by itself, after two minutes also without the checkpoint. 'guacamole operation cancel' cancels it.",
+    "It continues by itself, also without a checkpoint that stands still. 'guacamole operation cancel' cancels it.",
   "switchover-due": "It begins within seconds, or is given up. 'guacamole switchover --cancel' cancels it.",
   "switchover-asking": "It continues when the hook before-switchover has ended.",
   "cohort-settling": "It continues when enough standbys have every commit.",

@@ -36,8 +36,8 @@ import {
   whyNotToDebian,
 } from "./release-former.ts";
 
-/** A clean shutdown writes a checkpoint. */
-const STOP_MS_MAX = 300_000;
+/** A clean shutdown writes a checkpoint. An older supervisor gives the whole of it this time. */
+const STOP_LIMIT = { deadlineMs: 300_000, whileAdvancing: true } as const;
 const END_MS_MAX = 20_000;
 const POLL_MS = 50;
 
@@ -95,7 +95,7 @@ async function stopEverything(
   { binDirectory, paths, lock }: { binDirectory: string; paths: StatePaths; lock: StateLock },
 ): Promise<Result<null, string>> {
   const supervisor = await reachSupervisor(config, postgres, binDirectory);
-  const stopped = await supervisor.request({ kind: "stop", mode: "fast", deadlineMs: STOP_MS_MAX });
+  const stopped = await supervisor.request({ kind: "stop", mode: "fast", ...STOP_LIMIT });
   supervisor.close();
   if (!stopped.ok) return err(`PostgreSQL does not stop: ${stopped.message}`);
   const holder = findLockHolder(paths);

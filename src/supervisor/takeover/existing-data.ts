@@ -18,8 +18,8 @@ import { hasPatroniFile } from "./patroni-files.ts";
 const UNDER_PATRONI =
   ". Patroni writes that file: put the line first into postgresql.pg_hba of patroni.yml on each host, and run 'patronictl reload CLUSTER'; or, where patroni.yml has no such list, into that of 'patronictl edit-config'. Where neither has one, edit the file, and reload";
 
-/** Sessions are ended; what takes time is the last checkpoint. */
-const STOP_MS_MAX = 60_000;
+/** Sessions are ended, and the last checkpoint takes as long as it advances. */
+const STOP_LIMIT = { deadlineMs: 60_000, whileAdvancing: true } as const;
 
 /** A PostgreSQL that ran in the data directory before guacamole came: looked at, and taken over. */
 export class ExistingData {
@@ -130,7 +130,7 @@ export class ExistingData {
     }
     installBaseFiles(paths);
     await closeFormerWays(this.#parts);
-    if (!(await postmaster.stop("fast", STOP_MS_MAX)))
+    if (!(await postmaster.stop("fast", STOP_LIMIT)))
       throw unavailable("the server that ran there does not end");
   }
 }

@@ -128,7 +128,7 @@ export const TEST: Lanes = [
     ...paths(
       "test/simulation/control-plane/windows.test.ts",
       "test/simulation/control-plane/patience.test.ts",
-      "test/simulation/control-plane/headway.test.ts",
+      "test/simulation/members/headway.test.ts",
       "test/simulation/control-plane/preferred-zone.test.ts",
       "test/simulation/control-plane/poolers.test.ts",
       "test/simulation/control-plane/side-loops.test.ts",

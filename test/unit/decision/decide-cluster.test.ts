@@ -660,6 +660,15 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
     "hold switchover-stopping",
   ],
   [
+    "waits for the shutdown's checkpoint without any stream, if only a clean end is of use",
+    clusterView(clusterState({ switchover: { operationId: "op", epoch: epoch(1), targetId: id("m1") } }), {
+      m1: { postgres: SHUTTING_DOWN, more: { headway: { isShuttingDown: true } } },
+      m2: { postgres: lost },
+      m3: { postgres: lost },
+    }),
+    "hold switchover-stopping",
+  ],
+  [
     "fences at once where nobody receives from it any more",
     clusterView(clusterState({ switchover: { operationId: "op", epoch: epoch(1), targetId: id("m3") } }), {
       m1: { postgres: SHUTTING_DOWN },

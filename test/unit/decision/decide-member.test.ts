@@ -328,6 +328,11 @@ const table: readonly (readonly [string, MemberView, string])[] = [
     "promoting: configure none/m3, reload, promote 2",
   ],
   [
+    "waits for no checkpoint where other settings differ, but there is a rule",
+    view(pledgedStandby(), m2Reigns, { ...after, settingsHash: "other", hasRule: true }),
+    "promoting: configure none/m3, reload, promote 2",
+  ],
+  [
     "makes sure of the rule where there was none before",
     view(pledgedStandby(), m2Reigns, { ...after, settingsHash: settings(null, null) }),
     "promoting: configure none/m3, reload, checkpoint, promote 2",

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
 import type { Change } from "../../../src/cluster/command.ts";
-import { Simulation } from "./simulation.ts";
+import { Simulation } from "../control-plane/simulation.ts";
 
 const STEPS_MAX = 400_000;
 /** Longer than the limits of a checkpoint, of a promotion, and of this restart. */
