@@ -1,11 +1,19 @@
 /** Checkpoints, shutdowns and promotions go on while they advance, and end when they stand still. */
+
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
+import { setPriority } from "node:os";
 import { perform } from "../../src/agent/execute.ts";
 import type { LocalPostgres } from "../../src/agent/ports.ts";
 import { defined } from "../../src/base/assert.ts";
 import type { WatchedWork } from "../../src/cluster/status/headway.ts";
-import { allPostgresIn, directoryId, type OwnProcess, signalOwn } from "../../src/outside/own-processes.ts";
+import {
+  allPostgresIn,
+  directoryId,
+  type OwnProcess,
+  signalOwn,
+  signalProcess,
+} from "../../src/outside/own-processes.ts";
 import { WORKER_TITLES } from "../../src/supervisor/process/headway-watch.ts";
 import { processTitle } from "../../src/supervisor/process/process-table.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
@@ -25,12 +33,18 @@ function processOf({ paths }: TestServer, title: RegExp): OwnProcess | undefined
 /** The worker stands still. `crawl` lets it do a tiny step again and again for twice the limit, and then lets it go. */
 function hold(server: TestServer, work: WatchedWork) {
   const worker = defined(processOf(server, WORKER_TITLES[work]), "the worker runs");
+  // Otherwise it takes the processor from this process when it wakes, and does all its work in one step.
+  setPriority(worker.pid, 19);
   signalOwn(worker, "SIGSTOP");
+  const step = (): void => {
+    signalProcess(worker, "SIGCONT");
+    signalProcess(worker, "SIGSTOP");
+  };
   return {
+    step,
     crawl: async (look: () => Promise<unknown>): Promise<void> => {
-      for (let step = 0; step < (2 * STILL_MS) / STEP_MS; step += 1) {
-        process.kill(worker.pid, "SIGCONT");
-        process.kill(worker.pid, "SIGSTOP");
+      for (let count = 0; count < (2 * STILL_MS) / STEP_MS; count += 1) {
+        step();
         await Promise.all([look(), Bun.sleep(STEP_MS)]);
       }
       signalOwn(worker, "SIGCONT");
@@ -74,11 +88,11 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     });
 
     test("with a checkpointer that stands still both are given up", async () => {
-      using _ = hold(m1, "checkpoint");
+      using held = hold(m1, "checkpoint");
       await expect(checkpoint()).rejects.toThrow("it stands still");
       const stopping = m1.ask(STOP);
       await until("the stop is escalated", async () => (log().includes("stood still") ? true : null));
-      _[Symbol.dispose]();
+      held[Symbol.dispose]();
       await stopping;
     });
 
@@ -124,12 +138,10 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const agoMs = async () => (await m2.ask({ kind: "look", watches: "recovery" })).headway?.advancedAgoMs;
       for (let step = 0; step < 4; step += 1) await Promise.all([agoMs(), Bun.sleep(300)]);
       await until("it stands still", async () => (((await agoMs()) ?? STILL_MS) >= STILL_MS ? true : null));
-      const startup = defined(processOf(m2, WORKER_TITLES.recovery), "it recovers");
-      using _ = hold(m2, "recovery");
+      using startup = hold(m2, "recovery");
       await m2.ask({ kind: "promote", epoch: epoch(2), timelines: [], needsLease: false });
       await until("it advances", async () => {
-        process.kill(startup.pid, "SIGCONT");
-        process.kill(startup.pid, "SIGSTOP");
+        startup.step();
         return ((await agoMs()) ?? STILL_MS) < STILL_MS ? true : null;
       });
     });
