@@ -18,6 +18,7 @@ import type { ReceiverStatus } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
 import type { PoolerStatus } from "./pooler/pooler.ts";
 import type { CopyTrouble } from "./replication/copies.ts";
+import type { KeptWal } from "./replication/kept-wal.ts";
 import type { LogicalStatus } from "./replication/logical-slots.ts";
 import type { SubscriptionPlace } from "./replication/paused-subscriptions.ts";
 import type { SlotsStatus } from "./replication/replication-slots.ts";
@@ -119,6 +120,8 @@ export interface MemberStatus extends FormersReport {
   readonly lostSlots?: readonly NamedSlot[];
   /** Declared replication slots, and those that are to be dropped. Absent: there are none, or nothing is known of them yet. */
   readonly slots?: SlotsStatus;
+  /** Absent: `wal_keep_size` as configured is enough for all members, or an older release. */
+  readonly keptWal?: KeptWal;
   /** Logical replication slots, and what keeps them across a failover. Absent: there is no logical replication, or nothing is known of it yet. */
   readonly logical?: LogicalStatus;
   /** How far the archive has all WAL. Absent: there is no archive, or nothing is known of it yet. */

@@ -11,6 +11,7 @@ import { type OwnMember, snapshotOf } from "../agent/own-member.ts";
 import { endLeftPooler } from "../agent/pooler/left-pooler.ts";
 import { PoolerLoop, type Route } from "../agent/pooler/pooler-loop.ts";
 import { PoolerRoleLoop } from "../agent/pooler/pooler-role-loop.ts";
+import { KeepLoop } from "../agent/replication/keep-loop.ts";
 import { LogicalSlotLoop } from "../agent/replication/logical-slot-loop.ts";
 import { SlotLoop } from "../agent/replication/slot-loop.ts";
 import { SubscriptionWatch } from "../agent/replication/subscription-watch.ts";
@@ -109,6 +110,7 @@ export function declareLoops(
     archive,
     archive.check,
     new HostOperationsLoop({ ...self, supervisor, backupTool }),
+    new KeepLoop({ ...self, supervisor, server: probe }),
     new SlotLoop({ ...self, server: probe }),
     new LogicalSlotLoop({ ...self, server: probe }),
     ...obstacles,

@@ -4,6 +4,7 @@ import { messageOf } from "../base/message-of.ts";
 import type { Preparation, WalEnd } from "../cluster/backup/backup.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
 import type { CheckQuestion, CheckResult, ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
+import type { KeepSettings } from "../cluster/replication/kept-wal.ts";
 import { MEMBER_SLOT_PREFIX, type SeenLogicalSlots } from "../cluster/replication/logical-slots.ts";
 import type { SeenSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
 import { RETENTION_SLOT_PREFIX } from "../cluster/replication/retention-slots.ts";
@@ -24,6 +25,7 @@ import {
 } from "./login-fallbacks.ts";
 import { OTHER_PASSWORD_QUERY, passwordStatements } from "./member-password.ts";
 import { mayStand, openSession, requireEntry, type SuperuserHome } from "./own-session.ts";
+import { KEEP_QUERY } from "./parameters/keep-query.ts";
 import { ARCHIVER_QUERY, type ArchiverRow } from "./parameters/settings-query.ts";
 import {
   CHECK_QUERY,
@@ -294,9 +296,17 @@ export class Probe {
   }
 
   /** Who has the WAL senders and connections. Rejects if it took too long. */
-  async crowd(deadlineMs: number): Promise<Crowd> {
-    const [row] = await this.#ask<Crowd>(CROWD_QUERY, [], deadlineMs);
-    if (row === undefined) throw new Error("the query for connections answers with no row");
+  crowd(deadlineMs: number): Promise<Crowd> {
+    return this.#askRow(CROWD_QUERY, [], deadlineMs);
+  }
+
+  keepSettings(deadlineMs: number): Promise<KeepSettings> {
+    return this.#askRow(KEEP_QUERY, [], deadlineMs);
+  }
+
+  async #askRow<Row>(text: string, parameters: readonly string[], deadlineMs: number): Promise<Row> {
+    const [row] = await this.#ask<Row>(text, parameters, deadlineMs);
+    if (row === undefined) throw new Error("a query for one row answers with none");
     return row;
   }
 
@@ -312,14 +322,8 @@ export class Probe {
   }
 
   /** The replication slots with these names, and those that keep WAL for members. Rejects if it took too long. */
-  async slots(names: readonly string[], deadlineMs: number): Promise<SeenSlots> {
-    const [row] = await this.#ask<SeenSlots>(
-      SLOTS_QUERY,
-      [JSON.stringify(names), RETENTION_SLOT_PREFIX],
-      deadlineMs,
-    );
-    if (row === undefined) throw new Error("the query for replication slots answers with no row");
-    return row;
+  slots(names: readonly string[], deadlineMs: number): Promise<SeenSlots> {
+    return this.#askRow(SLOTS_QUERY, [JSON.stringify(names), RETENTION_SLOT_PREFIX], deadlineMs);
   }
 
   /** Rejects if it took too long. */

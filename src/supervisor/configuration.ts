@@ -1,4 +1,13 @@
-import { existsSync, lstatSync, readdirSync, readFileSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
+import {
+  existsSync,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { EPOCH_ZERO, type Epoch } from "../base/ids.ts";
@@ -210,6 +219,8 @@ export class Configuration {
     this.#write(this.#paths.identFile, renderIdent(superuserSystemUsers, memberIds, access.inForce));
     if (asksPassword) this.#tls.arrange(true);
     const places = this.#places();
+    // Each process of PostgreSQL would log a missing file at each reload.
+    if (!existsSync(this.#paths.keptWalFile)) writeFileSync(this.#paths.keptWalFile, "", { mode: 0o600 });
     this.#write(this.#paths.configFile, renderPostgresqlConf(settings, places));
     this.#isWritten = true;
     // A restore that is still to be recovered has its target there.

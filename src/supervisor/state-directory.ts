@@ -13,6 +13,7 @@ import {
 } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { messageOf } from "../base/message-of.ts";
+import { KEPT_WAL_FILE } from "../postgres/parameters/keep-query.ts";
 import { JOBS } from "./job-kinds.ts";
 import { tryLock } from "./process/libc.ts";
 
@@ -39,6 +40,8 @@ export interface StatePaths {
   readonly settingsFile: string;
   /** The parameters of PostgreSQL's last successful start. */
   readonly startedFile: string;
+  /** As in `ConfigPlaces`. */
+  readonly keptWalFile: string;
   /** The rules for connections in force, and the lines that PostgreSQL has accepted. */
   readonly accessFile: string;
   readonly promisesFile: string;
@@ -139,6 +142,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     revocationsFile: inside("revoked.crl"),
     settingsFile: inside("settings.json"),
     startedFile: inside("started.json"),
+    keptWalFile: inside(KEPT_WAL_FILE),
     accessFile: inside("access.json"),
     promisesFile: inside("promises.json"),
     leaseFile: inside("lease.json"),

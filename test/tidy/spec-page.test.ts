@@ -17,7 +17,6 @@ const EXPORTED = describeSpec(NEW_CLUSTER, NEW_CLUSTER_SPEC, () => false);
 const UNWRITTEN: Readonly<Record<string, unknown>> = {
   "durability.staleReads": "allow",
   "durability.acrossZones": false,
-  "replication.memberSlots": false,
   "declared.drift": "correct",
 };
 /** At the end of a description. */

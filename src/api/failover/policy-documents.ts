@@ -184,7 +184,7 @@ export const cloneRateMax = t.Integer({
 
 export const memberSlots = t.Boolean({
   description:
-    "Every member keeps the WAL that another one still needs, up to `max_slot_wal_keep_size`. False: as much as `wal_keep_size` says",
+    "Absent: members keep the WAL that another one needs while it runs or is stopped on purpose, as far as their disks have room. True: replication slots also keep it for one that is lost, up to `max_slot_wal_keep_size`. False: only as much as `wal_keep_size` says",
 });
 
 export const DelaySchema = t.Object(
@@ -215,7 +215,14 @@ export const TopologySchema = t.Object(
     placement: t.Optional(PlacementSchema),
     timing: TimingSchema,
     cloneRateMax: orNull(cloneRateMax),
-    memberSlots,
+    memberSlots: t.Boolean({
+      description: "Replication slots keep WAL for members, also for one that is lost",
+    }),
+    keepsWal: t.Optional(
+      t.Boolean({
+        description: "Members raise `wal_keep_size` while another one needs more. Absent: an older release",
+      }),
+    ),
     notice: orNull(t.String({ description: "The disadvantages of these settings. Null: none" })),
     primary: orNull(t.String()),
     cohort: orNull(CohortSchema),
@@ -263,7 +270,7 @@ export const TopologyChangeSchema = t.Object(
     upstreams: t.Optional(upstreamsOf(orNull(upstreamName))),
     delays: t.Optional(delaysOf(orNull(DelaySchema))),
     cloneRateMax: t.Optional(orNull(cloneRateMax)),
-    memberSlots: t.Optional(memberSlots),
+    memberSlots: t.Optional(orNull(memberSlots)),
     preferredZone: t.Optional(orNull(placementFields.preferredZone)),
     returnAfterMs: t.Optional(orNull(placementFields.returnAfterMs)),
     durability: t.Optional(DurabilityChangeSchema),

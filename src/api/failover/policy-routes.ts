@@ -2,6 +2,7 @@ import { t } from "elysia";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import type { Member } from "../../cluster/member.ts";
+import { keepsWalForMembers } from "../../cluster/replication/kept-wal.ts";
 import { upstreamChoice } from "../../cluster/replication/upstreams.ts";
 import {
   type ClusterSpec,
@@ -141,6 +142,7 @@ function describeTopology(snapshot: ClusterSnapshot): TopologyDocument {
     timing: effectiveTiming(snapshot.state),
     cloneRateMax: spec.replication?.cloneRateMax ?? null,
     memberSlots: spec.replication?.memberSlots ?? false,
+    ...(snapshot.state.featureLevel < 7 ? {} : { keepsWal: keepsWalForMembers(snapshot.state) }),
     notice: noticeOf(spec, members),
     primary: reign === null ? null : memberName(snapshot.state, reign.primaryId),
     cohort: reign === null ? null : describeCohort(snapshot, reign.cohort),

@@ -46,12 +46,17 @@ export const replication = section("replication", {
   whileUnset: () => ({}),
   show: ({ slots = [], memberSlots, upstreams, cloneRateMax, delays }) => ({
     slots: [...slots],
-    ...(memberSlots === true ? { memberSlots } : {}),
+    ...(memberSlots === undefined ? {} : { memberSlots }),
     ...(upstreams === undefined ? {} : { upstreams }),
     ...(cloneRateMax === undefined ? {} : { cloneRateMax }),
     ...(delays === undefined ? {} : { delays: describeDelays(delays) }),
   }),
-  read: (sent) => replicationWithoutDefaults({ ...sent, delays: requestedDelays(sent.delays) }),
+  read: ({ memberSlots, ...sent }, { state }) =>
+    replicationWithoutDefaults({
+      ...sent,
+      ...storedMemberSlots(state, memberSlots),
+      delays: requestedDelays(sent.delays),
+    }),
   check(target, { snapshot, state }) {
     if (changesFollowing(state, target)) requireReplication(snapshot, target);
     requireFreeSlotNames(target.replication?.slots ?? []);
@@ -66,14 +71,22 @@ function changesFollowing(state: ClusterState, target: ClusterSpec): boolean {
   );
 }
 
+/** Release 0.4.0 stores no `false`, and below feature level 7 its absence means the same. */
+function storedMemberSlots(
+  { featureLevel }: Pick<ClusterState, "featureLevel">,
+  memberSlots: boolean | null | undefined,
+): Pick<ReplicationSpec, "memberSlots"> {
+  return memberSlots == null || (!memberSlots && featureLevel < 7) ? {} : { memberSlots };
+}
+
 type Changes<T> = Readonly<Record<string, T | null>>;
 
 /** Null removes an entry. */
 export function changedReplication(
-  { spec: { replication = {} }, members }: ClusterState,
+  { spec: { replication = {} }, members, featureLevel }: ClusterState,
   change: Pick<TopologyChange, "upstreams" | "delays" | "cloneRateMax" | "memberSlots">,
 ): ReplicationSpec {
-  const { cloneRateMax: present, ...others } = replication;
+  const { cloneRateMax: present, memberSlots, ...others } = replication;
   const cloneRateMax = change.cloneRateMax === undefined ? present : change.cloneRateMax;
   const merged = <T>(present: Readonly<Record<string, T>> = {}, changes: Changes<T> = {}) => {
     const isKnown = (name: string) =>
@@ -86,7 +99,10 @@ export function changedReplication(
   return {
     ...others,
     ...(cloneRateMax == null ? {} : { cloneRateMax }),
-    ...(change.memberSlots === undefined ? {} : { memberSlots: change.memberSlots }),
+    ...storedMemberSlots(
+      { featureLevel },
+      change.memberSlots === undefined ? memberSlots : change.memberSlots,
+    ),
     upstreams: merged(replication.upstreams, change.upstreams),
     delays: merged(replication.delays, requestedDelays(change.delays)),
   };

@@ -29,6 +29,7 @@ import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
 import { describePoolerTroubles } from "../pooler/describe-pooler.ts";
 import { describePoolerRules } from "../pooler/describe-pooler-rules.ts";
 import { describeConsumers, LOST } from "../replication/describe-consumers.ts";
+import { describeKeptWal } from "../replication/describe-kept-wal.ts";
 import { describeLostSlots } from "../replication/describe-lost-slots.ts";
 import { describePausedSubscriptions } from "../replication/describe-paused.ts";
 import { describeHeldReplay } from "../replication/describe-replay.ts";
@@ -80,6 +81,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeStopped(snapshot),
     ...describeHeldReplay(snapshot),
     ...withHeldHorizon(snapshot, [...describeIdleSlots(snapshot), ...describeDeclaredSlots(snapshot)]),
+    ...describeKeptWal(snapshot),
     ...describeLostSlots(snapshot),
     ...describeArchiveFailure(snapshot),
     ...describeArchiveConflicts(snapshot),
@@ -368,7 +370,7 @@ function describeDeclaredSlots(snapshot: ClusterSnapshot): SlotWarning[] {
     const kept = members.find((each) => each.member === primary)?.keptBytes ?? 0;
     const slot = owner === null ? name : `for ${owner}`;
     const remove =
-      owner === null ? `'guacamole slot remove ${name}'` : "'guacamole topology set --member-slots no'";
+      owner === null ? `'guacamole slot remove ${name}'` : "'guacamole topology set --member-slots auto'";
     const warnings = [
       ...(problem === undefined
         ? []

@@ -134,10 +134,10 @@ function setOptions() {
       bytes,
     )
     .addOption(
-      yesOrNo(
+      new Option(
         "--member-slots <choice>",
-        "keep WAL for members that are away, up to max_slot_wal_keep_size, so that they need no clone",
-      ),
+        "auto: keep WAL for members that run or are stopped on purpose; yes: also for lost ones, up to max_slot_wal_keep_size; no: only wal_keep_size",
+      ).choices(["yes", "no", "auto"]),
     )
     .option("--yes", "do not ask for confirmation")
     .addHelpText(
@@ -281,7 +281,7 @@ function changeOf(wanted: SetOptions, { durability }: TopologyDocument): Sent<To
     upstreams: wanted.upstream,
     delays: wanted.applyDelay,
     cloneRateMax: wanted.cloneRateMax === 0 ? null : wanted.cloneRateMax,
-    memberSlots: memberSlots && memberSlots === "yes",
+    memberSlots: memberSlots === "auto" ? null : memberSlots && memberSlots === "yes",
   };
   requireChange(change, "See 'guacamole topology set --help'.");
   return change;
@@ -330,6 +330,9 @@ function renderTopology(topology: TopologyDocument): string {
       : [`clones     at most ${renderBytes(topology.cloneRateMax)} a second`]),
     ...(topology.memberSlots
       ? ["slots      keep WAL for members that are away, up to max_slot_wal_keep_size"]
+      : []),
+    ...(topology.keepsWal === false
+      ? ["WAL        only wal_keep_size is kept for members (--member-slots no)"]
       : []),
     ...(notice === null ? [] : ["", notice]),
   ];

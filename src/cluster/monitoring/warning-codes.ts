@@ -205,6 +205,10 @@ export const STATUS_WARNINGS = {
     "A declared slot keeps more than 1 GB of WAL, or is missing on a member.",
     "Start its consumer: `guacamole slot list` shows each. If nothing needs it: `guacamole slot remove NAME`.",
   ),
+  "member-far-behind": warning(
+    "A member needs more than half of the WAL that another can keep for it, or is stopped and more than 1 GB behind. Beyond the limit it needs the archive or a clone.",
+    "Start the member, or let it catch up. More free space on the disk with `pg_wal` raises the limit.",
+  ),
   "member-stopped": info(
     "Somebody has stopped a member, so the cluster survives one failure fewer.",
     "`guacamole member start NAME` brings it back, or `guacamole maintenance off NAME`.",

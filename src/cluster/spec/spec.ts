@@ -63,7 +63,7 @@ export type Delays = Readonly<Record<string, Delay>>;
 export interface ReplicationSpec {
   /** Names of physical replication slots for others than members, sorted. Absent: none. */
   readonly slots?: readonly string[];
-  /** Members keep WAL for each other in replication slots. Absent: only as much as `wal_keep_size` says. */
+  /** Members keep WAL for each other: also in replication slots, or only as much as `wal_keep_size` says. Absent: as `kept-wal.ts` says. */
   readonly memberSlots?: boolean;
   /** Members that follow another member. Absent: all follow the primary. */
   readonly upstreams?: Upstreams;
@@ -76,14 +76,14 @@ export interface ReplicationSpec {
 /** The stored form, without defaults. Null: nothing differs from them. */
 export function replicationWithoutDefaults({
   slots = [],
-  memberSlots = false,
+  memberSlots,
   upstreams = {},
   delays = {},
   cloneRateMax,
 }: ReplicationSpec): ReplicationSpec | null {
   const said: ReplicationSpec = {
     ...(slots.length === 0 ? {} : { slots: [...new Set(slots)].sort() }),
-    ...(memberSlots ? { memberSlots } : {}),
+    ...(memberSlots === undefined ? {} : { memberSlots }),
     ...(Object.keys(upstreams).length === 0 ? {} : { upstreams }),
     ...(Object.keys(delays).length === 0 ? {} : { delays }),
     ...(cloneRateMax === undefined ? {} : { cloneRateMax }),

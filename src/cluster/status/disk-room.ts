@@ -52,6 +52,11 @@ export function lackOf(room: Room, wasLow: boolean): LowDisk["lacks"] | null {
   return lacksBytes ? "bytes" : null;
 }
 
+/** With this much free space a disk of that size is not low, also if it was. */
+export function reserveOf(sizeBytes: number): number {
+  return RELIEF * wantedBytes(sizeBytes);
+}
+
 /** A tenth of a huge disk lasts for months, and a tenth of a tiny one is less than a file of WAL. */
 function wantedBytes(sizeBytes: number): number {
   const ofTiny = Math.min(sizeBytes / 4, 64 * MB);

@@ -56,7 +56,7 @@ function ofMembers(
       subject: `slot ${name}`,
       before: `keeps WAL for ${whose}`,
       after: `dropped once ${whose} runs in the cluster`,
-      why: "nothing would use it, and its WAL would fill the disk. A standby that was away for more than wal_keep_size then needs the archive or a clone, unless 'guacamole topology set --member-slots yes' keeps its WAL",
+      why: "nothing would use it, and its WAL would fill the disk. A standby that was lost for long then needs the archive or a clone, unless 'guacamole topology set --member-slots yes' keeps its WAL",
     })),
     formerSlots: [{ name, memberIds: owners.map(({ member }) => member.id) }],
   };

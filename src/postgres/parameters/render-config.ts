@@ -28,6 +28,8 @@ export interface ConfigPlaces {
   readonly major: number;
   /** Old WAL files are kept as hard links, so PostgreSQL must not use them again. Absent: none are. */
   readonly keepsOldWal?: boolean;
+  /** It raises `wal_keep_size` for other members, or is empty. Absent: this server is no member's. */
+  readonly keptWalFile?: string;
   /** The system users that may be PostgreSQL's superuser over the Unix socket. */
   readonly superuserSystemUsers: readonly string[];
 }
@@ -258,6 +260,7 @@ export function renderPostgresqlConf(settings: ManagedSettings, places: ConfigPl
     line(["listen_addresses", settings.listenAddresses]),
     line(["unix_socket_directories", settings.socketDirectory]),
     ...reloadableSettings(settings, places).map(line),
+    ...(places.keptWalFile === undefined ? [] : [`include_if_exists = ${quoteSetting(places.keptWalFile)}`]),
     "",
   ].join("\n");
 }

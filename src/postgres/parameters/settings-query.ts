@@ -6,6 +6,7 @@ import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import type { CheckResult } from "../../cluster/probed-server.ts";
 import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import { READ_ONLY_DEFAULTS } from "../status/read-only-query.ts";
+import { CONFIGURED_LINE, IS_RAISED } from "./keep-query.ts";
 
 /** Of the roles and databases with a value of their own. */
 const NAMED_MAX = 20;
@@ -46,7 +47,7 @@ const SOURCE = `CASE WHEN source = 'session' AND EXISTS (
 /**
  * What a server says of its parameters: those in `$1` (names in lower case, as a JSON list; null: all), and whatever is not as
  * PostgreSQL has it by itself. What this session has set for itself is read as it was before, and so are keepalives, which a Unix
- * socket shows as 0. Roles and databases may have values
+ * socket shows as 0, and a `wal_keep_size` that is raised for members. Roles and databases may have values
  * of their own, thousands of them: the first few of each parameter are named.
  *
  * @see https://www.postgresql.org/docs/current/view-pg-settings.html
@@ -70,9 +71,11 @@ export const SETTINGS_QUERY = `
   )
   SELECT
     (SELECT coalesce(json_agg(json_build_object(
-        'name', name, 'setting', coalesce(CASE WHEN source = 'session' OR name LIKE 'tcp\\_%' THEN reset_val ELSE setting END, ''),
+        'name', name, 'setting', coalesce(CASE WHEN source = 'session' OR name LIKE 'tcp\\_%' THEN reset_val
+          WHEN ${IS_RAISED} THEN (SELECT megabytes::text ${CONFIGURED_LINE}) ELSE setting END, ''),
         'unit', unit, 'type', vartype, 'context', context,
-        'min', min_val, 'max', max_val, 'choices', enumvals, 'source', ${SOURCE}, 'sourceFile', sourcefile,
+        'min', min_val, 'max', max_val, 'choices', enumvals, 'source', ${SOURCE},
+        'sourceFile', CASE WHEN ${IS_RAISED} THEN (SELECT sourcefile ${CONFIGURED_LINE}) ELSE sourcefile END,
         'pendingRestart', ${IS_PENDING}, 'inUse', ${IN_USE}, 'description', coalesce(short_desc, '')) ORDER BY lower(name)), '[]')
       FROM pg_settings, asked
       WHERE is_all OR lower(name) = ANY (names) OR pending_restart

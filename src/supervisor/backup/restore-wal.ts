@@ -1,5 +1,5 @@
 /** A backup is recovered with its WAL inside the copy. Afterwards that WAL moves to the member's WAL disk, if it has one. */
-import { existsSync, symlinkSync } from "node:fs";
+import { existsSync, statSync, symlinkSync } from "node:fs";
 import { readdir, rm } from "node:fs/promises";
 import { dirname, extname, join } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
@@ -47,7 +47,9 @@ export async function moveWalOut(parts: Parts, signal: AbortSignal): Promise<Res
 /** As much as the member has now, or as its settings let PostgreSQL keep. */
 async function usualWalBytes({ paths, installation, configuration }: Parts): Promise<number> {
   let megabytes = 0;
-  for (const name of ["wal_keep_size", "max_wal_size"]) {
+  // A value that is raised for other members says nothing of the restored data.
+  const isRaised = (statSync(paths.keptWalFile, { throwIfNoEntry: false })?.size ?? 0) > 0;
+  for (const name of isRaised ? ["max_wal_size"] : ["wal_keep_size", "max_wal_size"]) {
     const asked = await askProgram([
       join(installation.binDirectory, "postgres"),
       ...configuration.commandLine(),

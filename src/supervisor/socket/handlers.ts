@@ -18,6 +18,7 @@ import { refusePledged } from "../failover/fencing-state.ts";
 import type { LeaseKeeper } from "../failover/lease-keeper.ts";
 import type { AccessRules } from "../hba/access-rules.ts";
 import type { Upgrading } from "../major/upgrading.ts";
+import { keepWal, walRoomOf } from "../parameters/kept-wal.ts";
 import { machineFacts } from "../parameters/machine.ts";
 import type { Parts } from "../parts.ts";
 import type { PoolerKeeper } from "../pooler/pooler-keeper.ts";
@@ -115,6 +116,9 @@ export const HANDLERS = {
   "restart-in-place": ({ restarting, access }, request) =>
     restarting.restartInPlace(request, () => access.recheck()),
   "discard-aside": ({ cloning }) => cloning.discardAside(),
+
+  "describe-wal-room": async ({ paths }) => ({ walRoom: await walRoomOf(paths.dataDirectory) }),
+  "keep-wal": (parts, { megabytes }) => keepWal(parts, megabytes),
 
   "list-forks": async ({ paths, installation }) => ({
     forks: await listForks(paths.forkedDirectory, installation.binDirectory),

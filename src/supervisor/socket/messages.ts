@@ -41,6 +41,7 @@ import {
 import { message } from "../../cluster/messages/message.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import { LEAVE_MS_MIN, type PooledTransaction, type PoolerReport } from "../../cluster/pooler/pooler.ts";
+import type { WalRoom } from "../../cluster/replication/kept-wal.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
 import type { Likeness } from "../../cluster/site/following.ts";
 import { SOURCE_LOOK_MS_MAX, type SourceFacts, type SourceLook } from "../../cluster/site/source-facts.ts";
@@ -237,6 +238,11 @@ export const MESSAGES = {
   }),
   /** Closes the former ways to start data that is the cluster's, also beside a running server. Refused with what stays open. */
   "close-former-ways": message({ deadlineMs: 20_000, lane: "queue" }),
+
+  /** The file system of `pg_wal`. Releases before 0.5.0 refuse it, and the next one. */
+  "describe-wal-room": message({ answer: trusted<{ readonly walRoom: WalRoom }>, deadlineMs: 5_000 }),
+  /** Raises `wal_keep_size` for other members, by a reload. Null: it is as configured again. */
+  "keep-wal": message({ request: { megabytes: nullable(whole) }, deadlineMs: 10_000 }),
 
   /** How far the archive has all WAL. Null: there is no archive. */
   "note-archive": message({ request: { archive: nullable(notedArchive) }, deadlineMs: 2_000 }),

@@ -157,6 +157,7 @@ describeLife(
     part("gives a standby the WAL that the primary has removed", async (life) => {
       const primary = await life.primary();
       const restoreCommand = `restore_command=cp ${archiveOf(life)}/%f %p`;
+      await life.command("topology", "set", "--member-slots", "no");
       const set = await life.ask(primary, "config", "set", restoreCommand, "wal_keep_size=0");
       expect(set).toMatchObject({ exitCode: 0 });
       const [standby] = await life.standbys();

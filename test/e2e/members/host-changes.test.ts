@@ -124,6 +124,7 @@ describeLife(
     });
 
     part("tells of a declared slot that PostgreSQL has invalidated", async (life) => {
+      await life.command("topology", "set", "--member-slots", "no");
       await life.command("config", "set", "max_slot_wal_keep_size=4MB", "wal_keep_size=32MB");
       await life.command("slot", "add", "backups");
       const primary = await life.primary();

@@ -56,6 +56,7 @@ describeLife(
   (part) => {
     part("a backup tool goes on with the next primary, and misses nothing", async (life) => {
       await life.bringUp("slots");
+      await life.command("topology", "set", "--member-slots", "no");
       await life.command("config", "set", "wal_keep_size=0", "max_wal_size=32MB", "min_wal_size=32MB");
       await life.command("slot", "add", SLOT);
       const directory = join(life.cluster.root, "received");
@@ -125,7 +126,11 @@ describeLife(
       await life.startWriting();
       await life.command("topology", "set", "--member-slots", "yes");
       await untilAllReady(life);
-      await life.command("config", "set", "wal_keep_size=0");
+      // Members cannot raise this value, so only the slots keep WAL.
+      for (const member of life.cluster.members) {
+        await life.sql(member, "ALTER SYSTEM SET wal_keep_size = 0");
+        await life.sql(member, "SELECT pg_reload_conf()");
+      }
       const [away] = await oneStandby(life);
       const clones = life.countEvents(away, "supervisor.clone.started");
       await life.command("member", "stop", away.name);

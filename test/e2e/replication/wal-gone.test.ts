@@ -15,20 +15,42 @@ describeLife(
   "WAL that is gone from the primary",
   () => makeCluster(3),
   (part) => {
-    part("is kept only as long as the parameters say", async (life) => {
-      await life.bringUp();
-      await life.startWriting();
-      const primary = await life.primary();
-      expect(await life.ask(primary, "config", "set", "wal_keep_size=0")).toMatchObject({ exitCode: 0 });
-      for (const member of life.cluster.members)
-        await life.until(`${member.name} keeps none`, async () => {
-          return (await life.sql(member, "show wal_keep_size")) === "0";
-        });
-      await life.sql(primary, "create table filling (line text)");
+    part(
+      "is not that of a stopped member, also after a switchover and a restart of guacamole",
+      async (life) => {
+        await life.bringUp();
+        await life.startWriting();
+        const primary = await life.primary();
+        expect(await life.ask(primary, "config", "set", "wal_keep_size=0")).toMatchObject({ exitCode: 0 });
+        await life.sql(primary, "create table filling (line text)");
+        const [away, next] = await life.standbys();
+        if (away === undefined || next === undefined) throw new Error("there are no two standbys");
+        const clones = life.countEvents(away, "supervisor.clone.started");
+        await life.command("member", "stop", away.name);
+        for (const member of [primary, next]) await untilKeeps(life, member, (size) => size !== "0");
+        // It is in force, although the servers keep more.
+        await life.command("config", "set", "wal_keep_size=1MB");
+        expect(await life.command("config", "show", "wal_keep_size")).not.toContain("GB");
+        await life.sql(primary, FILL);
+        await life.command("switchover", next.name);
+        await life.cluster.killMemberProcess(next);
+        await life.cluster.start(next);
+        for (const sql of ["checkpoint", "select pg_switch_wal()", "checkpoint"]) await life.sql(next, sql);
+        await life.command("member", "start", away.name);
+        await life.untilWhole();
+        expect(life.countEvents(away, "supervisor.clone.started")).toBe(clones);
+      },
+    );
+
+    part("is all that the parameters do not keep, with --member-slots no", async (life) => {
+      await life.command("config", "set", "wal_keep_size=0");
+      await life.command("topology", "set", "--member-slots", "no");
+      for (const member of life.cluster.members) await untilKeeps(life, member, (size) => size === "0");
     });
 
     part("from before a fork is not needed to rewind a standby", async (life) => {
       const former = await life.primary();
+      const clones = life.countEvents(former, "supervisor.clone.started");
       await life.ledger.stop();
       const redo = await slowCheckpoint(life, former);
       for (const standby of await life.standbys()) await life.cluster.killEverything(standby);
@@ -49,7 +71,7 @@ describeLife(
       await life.untilWhole();
       expect(life.countEvents(former, "supervisor.rewind.started")).toBe(1);
       expect(life.countEvents(former, "supervisor.rewind.wal-put-back")).toBe(1);
-      expect(life.countEvents(former, "supervisor.clone.started")).toBe(0);
+      expect(life.countEvents(former, "supervisor.clone.started")).toBe(clones);
       await life.expectNothingLost();
     });
 
@@ -75,6 +97,16 @@ describeLife(
     });
   },
 );
+
+async function untilKeeps(
+  life: ClusterLife,
+  member: LocalMember,
+  isRight: (size: string) => boolean,
+): Promise<void> {
+  await life.until(`${member.name} has its wal_keep_size`, async () =>
+    isRight(await life.sql(member, "show wal_keep_size")),
+  );
+}
 
 /**
  * Writes go on while the checkpoint is made: recovery from it begins segments before its record. (PostgreSQL's own pg_rewind keeps

@@ -93,6 +93,7 @@ describeStory(
       plain.copy(two, one);
       const needed = plain.sql(two, "SELECT pg_walfile_name(pg_current_wal_insert_lsn())");
       plain.sql(two, "ALTER SYSTEM SET wal_keep_size = '128MB'", "SELECT pg_reload_conf()");
+      await life.succeed("topology", "set", "--member-slots", "no");
       await life.succeed("config", "set", "wal_keep_size=0");
       await life.until("the members have removed the WAL after the copy", async () => {
         plain.sql(two, "INSERT INTO notes VALUES ('filler')", "SELECT pg_switch_wal()", "CHECKPOINT");

@@ -26,7 +26,7 @@ const cascade = action({
 const setting = action({
   name: "topology-set",
   kind: "operator",
-  choices: { to: ["member-slots:yes", "member-slots:no", "stale-reads:refuse", "stale-reads:allow"] },
+  choices: { to: ["member-slots:yes", "member-slots:auto", "stale-reads:refuse", "stale-reads:allow"] },
   async run(scene, { to }) {
     await scene.operate(["topology", "set", ...`--${to}`.split(":")]);
   },

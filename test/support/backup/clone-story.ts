@@ -45,6 +45,7 @@ export async function setUpForClones(life: ClusterLife, tool: BackupTool): Promi
   await life.command("backup", "set", "--clone-from", "backup");
   const get = /"restore_command":("(?:[^"\\]|\\.)*")/.exec(JSON.stringify(spec))?.[1] ?? "";
   const gated = `case $PWD in *.from-backup) ls pg_wal | grep -c ^0 >> ${countsOf(life)}; while [ -e ${gateOf(life)} ]; do sleep 0.1; done; setsid sh -c 'while [ -e ${hardGateOf(life)} ]; do sleep 0.1; done';; esac; ${JSON.parse(get)}`;
+  await life.command("topology", "set", "--member-slots", "no");
   await life.command(
     "config",
     "set",

@@ -26,12 +26,13 @@ type Parse = (line: string) => Result<Envelope, MalformedRequest>;
 const KINDS = Object.keys(MESSAGES);
 const HANG_UP = { kind: "hang-up", what: "receiver" } as const;
 const FIRST_LOOK = { kind: "look", isPatient: true, wantsKinds: true } as const;
+const KEPT_WAL = [{ kind: "describe-wal-room" }, { kind: "keep-wal", megabytes: 1_024 }] as const;
 const RECORDED = readRecording().exchanges.flatMap(({ asked }) => {
   const envelope = parseEnvelope(asked);
   return envelope.ok ? [envelope.value.request] : [];
 });
 /** A new kind of message needs a request here. */
-const SAMPLES: readonly SupervisorRequest[] = [...RECORDED, HANG_UP, FIRST_LOOK];
+const SAMPLES: readonly SupervisorRequest[] = [...RECORDED, HANG_UP, FIRST_LOOK, ...KEPT_WAL];
 
 describe("the declarations", () => {
   test.each(KINDS)("%s has a deadline, and arrives as it was sent", (kind) => {

@@ -106,8 +106,40 @@ describe("/v1/replication/slots", () => {
     report(fake, { name: retentionSlotOf(M2), restartLsn: (2 ** 40) as Lsn }, {});
     const tooLate = await read<SlotsDocument>(await ask(fake, "GET"));
     expect(tooLate.find(({ owner }) => owner === "m2")?.members[0]?.isReady).toBe(false);
-    await request(fake, "PATCH", "/v1/topology", { memberSlots: false });
+    await request(fake, "PATCH", "/v1/topology", { memberSlots: null });
     expect(fake.state?.spec.replication).toBeUndefined();
+  });
+
+  test.each([
+    [{ behindBytes: 2 ** 31 }, false, undefined],
+    [{ behindBytes: 6 * 2 ** 30 }, false, "m2 needs the last 6.0 GB of WAL, and m1 can keep 10.0 GB for it."],
+    [{ behindBytes: 2 ** 31 }, true, "m2 needs the last 2.0 GB of WAL, and m1 can keep 10.0 GB for it."],
+    [{ behindBytes: 1, isGone: true }, true, "m2 is stopped, and m1 has removed WAL that it needs."],
+  ] as const)("warns of a member that is far behind: %j, stopped: %p", async (far, isStopped, text) => {
+    const fake = ready();
+    const stopped = isStopped ? { stopped: { by: "ann", atMs: 0 } } : {};
+    const members =
+      fake.state?.members.map((each) => (each.id === M2 ? { ...each, ...stopped } : each)) ?? [];
+    fake.state = fake.state && { ...fake.state, members };
+    const kept = { raisedBytes: 2 ** 33, limitBytes: 10 * 2 ** 30, limitedBy: "disk" } as const;
+    fake.local = statusOf(M1, PRIMARY, { keptWal: { ...kept, members: [{ id: M2, ...far }] } });
+    const { warnings } = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
+    expect(warnings.find(({ code }) => code === "member-far-behind")?.text.slice(0, text?.length)).toBe(text);
+  });
+
+  test.each([
+    [7, { memberSlots: false }, false],
+    [6, undefined, undefined],
+  ])("at feature level %d, no slots for members are stored as %j", async (featureLevel, stored, keepsWal) => {
+    const fake = ready();
+    fake.state = fake.state && { ...fake.state, featureLevel };
+    await request(fake, "PATCH", "/v1/topology", { memberSlots: false });
+    expect(fake.state?.spec.replication).toEqual(stored);
+    const { spec } = await read<SpecDocument>(await request(fake, "GET", "/v1/spec"));
+    await request(fake, "PUT", "/v1/spec", { replication: { ...spec.replication, memberSlots: false } });
+    expect(fake.state?.spec.replication).toEqual(stored);
+    const topology = await read<{ keepsWal?: boolean }>(await request(fake, "GET", "/v1/topology"));
+    expect(topology.keepsWal).toBe(keepsWal);
   });
 
   test("refuses what cannot be", async () => {

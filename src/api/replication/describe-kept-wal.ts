@@ -1,0 +1,59 @@
+/** Warnings of members whose WAL takes much room on other hosts, or is about to be removed there. */
+import { renderBytes } from "../../base/byte-size.ts";
+import type { Member } from "../../cluster/member.ts";
+import type { FarMember, KeptWal } from "../../cluster/replication/kept-wal.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import type { Warning } from "../status/warning.ts";
+
+/** Of a member that is stopped: it may have been forgotten, long before any disk is low. */
+const STOPPED_BYTES_TOLD = 2 ** 30;
+
+interface Kept extends KeptWal, FarMember {
+  readonly keeper: Member;
+}
+
+/** One for each member, of the primary if it is concerned. */
+export function describeKeptWal(snapshot: ClusterSnapshot): Warning[] {
+  const { members, reign, wayBack } = snapshot.state;
+  const isPrimary = ({ id }: Member) => id === reign?.primaryId;
+  const all = members
+    .toSorted((a, b) => Number(isPrimary(b)) - Number(isPrimary(a)))
+    .flatMap((keeper): Kept[] => {
+      const kept = isUnreachable(snapshot, keeper.id) ? undefined : statusOf(snapshot, keeper.id)?.keptWal;
+      return kept?.members.map((far) => ({ ...kept, ...far, keeper })) ?? [];
+    });
+  return members.flatMap((member) => {
+    const isStopped = member.stopped !== undefined;
+    const told = all.find(({ id, isGone, keeper, behindBytes, limitBytes }) => {
+      if (id !== member.id) return false;
+      // A member that runs gets it from the archive or clones at once, and a standby that was cloned later never had it.
+      if (isGone === true) return isStopped && isPrimary(keeper);
+      return behindBytes > Math.min(limitBytes / 2, isStopped ? STOPPED_BYTES_TOLD : Infinity);
+    });
+    const start =
+      wayBack?.memberId === member.id
+        ? "'guacamole postgres finish'"
+        : `'guacamole member start ${member.name}'`;
+    return told === undefined
+      ? []
+      : [{ code: "member-far-behind", member: member.name, ...wordsOf(member, told, start) }];
+  });
+}
+
+function wordsOf({ name, stopped }: Member, kept: Kept, start: string): Pick<Warning, "text" | "hint"> {
+  const keeper = kept.keeper.name;
+  if (kept.isGone === true)
+    return {
+      text: `${name} is stopped, and ${keeper} has removed WAL that it needs. At its start it gets that from the archive, or is cloned.`,
+      hint: `${start} brings it back.`,
+    };
+  const remedy = {
+    disk: `More free space on the disk with pg_wal of ${keeper} raises the limit.`,
+    "alter-system": `ALTER SYSTEM has fixed wal_keep_size on ${keeper}: reset it there, and use 'guacamole config set'.`,
+    supervisor: `The supervisor of ${keeper} runs an older release, which cannot keep more: raise wal_keep_size.`,
+  }[kept.limitedBy];
+  return {
+    text: `${name} needs the last ${renderBytes(kept.behindBytes)} of WAL, and ${keeper} can keep ${renderBytes(kept.limitBytes)} for it. Beyond that ${name} needs the archive or a clone.`,
+    hint: stopped === undefined ? remedy : `${start} lets it catch up. ${remedy}`,
+  };
+}
