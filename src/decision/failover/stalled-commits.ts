@@ -9,7 +9,7 @@ import { type Lost, lost } from "./judgement.ts";
 export function judgeCommits(
   view: ClusterView,
   reign: Reign,
-  { commitWaitMs = null, standbys }: PrimaryStatus,
+  { commitWaitMs = null, standbys, walFromLsn }: PrimaryStatus,
   name: string,
 ): Lost | null {
   const { commitsMs, streamMs } = patienceOf(view.state.spec);
@@ -19,6 +19,8 @@ export function judgeCommits(
   const apart = reign.cohort.standbyIds.filter((id) => {
     const standby = heardStandby(view, id);
     if (standby === null || isReceiving(standby)) return false;
+    // The network is not to blame if the primary has removed its WAL. A successor would lack all that came since.
+    if (standby.isReplayingOwnWal !== true && standby.receivedLsn < (walFromLsn ?? 0)) return false;
     // Commits may have waited for something else until a moment ago, such as this standby's replay.
     return (standby.unfedMs ?? streamMs) >= streamMs;
   });

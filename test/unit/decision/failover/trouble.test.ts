@@ -155,6 +155,12 @@ describe("a primary that is heard, but in trouble", () => {
     );
   });
 
+  test("is not replaced if its standbys receive nothing because it has removed their WAL", () => {
+    const postgres = primary(1, ["m2", "m3"], { standbys: [], commitWaitMs: 3_500, walFromLsn: lsn(500) });
+    const behind = { postgres: standby({ walReceiver: null, receivedLsn: lsn(499) }) };
+    expect(decide(STATE, { m1: primaryWith({}, postgres), m2: behind, m3: behind })).toStartWith("hold");
+  });
+
   test("leaves in the history what was seen, and for how long", () => {
     const decision = decideCluster(clusterView(STATE, { m1: primaryWith(stopped), ...STANDBYS }));
     expect(decision).toMatchObject({
