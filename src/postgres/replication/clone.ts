@@ -1,4 +1,4 @@
-import { rmSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ClusterId } from "../../base/ids.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -48,7 +48,7 @@ export async function tryBaseBackup(run: CloneRun): Promise<Result<void, Program
   const begun = new AbortController();
   const signal = AbortSignal.any([run.program.signal, begun.signal]);
   const tried = await copy({ ...run, program: { ...run.program, signal }, onProgress: () => begun.abort() });
-  removeWork(run);
+  await removeWork(run);
   return begun.signal.aborted && !run.program.signal.aborted ? ok(undefined) : tried;
 }
 
@@ -66,7 +66,7 @@ async function copy(run: CloneRun): Promise<Result<void, ProgramFailure>> {
 }
 
 async function copyOnce(run: CloneRun, options: readonly string[]): Promise<Result<void, ProgramFailure>> {
-  removeWork(run);
+  await removeWork(run);
   const copied = await runProgram({
     command: [
       join(run.binDirectory, "pg_basebackup"),
@@ -90,14 +90,15 @@ async function copyOnce(run: CloneRun, options: readonly string[]): Promise<Resu
     },
   });
   if (copied.ok) return ok(undefined);
-  removeWork(run);
+  await removeWork(run);
   return err(copied.error);
 }
 
-function removeWork({ workDirectory, walDirectory, tablespaces }: CloneRun): void {
+/** It can take minutes, and no pledge waits for it. */
+async function removeWork({ workDirectory, walDirectory, tablespaces }: CloneRun): Promise<void> {
   const places = tablespaces.map(([, place]) => place);
   for (const directory of [workDirectory, walDirectory, ...places])
-    if (directory !== null) rmSync(directory, { recursive: true, force: true });
+    if (directory !== null) await rm(directory, { recursive: true, force: true });
 }
 
 /** Reads the progress lines of `pg_basebackup` and `pg_rewind`: `23013/30234 kB (76%)…`. */
