@@ -18,7 +18,7 @@ import type { ReceiverStatus } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
 import type { PoolerStatus } from "./pooler/pooler.ts";
 import type { CopyTrouble } from "./replication/copies.ts";
-import type { KeptWal } from "./replication/kept-wal.ts";
+import type { KeptWalReport } from "./replication/kept-wal.ts";
 import type { LogicalStatus } from "./replication/logical-slots.ts";
 import type { SubscriptionPlace } from "./replication/paused-subscriptions.ts";
 import type { SlotsStatus } from "./replication/replication-slots.ts";
@@ -41,7 +41,7 @@ import type { ExistingData } from "./takeover/existing-data.ts";
  * The status that a member reports. It is sent to other members as JSON and kept in memory. It is never written to
  * the log, which only contains decisions.
  */
-export interface MemberStatus extends FormersReport {
+export interface MemberStatus extends FormersReport, KeptWalReport {
   readonly memberId: MemberId;
   /** Changes with each start of the process, so that an old status can be dropped. */
   readonly bootId: string;
@@ -120,8 +120,6 @@ export interface MemberStatus extends FormersReport {
   readonly lostSlots?: readonly NamedSlot[];
   /** Declared replication slots, and those that are to be dropped. Absent: there are none, or nothing is known of them yet. */
   readonly slots?: SlotsStatus;
-  /** Absent: `wal_keep_size` as configured is enough for all members, or an older release. */
-  readonly keptWal?: KeptWal;
   /** Logical replication slots, and what keeps them across a failover. Absent: there is no logical replication, or nothing is known of it yet. */
   readonly logical?: LogicalStatus;
   /** How far the archive has all WAL. Absent: there is no archive, or nothing is known of it yet. */

@@ -41,6 +41,12 @@ export interface KeptWal {
   readonly members: readonly FarMember[];
 }
 
+/** Part of `MemberStatus`. */
+export interface KeptWalReport {
+  /** Absent: `wal_keep_size` as configured is enough for all members, or an older release. */
+  readonly keptWal?: KeptWal;
+}
+
 /** Below feature level 7 the spec cannot tell `memberSlots: false` from its absence, so nobody could say no. */
 export function keepsWalForMembers({ spec, featureLevel }: ClusterState): boolean {
   return featureLevel >= 7 && spec.replication?.memberSlots !== false;
