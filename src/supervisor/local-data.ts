@@ -25,7 +25,7 @@ import { newestHistory, readAncestors } from "../postgres/wal/timeline-history.t
 import { readTimelineMark } from "../postgres/wal/timeline-mark.ts";
 import { oldestWal } from "../postgres/wal/wal-held.ts";
 import { readJson } from "./json-file.ts";
-import type { Postmaster, RunningPostmaster } from "./postmaster.ts";
+import type { Postmaster } from "./postmaster.ts";
 import type { DataDirectory, SupervisorReport } from "./socket/protocol.ts";
 import { RequestRefused, unavailable } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
@@ -66,7 +66,7 @@ export class LocalData {
   #isControlInDoubt = false;
   #mark: { readonly key: string; readonly mark: string } | null = null;
   #listed: {
-    readonly of: RunningPostmaster;
+    readonly pid: number;
     readonly atMs: number;
     readonly newest: TimelineId | null;
   } | null = null;
@@ -308,9 +308,9 @@ export class LocalData {
     if (running === null) return null;
     const known = this.#listed;
     const next = join(dataDirectory, "pg_wal", historyFileName(((known?.newest ?? 1) + 1) as TimelineId));
-    const isCurrent = known?.of === running && clock.nowMs() - known.atMs < LIST_EVERY_MS;
+    const isCurrent = known?.pid === running.pid && clock.nowMs() - known.atMs < LIST_EVERY_MS;
     if (isCurrent && !existsSync(next)) return known.newest;
-    this.#listed = { of: running, atMs: clock.nowMs(), newest: newestHistory(dataDirectory) };
+    this.#listed = { pid: running.pid, atMs: clock.nowMs(), newest: newestHistory(dataDirectory) };
     return this.#listed.newest;
   }
 

@@ -2,7 +2,6 @@ import { join } from "node:path";
 import type { Epoch } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
 import { receivesWal } from "../cluster/managed-settings.ts";
-import { allPostgresIn } from "../outside/own-processes.ts";
 import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
 import { fatalIn } from "../postgres/last-fatal.ts";
@@ -214,7 +213,7 @@ export class Supervisor {
     const { dataDirectory } = paths;
     this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
     this.#standby = new StandbyFiles(parts);
-    this.#spare = new SpareWal({ ...parts, mayWriteWal: () => this.#mayWriteWal });
+    this.#spare = new SpareWal({ ...parts, isCutOff: () => this.#isCutOff });
     // Only the jobs that exist by now are recovered.
     this.#jobs.recover();
     this.#postmaster.adopt();
@@ -361,16 +360,13 @@ export class Supervisor {
     if (settings.upstream !== null) return;
     this.#postmaster.endWalReceiver(settings.memberName);
     // While the leader chooses: whether this standby is promoted or follows, it changes its timeline next.
-    this.#spare.putAsideSoon();
+    void this.#spare.putAside();
   }
 
-  get #mayWriteWal(): boolean {
+  get #isCutOff(): boolean {
     const { running } = this.#postmaster;
-    if (this.#task.work !== null || this.#upgrading.lent !== null) return true;
-    // The sessions of a killed postmaster go on with their statements.
-    const directory = ownDirectory(this.#paths.dataDirectory);
-    if (running === null) return directory === null || allPostgresIn(directory).length > 0;
-    return this.#mayReign(running) || this.#isFollowing || this.#postmaster.walReceiverStatus() !== null;
+    const isIdle = this.#task.work === null && this.#upgrading.lent === null;
+    return isIdle && running !== null && !this.#mayReign(running) && !this.#isFollowing;
   }
 
   get #isFollowing(): boolean {
@@ -390,6 +386,9 @@ export class Supervisor {
   }
 
   async #configure(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean): Promise<void> {
+    // Replay of the next epoch changes the timeline. A former primary has not pledged while it ran as a standby.
+    if (receivesWal(request.settings) && request.epoch > this.#fencing.current.walEpoch)
+      await this.#spare.putAside();
     if (this.#restarting.isUnderWay)
       throw unavailable("PostgreSQL is just being restarted with its present data");
     const { running } = this.#postmaster;
@@ -458,9 +457,6 @@ export class Supervisor {
     this.#configuration.apply();
     const needed = neededLimits((await this.#data.readControl())?.limits);
     await this.#data.completeWal();
-    // A server that has missed the end of its epoch, or caused it, changes its timeline next.
-    const { walEpoch, pledgedEpoch } = this.#fencing.current;
-    if (walEpoch < epoch || pledgedEpoch >= walEpoch) await this.#spare.putAside();
     const commandOf = () => startCommand(this.#answering, needed);
     this.#task.begin("start", "starting");
     await this.#task.run(null, async () => {

@@ -87,18 +87,13 @@ export function sortWal(walDirectory: string, form: WalForm): SortedWal {
   };
 }
 
-/**
- * Whether the file holds no WAL of the position in its name. A file that is gone was written: a checkpoint removes the oldest.
- *
- * @param directory where the file lies, if not in the directory of the WAL.
- */
+/** Whether the file holds no WAL of its position. A file that is gone was written: a checkpoint removes the oldest. */
 export function isUnwritten(
   walDirectory: string,
   segment: WalSegment,
   { segmentBytes, pageBytes }: WalForm,
-  directory = walDirectory,
 ): boolean {
-  const file = openIfThere(join(directory, segment.name));
+  const file = openIfThere(join(walDirectory, segment.name));
   if (file === null) return false;
   try {
     // The other two pages speak for a file whose first is damaged.

@@ -1,8 +1,8 @@
 /** Recycled WAL files are out of the way before a change of timeline, and no WAL goes with them (F21). */
 import { expect, test } from "bun:test";
-import { existsSync, readdirSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { asideOf } from "../../../src/postgres/wal/spare-segments.ts";
+import { namesAside } from "../../../src/postgres/wal/spare-segments.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -71,12 +71,14 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       expect(m2.sql("SELECT count(*) FROM told")).toBe("12");
       await until(
         "the next supervisor has deleted them",
-        async () => !existsSync(asideOf(walOf(m2))) || null,
+        async () => namesAside(walOf(m2)).length === 0 || null,
       );
 
-      // The former primary has as many, and changes its timeline after its start.
-      expect(afterOf(m1, last).length).toBeGreaterThan(4);
+      // The former primary has as many, and changes its timeline when it follows.
       await m1.ask({ kind: "start", epoch: epoch(2) });
+      await m1.probed("standby");
+      expect(afterOf(m1, last).length).toBeGreaterThan(4);
+      await m1.follow(m2, epoch(2));
       expect(afterOf(m1, last)).toHaveLength(3);
     } finally {
       await farm.remove();

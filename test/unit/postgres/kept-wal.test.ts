@@ -58,7 +58,6 @@ test("a fork has the segments that were written, and no spare ones", async () =>
   writePages(2048, 1);
   writePages(3072, 0);
   copyFileSync(join(walDirectory, nameOf(1, 1024)), join(walDirectory, nameOf(1, 4096)));
-  mkdirSync(join(walDirectory, "pgsql_tmp_spare"));
   const place = { dataDirectory, forkedDirectory: join(dataDirectory, "small"), ...FORM, keep: 1 };
   const fork = await archiveFork({ ...place, timeline: timeline(1), forkLsn: lsn(1100), isLasting: false });
   expect(readdirSync(fork).sort()).toEqual([nameOf(1, 1024), nameOf(1, 2048)]);

@@ -1,10 +1,10 @@
 /** No file with WAL is deleted as spare (F21). */
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
-import { asideOf, moveAside, removeAside, segmentsAside } from "../../../src/postgres/wal/spare-segments.ts";
+import { moveAside, namesAside, removeAside } from "../../../src/postgres/wal/spare-segments.ts";
 import { endOfWalPages, segmentsIn, sortWal } from "../../../src/postgres/wal/wal-pages.ts";
 import { segmentName, type WalSegment } from "../../../src/postgres/wal/wal-segments.ts";
 import { lsn } from "../../support/situation.ts";
@@ -48,8 +48,7 @@ function empty() {
 
 async function removeAll() {
   const results = [];
-  for (const segment of segmentsAside(directory, FORM))
-    results.push(await removeAside(directory, segment, FORM));
+  for (const name of namesAside(directory)) results.push(await removeAside(directory, name, FORM));
   return results;
 }
 
@@ -106,7 +105,7 @@ test("a file with WAL that was moved by mistake returns, and is never deleted", 
   const files = [...lay(1, 10, 3, 2), write(1, 15, [1])];
   moveAside(directory, segmentsIn(directory, FORM));
   const again = write(1, 12, [0, 1]);
-  expect(await removeAll()).toEqual(["written", "written", "written", "removed", "removed", "written"]);
+  expect(await removeAll()).toEqual(["kept", "kept", "kept", "removed", "removed", "kept"]);
   expectWhole(files.with(2, again));
-  expect(existsSync(join(asideOf(directory), nameOf(1, 12)))).toBe(true);
+  expect(namesAside(directory)).toContain(nameOf(1, 12));
 });
