@@ -398,9 +398,12 @@ export class Postmaster {
     if (limit.whileAdvancing) this.#patientStop = stop;
     this.#signal("SIGINT");
     try {
-      for (let nowMs = clock.nowMs(); nowMs < stop.untilMs; ) {
-        if (await this.#endsWithin(ended.promise, Math.min(stop.untilMs - nowMs, STOP_LOOK_MS))) return true;
+      for (let nowMs = clock.nowMs(), lookedAtMs = nowMs; nowMs < stop.untilMs; ) {
+        if (await this.#endsWithin(ended.promise, POLL_MS)) return true;
         nowMs = clock.nowMs();
+        stop.glance(nowMs);
+        if (nowMs < Math.min(stop.untilMs, lookedAtMs + STOP_LOOK_MS)) continue;
+        lookedAtMs = nowMs;
         if (stop.look(nowMs)) onStopAdvances?.();
       }
       return false;

@@ -4,7 +4,13 @@
  */
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
-import { allPostgresIn, childIdsOf, type OwnProcess, signalOwn } from "../../outside/own-processes.ts";
+import {
+  allPostgresIn,
+  childIdsOf,
+  type OwnProcess,
+  postgresIn,
+  signalOwn,
+} from "../../outside/own-processes.ts";
 import { clientSocketOf } from "./client-socket.ts";
 import { bytesMovedBy, type HeadwayWatch, WORKER_TITLES } from "./headway-watch.ts";
 import { processTitle } from "./process-table.ts";
@@ -66,10 +72,25 @@ export class FastStop {
     return this.#writtenAtMs !== null;
   }
 
+  /**
+   * Cheap enough for every few milliseconds. Once the checkpoint is written, the members' senders are told to send the rest and end. Up to
+   * PostgreSQL 17 the postmaster gives that signal only after the checkpointer has unmapped all the buffers that it wrote.
+   */
+  glance(nowMs: number): void {
+    const { postmaster, hasShutDown } = this.#options;
+    if (this.isWritten || !hasShutDown()) return;
+    this.#writtenAtMs = nowMs;
+    for (const pid of this.#spared) {
+      const sender = postmaster === null ? null : postgresIn(postmaster.directory, pid);
+      if (sender !== null && isOf({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE))
+        signalOwn(sender, "SIGUSR2");
+    }
+  }
+
   /** @returns whether it has got more time. */
   look(nowMs: number): boolean {
-    const { postmaster, hasShutDown, headway, whileAdvancing, deadlineMs } = this.#options;
-    if (hasShutDown()) this.#writtenAtMs ??= nowMs;
+    const { postmaster, headway, whileAdvancing, deadlineMs } = this.#options;
+    this.glance(nowMs);
     const all = postmaster === null ? [] : allPostgresIn(postmaster.directory);
     const titled = all
       .filter(({ pid }) => pid !== postmaster?.pid)
