@@ -1,4 +1,4 @@
-import { activityOfGroup } from "./own-processes.ts";
+import { Stillness } from "./stillness.ts";
 
 interface Limits {
   readonly signal?: AbortSignal | undefined;
@@ -20,6 +20,8 @@ export interface ReachedLimit {
 
 /** A killed program is gone sooner, unless it hangs on a disk, or a child that has left its group keeps its pipes. */
 const KILLED_MS_MAX = 1_000;
+/** Within `stillMs`. */
+const LOOKS = 4;
 
 export function overdue(deadlineMs: number): ReachedLimit {
   return { isSignal: false, words: `took longer than ${deadlineMs / 1_000} s and was stopped` };
@@ -47,14 +49,16 @@ export function watchLimit({ signal, deadlineMs, stillMs }: Limit, group: number
   signal?.addEventListener("abort", cancel);
   if (deadlineMs !== undefined) timers.push(setTimeout(() => reach(overdue(deadlineMs)), deadlineMs));
   if (stillMs !== undefined) {
-    let before: string | null = null;
+    // A process that was suspended has not watched, so only its looks count as time.
+    const lookMs = Math.ceil(stillMs / LOOKS);
+    let watchedMs = 0;
+    const stillness = new Stillness(group, watchedMs, lookMs);
     const look = (): void => {
-      const now = activityOfGroup(group);
-      if (now === before)
+      watchedMs += lookMs;
+      if (stillness.stillMs(watchedMs, "count") >= stillMs)
         reach({ isSignal: false, words: `stood still for ${stillMs / 1_000} s and was stopped` });
-      before = now;
     };
-    timers.push(setInterval(look, stillMs));
+    timers.push(setInterval(look, lookMs));
   }
   return watch;
 }

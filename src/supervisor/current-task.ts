@@ -3,10 +3,11 @@ import type { Clock } from "../base/clock.ts";
 import type { Epoch } from "../base/ids.ts";
 import type { Result } from "../base/result.ts";
 import type { WorkProgress } from "../cluster/observation.ts";
+import { processStat } from "../outside/own-processes.ts";
 import type { JobProgram, ProgramFailure } from "../outside/program.ts";
+import { Stillness } from "../outside/stillness.ts";
 import type { CopyProgress } from "../postgres/replication/clone.ts";
 import { CANCELLED, type HostJob, type HostJobs } from "./host-jobs.ts";
-import { Stillness } from "./process/stillness.ts";
 import { RequestRefused } from "./socket/refused.ts";
 
 export interface CurrentTaskOptions {
@@ -20,6 +21,7 @@ export interface CurrentTaskOptions {
 }
 
 const PROGRESS_INTERVAL_MS = 250;
+const LOOK_MS = 1_000;
 
 /** The queue of the jobs that work on the data directory itself, with their progress. A stop or a pledge ends them, and does not wait. */
 export class CurrentTask {
@@ -41,11 +43,16 @@ export class CurrentTask {
 
   get work(): WorkProgress | null {
     const work = this.#work;
-    if (work === null) return null;
+    const stillness = this.#stillness;
+    if (work === null || stillness === null) return work;
+    const state = processStat(stillness.pid)?.[0];
+    if (state === undefined) return work;
+    const nowMs = this.#options.clock.nowMs();
+    // It waits for this host's disk, as in the sync of a large file. Ending it would not end that wait.
+    if (state === "D") stillness.noteProgress(nowMs);
     // A child of `pg_basebackup` goes on receiving WAL while the files stand still.
     const children = work.kind === "clone" && work.phase === "copying" ? "ignored" : "count";
-    const stillMs = this.#stillness?.stillMs(this.#options.clock.nowMs(), children) ?? null;
-    return stillMs === null ? work : { ...work, stillMs };
+    return { ...work, stillMs: stillness.stillMs(nowMs, children) };
   }
 
   /** Whether a clone or a rewind runs, or is about to. */
@@ -105,7 +112,7 @@ export class CurrentTask {
 
   /** The work stands still when this program does. */
   follow(pid: number): void {
-    this.#stillness = new Stillness(pid, this.#options.clock.nowMs());
+    this.#stillness = new Stillness(pid, this.#options.clock.nowMs(), LOOK_MS);
   }
 
   /** From now on an interruption leaves data that must be cloned, so only `endCopy` ends the task. */
