@@ -10,12 +10,14 @@ export interface ArchiveFetch {
   readonly path: string;
   /** Further variables for the command. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** That of the job. Absent: the command has a deadline. */
+  /** That of the job. Absent: the command has a short deadline. */
   readonly signal?: AbortSignal;
 }
 
 /** A job waits for a slow archive, since a segment may have a gigabyte. One that hangs is asked again later. */
-const STILL_MS = 30_000;
+const STILL_MS = 60_000;
+/** A command that tries again and again never stands still. One file does not grow with the database: this is a gigabyte at 2 MB a second. */
+const JOB_DEADLINE_MS = 10 * 60_000;
 /** Nobody can cancel a command outside a job, and its member soon asks anew. */
 const DEADLINE_MS = 60_000;
 
@@ -41,7 +43,10 @@ export function runWalCommand(
   const values: Readonly<Record<string, string>> = { p: path, f: wal, r: wal, "%": "%" };
   const command = ["/bin/sh", "-c", template.replaceAll(placeholders, (_all, name) => values[name] ?? "")];
   const environment = { ...serverEnvironment(process.env, directory), ...more };
-  const limit = signal === undefined ? { deadlineMs: DEADLINE_MS } : { signal, stillMs: STILL_MS };
+  const limit =
+    signal === undefined
+      ? { deadlineMs: DEADLINE_MS }
+      : { signal, stillMs: STILL_MS, deadlineMs: JOB_DEADLINE_MS };
   return runProgram({ command, directory, environment, ...limit });
 }
 

@@ -120,8 +120,12 @@ test("what a lost primary archived beyond the fork closes no gap of the next tim
   expect(firstAfterGap([name(4, 14), name(4, 15)], history)).toBe(name(4, 14));
 });
 
-test("a job waits for a restore_command as long as it works", async () => {
+test.each([
+  ["waits for a restore_command that works for minutes", 6, true],
+  ["ends one that tries again for ever", 20, false],
+])("a job %s", async (_, halfMinutesMax, isFetched) => {
   const [working, done] = [join(directory, "working"), join(directory, "done")];
+  await rm(done, { force: true });
   const restoreCommand = "until test -e done; do touch working; sleep 0.01; done";
   const { signal } = new AbortController();
   jest.useFakeTimers();
@@ -131,13 +135,13 @@ test("a job waits for a restore_command as long as it works", async () => {
     void fetched.then(() => {
       isOver = true;
     });
-    for (let halfMinutes = 0; halfMinutes < 6; halfMinutes += 1) {
+    for (let halfMinutes = 0; halfMinutes < halfMinutesMax; halfMinutes += 1) {
       await rm(working, { force: true });
       while (!isOver && !(await exists(working)));
       jest.advanceTimersByTime(30_000);
     }
     writeFileSync(done, "");
-    expect(await fetched).toBe(true);
+    expect(await fetched).toBe(isFetched);
   } finally {
     jest.useRealTimers();
   }
