@@ -46,7 +46,7 @@ import { SlowStatements } from "./slow-statements.ts";
  * ever. What a failover loses of them the next primary's member finds missing, and does again.
  *
  * Only the wait for a lock has a limit. The work grows with the tables, or with a template's bytes, and a statement that is given up begins
- * again from nothing. A server that hangs is ended by its member, and the sessions with it.
+ * again from nothing. It goes on beside other declarations (`slow-statements.ts`).
  */
 const SESSION: Readonly<Record<string, string>> = {
   synchronous_commit: "local",
@@ -79,6 +79,7 @@ export class Catalog {
   /** The sessions of `#in`. */
   readonly #inside = new Set<postgres.Sql>();
   #sql: postgres.Sql | null = null;
+  #closes = 0;
 
   constructor(options: SuperuserAccess) {
     this.#options = options;
@@ -238,51 +239,44 @@ export class Catalog {
    * @returns for each why it failed, or null. Rejects if the connection was lost: some may have been carried out.
    */
   async run(statements: readonly CatalogStatement[]): Promise<readonly (CatalogFailure | null)[]> {
+    const closes = this.#closes;
     const results: (CatalogFailure | null)[] = [];
-    for (let at = 0; at < statements.length; ) {
-      const way = wayOf(statements[at]);
-      const end = statements.findIndex((each, index) => index > at && wayOf(each) !== way);
-      const group = statements.slice(at, end === -1 ? statements.length : end);
-      results.push(...(await this.#runAs(way, group)));
-      at += group.length;
+    for (let first = statements[0]; first !== undefined; first = statements[results.length]) {
+      const early = this.#slow.whyEarly(first);
+      const way = wayOf(first);
+      if (early !== null || way === "alone") results.push(early ?? (await this.#runAlone(first)));
+      else {
+        const rest = statements.slice(results.length);
+        const end = rest.findIndex((each) => wayOf(each) !== way || this.#slow.whyEarly(each) !== null);
+        const group = end === -1 ? rest : rest.slice(0, end);
+        results.push(...(await this.#runGroup(group, way === "apart" ? LANES : 1)));
+      }
+      if (closes !== this.#closes) throw new Error("the sessions were closed");
     }
     return results;
   }
 
-  #runAs(way: string, group: readonly CatalogStatement[]): Promise<readonly (CatalogFailure | null)[]> {
-    if (way === "apart") return this.#runGroup(group, LANES);
-    if (way === "together") return this.#runGroup(group, 1);
-    const [first] = group;
-    const database = first !== undefined && "inside" in first ? first.inside : this.#options.home().database;
-    // Each by itself: what makes or drops a database is no part of a transaction, and an extension is a script of its own.
-    return this.#in(database, SESSION, async (sql) => {
-      const results: (CatalogFailure | null)[] = [];
-      for (const statement of group) {
-        if (isLogicalStatement(statement)) {
-          results.push(await this.#replicate(sql, statement));
-          continue;
-        }
-        const place = isUnplaced(statement) ? await this.#placeIn(database) : "";
-        const emptied = databaseToEmpty(statement);
-        if (emptied !== null) await sql.unsafe(END_POOLED_QUERY, [emptied]);
-        const work = () => sql.unsafe(`${place}${renderCatalogStatement(statement)}`).simple();
-        results.push(await failureOf(work));
-      }
-      return results;
-    });
+  /** In a session of its own: what makes or drops a database is no part of a transaction, and an extension is a script of its own. */
+  #runAlone(statement: CatalogStatement): Promise<CatalogFailure | null> {
+    const database = "inside" in statement ? statement.inside : this.#options.home().database;
+    if (isLogicalStatement(statement))
+      return this.#slow.run(statement, () => failureOf(() => this.#replicate(database, statement)));
+    const work = async (sql: postgres.Sql) => {
+      const place = isUnplaced(statement) ? await this.#placeIn(database) : "";
+      const emptied = databaseToEmpty(statement);
+      if (emptied !== null) await sql.unsafe(END_POOLED_QUERY, [emptied]);
+      return failureOf(() => sql.unsafe(`${place}${renderCatalogStatement(statement)}`).simple());
+    };
+    return this.#slow.run(statement, () => this.#in(database, SESSION, work));
   }
 
-  #replicate(sql: postgres.Sql, statement: LogicalStatement): Promise<CatalogFailure | null> {
+  #replicate(database: string, statement: LogicalStatement): Promise<void> {
     const major = this.#options.home().major ?? OLDEST_MAJOR;
-    if ("publication" in statement) return failureOf(() => carryOutLogical(sql, statement, major));
-    const carryOut = () =>
-      this.#in(statement.inside, SESSION, (own) => carryOutLogical(own, statement, major));
+    const carryOut = () => this.#in(database, SESSION, (own) => carryOutLogical(own, statement, major));
     const { ownSource = null, slot = "" } = statement.kind === "create-subscription" ? statement : {};
-    const work =
-      ownSource === null
-        ? carryOut
-        : () => this.#in(ownSource, SESSION, (source) => withOwnSlot(source, slot, major, carryOut));
-    return this.#slow.run(statement, () => failureOf(work));
+    return ownSource === null
+      ? carryOut()
+      : this.#in(ownSource, SESSION, (source) => withOwnSlot(source, slot, major, carryOut));
   }
 
   /**
@@ -314,6 +308,7 @@ export class Catalog {
   async close(): Promise<void> {
     const open = [this.#sql, ...this.#inside];
     this.#sql = null;
+    this.#closes += 1;
     await Promise.all(open.map((sql) => sql?.end({ timeout: 0 })));
   }
 
@@ -384,10 +379,9 @@ function isUnplaced(statement: CatalogStatement): boolean {
   return statement.kind === "create-extension" && statement.schema === null;
 }
 
-/** How a statement is carried out, and so with which others; `inside …` names the database. */
-function wayOf(statement: CatalogStatement | undefined): string {
-  if (statement === undefined) return "together";
-  if ("inside" in statement) return `inside ${statement.inside}`;
+/** How a statement is carried out, and so with which others. */
+function wayOf(statement: CatalogStatement): "alone" | "apart" | "together" {
+  if ("inside" in statement) return "alone";
   switch (statement.kind) {
     case "create-role":
     case "alter-role":
@@ -395,7 +389,7 @@ function wayOf(statement: CatalogStatement | undefined): string {
       return "apart";
     case "create-database":
     case "drop-database":
-      return "copy";
+      return "alone";
     default:
       return "together";
   }

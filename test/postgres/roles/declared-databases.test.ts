@@ -149,7 +149,7 @@ describePrimary((primary) => {
     expect(primary.server.sql("SELECT count(*) FROM pg_database")).toBe("3");
   });
 
-  test("a long statement has no time limit, and ends when the catalog is closed", async () => {
+  test("a long statement has no time limit, holds up only its database, and ends when the catalog is closed", async () => {
     await converge({ slow: {} });
     primary.sqlIn(
       "slow",
@@ -157,17 +157,26 @@ describePrimary((primary) => {
         ASSERT current_setting('statement_timeout') = '0'; PERFORM pg_sleep('infinity'); END $$;
       CREATE EVENT TRIGGER dawdle ON ddl_command_end EXECUTE FUNCTION dawdle()`,
     );
-    const { steps } = await planned({ slow: { schemas: { late: {} } } });
+    const { steps } = await planned({ slow: { schemas: { late: {}, later: {} } } });
     const { socketDirectory, port, probe } = primary.server;
-    // On this clock every deadline has passed at once.
+    // On this clock every wait is over at once.
     const clock = { ...realClock, sleep: () => Promise.resolve() };
     const catalog = new Catalog({ socketDirectory, port, home: () => probe.home, clock });
-    const ended = catalog.run(steps.map(({ statement }) => statement)).catch(String);
+    const results = await catalog.run([
+      ...steps.map(({ statement }) => statement),
+      { kind: "create-role", role: "meanwhile", attributes: {} },
+      { kind: "create-database", database: "copied" },
+      { kind: "limit-database", database: "copied", connectionLimit: 5 },
+    ]);
+    const pending = (kind: string) => ({ isPassing: true, message: expect.stringContaining(kind) });
+    const [schema, copy] = [pending("create-schema"), pending("create-database")];
+    expect(results).toEqual([schema, schema, null, copy, copy]);
+    const copies = () => primary.server.sql("SELECT count(*) FROM pg_database WHERE datname = 'copied'");
+    await until("the copy has gone on", async () => copies() === "1" || null);
     const sleepers = () =>
       primary.server.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'");
     await until("it runs", async () => sleepers() === "1" || null);
     await catalog.close();
-    expect(await ended).toContain("CONNECTION_DESTROYED");
     await until("it is taken back", async () => sleepers() === "0" || null);
   });
 
