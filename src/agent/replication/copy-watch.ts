@@ -5,7 +5,7 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { MemberStatus, WorkProgress } from "../../cluster/observation.ts";
 import { FROM_BACKUP } from "../../cluster/replication/backup-clone.ts";
-import type { FailedCopy } from "../../cluster/replication/copies.ts";
+import { AWAITS_CHECKPOINT, type FailedCopy } from "../../cluster/replication/copies.ts";
 import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import { memberById } from "../../cluster/state.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
@@ -23,6 +23,7 @@ import {
   nameOfSource,
   reinitOf,
 } from "../../decision/replication/failed-copies.ts";
+import { memberAt } from "../../decision/replication/stream-ends.ts";
 import { ActionFailed } from "../execute.ts";
 import type { LocalPostgres } from "../ports.ts";
 
@@ -37,6 +38,8 @@ const CAUSE_CHARACTERS = 600;
 interface Attempt extends Pick<RunningCopy, "reinitId"> {
   readonly sinceMs: number;
   wasRequested: boolean;
+  /** When the supervisor last told of work, or the attempt began. */
+  toldAtMs: number;
   unheardAtMs: number;
   stalledSinceMs: number | null;
   endedAtMs: number;
@@ -54,6 +57,7 @@ export class CopyWatch {
   #failures: readonly (Omit<FailedCopy, "agoMs"> & { readonly atMs: number })[] = [];
   /** The epoch and the `member reinit` that the failures belong to. */
   #round = "";
+  #view: MemberView | null = null;
   #hasCloned = false;
   #whyAgain: string | null = null;
   #status: Pick<MemberStatus, "copyTrouble"> = {};
@@ -83,6 +87,7 @@ export class CopyWatch {
       this.#hasCloned = false;
       this.#whyAgain = null;
     }
+    this.#view = view;
     const spent = this.failures(view, nowMs).filter(isSpent);
     const why = spent.length === 0 ? this.#whyAgain : describeFailures(spent);
     const reinit = plan.reason === "clone-failed" ? reinitOf(view) : undefined;
@@ -105,7 +110,7 @@ export class CopyWatch {
       this.#failures = [];
       this.#hasCloned ||= action.kind === "clone";
     } catch (error) {
-      const why = this.#stalled ?? lastingCause(action, error);
+      const why = this.#stalled ?? lastingCause(action, error, this.#view);
       if (why !== null && !("backup" in action)) this.#noteFailure(action, why);
       throw this.#stalled === null ? error : new ActionFailed(action.kind, "unavailable", this.#stalled);
     } finally {
@@ -135,6 +140,7 @@ export class CopyWatch {
       reinitId: reinitOf(view)?.id ?? null,
       sinceMs: nowMs,
       wasRequested: false,
+      toldAtMs: nowMs,
       unheardAtMs: nowMs,
       stalledSinceMs: null,
       endedAtMs: Number.NEGATIVE_INFINITY,
@@ -143,7 +149,9 @@ export class CopyWatch {
     const source = sourceOf(view, action, work);
     attempt.wasRequested ||= memberById(view.state, view.selfId)?.data === "replace";
     if (source !== null && !hearsSource(view, source, nowMs)) attempt.unheardAtMs = nowMs;
-    const { stillMs = 0, phase = "" } = work ?? {};
+    if (work !== null) attempt.toldAtMs = nowMs;
+    // Beside a standby that runs, the clone waits for its first bytes.
+    const { stillMs = 0, phase } = work ?? { stillMs: nowMs - attempt.toldAtMs, phase: AWAITS_CHECKPOINT };
     const times = {
       stillMs,
       workedMs: nowMs - attempt.sinceMs - stillMs,
@@ -179,6 +187,13 @@ export class CopyWatch {
   }
 }
 
+/** Neither the primary, nor the head of a site that follows. */
+function isOfStandby(view: MemberView, { source }: Copy): boolean {
+  const { following, reign } = view.state;
+  const id = memberAt(view, nameOfSource(source))?.id;
+  return id !== undefined && id !== (following?.headId ?? reign?.primaryId);
+}
+
 /** A copy from before this process is judged as one of the primary. */
 function sourceOf(view: MemberView, action: Copy | null, work: WorkProgress | null): RunningCopy["source"] {
   if (action !== null) return "backup" in action ? null : action.source;
@@ -189,15 +204,16 @@ function sourceOf(view: MemberView, action: Copy | null, work: WorkProgress | nu
 }
 
 /**
- * The program's complaints in one line. Null: it was cancelled, or was not let in. That costs nothing, and mostly passes; but another site
- * may let its login replicate and nothing else.
+ * The program's complaints in one line. Null: it was cancelled, or the primary did not let it in. That costs nothing, and mostly passes; but
+ * another site may let its login replicate and nothing else. A standby that lets nobody in is passed over like one that fails.
  */
-function lastingCause(action: Copy, error: unknown): string | null {
+function lastingCause(action: Copy, error: unknown, view: MemberView | null): string | null {
   if (!(error instanceof ActionFailed) || error.code !== "program-failed") return null;
   const { message } = error;
   const isKeptOutOfSql =
     action.kind === "rewind" && action.source.outside !== undefined && KEPT_OUT.test(message);
-  if (NOT_LET_IN.test(message) && !isKeptOutOfSql) return null;
+  const isPassedOver = view !== null && action.kind === "clone" && isOfStandby(view, action);
+  if (NOT_LET_IN.test(message) && !isKeptOutOfSql && !isPassedOver) return null;
   const complaints = message.match(/\b(error|WARNING|ERROR|FATAL|PANIC): .*/g) ?? [message];
   return complaints.join("; ").replace(/\s+/g, " ").slice(-CAUSE_CHARACTERS);
 }

@@ -36,6 +36,8 @@ const HEARD_STILL_MS_MIN = 30_000;
 const PAUSE_SHARE = 0.1;
 /** Also for a source's checkpoint. That goes on when the copy is ended, so the next attempt waits only for the rest. */
 const STILL_MS_MAX = 30 * 60_000;
+/** A clone waits for a silent source as long as it has worked, but no longer than the outage that its connection outlasts. */
+const OUTAGE_MS_MAX = 2 * 60_000;
 /** A shorter outage delays TCP by less than any limit here. */
 const BREAK_MS = 3_000;
 
@@ -69,7 +71,8 @@ export function whyStalled(view: MemberView, copy: RunningCopy, nowMs: number): 
   const lostMs = Math.max(STILL_MS_MIN, streamMs);
   if (source === null || stillMs < lostMs) return null;
   const still = `it has stood still for ${Math.round(stillMs / 1_000)} s (${phase})`;
-  const lost = whyLost(view, source, lostMs, nowMs);
+  const savedMs = copy.kind === "clone" ? Math.min(workedMs, OUTAGE_MS_MAX) : 0;
+  const lost = whyLost(view, source, Math.max(lostMs, savedMs), nowMs);
   if (lost !== null) return `${still}, and ${lost}`;
   if (stillMs >= Math.max(STILL_MS_MAX, serverMs)) return still;
   if (phase === AWAITS_CHECKPOINT || phase === AWAITS_FILE_LIST) return null;

@@ -1,6 +1,7 @@
 /** When clones and rewinds are ended, and what follows from their failures. */
 import { expect, test } from "bun:test";
 import { ActionFailed } from "../../../../src/agent/execute.ts";
+import type { LocalPostgres } from "../../../../src/agent/ports.ts";
 import { CopyWatch } from "../../../../src/agent/replication/copy-watch.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import type { Log } from "../../../../src/base/log.ts";
@@ -71,18 +72,20 @@ test.each<[string, Partial<RunningCopy>, boolean]>([
 });
 
 test("a copy from a silent member is given up early only if there is another", () => {
-  const isEnded = (name: string, stillMs: number, silentMs: number) => {
+  const isEnded = (name: string, stillMs: number, silentMs: number, workedMs = 0) => {
     const observations = seenAs({
       m1: { postgres: primary(1, []) },
       [name]: { postgres: standby(), silentMs },
     });
-    const running = copy({ source: upstreamOf(STATE, id(name)), stillMs, heardMs: 0 });
+    const running = copy({ source: upstreamOf(STATE, id(name)), stillMs, workedMs, heardMs: 0 });
     return whyStalled(memberView({ state: STATE, observations }), running, NOW_MS) !== null;
   };
   expect(isEnded("m3", 20_000, 20_000)).toBe(true);
   expect(isEnded("m3", 7_000, 20_000)).toBe(false);
   expect(isEnded("m3", 20_000, 10)).toBe(false);
   expect(isEnded("m1", 20_000, 20_000)).toBe(false);
+  expect(isEnded("m3", MINUTE_MS, MINUTE_MS, 60 * MINUTE_MS)).toBe(false);
+  expect(isEnded("m3", 2 * MINUTE_MS, 2 * MINUTE_MS, 60 * MINUTE_MS)).toBe(true);
 });
 
 test("operators end a copy by a stop, a new clone or a cancellation", () => {
@@ -138,11 +141,35 @@ test("after the same error twice a standby is copied, but only once no rule name
   expect(await turns(RELEASED, 1)).toEqual(["clone-failed"]);
 });
 
-test("a source that lets nobody in just now is not passed over", async () => {
+test("a primary that lets nobody in just now is not passed over, but a standby is", async () => {
   const { turns } = failingMember(
     'error: connection to server at "m1", port 5432 failed: FATAL: too many clients',
   );
   expect(new Set(await turns(RELEASED, 6))).toEqual(new Set(["clone m1:5432"]));
+  const members = RELEASED.members.map((each) => ({ ...each, tags: { ...each.tags, isCloneSource: true } }));
+  expect(await turns({ ...RELEASED, members }, 3)).toEqual([
+    "clone m3:5432",
+    "clone m3:5432",
+    "clone m1:5432",
+  ]);
+});
+
+test("a clone that never begins beside a running standby is ended", async () => {
+  const hungUp = Promise.withResolvers<{ ok: true }>();
+  const requests: unknown[] = [];
+  const request = (asked: unknown) => {
+    requests.push(asked);
+    return hungUp.promise;
+  };
+  const local = { supervisor: { request } } as unknown as LocalPostgres;
+  const watch = new CopyWatch(local, { nowMs: () => 0 } as Clock, {} as Log);
+  const view = memberView({ state: ASKED, observations: SOUND });
+  const plan = decideMember(view);
+  for (const action of plan.actions) void watch.perform(action, () => new Promise(() => {}));
+  for (const minutes of [0, 28, 29]) watch.note(view, plan, null, NOW_MS + minutes * MINUTE_MS);
+  expect(requests).toEqual([]);
+  for (const minutes of [30, 31]) watch.note(view, plan, null, NOW_MS + minutes * MINUTE_MS);
+  expect(requests).toEqual([{ kind: "hang-up", what: "copy" }]);
 });
 
 test("a rewind that has changed nothing is repeated before it becomes a clone", async () => {
