@@ -1,10 +1,10 @@
-/** Raises this server's `wal_keep_size` as `decideKeep` says. It needs no leader, nothing waits for it, and at rest it takes no turn. */
+/** Raises this server's `wal_keep_size` as `decideKeep` says. It needs no leader, nothing waits for it, and at rest with the default it takes no turn. */
 
 import { isOpen } from "../../cluster/observation.ts";
 import { type KeepSettings, type KeptWal, keepsWalForMembers } from "../../cluster/replication/kept-wal.ts";
-import { lackOf } from "../../cluster/status/disk-room.ts";
 import {
   decideKeep,
+  isQuiet,
   type KeepDecision,
   NOTICED_BYTES,
   neededBytes,
@@ -25,7 +25,11 @@ export interface KeepLoopOptions extends OwnMember {
   };
 }
 
+type Adjusted = Omit<KeptWal, "members"> & Pick<KeepDecision, "raisedBytes">;
+
 const MB = 2 ** 20;
+/** Of a quiet cluster whose own value is too low. A disk that gets low starts a turn at once. */
+const QUIET_MS = 60_000;
 const TURN_MS = 5_000;
 /** While it is raised the disk is watched. */
 const RAISED_MS = 1_000;
@@ -43,6 +47,10 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
   #needs: WalNeeds | null = null;
   #distances: readonly Distance[] = [];
   #neededBytes = 0;
+  #isQuiet = true;
+  #hasSurplus = false;
+  /** The value that was asked for, and is not in force yet. */
+  #asked: { readonly raisedBytes: number | null; readonly sinceMs: number } | null = null;
   /** `wal_keep_size` after the last turn. */
   #keptBytes = 0;
   #owedCheckpoints = 0;
@@ -56,14 +64,15 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     if (this.#needs === null) return;
     this.#distances = distancesOf(state, this.#needs);
     this.#neededBytes = neededBytes(this.#distances, this.#needs.recentBytes);
+    this.#isQuiet = isQuiet(this.#distances, this.#needs.recentBytes);
   }
 
   /** A burst starts a turn with the look that shows it. */
   wakesOn(): string {
-    const { status } = this.options;
-    const need = [NOTICED_BYTES, this.#keptBytes].map((bytes) => this.#neededBytes > bytes);
+    const { instance, spec, lowDisks } = this.options.status() ?? {};
+    const need = [this.#isQuiet, this.#neededBytes > this.#keptBytes, this.#neededBytes > 0];
     const hasGone = this.#distances.some(({ isGone }) => isGone);
-    return [this.#mayAct(), status()?.instance, status()?.spec?.generation, hasGone, ...need].join();
+    return [this.#mayAct(), instance, spec?.generation, lowDisks?.length, hasGone, ...need].join();
   }
 
   /** Not from a fence until the next primary has its timeline: no WAL is written meanwhile, and the promotion has the server to itself. */
@@ -79,44 +88,62 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
       return FOR_EVER;
     }
     const settings = await this.options.server.keepSettings(DEADLINE_MS);
-    const isEnough =
-      settings.raisedBytes === null && this.#neededBytes <= Math.max(settings.ownBytes, NOTICED_BYTES);
+    const isEnough = !settings.isRaisedInFiles && this.#neededBytes <= settings.ownBytes;
     const kept = isEnough ? null : await this.#adjust(settings);
+    if (kept === null) this.#asked = null;
     this.#keptBytes = kept?.raisedBytes ?? settings.ownBytes;
     const members = this.#distances
       .filter(({ bytes, isGone }) => isGone || (kept !== null && bytes > NOTICED_BYTES))
       .map(({ id, bytes, isGone }) => ({ id, behindBytes: bytes, ...(isGone ? { isGone } : {}) }));
-    const asConfigured = { raisedBytes: null, limitBytes: settings.ownBytes, limitedBy: "disk" } as const;
-    this.#status = kept === null && members.length === 0 ? null : { ...(kept ?? asConfigured), members };
+    const { limitBytes = settings.ownBytes, limitedBy = "disk" } = kept ?? {};
+    this.#status = members.length === 0 ? null : { limitBytes, limitedBy, members };
+    if (this.#asked !== null) return limitedBy === "configuration" ? TURN_MS : RAISED_MS;
+    if (this.#isQuiet && this.#keptBytes < 2 * this.#neededBytes && kept !== null) return QUIET_MS;
     if (kept?.raisedBytes != null) return RAISED_MS;
     // Somebody may lower the value in a file meanwhile.
-    return this.#status !== null || this.#neededBytes > NOTICED_BYTES ? TURN_MS : FOR_EVER;
+    return this.#status !== null || !this.#isQuiet ? TURN_MS : FOR_EVER;
   }
 
-  async #adjust(settings: KeepSettings): Promise<Omit<KeptWal, "members">> {
+  async #adjust(settings: KeepSettings): Promise<Adjusted> {
     const { supervisor, consensus, clock } = this.options;
+    const inForce = {
+      raisedBytes: settings.raisedBytes,
+      limitBytes: settings.raisedBytes ?? settings.ownBytes,
+    };
     const answer = await supervisor.request({ kind: "describe-wal-room" });
-    if (!answer.ok && answer.code === "unsupported")
-      return { raisedBytes: null, limitBytes: settings.ownBytes, limitedBy: "supervisor" };
+    if (!answer.ok && answer.code === "unsupported") return { ...inForce, limitedBy: "supervisor" };
     if (!answer.ok) throw new RequestRefused(answer.code, answer.message);
-    const room = answer.walRoom;
     const neededAtMs = keepsWalForMembers(consensus.state) ? this.#neededAtMs : -Infinity;
-    const view = { settings, room, neededBytes: this.#neededBytes, neededAtMs };
+    const heldBytes = this.#needs === null ? 0 : this.#needs.endLsn - this.#needs.fromLsn;
+    const view = {
+      settings,
+      room: answer.walRoom,
+      neededBytes: this.#neededBytes,
+      heldBytes,
+      neededAtMs,
+      hasSurplus: this.#hasSurplus,
+    };
     const decision = decideKeep(view, clock.nowMs());
     this.#neededAtMs = decision.neededAtMs;
     const { raisedBytes, limitBytes } = decision;
-    if (raisedBytes !== settings.raisedBytes) await this.#change(decision);
-    const isLow = lackOf({ ...room, freeInodes: 0, totalInodes: 0 }, true) !== null;
-    // Only a checkpoint removes WAL, and whatever fills the disk may write none.
-    if (isLow && (raisedBytes ?? 0) < (settings.raisedBytes ?? 0)) void this.driver.guard(this.#checkpoint());
-    return { raisedBytes, limitBytes, limitedBy: settings.isAltered ? "alter-system" : "disk" };
+    const isDone =
+      raisedBytes === settings.raisedBytes && settings.isRaisedInFiles === (raisedBytes !== null);
+    if (isDone) this.#asked = null;
+    else if (!(await this.#change(decision))) return { ...inForce, limitedBy: "configuration" };
+    this.#hasSurplus = decision.hasSurplus;
+    if (decision.needsCheckpoint) void this.driver.guard(this.#checkpoint());
+    return { raisedBytes, limitBytes, limitedBy: "disk" };
   }
 
-  /** The value in force tells whether it is done: one that PostgreSQL has not read yet is sent again. */
-  async #change({ raisedBytes, reason }: KeepDecision): Promise<void> {
+  /** The value in force tells whether it is done, so it is sent until then. False: PostgreSQL has had its time, and does not take it. */
+  async #change({ raisedBytes, reason }: KeepDecision): Promise<boolean> {
+    const { supervisor, clock, log } = this.options;
     const megabytes = raisedBytes === null ? null : raisedBytes / MB;
-    await ask(this.options.supervisor, { kind: "keep-wal", megabytes });
-    this.options.log.info("wal-keep.changed", { megabytes, reason });
+    await ask(supervisor, { kind: "keep-wal", megabytes });
+    if (this.#asked?.raisedBytes === raisedBytes) return clock.nowMs() - this.#asked.sinceMs < TURN_MS;
+    this.#asked = { raisedBytes, sinceMs: clock.nowMs() };
+    log.info("wal-keep.changed", { megabytes, why: reason });
+    return true;
   }
 
   /** One at a time, and one more if the value was lowered again meanwhile. */

@@ -1,6 +1,7 @@
 /**
  * Watches the horizon: the oldest transaction whose rows VACUUM must keep. A primary looks once a minute. A standby looks once after its
- * start and after each promotion elsewhere, to free slots that were left behind, and otherwise only while the primary seeks a holder.
+ * start and after each promotion elsewhere, to free slots that were left behind, and otherwise only while one of its physical slots has a
+ * horizon or the primary seeks a holder.
  */
 import type { Lsn } from "../../base/lsn.ts";
 import { isOpen } from "../../cluster/observation.ts";
@@ -12,7 +13,7 @@ import {
   seeStandstill,
   wraparoundOf,
 } from "../../cluster/status/obstacles.ts";
-import { leftHorizons } from "../../decision/replication/left-horizons.ts";
+import { type IdleSince, leftHorizons, seeIdle } from "../../decision/replication/left-horizons.ts";
 import type { OwnMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
@@ -42,8 +43,9 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
   readonly retryMs = [SOON_MS, AGES_MS] as const;
   found: Pick<Obstacles, "wraparound" | "horizon" | "holder"> = {};
   #standstill: Standstill | null = null;
-  /** The last `#stream`, and whether the slots were looked at since it began. */
+  /** The last `#stream`, and whether a look since it began has left no slot with a horizon. */
   #last: { readonly stream: string; isTended: boolean } | null = null;
+  #idleSince: IdleSince = new Map();
 
   async turn(): Promise<Pause> {
     const { local } = this.options;
@@ -55,15 +57,16 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
     if (stream === null) return { until: () => this.#isPrimary() || this.#stream() !== null };
     if (stream !== this.#last?.stream) {
       this.#last = { stream, isTended: false };
+      this.#idleSince = new Map();
       return { until: () => this.#isPrimary(), atMostMs: RETURN_MS };
     }
     if (isAsked || !this.#last.isTended) {
-      const { holder } = await this.#freeSlots(local);
-      this.#last.isTended = true;
+      const { holder, holdingSlots } = await this.#freeSlots(local);
+      this.#last.isTended = holdingSlots.length === 0;
       this.found = isAsked && holder !== null ? { holder } : {};
     }
     const until = () => this.#stream() !== stream || this.#isHolderSought() !== isAsked;
-    return isAsked ? { until, atMostMs: AGES_MS } : { until };
+    return isAsked || !this.#last.isTended ? { until, atMostMs: AGES_MS } : { until };
   }
 
   async #watchPrimary(local: HorizonServer): Promise<Pause> {
@@ -77,16 +80,20 @@ export class HorizonWatch extends LoopBase<HorizonWatchOptions> implements SideL
 
   /** @returns the server as it is afterwards. */
   async #freeSlots(local: HorizonServer): Promise<IdAges> {
-    const { consensus, log } = this.options;
+    const { consensus, clock, log } = this.options;
     const before = await local.idAges();
-    if (before.holdingSlots.length === 0) return before;
-    const left = leftHorizons(consensus.state.spec, before.holdingSlots, await timelineLsnOf(local));
+    const slots = before.holdingSlots;
+    const idleSince = seeIdle(this.#idleSince, slots, clock.nowMs());
+    this.#idleSince = idleSince;
+    if (idleSince.size === 0) return before;
+    const view = { spec: consensus.state.spec, slots, idleSince, timelineLsn: await timelineLsnOf(local) };
+    const left = leftHorizons(view, clock.nowMs());
     for (const { name } of left) await local.releaseHorizon(name);
     const after = await local.idAges();
     for (const { name: slot, reason } of left) {
-      if (after.holdingSlots.some(({ name }) => name === slot))
+      if (after.holdingSlots.some(({ name, isActive }) => name === slot && !isActive))
         throw new Error(`the replication slot ${slot} still holds back VACUUM`);
-      log.info("slots.horizon-released", { slot, reason });
+      log.info("slots.horizon-released", { slot, why: reason });
     }
     return after;
   }

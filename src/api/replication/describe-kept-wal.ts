@@ -49,7 +49,7 @@ function wordsOf({ name, stopped }: Member, kept: Kept, start: string): Pick<War
     };
   const remedy = {
     disk: `More free space on the disk with pg_wal of ${keeper} raises the limit.`,
-    "alter-system": `ALTER SYSTEM has fixed wal_keep_size on ${keeper}: reset it there, and use 'guacamole config set'.`,
+    configuration: `PostgreSQL on ${keeper} does not take a higher wal_keep_size: 'guacamole config diff' lists the lines of its files that it rejects.`,
     supervisor: `The supervisor of ${keeper} runs an older release, which cannot keep more: raise wal_keep_size.`,
   }[kept.limitedBy];
   return {

@@ -9,8 +9,8 @@ export interface KeepSettings {
   readonly ownBytes: number;
   /** Null: it is not raised. */
   readonly raisedBytes: number | null;
-  /** ALTER SYSTEM has set it, which PostgreSQL reads after every other file. */
-  readonly isAltered: boolean;
+  /** Also if a later ALTER SYSTEM hides that line, which its RESET would bring back. */
+  readonly isRaisedInFiles: boolean;
   /** `max_wal_size`. */
   readonly maxWalBytes: number;
 }
@@ -31,13 +31,11 @@ export interface FarMember {
   readonly isGone?: true;
 }
 
-/** What a member reports while it keeps more WAL than configured, or would like to. */
+/** What a member reports while another one is far behind it. */
 export interface KeptWal {
-  /** Null: `wal_keep_size` is as configured. */
-  readonly raisedBytes: number | null;
   /** The most that this server can keep now. */
   readonly limitBytes: number;
-  readonly limitedBy: "disk" | "alter-system" | "supervisor";
+  readonly limitedBy: "disk" | "configuration" | "supervisor";
   readonly members: readonly FarMember[];
 }
 

@@ -63,10 +63,13 @@ export interface HeldHorizon {
   readonly holder: Holder;
 }
 
-/** An inactive physical slot that has a horizon. */
+/** A physical slot that has a horizon. */
 export interface HoldingSlot {
   readonly name: string;
   readonly restartLsn: Lsn | null;
+  readonly isActive: boolean;
+  /** Its user has logical slots. */
+  readonly holdsCatalogs: boolean;
 }
 
 /** The database with the oldest ID of a kind, and how many were assigned since. */

@@ -6,7 +6,7 @@ import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import type { CheckResult } from "../../cluster/probed-server.ts";
 import { MEMBER_SLOT_PREFIX } from "../../cluster/replication/logical-slots.ts";
 import { READ_ONLY_DEFAULTS } from "../status/read-only-query.ts";
-import { CONFIGURED_LINE, IS_RAISED } from "./keep-query.ts";
+import { CONFIGURED_LINE, IS_RAISED, IS_RAISING } from "./keep-query.ts";
 
 /** Of the roles and databases with a value of their own. */
 const NAMED_MAX = 20;
@@ -87,7 +87,8 @@ export const SETTINGS_QUERY = `
       ) AS named) AS overrides,
     (SELECT coalesce(json_agg(json_build_object('name', name, 'value', setting) ORDER BY name), '[]') FROM (
       SELECT DISTINCT ON (lower(name)) lower(name) AS name, setting FROM pg_file_settings
-      WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL ORDER BY lower(name), seqno DESC) AS lines) AS altered,
+      WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL AND NOT ${IS_RAISING}
+      ORDER BY lower(name), seqno DESC) AS lines) AS altered,
     (SELECT coalesce(json_agg(DISTINCT lower(split_part(name, '.', 1))), '[]')
       FROM pg_settings WHERE name LIKE '%.%') AS prefixes,
     (SELECT coalesce(json_agg(json_build_object(

@@ -39,8 +39,9 @@ const AGES_QUERY = `
       SELECT 'session', pid, datname, usename, backend_xmin, age(backend_xmin) - 1 FROM sessions
     ) AS holders WHERE age IS NOT NULL ORDER BY age DESC, kind, database NULLS FIRST, name LIMIT 1) AS holder,
     (SELECT sum(tup_updated + tup_deleted)::float8 FROM pg_stat_database) AS "changedRows",
-    (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'restartLsn', pg_wal_lsn_diff(restart_lsn, '0/0'))), '[]')
-      FROM slots WHERE slot_type = 'physical' AND NOT active AND coalesce(xmin, catalog_xmin) IS NOT NULL) AS "holdingSlots"`;
+    (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'restartLsn', pg_wal_lsn_diff(restart_lsn, '0/0'),
+        'isActive', active, 'holdsCatalogs', catalog_xmin IS NOT NULL)), '[]')
+      FROM slots WHERE slot_type = 'physical' AND coalesce(xmin, catalog_xmin) IS NOT NULL) AS "holdingSlots"`;
 
 const DEADLINE_MS = 3_000;
 

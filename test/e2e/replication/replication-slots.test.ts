@@ -126,11 +126,8 @@ describeLife(
       await life.startWriting();
       await life.command("topology", "set", "--member-slots", "yes");
       await untilAllReady(life);
-      // Members cannot raise this value, so only the slots keep WAL.
-      for (const member of life.cluster.members) {
-        await life.sql(member, "ALTER SYSTEM SET wal_keep_size = 0");
-        await life.sql(member, "SELECT pg_reload_conf()");
-      }
+      // No disk has room to raise the value beside such a max_wal_size, so only the slots keep WAL.
+      await life.command("config", "set", "wal_keep_size=0", "max_wal_size=1000TB");
       const [away] = await oneStandby(life);
       const clones = life.countEvents(away, "supervisor.clone.started");
       await life.command("member", "stop", away.name);

@@ -42,6 +42,24 @@ describeLife(
       },
     );
 
+    part("is not left to a value of ALTER SYSTEM, which stays as it was set", async (life) => {
+      const primary = await life.primary();
+      const alter = async (what: string) => {
+        for (const sql of [`alter system ${what}`, "select pg_reload_conf()"]) await life.sql(primary, sql);
+      };
+      await life.command("config", "reset", "wal_keep_size");
+      await alter("set wal_keep_size = '3MB'");
+      await life.sql(primary, "select pg_switch_wal()");
+      await untilKeeps(life, primary, (size) => size !== "3MB");
+      await alter("set work_mem = '5MB'");
+      expect(await life.command("config", "show", "wal_keep_size")).toMatch(/3MB +alter-system/);
+      await life.command("topology", "set", "--member-slots", "no");
+      await untilKeeps(life, primary, (size) => size === "3MB");
+      await alter("reset wal_keep_size");
+      await untilKeeps(life, primary, (size) => size === "512MB");
+      expect(await life.sql(primary, "show work_mem")).toBe("5MB");
+    });
+
     part("is all that the parameters do not keep, with --member-slots no", async (life) => {
       await life.command("config", "set", "wal_keep_size=0");
       await life.command("topology", "set", "--member-slots", "no");

@@ -50,7 +50,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
           "the standby reports",
           () => server.sql("SELECT xmin IS NULL FROM pg_replication_slots") === "f",
         );
-        expect((await ages()).holdingSlots).toEqual([]);
+        expect((await ages()).holdingSlots).toMatchObject([{ name: "report", isActive: true }]);
         await expect(releaseHorizon(place, home, "report")).rejects.toThrow("is active");
       } finally {
         run("pg_ctl", copy, "stop", "-m", "immediate");
@@ -74,7 +74,9 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       const before = kept();
       expect(await ages()).toMatchObject({
         holder: { kind: "slot", name: "report", xid: expect.stringMatching(/^\d+$/) },
-        holdingSlots: [{ name: "report", restartLsn: expect.any(Number) }],
+        holdingSlots: [
+          { name: "report", restartLsn: expect.any(Number), isActive: false, holdsCatalogs: false },
+        ],
       });
       await releaseHorizon(place, home, "report");
       expect(await ages()).toMatchObject({ holder: { kind: "slot", name: "feed" }, holdingSlots: [] });

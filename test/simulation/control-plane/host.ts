@@ -3,6 +3,7 @@
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import type { MemberAddresses } from "../../../src/cluster/member.ts";
 import type { KnownPeer } from "../../../src/store/identity.ts";
+import type { ModelKeeping } from "../kept-wal/model-keeping.ts";
 import type { MemberProcess } from "./member-process.ts";
 import type { HostCertificates } from "./model-certificates.ts";
 import type { ModelPooler } from "./model-pooler.ts";
@@ -17,6 +18,8 @@ export interface Host {
   readonly supervisor: ModelSupervisor;
   /** Absent: the history is not about poolers. */
   pooler?: ModelPooler;
+  /** Only where histories are about the WAL that members keep. */
+  keeping?: ModelKeeping;
   /** Absent: the history is not about a major upgrade. */
   upgrading?: ModelUpgrading;
   certificates: HostCertificates;

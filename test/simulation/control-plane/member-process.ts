@@ -23,6 +23,7 @@ import { memberById } from "../../../src/cluster/state.ts";
 import { ObservationBoard } from "../../../src/consensus/status/observation-board.ts";
 import { explain } from "../../../src/decision/failover/explain.ts";
 import { reportFor } from "../../../src/main/members/report-addresses.ts";
+import { keepingLoops } from "../kept-wal/member-keeping.ts";
 import type { Group } from "./group.ts";
 import { addressesOf, type Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
@@ -140,12 +141,13 @@ export class MemberProcess {
         : null;
     this.#source =
       world.theme === "sites" ? new SourceWatch({ ...parts, onNews: () => this.#member.wake() }) : null;
+    const keeping = host.keeping === undefined ? [] : keepingLoops(world, host, host.keeping, this, parts);
     const run = (...loops: readonly (SideLoop | null)[]) => {
       sideLoops.add(...loops.filter((loop) => loop !== null));
       sideLoops.start(this.consensus);
     };
     this.enter(() => {
-      run(this.#source, this.#slots, this.#logicalSlots, ...MemberProcess.moreLoops());
+      run(this.#source, this.#slots, this.#logicalSlots, ...keeping, ...MemberProcess.moreLoops());
       certificates.start();
       this.#leader.start();
       this.#member.start();

@@ -124,7 +124,8 @@ export class ModelSupervisorPort implements SupervisorPort {
   }
 
   #answer(asked: SupervisorRequest, respond: (response: SupervisorResponse | null) => void): void {
-    const { supervisor, pooler, upgrading } = this.#host;
+    const { supervisor, pooler, upgrading, keeping } = this.#host;
+    if (keeping?.answer(asked, respond) === true) return;
     if (pooler?.answer(asked, respond) === true || upgrading?.answer(asked, respond) === true) return;
     if (asked.kind === "hang-up") {
       // A copy of the model does not hang.
@@ -206,9 +207,10 @@ export class ModelSupervisorPort implements SupervisorPort {
     // Where nothing is ever forgotten, nobody needs to be told.
     if (!postgres.isRunning || !this.#world.keepsLittle) return {};
     if (!postgres.hasStandbySignal) return { walFromLsn: postgres.walFrom as Lsn };
-    if (wantsWal !== true) return {};
+    const from = this.#world.theme === "kept" ? { walFromLsn: postgres.walFrom as Lsn } : {};
+    if (wantsWal !== true) return from;
     const isLie = this.#world.sabotage === "take-a-silence-for-wal-that-is-gone";
-    return { walUntilLsn: (isLie ? 0 : postgres.wal.length) as Lsn };
+    return { ...from, walUntilLsn: (isLie ? 0 : postgres.wal.length) as Lsn };
   }
 
   /** As `supervisor/replication/standby-files.ts` reads a standby. */

@@ -114,6 +114,8 @@ export class ModelPostgres {
   readonly replay = new ModelReplay();
   /** The first record that it can still send; what is older it has replayed, and removed. */
   walFrom = 0;
+  /** `wal_keep_size` in records, while its member raises it. */
+  raisedRecords: number | null = null;
   timeline = 1;
   ancestors: readonly Ancestor[] = [];
   system = "";
@@ -380,7 +382,7 @@ export class ModelPostgres {
 
   #forgetWal(): void {
     const wanted = [...this.slots.values()].map(({ restart }) => restart ?? Number.POSITIVE_INFINITY);
-    const from = Math.min(this.wal.length - this.#world.recordsKept(), ...wanted);
+    const from = Math.min(this.wal.length - (this.raisedRecords ?? this.#world.recordsKept()), ...wanted);
     this.walFrom = Math.max(this.walFrom, from);
   }
 

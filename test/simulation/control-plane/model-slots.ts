@@ -84,7 +84,7 @@ export class ModelSlotsPort implements SlotsPort {
       );
   }
 
-  protected ask<T>(answer: (postgres: ModelPostgres) => T): Promise<T> {
+  ask<T>(answer: (postgres: ModelPostgres) => T): Promise<T> {
     const { chance } = this.#world;
     return new Promise((resolve, reject) => {
       this.#world.later(this.#host, chance.share() * ANSWER_MS_MAX, () => {

@@ -17,6 +17,7 @@ import { NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { type ClusterState, memberById } from "../../../src/cluster/state.ts";
 import { peersOf } from "../../../src/consensus/peer-list.ts";
 import { clusterState, id, member } from "../../support/situation.ts";
+import { ModelKeeping } from "../kept-wal/model-keeping.ts";
 import { Chance } from "./chance.ts";
 import { addressesOf, type Host, hostMsOf, isAlive } from "./host.ts";
 import { ModelBackups } from "./model-backups.ts";
@@ -56,6 +57,7 @@ const REPLAY_PACE = 6;
  * leader prints. `recoveries`: the cluster is recovered on one host, and the others join again. `volumes`: data volumes come late, or from a
  * snapshot. `backups`: members are cloned from backups. `poolers`: each host has one, with clients. `sites`: it is one of two (`test/simulation/sites`).
  * `major`: it changes to another major of PostgreSQL (`test/simulation/major`). `shut`: long transactions keep sessions out of standbys.
+ * `kept`: servers keep little WAL unless their members raise that, and slots have horizons.
  */
 export type Theme =
   | "all"
@@ -77,6 +79,7 @@ export type Theme =
   | "recoveries"
   | "volumes"
   | "slots"
+  | "kept"
   | "consumers"
   | "cascades"
   | "backups"
@@ -128,7 +131,9 @@ export function firstState(seed: number, size: number, theme: Theme): ClusterSta
       ...(theme === "cascades" ? { replication: { upstreams: CASCADES[size === 3 ? 0 : 1] ?? {} } } : {}),
     },
     // Some clusters come from an older release, and rise as soon as their members are heard.
-    featureLevel: ["backups", "poolers", "patient"].includes(theme) ? FEATURE_LEVEL : firstLevel(seed, theme),
+    featureLevel: ["backups", "poolers", "patient", "kept"].includes(theme)
+      ? FEATURE_LEVEL
+      : firstLevel(seed, theme),
     members: Array.from({ length: size }, (_, index) => {
       const name = `m${index + 1}`;
       const isNoFailover = theme === "losses" && index === seed % (size + 2);
@@ -297,6 +302,7 @@ export class World {
       clock,
       wallOffsetMs: 0,
     };
+    if (this.theme === "kept") host.keeping = new ModelKeeping(host);
     if (this.theme === "poolers") host.pooler = new ModelPooler(this, host);
     if (this.theme === "major") host.upgrading = new ModelUpgrading(this, host);
     this.hosts = [...this.hosts, host];
@@ -332,7 +338,7 @@ export class World {
 
   /** Servers remove WAL soon. */
   get keepsLittle(): boolean {
-    return this.theme === "short-wal" || this.theme === "slots";
+    return this.theme === "short-wal" || this.theme === "slots" || this.theme === "kept";
   }
 
   /** Somebody shows another certificate, or trusts others. */

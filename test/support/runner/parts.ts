@@ -132,6 +132,7 @@ export const TEST: Lanes = [
       "test/simulation/control-plane/preferred-zone.test.ts",
       "test/simulation/control-plane/poolers.test.ts",
       "test/simulation/control-plane/side-loops.test.ts",
+      "test/simulation/kept-wal/kept-wal.test.ts",
     ),
     { path: RAFT_BUGS, environment: { SEEDS: "20" } },
     { path: HISTORIES, environment: { CLUSTER_SEEDS: "16" } },

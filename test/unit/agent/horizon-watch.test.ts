@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { HorizonWatch, type HorizonWatchOptions } from "../../../src/agent/status/horizon-watch.ts";
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import { memberSlotOf } from "../../../src/cluster/replication/logical-slots.ts";
+import { ABSENT_MS_MAX } from "../../../src/decision/replication/wal-needs.ts";
 import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../api/fixture.ts";
 
 const HOLDER = { kind: "slot", name: "cascade", database: null, xid: "7" } as const;
@@ -10,7 +11,12 @@ const HOLDER = { kind: "slot", name: "cascade", database: null, xid: "7" } as co
 /** m2, whose timeline began at 100. */
 function standbyWith(slots: Record<string, number>, isHeeded = true) {
   const state = stateOf();
-  const world = { looks: 0, status: statusOf(M2, STANDBY, { instance: "first" }) as MemberStatus };
+  const world = {
+    looks: 0,
+    nowMs: 0,
+    active: [] as string[],
+    status: statusOf(M2, STANDBY, { instance: "first" }) as MemberStatus,
+  };
   const observations = new Map([[M1, observed(statusOf(M1, PRIMARY))]]);
   const watch = new HorizonWatch({
     consensus: {
@@ -18,6 +24,7 @@ function standbyWith(slots: Record<string, number>, isHeeded = true) {
       observations,
     },
     status: () => world.status,
+    clock: { nowMs: () => world.nowMs },
     log: { info: () => {} },
     local: {
       supervisor: {
@@ -25,7 +32,12 @@ function standbyWith(slots: Record<string, number>, isHeeded = true) {
       },
       idAges: async () => {
         world.looks += 1;
-        const holdingSlots = Object.entries(slots).map(([name, restartLsn]) => ({ name, restartLsn }));
+        const holdingSlots = Object.entries(slots).map(([name, restartLsn]) => ({
+          name,
+          restartLsn,
+          isActive: world.active.includes(name),
+          holdsCatalogs: name === "decoding",
+        }));
         return { holder: HOLDER, holdingSlots };
       },
       releaseHorizon: async (name: string) => isHeeded && delete slots[name],
@@ -44,6 +56,20 @@ test("slots that were left behind lose their horizon after a wait, and one that 
   expect(world.looks).toBe(0);
   await turns(1);
   expect(Object.keys(slots)).toEqual(["cascade"]);
+});
+
+test("a slot whose user leaves later loses it too, unless that user has logical slots", async () => {
+  const slots = { declared: 200, cascade: 200, decoding: 200 };
+  const { world, turns } = standbyWith(slots);
+  world.active = Object.keys(slots);
+  await turns(2);
+  expect(Object.keys(slots)).toEqual(world.active);
+  world.active = [];
+  await turns(1);
+  expect(Object.keys(slots)).toEqual(["cascade", "decoding"]);
+  world.nowMs += ABSENT_MS_MAX;
+  await turns(1);
+  expect(Object.keys(slots)).toEqual(["decoding"]);
 });
 
 test("a standby looks once for each start, and never without a stream", async () => {

@@ -121,7 +121,7 @@ describe("/v1/replication/slots", () => {
     const members =
       fake.state?.members.map((each) => (each.id === M2 ? { ...each, ...stopped } : each)) ?? [];
     fake.state = fake.state && { ...fake.state, members };
-    const kept = { raisedBytes: 2 ** 33, limitBytes: 10 * 2 ** 30, limitedBy: "disk" } as const;
+    const kept = { limitBytes: 10 * 2 ** 30, limitedBy: "disk" } as const;
     fake.local = statusOf(M1, PRIMARY, { keptWal: { ...kept, members: [{ id: M2, ...far }] } });
     const { warnings } = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
     expect(warnings.find(({ code }) => code === "member-far-behind")?.text.slice(0, text?.length)).toBe(text);

@@ -83,7 +83,7 @@ function seen(looks: readonly Look[], m2: Partial<Member> = {}, extra: Partial<C
 
 describe("a member needs WAL", () => {
   test("from what it has received, not from what it has replayed", () => {
-    expect(seen([{ end: 900, m2: at(600) }])).toEqual({ behind: 300, needed: 600 });
+    expect(seen([{ end: 900, m2: at(600) }])).toEqual({ behind: 300, needed: 684 });
   });
 
   test("while its PostgreSQL streams without its guacamole", () => {
@@ -93,7 +93,7 @@ describe("a member needs WAL", () => {
   test("by the rate alone, before it lags", () => {
     const burst = [100, 200].map((end) => ({ end, m2: at(end), afterMs: 500 }));
     expect(seen(burst)).toEqual({ behind: 0, needed: 800 });
-    expect(seen([...burst, { end: 200, m2: at(200), afterMs: 120_000 }]).needed).toBeLessThan(1);
+    expect(seen([...burst, { end: 200, m2: at(200), afterMs: 120_000 }]).needed).toBe(384);
   });
 
   test("for ten minutes of silence, and for ever if it is stopped on purpose", () => {
@@ -158,12 +158,21 @@ describe("wal_keep_size", () => {
     settings: Partial<KeepSettings> = {},
     room: Partial<WalRoom> = {},
     nowMs = 0,
+    hasSurplus = false,
   ) =>
     decideKeep(
       {
-        settings: { ownBytes: 512 * MB, raisedBytes: null, isAltered: false, maxWalBytes: GB, ...settings },
+        settings: {
+          ownBytes: 512 * MB,
+          raisedBytes: null,
+          isRaisedInFiles: false,
+          maxWalBytes: GB,
+          ...settings,
+        },
         room: { freeBytes: 900 * GB, usedBytes: 100 * GB, walBytes: GB, isShared: false, ...room },
         neededBytes: needed,
+        heldBytes: room.walBytes ?? GB,
+        hasSurplus,
         neededAtMs: 0,
       },
       nowMs,
@@ -197,7 +206,25 @@ describe("wal_keep_size", () => {
     ).toBeNull();
   });
 
-  test("stays as ALTER SYSTEM has set it", () => {
-    expect(decide(GB, { isAltered: true })).toMatchObject({ raisedBytes: null, limitBytes: 512 * MB });
+  test("is the default at least while another member counts", () => {
+    const { needed } = seen([{ end: 9, m2: at(9) }]);
+    expect([0, 512 * MB].map((ownBytes) => decide(needed * MB, { ownBytes }).raisedBytes)).toEqual([
+      512 * MB,
+      null,
+    ]);
+  });
+
+  test("is followed by one checkpoint when the disk gets low, also if it was cut before that", () => {
+    const room = (free: number) => ({
+      freeBytes: free * GB,
+      usedBytes: (1_000 - free) * GB,
+      walBytes: 800 * GB,
+    });
+    const cut = decide(2_000 * GB, { raisedBytes: 800 * GB }, room(25.5));
+    expect(cut).toMatchObject({ needsCheckpoint: false, hasSurplus: true });
+    const { raisedBytes } = cut;
+    const later = (hasSurplus: boolean) => decide(2_000 * GB, { raisedBytes }, room(20), 0, hasSurplus);
+    expect(later(true)).toMatchObject({ raisedBytes, needsCheckpoint: true, hasSurplus: false });
+    expect(later(false).needsCheckpoint).toBe(false);
   });
 });

@@ -1,0 +1,70 @@
+/** U10: the WAL that members keep for each other, and the horizons of slots that a former primary has. */
+import { expect, test } from "bun:test";
+import { defined } from "../../../src/base/assert.ts";
+import { CLONE_REASONS } from "../../../src/decision/replication/clone-reasons.ts";
+import { liveWhole } from "../control-plane/history.ts";
+import { Simulation } from "../control-plane/simulation.ts";
+
+const SEEDS = Array.from(
+  { length: Math.ceil(Number(process.env["SEEDS"] ?? 100) / 100) },
+  (_, index) => index + 1,
+);
+/** More than the rate of writing alone makes a server keep. */
+const RECORDS_AWAY = 2_200;
+
+const lostWal = ({ trace }: Simulation) => trace.filter((line) => line.includes(CLONE_REASONS.walGone));
+
+/** A standby is stopped for long, and meanwhile the other one becomes primary. */
+function stopForLong(seed: number, diskRecords: number, records = RECORDS_AWAY) {
+  const simulation = new Simulation(seed, 3, "none", "kept");
+  const { world } = simulation;
+  let heldMax = 0;
+  const until = (isReached: () => boolean) => {
+    for (let step = 0; step < 60_000 && !isReached(); step += 1) {
+      simulation.step(false);
+      heldMax = Math.max(heldMax, ...world.hosts.map(({ keeping }) => keeping?.heldRecords ?? 0));
+    }
+    expect(isReached()).toBe(true);
+  };
+  const written = () => Math.max(...world.hosts.map(({ postgres }) => postgres.wal.length));
+  const primary = () => world.hosts.find(({ id }) => id === world.latest.reign?.primaryId);
+  for (const { keeping } of world.hosts) if (keeping !== undefined) keeping.diskRecords = diskRecords;
+  until(() => simulation.isWhole() && written() > 100);
+  const former = primary();
+  const [away, next] = world.hosts.filter((host) => host !== former);
+  if (former === undefined || away === undefined || next === undefined)
+    throw new Error("members are missing");
+  former.keeping?.horizons.set("forgotten", written());
+  simulation.agree({ kind: "stop-member", memberId: away.id, operationId: world.newOperationId() });
+  until(() => written() > records / 2);
+  expect([away.postgres.isRunning, former.keeping?.horizons.size]).toEqual([false, 1]);
+  const { epoch } = defined(world.latest.reign, "there is a reign");
+  simulation.agree({
+    kind: "begin-switchover",
+    targetId: next.id,
+    epoch,
+    operationId: world.newOperationId(),
+  });
+  until(() => written() > records);
+  expect([primary() === former, former.keeping?.horizons.size]).toEqual([false, 0]);
+  simulation.heal();
+  until(() => simulation.isWhole());
+  return { lost: lostWal(simulation), heldMax };
+}
+
+test.each(SEEDS)(
+  "a stopped member finds its WAL on the next primary, and no horizon stays behind: seed %d",
+  (seed) => {
+    expect(stopForLong(seed, 1_000_000).lost).toEqual([]);
+  },
+);
+
+test("it is given up before a disk is full", () => {
+  const { lost, heldMax } = stopForLong(2, 500, 700);
+  expect(lost).not.toEqual([]);
+  expect(heldMax).toBeWithin(250, 450);
+});
+
+test("F1 to F10 while members keep WAL for each other", () => {
+  for (let seed = 1; seed <= 2 * SEEDS.length; seed += 1) liveWhole(seed, "kept");
+});
