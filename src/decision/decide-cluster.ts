@@ -44,7 +44,7 @@ import { decideCohort } from "./failover/decide-cohort.ts";
 import { decideReturn } from "./failover/decide-return.ts";
 import { decideSchedule } from "./failover/decide-schedule.ts";
 import { awaitSuccessor, withholdFailover } from "./failover/holds.ts";
-import type { Lost, Suspect } from "./failover/judgement.ts";
+import { type Lost, lost, type Suspect } from "./failover/judgement.ts";
 import { pausedBeforeMs } from "./failover/paused-before.ts";
 import { isLeasedReign } from "./failover/quorum.ts";
 import { prefersReturn } from "./failover/restart-first.ts";
@@ -96,16 +96,16 @@ export function decideCluster(view: ClusterView): ClusterDecision {
  */
 function decideLostSwitchover({ state }: ClusterView): ClusterDecision | null {
   const { reign, switchover, operations } = state;
-  const lost = operations.find(
+  const open = operations.find(
     ({ id, kind, status, memberId }) =>
       kind === "switchover" &&
       status === "running" &&
       id !== switchover?.operationId &&
       (reign?.primaryId !== memberId || reign.fence !== null),
   );
-  if (lost === undefined) return null;
-  const message = `${memberName(state, lost.memberId)} was appointed, and replaced before it accepted writes`;
-  return finish(lost.id, "failed", message, "switchover-target-lost");
+  if (open === undefined) return null;
+  const message = `${memberName(state, open.memberId)} was appointed, and replaced before it accepted writes`;
+  return finish(open.id, "failed", message, "switchover-target-lost");
 }
 
 /** Only records the end. Each member ends the access by its own clock. */
@@ -390,9 +390,14 @@ function decidePhase(view: ClusterView, reign: Reign, primary: PrimaryStatus): C
 
 /**
  * Waits for the promotion. If it stands still, another member is tried, except for the very first primary, which has
- * no alternative. As long as it advances, another member would not be faster: it would have the same work to do.
+ * no alternative. As long as it advances, another member would not be faster: it would have the same work to do. A crash
+ * recovery is work that the others do not have.
  */
 function decidePromotion(view: ClusterView, reign: Reign): ClusterDecision {
+  if (view.replaySeen?.hasEnded === true && reign.appointedAt !== null && withholdFailover(view) === null) {
+    const evidence = `the PostgreSQL of ${memberName(view.state, reign.primaryId)} has ended during its promotion`;
+    return fence(view, reign, lost("postmaster-died", 0, [evidence]));
+  }
   const movedAtMs = view.replaySeen?.sinceMs ?? view.reignSinceMs;
   const stuckAtMs = Math.max(view.leadingSinceMs, view.reignSinceMs, movedAtMs) + PROMOTION_STILL_MS;
   if (view.nowMs < stuckAtMs || reign.appointedAt === null)

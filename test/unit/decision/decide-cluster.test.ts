@@ -745,6 +745,15 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
     "hold promotion-under-way",
   ],
   [
+    "does not wait for the crash recovery of one that has ended",
+    clusterView(
+      PROMOTING,
+      { m1: APPOINTED },
+      { replaySeen: { epoch: epoch(1), replayedLsn: lsn(100), sinceMs: NOW_MS, hasEnded: true } },
+    ),
+    "fence 1 postmaster-died",
+  ],
+  [
     "waits for a target that is being promoted",
     clusterView(
       { ...PROMOTING, operations: [handingOver("m1")] },

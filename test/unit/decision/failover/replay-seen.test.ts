@@ -19,3 +19,17 @@ test("seeReplay() counts from the last progress of the appointed member", () => 
   });
   expect(seeReplay(still, reign(), at(101), 5_000)).toBeNull();
 });
+
+test("seeReplay() notes the end of the server that was told to promote, and of no earlier one", () => {
+  const starting = { kind: "starting", detail: "" } as const;
+  const hasEnded = (...looks: readonly (readonly [walEpoch: number, instance: string])[]) =>
+    looks.reduce(
+      (seen, [walEpoch, instance]) => {
+        const told = { postgres: starting, promises: { walEpoch: epoch(walEpoch) }, more: { instance } };
+        return seeReplay(seen, PROMOTING, new Map([[id("m1"), observation("m1", told)]]), 2_000);
+      },
+      { epoch: epoch(1), replayedLsn: lsn(100), sinceMs: 0 } as ReturnType<typeof seeReplay>,
+    )?.hasEnded;
+  expect(hasEnded([0, "a"], [0, "b"], [1, "b"], [1, "b"])).toBeUndefined();
+  expect(hasEnded([0, "a"], [1, "a"], [1, "b"])).toBe(true);
+});
