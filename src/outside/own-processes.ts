@@ -178,7 +178,14 @@ export function startTicksIn(stat: readonly string[]): number {
 /** A file of a process in `/proc`. Null: the process has ended, or cannot be inspected. */
 export function readProcess(
   pid: number,
-  file: "stat" | "status" | "io" | "comm" | "cmdline" | "environ" | `task/${number}/${"stat" | "children"}`,
+  file:
+    | "stat"
+    | "status"
+    | "io"
+    | "comm"
+    | "cmdline"
+    | "environ"
+    | `task/${number}/${"stat" | "io" | "children"}`,
 ): string | null {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");

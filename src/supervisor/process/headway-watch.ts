@@ -25,21 +25,28 @@ export interface Sample {
 
 /** A process that polls for WAL reads a few pages each time. This is 1 MB a second. */
 const BYTES_PER_MS_MIN = 1_000;
-/** One call may sync a file of 1 GB, and no counter moves meanwhile. The limit is for a disk that is not tested, such as a tablespace's. */
-const ONE_WAIT_MS_MAX = 60_000;
+/**
+ * One call may sync a file of 1 GB, or sort all buffers, and no counter moves meanwhile. The limit is for a disk that is not tested, such as a
+ * tablespace's, and for a process that spins.
+ */
+const ONE_STEP_MS_MAX = 60_000;
 /** A disk whose test has waited for so long excuses no wait. */
 const STALLED_MS = 1_000;
 /** Samples that are closer say nothing: a process that polls would seem never to sleep. */
 const SAMPLE_MS_MIN = 100;
 
-/** @param mayWaitForDisk a wait that has not ended since `before` counts as work. */
-export function hasAdvanced(before: Sample, now: Sample, mayWaitForDisk: boolean): boolean {
+/**
+ * @param stepMs for how long no counter has moved.
+ * @param doDisksWork a wait that has not ended since `before` may be work.
+ */
+export function hasAdvanced(before: Sample, now: Sample, stepMs: number, doDisksWork: boolean): boolean {
+  if (stepMs >= ONE_STEP_MS_MAX) return false;
   if (now.bytes - before.bytes >= BYTES_PER_MS_MIN * (now.atMs - before.atMs)) return true;
   const hasWaitedAnew = now.waits !== before.waits;
   if (now.state === "S") return false;
   if (now.state === "R") return before.state === "R" ? !hasWaitedAnew : before.state === "D";
   // Syncs of many files show only as many waits.
-  return hasWaitedAnew || (now.state === "D" && mayWaitForDisk);
+  return hasWaitedAnew || (now.state === "D" && doDisksWork);
 }
 
 /** Of one server. It costs nothing between two looks. */
@@ -50,7 +57,7 @@ export class HeadwayWatch {
     readonly work: WatchedWork;
     readonly worker: OwnProcess;
     readonly sample: Sample;
-    readonly waitSinceMs: number;
+    readonly stepSinceMs: number;
   } | null = null;
   #advancedAtMs: number | null = null;
 
@@ -77,16 +84,13 @@ export class HeadwayWatch {
     const worker = last?.worker ?? this.#find(work);
     const sample = worker === undefined ? null : sampleOf(worker.pid, nowMs);
     if (worker === undefined || sample === null) return;
-    const waitSinceMs = last?.sample.waits === sample.waits ? last.waitSinceMs : nowMs;
-    this.#last = { work, worker, sample, waitSinceMs };
+    const isSameStep = last?.sample.waits === sample.waits && last.sample.bytes === sample.bytes;
+    const stepSinceMs = isSameStep ? last.stepSinceMs : nowMs;
+    this.#last = { work, worker, sample, stepSinceMs };
     const isStalled = this.#disks().some(
       ({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= STALLED_MS,
     );
-    if (
-      last !== null &&
-      hasAdvanced(last.sample, sample, !isStalled && nowMs - waitSinceMs < ONE_WAIT_MS_MAX)
-    )
-      this.note(nowMs);
+    if (last !== null && hasAdvanced(last.sample, sample, nowMs - stepSinceMs, !isStalled)) this.note(nowMs);
   }
 
   #find(work: WatchedWork): OwnProcess | undefined {
@@ -104,9 +108,12 @@ function sampleOf(pid: number, atMs: number): Sample | null {
   return { atMs, state, bytes: bytesMovedBy(pid), waits: counter(status, "voluntary_ctxt_switches") };
 }
 
-/** What a process has read from files and written to them. 0 where the kernel does not count. */
+/**
+ * What a process has read from files and written to them. 0 where the kernel does not count. Only its thread's counters leave out its
+ * children, such as a `restore_command` that fetches the same file again and again.
+ */
 export function bytesMovedBy(pid: number): number {
-  const io = readProcess(pid, "io") ?? "";
+  const io = readProcess(pid, `task/${pid}/io`) ?? "";
   return counter(io, "rchar") + counter(io, "wchar");
 }
 

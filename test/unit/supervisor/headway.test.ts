@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Clock } from "../../../src/base/clock.ts";
 import { checkpointUntilShort } from "../../../src/postgres/checkpoint.ts";
-import { hasAdvanced } from "../../../src/supervisor/process/headway-watch.ts";
+import { bytesMovedBy, hasAdvanced } from "../../../src/supervisor/process/headway-watch.ts";
 
 test.each([
   ["writes between two sleeps", "S", { state: "S", bytes: 1e6, waits: 9 }, true, true],
@@ -12,10 +12,18 @@ test.each([
   ["syncs one large file", "D", { state: "D", bytes: 0, waits: 0 }, true, true],
   ["waits for a disk that hangs", "D", { state: "D", bytes: 0, waits: 0 }, false, false],
   ["is stopped", "T", { state: "T", bytes: 0, waits: 0 }, true, false],
-])("a worker that %s", (_, state, now, mayWaitForDisk, advances) => {
+])("a worker that %s", (_, state, now, doDisksWork, advances) => {
   const before = { atMs: 0, state, bytes: 0, waits: 0 };
-  expect(hasAdvanced(before, { ...now, atMs: 500 }, mayWaitForDisk)).toBe(advances);
+  expect(hasAdvanced(before, { ...now, atMs: 500 }, 500, doDisksWork)).toBe(advances);
 });
+
+test.each(["R", "D"])(
+  "a worker in state %s whose counters have not moved for a minute stands still",
+  (state) => {
+    const before = { atMs: 0, state, bytes: 0, waits: 0 };
+    expect(hasAdvanced(before, { ...before, atMs: 500 }, 60_000, true)).toBe(false);
+  },
+);
 
 test.each([
   ["an idle server", [20, 10], 1],
@@ -29,4 +37,10 @@ test.each([
   };
   await checkpointUntilShort(checkpoint, { nowMs: () => nowMs } as Clock);
   expect(rounds).toBe(count);
+});
+
+test("what a child has read, such as a restore_command, is not its parent's work", () => {
+  const before = bytesMovedBy(process.pid);
+  expect(Bun.spawnSync(["head", "-c", "64M", "/dev/zero"], { stdout: "ignore" }).exitCode).toBe(0);
+  expect(bytesMovedBy(process.pid) - before).toBeLessThan(2 ** 24);
 });
