@@ -8,6 +8,7 @@ import { wantedSwitchover } from "../../cluster/failover/apply-switchover.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import { byPreference, preferenceByTags, preferenceOf } from "../../cluster/failover/preference.ts";
+import { forecastReplay, wordForecast } from "../../cluster/failover/replay-forecast.ts";
 import { replayObjection } from "../../cluster/failover/replay-objection.ts";
 import { isInCohort, isSpare } from "../../cluster/failover/spare.ts";
 import { holderOf, holderRuns } from "../../cluster/history/admit.ts";
@@ -57,7 +58,7 @@ interface Objection {
   readonly mayPass: boolean;
 }
 
-/** Of the members without an objection: the preferred one, then the one with the most WAL. */
+/** Of the members without an objection: one whose replay keeps up, then the preferred one, then the one with the most WAL. */
 export function chooseTarget(
   view: ClusterView,
   reign: Reign,
@@ -69,9 +70,15 @@ export function chooseTarget(
     member,
     ...(heldBy(state, member, occasion, id) ?? objectionTo(view, reign, member, occasion)),
   }));
+  const isSlow = (member: Member) => Number(heardStandby(view, member.id)?.pace?.isSlow === true);
   const able = looked
     .flatMap(({ member, why }) => (why === undefined ? [member] : []))
-    .toSorted((a, b) => byPreference(preferenceOf(view, a), preferenceOf(view, b)) || byProgress(view, b, a));
+    .toSorted(
+      (a, b) =>
+        isSlow(a) - isSlow(b) ||
+        byPreference(preferenceOf(view, a), preferenceOf(view, b)) ||
+        byProgress(view, b, a),
+    );
   const askedId = handOver?.question.scheduleId === id ? handOver?.question.targetId : null;
   const target = able.find((member) => member.id === askedId) ?? able[0] ?? null;
   const wished = ({ tags }: Member) => preferenceByTags(state.spec.placement?.preferredZone, tags);
@@ -149,5 +156,8 @@ function whyNotReady(view: ClusterView, reign: Reign, member: Member, occasion: 
   if (occasion === "failover") return null;
   const standby = heardStandby(view, id);
   if (standby === null) return "does not answer as a standby";
-  return standby.walReceiver?.status === "streaming" ? replayObjection(standby) : "does not stream";
+  if (standby.walReceiver?.status !== "streaming") return "does not stream";
+  return occasion === "return" && standby.pace?.isSlow === true
+    ? wordForecast(forecastReplay(standby))
+    : replayObjection(standby);
 }

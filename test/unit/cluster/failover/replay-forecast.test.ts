@@ -54,9 +54,10 @@ test("short bursts are never slow; a lasting backlog is, until it is nearly gone
     expect(slowOf([...run(1, 100), ...run(30, 0)])).not.toContain(true);
   const lasting = [...run(1, 28), ...run(40, 4)];
   expect(slowOf(lasting).at(-1)).toBe(true);
-  expect(lasting.map(replayObjection).at(-1)).toContain(
+  expect(lasting.map(forecastReplay).map(wordForecast).at(-1)).toContain(
     "24.0 MB of WAL left to replay, which takes about 6s",
   );
+  expect(lasting.map(replayObjection).at(-1)).toBeNull();
   expect(slowOf([...run(3, 0), ...run(3, 8)])).not.toContain(false);
   expect(slowOf(run(6, 0)).at(-1)).toBe(false);
 });

@@ -18,6 +18,7 @@ const CALM = { connectionFailingMs: null, writeFailingMs: null, postmasterStoppe
 const having = (...kinds: readonly DatabaseTrouble["kind"][]) => ({
   more: { databases: { troubles: kinds.map((kind) => ({ database: "shop", kind, name: "", why: "no" })) } },
 });
+const SLOW = { postgres: standby({ pace: { bytesPerSecond: 2_000, isSlow: true } }) };
 const STOPPED = { stopped: { by: "ann", atMs: 0 } } as Partial<Member>;
 
 function viewWith(seen: Partial<Seen>, extra: Partial<Member> = {}) {
@@ -35,6 +36,7 @@ test.each<[string, Partial<Seen>, Partial<Member>, string]>([
   ["is sound", {}, {}, "yes yes yes yes yes yes"],
   ["sorts otherwise", having("version"), {}, "yes yes yes yes yes no"],
   ["lacks a library", having("library"), {}, "yes yes yes yes no no"],
+  ["replays slowly", SLOW, {}, "yes yes yes yes yes wait"],
   ["does not stream", { postgres: standby({ walReceiver: null }) }, {}, "yes yes wait wait wait wait"],
   ["is silent", { silentMs: 60_000 }, {}, "yes yes wait wait wait wait"],
   ["has lost its connection", { isConnected: false }, {}, "yes wait wait wait wait wait"],
@@ -69,4 +71,9 @@ test("chooseTarget() ranks a partial defect below the priority, and says when a 
   expect(choose({})).toEqual(["m3", false]);
   expect(choose(having("library"))).toEqual(["m2", false]);
   expect(choose({ isConnected: false })).toEqual(["m2", true]);
+});
+
+test("a standby that replays slowly comes after one of lower priority", () => {
+  const { view } = viewWith(SLOW, { tags: { ...DEFAULT_TAGS, failoverPriority: 1_000 } });
+  expect(chooseTarget(view, reign(), { occasion: "needed" }).target?.name).toBe("m2");
 });
