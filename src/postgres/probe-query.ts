@@ -10,9 +10,6 @@ const UNGUARDED_MAX = 10;
 const IS_HELD_UP = `backend_type = 'startup'
       AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event = 'BufferCleanup' OR wait_event LIKE 'RecoveryConflict%')`;
 
-/** There may be tens of thousands, and `pg_ls_waldir()` asks the file system about each. */
-const WAL_NAMES = "pg_ls_dir('pg_wal') AS name";
-
 /**
  * All that is asked of a server, in one statement and one round trip. Functions that fail in the other role stand behind
  * a CASE on `pg_is_in_recovery()`.
@@ -28,7 +25,7 @@ const WAL_NAMES = "pg_ls_dir('pg_wal') AS name";
  * until then no function tells where that ends. It has once it has asked for more: from an upstream (a received position is there), or in
  * vain (it waits to try again). That is asked before the positions are read, so that they are no older than the answer.
  */
-export const LOOK_QUERY = `
+const lookQuery = (walNames: string): string => `
   WITH receiver AS MATERIALIZED (
     SELECT status, sender_host, sender_port, received_tli,
       extract(epoch FROM clock_timestamp() - last_msg_receipt_time)::float8 * 1000 AS quiet_ms
@@ -56,7 +53,7 @@ export const LOOK_QUERY = `
       ELSE greatest(
         (SELECT timeline_id FROM control),
         (SELECT min_recovery_end_timeline FROM pg_control_recovery()),
-        (SELECT max(('x' || substr(name, 1, 8))::bit(32)::int) FROM ${WAL_NAMES}
+        (SELECT max(('x' || substr(name, 1, 8))::bit(32)::int) FROM ${walNames}
           WHERE name COLLATE "C" > (SELECT upper(lpad(to_hex(timeline_id + 1), 8, '0')) FROM control) AND name ~ '^[0-9A-F]{24}$')
       )
     END AS timeline,
@@ -89,7 +86,7 @@ export const LOOK_QUERY = `
         ),
         'timeline', (
           SELECT coalesce(max(('x' || substr(name, 1, 8))::bit(32)::int), 1)
-          FROM ${WAL_NAMES} WHERE name ~ '^[0-9A-F]{8}[.]history$'
+          FROM ${walNames} WHERE name ~ '^[0-9A-F]{8}[.]history$'
         ),
         'up', extract(epoch FROM clock_timestamp() - pg_postmaster_start_time())
       )
@@ -134,6 +131,12 @@ export const LOOK_QUERY = `
       AND has_function_privilege('${REPLICATION_ROLE}', 'pg_read_binary_file(text,bigint,bigint,boolean)', 'execute')
     END AS is_provisioned
   FROM recovery`;
+
+/** There may be tens of thousands of WAL files, and `pg_ls_waldir()` asks the file system about each. */
+export const LOOK_QUERY = lookQuery("pg_ls_dir('pg_wal') AS name");
+
+/** For the members' role: `pg_monitor` holds in every database, and does not include `pg_ls_dir`. */
+export const MONITOR_LOOK_QUERY = lookQuery("pg_ls_waldir()");
 
 const RECOVERY_TARGETS = ["", "_lsn", "_name", "_time", "_xid"].map((end) => `recovery_target${end}`);
 

@@ -15,7 +15,7 @@ import {
   SETTINGS_QUERY,
   type SettingsRow,
 } from "./parameters/settings-query.ts";
-import { LOOK_QUERY, type ProbeRow, WRITE_STATEMENTS } from "./probe-query.ts";
+import { LOOK_QUERY, MONITOR_LOOK_QUERY, type ProbeRow, WRITE_STATEMENTS } from "./probe-query.ts";
 import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
 import {
   CATALOG_NAMES_QUERY,
@@ -164,8 +164,9 @@ export async function lookFromOutside(options: Place, untilMs: number): Promise<
 export async function lookBy(clock: Clock, session: LookingSession, untilMs: number): Promise<ProbedServer> {
   const { sql, login, last } = session;
   const how = login.isWalSender === true ? {} : PREPARED;
+  const query = login.user === SUPERUSER ? LOOK_QUERY : MONITOR_LOOK_QUERY;
   try {
-    const [row] = await byDeadline(clock, untilMs, sql.unsafe<ProbeRow[]>(LOOK_QUERY, [], how));
+    const [row] = await byDeadline(clock, untilMs, sql.unsafe<ProbeRow[]>(query, [], how));
     requireTrust(login, row);
     session.last = row;
     return parseProbeRow(row);
