@@ -79,6 +79,17 @@ export function hasShutDown(dataDirectory: string): boolean {
   return SHUT_DOWN.has(endianness() === "LE" ? state.readUInt32LE() : state.readUInt32BE());
 }
 
+/** After the state and a time. */
+const CHECKPOINT_AT = 32;
+
+/** `checkpointLsn` as of this moment, without a run of `pg_controldata`. */
+export function latestCheckpoint(dataDirectory: string): Lsn {
+  const file = readFileSync(join(dataDirectory, "global", "pg_control"));
+  const lsn =
+    endianness() === "LE" ? file.readBigUInt64LE(CHECKPOINT_AT) : file.readBigUInt64BE(CHECKPOINT_AT);
+  return Number(lsn) as Lsn;
+}
+
 /** Reads the output of `pg_controldata` (with `LC_ALL=C`). */
 export function parseControlData(text: string): Result<ControlData, string> {
   const fields = new Map<string, string>();

@@ -470,6 +470,7 @@ export class Supervisor {
       );
       if (started.ok) {
         if (!wasRunning) this.#leases.reignIsOver();
+        this.#spare.removeAside();
         return;
       }
       if (started.error === "unwanted") throw unavailable("a stop came after this start");

@@ -50,7 +50,7 @@ export async function readDataTrace(
     marker: readMarker(dataDirectory),
     pages: pageLsn === null ? [] : walPagesAt(walDirectory, pageLsn, form),
   };
-  const newest = newestWalPage(walDirectory, form);
+  const newest = newestWalPage(walDirectory, form, checkpointLsn);
   return controlBytes(dataDirectory).equals(before)
     ? { found, newest }
     : readDataTrace(binDirectory, dataDirectory, pageLsn);

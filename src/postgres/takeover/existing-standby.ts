@@ -29,7 +29,7 @@ export async function readStandby(binDirectory: string, dataDirectory: string): 
   if (trace === null || !control.ok) return null;
   const { consistentAt, walSegmentBytes: segmentBytes, walPageBytes: pageBytes } = control.value;
   const form = { segmentBytes, pageBytes };
-  const pieces = newestPieces(join(dataDirectory, "pg_wal"), form);
+  const pieces = newestPieces(join(dataDirectory, "pg_wal"), form, control.value.checkpointLsn);
   if (pieces.length === 0) return null;
   const { newestTimeline } = trace.found;
   const continuesAfter = (lsn: Lsn): boolean => {

@@ -19,9 +19,9 @@ export interface WalPiece {
 const PAGES = 2;
 
 /** The last two pages that were begun, the newest first. A standby that was just made may have only one. */
-export function newestPieces(walDirectory: string, form: WalForm): readonly WalPiece[] {
+export function newestPieces(walDirectory: string, form: WalForm, checkpointLsn: Lsn): readonly WalPiece[] {
   const pieces: WalPiece[] = [];
-  for (const segment of sortWal(walDirectory, form).begun) {
+  for (const segment of sortWal(walDirectory, form, checkpointLsn).begun) {
     const { name, startLsn } = segment;
     if (pieces.length === PAGES) break;
     // The same segment of an earlier timeline.

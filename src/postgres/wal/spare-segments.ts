@@ -8,12 +8,13 @@
 import { existsSync, linkSync, readdirSync, renameSync } from "node:fs";
 import { unlink } from "node:fs/promises";
 import { join } from "node:path";
+import { syncDirectory } from "../../disk/durable-file.ts";
 import { unlessMissing, unlessMissingSync } from "../../disk/missing.ts";
 import { isUnwritten } from "./wal-pages.ts";
 import { parseWalSegment, type WalForm, type WalSegment } from "./wal-segments.ts";
 
 /** `pg_rewind` copies no file of such a name. It stays in its directory, since renames between directories wait for each other. */
-const ASIDE = "pgsql_tmp_spare.";
+export const ASIDE = "pgsql_tmp_spare.";
 
 /** Nobody may write WAL meanwhile. @param spare as `sortWal` finds them. */
 export function moveAside(walDirectory: string, spare: readonly WalSegment[]): void {
@@ -37,7 +38,11 @@ export async function removeAside(
   if (segment === null) return "kept";
   if (!isUnwritten(walDirectory, { ...segment, name: `${ASIDE}${name}` }, form) && existsSync(path)) {
     const place = join(walDirectory, name);
-    if (!existsSync(place)) linkSync(path, place);
+    if (existsSync(place)) return "kept";
+    linkSync(path, place);
+    syncDirectory(walDirectory);
+    // The second name would hold the room after PostgreSQL has removed the first.
+    await unlink(path);
     return "kept";
   }
   await unlessMissing(unlink(path));

@@ -11,19 +11,21 @@ import { hasPageAt, openIfThere, parseWalSegment, type WalForm, type WalSegment 
 export function newestWalPage(
   walDirectory: string,
   form: WalForm,
+  checkpointLsn: Lsn,
 ): { readonly page: WalPage; readonly file: string } | null {
   // The last one that was written may be written further.
-  return inNewestSegment(walDirectory, form, 2, ({ path, file, startLsn, written }) => {
+  return inNewestSegment(walDirectory, form, checkpointLsn, 2, ({ path, file, startLsn, written }) => {
     const at = (written - 2) * form.pageBytes;
     return { page: { lsn: (startLsn + at) as Lsn, hash: hashOf(file, at, form) }, file: path };
   });
 }
 
 /** The end of the last page that was begun, on any timeline. Null: there is none. */
-export function endOfWalPages(walDirectory: string, form: WalForm): Lsn | null {
+export function endOfWalPages(walDirectory: string, form: WalForm, checkpointLsn: Lsn): Lsn | null {
   return inNewestSegment(
     walDirectory,
     form,
+    checkpointLsn,
     1,
     ({ startLsn, written }) => (startLsn + written * form.pageBytes) as Lsn,
   );
@@ -32,10 +34,11 @@ export function endOfWalPages(walDirectory: string, form: WalForm): Lsn | null {
 function inNewestSegment<T>(
   walDirectory: string,
   form: WalForm,
+  checkpointLsn: Lsn,
   writtenMin: number,
   read: (segment: { path: string; file: number; startLsn: Lsn; written: number }) => T,
 ): T | null {
-  for (const segment of sortWal(walDirectory, form).begun) {
+  for (const segment of sortWal(walDirectory, form, checkpointLsn).begun) {
     const { name, startLsn } = segment;
     const path = join(walDirectory, name);
     const file = openIfThere(path);
@@ -61,13 +64,18 @@ export interface SortedWal {
 /** So many unwritten files in a row are the end of a timeline. Fewer may be damaged files, with WAL after them. */
 const UNWRITTEN_AT_END = 3;
 
-/** Opens a few dozen files, also of thousands: PostgreSQL writes the segments of a timeline in their order. */
-export function sortWal(walDirectory: string, form: WalForm): SortedWal {
+/**
+ * Opens a few dozen files, also of thousands: PostgreSQL writes the segments of a timeline in their order.
+ *
+ * @param checkpointLsn of the control file. Files before it are never taken for the end: PostgreSQL runs on when somebody has emptied
+ *   them, or when they are left from an earlier copy of the data.
+ */
+export function sortWal(walDirectory: string, form: WalForm, checkpointLsn: Lsn): SortedWal {
   const all = segmentsIn(walDirectory, form).sort((one, other) => one.startLsn - other.startLsn);
   const timelines = [...Map.groupBy(all, ({ timeline }) => timeline).values()].map((segments) => {
     const isEnd = (at: number) =>
       segments.slice(at, at + UNWRITTEN_AT_END).every((each) => isUnwritten(walDirectory, each, form));
-    let from = 0;
+    let from = segments.findLastIndex(({ startLsn }) => startLsn <= checkpointLsn) + 1;
     let end = segments.length;
     while (from < end) {
       const middle = Math.floor((from + end) / 2);

@@ -3,7 +3,7 @@ import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { messageOf } from "../../base/message-of.ts";
-import { formOf } from "../../postgres/control-data.ts";
+import { formOf, latestCheckpoint } from "../../postgres/control-data.ts";
 import { moveAside, namesAside, removeAside } from "../../postgres/wal/spare-segments.ts";
 import { sortWal } from "../../postgres/wal/wal-pages.ts";
 import type { Parts } from "../parts.ts";
@@ -44,7 +44,7 @@ export class SpareWal {
     return this.#moving;
   }
 
-  /** Also what an earlier supervisor has left. */
+  /** Also the files that an earlier supervisor has left, or that came back with their data or their disk. */
   removeAside(): void {
     this.#removing = this.#removing.then(() => this.#told(() => this.#remove()));
   }
@@ -56,10 +56,11 @@ export class SpareWal {
   }
 
   async #move(): Promise<void> {
-    const { data, postmaster, clock, log, isCutOff } = this.#options;
+    const { paths, data, postmaster, clock, log, isCutOff } = this.#options;
     const control = isCutOff() ? await data.readControl() : null;
     if (control === null) return;
-    const findSpare = () => sortWal(this.#walDirectory, formOf(control)).spare;
+    const findSpare = () =>
+      sortWal(this.#walDirectory, formOf(control), latestCheckpoint(paths.dataDirectory)).spare;
     // Most clusters have none, and need no look at their processes.
     if (findSpare().length === 0) return;
     const pid = postmaster.running?.pid;

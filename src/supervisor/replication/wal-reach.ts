@@ -2,7 +2,7 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { DiskStatus, Reach } from "../../cluster/observation.ts";
-import { formOf } from "../../postgres/control-data.ts";
+import { formOf, latestCheckpoint } from "../../postgres/control-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
 import { newestHistory } from "../../postgres/wal/timeline-history.ts";
 import { backupStart, completeWalUntil, oldestWal } from "../../postgres/wal/wal-held.ts";
@@ -54,7 +54,11 @@ export class WalReach {
     const { data, dataDirectory } = this.#options;
     const control = data.needsClone === null ? await data.readControl() : null;
     if (control === null) return null;
-    const lsn = endOfWalPages(join(dataDirectory, "pg_wal"), formOf(control));
+    const lsn = endOfWalPages(
+      join(dataDirectory, "pg_wal"),
+      formOf(control),
+      latestCheckpoint(dataDirectory),
+    );
     const timeline = Math.max(control.timeline, newestHistory(dataDirectory) ?? 0) as TimelineId;
     if (lsn === null) return null;
     const wholeLsn = await this.#whole({ timeline, lsn: (lsn - control.walPageBytes) as Lsn });

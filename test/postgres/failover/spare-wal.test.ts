@@ -1,8 +1,8 @@
 /** Recycled WAL files are out of the way before a change of timeline, and no WAL goes with them (F21). */
 import { expect, test } from "bun:test";
-import { readdirSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { namesAside } from "../../../src/postgres/wal/spare-segments.ts";
+import { ASIDE, namesAside } from "../../../src/postgres/wal/spare-segments.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -75,8 +75,13 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       );
 
       // The former primary has as many, and changes its timeline when it follows.
+      writeFileSync(join(walOf(m1), `${ASIDE}${last}`), "");
       await m1.ask({ kind: "start", epoch: epoch(2) });
       await m1.probed("standby");
+      await until(
+        "a file that came with the data is deleted",
+        async () => namesAside(walOf(m1)).length === 0 || null,
+      );
       expect(afterOf(m1, last).length).toBeGreaterThan(4);
       await m1.follow(m2, epoch(2));
       expect(afterOf(m1, last)).toHaveLength(3);

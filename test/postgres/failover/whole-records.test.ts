@@ -6,6 +6,7 @@ import type { TimelineId } from "../../../src/base/ids.ts";
 import { formatLsn, type Lsn, type Position, parseLsn } from "../../../src/base/lsn.ts";
 import { segmentName } from "../../../src/base/wal-names.ts";
 import { historyFileName } from "../../../src/cluster/backup/archive.ts";
+import { controlOf, latestCheckpoint } from "../../../src/postgres/control-data.ts";
 import { endOfWal } from "../../../src/postgres/wal/wal-end.ts";
 import { endOfWalPages, newestWalPage } from "../../../src/postgres/wal/wal-pages.ts";
 import { endOfWholeRecords } from "../../../src/postgres/wal/whole-records.ts";
@@ -61,7 +62,9 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       expect(pageEnds.map((lsn) => endOfWholeRecords(wal, { timeline, lsn }, FORM))).toEqual(expected);
       // Some records end with their page.
       expect(expected.some((end) => end % FORM.pageBytes === 0)).toBe(true);
-      expect(endOfWalPages(wal, FORM)).toBeGreaterThanOrEqual(to);
+      const { checkpointLsn } = await controlOf(installation, server.paths.dataDirectory);
+      expect(latestCheckpoint(server.paths.dataDirectory)).toBe(checkpointLsn);
+      expect(endOfWalPages(wal, FORM, checkpointLsn)).toBeGreaterThanOrEqual(to);
     } finally {
       await farm.remove();
     }
@@ -101,7 +104,9 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       writeFileSync(join(wal, historyFileName(next)), `${timeline}\t${formatLsn(left)}\ttest\n`);
       renameSync(path(timeline, lsn), path(next, lsn));
       expect(endOfWal(wal)).toEqual({ timeline: next, lsn: left });
-      expect(newestWalPage(wal, FORM)?.page.lsn).toBeLessThan(lsn - (lsn % FORM.segmentBytes));
+      expect(newestWalPage(wal, FORM, latestCheckpoint(server.paths.dataDirectory))?.page.lsn).toBeLessThan(
+        lsn - (lsn % FORM.segmentBytes),
+      );
     } finally {
       await farm.remove();
     }

@@ -1,12 +1,21 @@
 /** No file with WAL is deleted as spare (F21). */
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../src/base/ids.ts";
 import { moveAside, namesAside, removeAside } from "../../../src/postgres/wal/spare-segments.ts";
 import { endOfWalPages, segmentsIn, sortWal } from "../../../src/postgres/wal/wal-pages.ts";
 import { segmentName, type WalSegment } from "../../../src/postgres/wal/wal-segments.ts";
+import { removeSeparateWal } from "../../../src/supervisor/replication/separate-wal.ts";
 import { lsn } from "../../support/situation.ts";
 
 type Laid = readonly [name: string, bytes: Buffer];
@@ -63,12 +72,12 @@ test("spare are the files from the fourth after the end of each timeline on", ()
       lay(1, 10, 5, 9);
       lay(2, 14, written, spare);
       const own = range(14 + written + 3, Math.max(0, spare - 3)).map((segment) => nameOf(2, segment));
-      expect(names(sortWal(directory, FORM).spare)).toEqual([
+      expect(names(sortWal(directory, FORM, lsn(0)).spare)).toEqual([
         ...range(18, 6).map((each) => nameOf(1, each)),
         ...own,
       ]);
       const last = Math.max(14, 13 + written);
-      expect(endOfWalPages(directory, FORM)).toBe(lsn(last * FORM.segmentBytes + FORM.pageBytes));
+      expect(endOfWalPages(directory, FORM, lsn(0))).toBe(lsn(last * FORM.segmentBytes + FORM.pageBytes));
     }
 });
 
@@ -81,8 +90,29 @@ test("wherever two files are wiped, or four have lost their first page, the WAL 
       empty();
       lay(1, 10, 16, 12);
       for (const segment of range(at, count)) write(1, segment, pages);
-      expect(names(sortWal(directory, FORM).spare)[0]).toBe(nameOf(1, 29));
+      expect(names(sortWal(directory, FORM, lsn(0)).spare)[0]).toBe(nameOf(1, 29));
     }
+});
+
+test("however many files before the checkpoint are wiped, the WAL after them is found and is not spare", () => {
+  for (const count of range(0, 30)) {
+    empty();
+    lay(1, 10, 40, 5);
+    for (const segment of range(40 - count, count)) write(1, segment, []);
+    const checkpoint = lsn(40 * FORM.segmentBytes + 100);
+    expect(names(sortWal(directory, FORM, checkpoint).spare)).toEqual([nameOf(1, 53), nameOf(1, 54)]);
+    expect(endOfWalPages(directory, FORM, checkpoint)).toBe(lsn(49 * FORM.segmentBytes + FORM.pageBytes));
+  }
+});
+
+test("spare files go with the data that has its WAL on a disk of its own", async () => {
+  const [data, disk] = [join(directory, "data"), join(directory, "disk")];
+  for (const each of [data, disk]) mkdirSync(each);
+  symlinkSync(disk, join(data, "pg_wal"));
+  for (const name of [nameOf(1, 10), nameOf(1, 11), "notes"]) writeFileSync(join(disk, name), "");
+  moveAside(disk, segmentsIn(disk, FORM).slice(1));
+  await removeSeparateWal(data, join(directory, "other"));
+  expect(readdirSync(disk)).toEqual(["notes"]);
 });
 
 test("whichever renames a power cut keeps, all WAL is in its place, and the next run ends the work", async () => {
@@ -91,10 +121,10 @@ test("whichever renames a power cut keeps, all WAL is in its place, and the next
     const files = lay(1, 10, 4, 8);
     moveAside(
       directory,
-      sortWal(directory, FORM).spare.filter((_, at) => (kept >> at) & 1),
+      sortWal(directory, FORM, lsn(0)).spare.filter((_, at) => (kept >> at) & 1),
     );
     expectWhole(files);
-    moveAside(directory, sortWal(directory, FORM).spare);
+    moveAside(directory, sortWal(directory, FORM, lsn(0)).spare);
     expect(await removeAll()).toEqual(Array(5).fill("removed"));
     expectWhole(files);
     expect(segmentsIn(directory, FORM)).toHaveLength(7);
@@ -107,5 +137,5 @@ test("a file with WAL that was moved by mistake returns, and is never deleted", 
   const again = write(1, 12, [0, 1]);
   expect(await removeAll()).toEqual(["kept", "kept", "kept", "removed", "removed", "kept"]);
   expectWhole(files.with(2, again));
-  expect(namesAside(directory)).toContain(nameOf(1, 12));
+  expect(namesAside(directory)).toEqual([nameOf(1, 12)]);
 });

@@ -25,7 +25,7 @@ function write(timeline: number, segment: number, pages: number, fill = 1): void
   writeFileSync(join(directory, name(timeline, segment)), bytes);
 }
 
-const newestAt = () => newestWalPage(directory, FORM)?.page.lsn ?? null;
+const newestAt = () => newestWalPage(directory, FORM, lsn(0))?.page.lsn ?? null;
 
 test("the newest page is the one before the last that was written", () => {
   expect(newestAt()).toBeNull();
@@ -40,7 +40,7 @@ test("the newest page is the one before the last that was written", () => {
 
 test("a page is found again on each timeline that has it, and differs where other WAL was written", () => {
   write(1, 2, 4);
-  const known = newestWalPage(directory, FORM)?.page;
+  const known = newestWalPage(directory, FORM, lsn(0))?.page;
   if (known === undefined) throw new Error("there is a page");
   write(2, 2, 4, 2);
   const found = walPagesAt(directory, known.lsn, FORM);
