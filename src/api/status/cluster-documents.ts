@@ -139,7 +139,8 @@ export type ClusterDocument = Static<typeof ClusterSchema>;
 export const WAL_SEGMENT_SIZES_MB = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024] as const;
 
 /**
- * A quarter of PostgreSQL's default: the longest part of a failover is one WAL file that is copied and sent again.
+ * A quarter of PostgreSQL's default. A failover copies one WAL file and sends it again, and that costs more than renaming four times as many
+ * spare ones, also with 8 GB of them (`docs/benchmarks.md`).
  */
 export const DEFAULT_WAL_SEGMENT_MB = 4;
 
@@ -172,7 +173,7 @@ export const InitializeRequestSchema = t.Object(
         {
           default: DEFAULT_WAL_SEGMENT_MB,
           description:
-            "Size of a WAL file in MB. A promotion copies one, and standbys receive it again: smaller ones make a failover faster, larger ones are fewer to archive",
+            "Size of a WAL file in MB. A promotion copies one, and standbys receive it again. Larger ones are fewer to archive, and fewer to rename as spare at a failover",
         },
       ),
     ),

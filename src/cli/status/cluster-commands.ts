@@ -36,7 +36,7 @@ export function initCommand(ports: CliPorts) {
     .option("--locale <name>", "locale of the databases", "C.UTF-8")
     .option(
       "--wal-segment-mb <size>",
-      "size of a WAL segment in MB: 1, 2, 4, … 1024; small ones make a failover faster",
+      "size of a WAL segment in MB: 1, 2, 4, … 1024; a failover copies one, and renames each spare one",
       Number,
       4,
     )

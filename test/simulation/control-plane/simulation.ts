@@ -182,7 +182,8 @@ export class Simulation {
   #runPostgres(): void {
     const { chance, hosts } = this.#world;
     const { isUp, postgres, supervisor } = chance.pick(hosts);
-    if (!isUp || supervisor.isSlowAt("recovery", this.#world.nowMs) && postgres.promotion !== "none") return;
+    if (!isUp || (supervisor.isSlowAt("recovery", this.#world.nowMs) && postgres.promotion !== "none"))
+      return;
     postgres.replayFurther();
     if (postgres.promotion === "none") {
       // Planned changes need standbys that keep up.
