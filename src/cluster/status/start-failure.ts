@@ -12,7 +12,7 @@ const OF_HOST =
 
 /** What a recovery says where WAL, pages and control file contradict each other. A PANIC alone may be a full disk, in any language. */
 const OF_DATA =
-  /invalid page|invalid (?:lp|max offset)|failed to add|unknown op code|checkpoint record|redo location|timeline|WAL ends before|incorrect checksum|invalid data|invalid magic|corrupt|read only \d+ of|read too few bytes/;
+  /invalid page|invalid (?:lp|max offset)|failed to add|unknown op code|checkpoint record|redo location|timeline|WAL ends before|incorrect checksum|invalid data|invalid magic|corrupt|read (?:only )?\d+ of|read too few bytes/;
 
 /** @param fatal the line of PostgreSQL's log that says why it ended. */
 export function showsDamage(fatal: string): boolean {

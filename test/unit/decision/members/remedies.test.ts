@@ -48,6 +48,7 @@ test.each([
   ['PANIC: could not open file "global/pg_control": Transport endpoint is not connected', false],
   ["PANIC: WAL contains references to invalid pages", true],
   ["PANIC: could not locate a valid checkpoint record", true],
+  ['PANIC: could not read file "pg_logical/replorigin_checkpoint": read 2 of 4', true],
   ["FATAL: invalid page in block 3 of relation base/5/16385", true],
   ["FATAL: requested timeline 4 is not a child of this server's history", true],
 ])("%s shows damage: %p", (fatal, isDamage) => {
