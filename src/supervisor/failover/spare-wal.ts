@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { messageOf } from "../../base/message-of.ts";
 import { formOf, latestCheckpoint } from "../../postgres/control-data.ts";
 import { moveAside, namesAside, removeAside } from "../../postgres/wal/spare-segments.ts";
-import { sortWal } from "../../postgres/wal/wal-pages.ts";
+import { isUnwritten, sortWal } from "../../postgres/wal/wal-pages.ts";
 import type { Parts } from "../parts.ts";
 
 export interface SpareWalOptions
@@ -61,8 +61,10 @@ export class SpareWal {
     if (control === null) return;
     const findSpare = () =>
       sortWal(this.#walDirectory, formOf(control), latestCheckpoint(paths.dataDirectory)).spare;
+    const found = findSpare();
     // Most clusters have none, and need no look at their processes.
-    if (findSpare().length === 0) return;
+    const [first] = found;
+    if (first === undefined) return;
     const pid = postmaster.running?.pid;
     const tries = [...TRIES_MS];
     while (postmaster.walReceiverStatus() !== null) {
@@ -71,7 +73,8 @@ export class SpareWal {
       await clock.sleep(pauseMs, this.#closing.signal);
     }
     const startMs = clock.nowMs();
-    const spare = findSpare();
+    // The receiver may have gone on meanwhile, in the order of the files.
+    const spare = isUnwritten(this.#walDirectory, first, formOf(control)) ? found : findSpare();
     let files = 0;
     try {
       while (files < spare.length && postmaster.running?.pid === pid && isCutOff()) {
