@@ -102,6 +102,7 @@ class Episode {
       await step.action.run(scene, step.chosen);
     });
     scene.troubles = Promise.allSettled(steps.filter((_, at) => round[at]?.action.kind === "trouble"));
+    scene.others = Promise.allSettled(steps.filter((_, at) => round[at]?.action.kind !== "load"));
     await Promise.all(steps);
   }
 

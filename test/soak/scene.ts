@@ -13,10 +13,12 @@ export class Scene {
   readonly world: World;
   /** Who had which role when the round began. */
   readonly cast: Readonly<Record<Role, Host>>;
-  /** Its step is the only one: nothing is in its way, and nothing undoes what it did. */
+  /** Its step is the only one beside loads: no fault is in its way, and nothing undoes what it did. */
   readonly isCalm: boolean;
   /** Resolves when the troubles of the round are over. */
   troubles: Promise<unknown> = Promise.resolve();
+  /** Resolves when all steps but the loads are over. */
+  others: Promise<unknown> = Promise.resolve();
 
   constructor(world: World, round: Round, primary: Host, leader: Host) {
     const standby = world.promptServers.find((host) => host !== primary) ?? primary;
@@ -25,7 +27,7 @@ export class Scene {
     );
     this.world = world;
     this.cast = { primary, standby, other: others.at(-1) ?? standby, leader };
-    this.isCalm = round.length === 1;
+    this.isCalm = round.filter(({ action }) => action.kind !== "load").length === 1;
   }
 
   /** A command that is right for a healthy cluster, or is refused. @throws {Finding} if it fails with nothing in its way. */

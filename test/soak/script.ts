@@ -41,7 +41,11 @@ const MIXTURES = [
   [2, 1],
   [0, 1],
   [0, 2],
+  [0, 0],
 ] as const;
+const LOADS = [1, 2, 2, 3, 3, 4];
+/** Loads have begun by then, and hold what they hold. */
+const LEAD_SECONDS = 2;
 /** Most operations take a few seconds, and their beginnings are the most crowded. */
 const LATER_SECONDS = [0, 0.2, 0.4, 0.6, 0.8, 1, 1.3, 1.6, 2, 2.5, 3, 4, 6];
 
@@ -90,11 +94,17 @@ function drawRound(random: SeededRandom, actions: readonly Action[], given: Acti
   const second = operators > 1 && first[0]?.kind === "operator" ? draw("operator") : [];
   const drawn = [...first, ...second.filter((each) => each !== first[0])];
   for (let count = 0; count < troubles; count += 1) drawn.push(...draw("trouble"));
-  return random.shuffle(drawn).map((action, at) => ({
-    afterSeconds: at === 0 ? 0 : (random.pick(LATER_SECONDS) ?? 0),
+  const loads = new Set(Array.from({ length: random.pick(LOADS) ?? 0 }, () => draw("load")).flat());
+  const step = (action: Action, afterSeconds: number): Step => ({
+    afterSeconds,
     action,
     chosen: choose(random, action.choices),
-  }));
+  });
+  const later = (at: number): number => LEAD_SECONDS + (at === 0 ? 0 : (random.pick(LATER_SECONDS) ?? 0));
+  return [
+    ...[...loads].filter((each) => each !== given).map((action) => step(action, 0)),
+    ...random.shuffle(drawn).map((action, at) => step(action, action.kind === "load" ? 0 : later(at))),
+  ];
 }
 
 function choose<C extends Choices>(random: SeededRandom, choices: C): Chosen<C> {

@@ -1,6 +1,7 @@
 /** What a file in `subjects/` is made of: the things that happen to one feature, and the judge of what it promises. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
+import type { Cause } from "./causes.ts";
 import type { Scene } from "./scene.ts";
 import type { Shape } from "./shape.ts";
 import type { World } from "./world.ts";
@@ -11,14 +12,18 @@ export type Chosen<C extends Choices> = { readonly [Name in keyof C]: C[Name][nu
 
 export interface Action<C extends Choices = Choices> {
   readonly name: string;
-  /** `alone`: a command beside which no second one is drawn. `trouble` happens to hosts, and is over when `run` ends. */
-  readonly kind: "operator" | "alone" | "trouble";
+  /**
+   * `alone`: a command beside which no second one is drawn. `trouble` happens to hosts, and is over when `run` ends. `load` is an
+   * application's work: it begins first, and lasts until `scene.others` are over.
+   */
+  readonly kind: "operator" | "alone" | "trouble" | "load";
   readonly choices: C;
   /** How often it is drawn, beside the others of its kind; 1 unless it says. */
   readonly weight?: number;
   fits?(shape: Shape): boolean;
   /** Before its round begins: what takes long, and is not the point. */
   prepare?(world: World): Promise<void>;
+  causes?(scene: Scene, chosen: Chosen<C>): readonly Cause[];
   run(scene: Scene, chosen: Chosen<C>): Promise<void>;
 }
 
