@@ -71,6 +71,8 @@ export class World {
   binary: string;
   /** Of every command in the present round. */
   answers: Answer[] = [];
+  /** Of the present round: sessions of applications that a server has ended. Null: nobody knows which server. */
+  ended: { readonly host: Host | null; readonly what: string }[] = [];
   /** Once it is, nobody waits for anything any more. */
   isOver = false;
 
