@@ -132,6 +132,12 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const reign = { epoch: epoch(1), timelines: [] };
       await m2.ask({ kind: "clone", clusterId: CLUSTER_ID, ...reign, source: m1.upstream, replace: null });
       await m2.follow(m1, epoch(1));
+      // One step may be enough for a whole promotion. This one cannot end before it is seen.
+      const seen = `${m2.paths.stateDirectory}/seen`;
+      m2.runAsOwner([
+        ...["sh", "-c", 'echo "$1" >>"$0"/postgresql.auto.conf', m2.paths.dataDirectory],
+        `recovery_end_command = 'until test -e ${seen}; do sleep 0.1; done'`,
+      ]);
       await m2.ask({ kind: "start", epoch: epoch(1) });
       await m2.isStreaming();
       await m1.ask(STOP);
@@ -144,6 +150,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         startup.step();
         return ((await agoMs()) ?? STILL_MS) < STILL_MS ? true : null;
       });
+      m2.runAsOwner(["touch", seen]);
     });
   },
 );
