@@ -3,16 +3,22 @@ import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { FailoverDocument } from "../../src/api/failover/failover-documents.ts";
 import { found } from "./founding.ts";
+import { HarmWatch } from "./harm-watch.ts";
 import { Healing } from "./healing.ts";
 import { DATA_DIRECTORY } from "./host.ts";
 import { judgeCopies } from "./judges/copies.ts";
+import { type Evidence, type Happened, judgeHarm } from "./judges/harm.ts";
 import { judgeLedger, judgeOneWriter } from "./judges/ledger.ts";
 import { watchWritable } from "./judges/writable.ts";
 import { Scene } from "./scene.ts";
 import { type Round, type Script, writeScript, writeStep } from "./script.ts";
+import { formerRelease } from "./shape.ts";
 import { archivedFiles } from "./storage.ts";
 import { Finding, type Subject } from "./subject.ts";
 import { World } from "./world.ts";
+
+/** The manual promises that a pause of so long does no harm. */
+const BORNE_MS = 5_000;
 
 export interface Stage {
   readonly subjects: readonly Subject[];
@@ -41,12 +47,12 @@ export async function play(script: Script, stage: Stage): Promise<Played> {
   const episode = new Episode(world, stage.subjects);
   let rounds = 0;
   const playAll = async (): Promise<void> => {
+    await episode.healing.untilWhole();
     await episode.judge();
     for (const round of script.rounds) {
       if (stage.isTimeUp()) break;
       world.say(`round ${++rounds}`);
       await episode.playRound(round);
-      await episode.judge();
     }
     await episode.healing.heedWarnings(true);
   };
@@ -96,19 +102,32 @@ class Episode {
     world.setBack = null;
     world.answers = [];
     this.#generation = generation;
-    const steps = round.map(async (step) => {
-      await Bun.sleep(step.afterSeconds * 1000);
-      world.say(`→ ${writeStep(step)}`);
-      await step.action.run(scene, step.chosen);
-    });
-    scene.troubles = Promise.allSettled(steps.filter((_, at) => round[at]?.action.kind === "trouble"));
-    scene.others = Promise.allSettled(steps.filter((_, at) => round[at]?.action.kind !== "load"));
-    await Promise.all(steps);
+    const members = world.members.size;
+    const watch = await HarmWatch.begin(world);
+    let harm: Evidence;
+    try {
+      const causes = await playSteps(scene, round);
+      await this.healing.untilWhole();
+      harm = {
+        ...(await watch.seen()),
+        causes,
+        members,
+        isOperated: world.answers.length > 0,
+        // A cluster that an earlier release has formed keeps that release's times.
+        borneMs: formerRelease(world.shape) === null ? BORNE_MS : 0,
+        hasLease: world.shape.durability === "async",
+      };
+    } finally {
+      await watch.end();
+    }
+    // A lost row is the graver finding.
+    await this.judge();
+    judgeHarm(harm);
   }
 
+  /** Of a cluster that is whole. */
   async judge(): Promise<void> {
     const world = this.#world;
-    await this.healing.untilWhole();
     await this.#judgeRefusals();
     await world.writers.paused(async () => {
       await this.#judgeRows();
@@ -159,6 +178,27 @@ class Episode {
       return { found: history.some(({ at, loss }) => Date.parse(at) >= this.#comparedMs && loss !== null) };
     });
   }
+}
+
+/** @returns their causes. */
+async function playSteps(scene: Scene, round: Round): Promise<readonly Happened[]> {
+  const steps = round.map(async (step) => {
+    await Bun.sleep(step.afterSeconds * 1000);
+    scene.world.say(`→ ${writeStep(step)}`);
+    const [causes = [], beganMs] = [step.action.causes?.(scene, step.chosen), performance.now()];
+    await step.action.run(scene, step.chosen);
+    return causes.map((cause) => ({
+      kind: cause.kind,
+      hosts: "hosts" in cause ? cause.hosts.map(({ name }) => name) : [],
+      ms:
+        "seconds" in cause && cause.seconds !== undefined
+          ? Number(cause.seconds) * 1000
+          : performance.now() - beganMs,
+    }));
+  });
+  scene.troubles = Promise.allSettled(steps.filter((_, at) => round[at]?.action.kind === "trouble"));
+  scene.others = Promise.allSettled(steps.filter((_, at) => round[at]?.action.kind !== "load"));
+  return (await Promise.all(steps)).flat();
 }
 
 async function keepLogs(

@@ -1,18 +1,27 @@
-/** After a round every host is back. The cluster heals by itself, or `status` says what helps: then that is done, and must help. */
+/**
+ * After a round every host is back, and the cluster heals by itself. A person is needed only after a restore that has failed, or for
+ * data that plain PostgreSQL cannot open either: then `status` says what helps, that is done, and must help.
+ */
 import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
 import type { Host } from "./host.ts";
+import { whyPlainFails } from "./judges/control.ts";
 import { guacamole } from "./operator.ts";
 import { Finding } from "./subject.ts";
 import { PATIENCE_MS, type World } from "./world.ts";
 
 /** Nobody acts on a line of `status` at once. */
 const ADVICE_AFTER_MS = 25_000;
+/** Longer than guacamole waits for anything that stands still here. */
+const ALONE_MS = 100_000;
 /**
  * Commands that only show something, that need a word filled in, or that give up commits: no disk with the only copy is ever lost. Nor is a
  * slot declared that has no consumer in the books, or a second site given up.
  */
 const NOT_FOLLOWED =
   /\b(list|show|status|explain|events|diff|doctor|run|supervise|consensus|forks|recover|adopt|accept-loss|[A-Z]{2,})\b|…|^(upgrade|certificates)$|^(slot add|site) /;
+
+/** Commands that replace data. If one fails half-way, only its operator can say which data shall stay. */
+const LEFT_TO_A_PERSON = /^\w+\$ guacamole (restore|recover|postgres|site) /;
 
 const SQL_ADVICE = /(SELECT \w+\([^)]*\)) on (m\d)/g;
 
@@ -38,12 +47,22 @@ export class Healing {
   async untilWhole(): Promise<void> {
     const world = this.#world;
     let adviceMs = performance.now() + ADVICE_AFTER_MS;
+    const aloneUntilMs = performance.now() + ALONE_MS;
+    let needsPerson = world.answers.some(
+      ({ outcome, told }) => outcome === "open" && LEFT_TO_A_PERSON.test(told),
+    );
     this.#followed = new Set();
     await world.comesTrue("the cluster heals, by itself or as status advises", async () => {
       const flaw = (await this.#findFlaw()) ?? findDoubt(await world.status());
       if (flaw === null) return null;
       const status = await world.status();
-      if (performance.now() > adviceMs && status.runningOperations.length === 0) {
+      const warnings = status.warnings.map(({ text }) => text).join(" ");
+      const seen = `${flaw}. Status: ${status.writableReason}; ${status.decision?.text} ${warnings}`;
+      if (!needsPerson && performance.now() > aloneUntilMs) {
+        await this.#blameIfPlainOpens(seen);
+        needsPerson = true;
+      }
+      if (needsPerson && performance.now() > adviceMs && status.runningOperations.length === 0) {
         const texts = [
           status.decision?.wayOut,
           status.decision?.text,
@@ -52,10 +71,20 @@ export class Healing {
         if (await this.#follow([...texts, ...this.#warningsOf(status).map(({ hint }) => hint)]))
           adviceMs = performance.now() + ADVICE_AFTER_MS;
       }
-      const warnings = status.warnings.map(({ text }) => text).join(" ");
-      const advice = [...this.#followed].join(", ") || "none";
-      return `${flaw}. Status: ${status.writableReason}; ${status.decision?.text} ${warnings} Advice followed: ${advice}`;
+      return `${seen} Advice followed: ${[...this.#followed].join(", ") || "none"}`;
     });
+  }
+
+  async #blameIfPlainOpens(seen: string): Promise<void> {
+    const world = this.#world;
+    const last = world.host(world.writers.entries.at(-1)?.host ?? "m1");
+    const why = await whyPlainFails(world, last);
+    if (why !== null)
+      return world.say(`plain PostgreSQL does not open the data of ${last.name} either: ${why}`);
+    throw new Finding(
+      "the cluster is whole again without a person",
+      `plain PostgreSQL opens a copy of the data of ${last.name}, but ${seen}`,
+    );
   }
 
   /**

@@ -28,7 +28,7 @@ export const PATIENCE_MS = 180_000;
 export const STORAGE_BYTES = 8 * 2 ** 30;
 const LOOK_MS = 700;
 const TELL_MS = 20_000;
-const NAMES = ["m1", "m2", "m3", "m4", "m5", "outside", "s1", "s2"];
+const NAMES = ["m1", "m2", "m3", "m4", "m5", "outside", "s1", "s2", "control"];
 
 /** A restore, or a new cluster from a backup, that may have replaced the data. */
 export interface SetBack {

@@ -41,6 +41,7 @@ const restore = action({
   fits: hasArchive,
   choices: { to: ["early", "middle", "late"], how: ["at-once", "at-once", "in-two-steps", "rehearsal"] },
   prepare: untilOffered,
+  causes: () => [{ kind: "replaces-data" }],
   async run(scene, { to, how }) {
     const { world } = scene;
     const offer = await offered(world);

@@ -11,6 +11,8 @@ const fill = action({
   kind: "trouble",
   weight: 3,
   choices: { on: ["primary", "standby", "all"], disk: ["data", "data", "own"], seconds: ["4", "15", "30"] },
+  causes: ({ world, cast }, { on, disk }) =>
+    disk === "data" ? [{ kind: "breaks", hosts: on === "all" ? world.servers : [cast[on]] }] : [],
   async run({ world, cast }, { on, disk, seconds }) {
     const hosts = on === "all" ? [...world.members] : [cast[on]];
     // Not the machine's own memory, which is there while a disk is late.

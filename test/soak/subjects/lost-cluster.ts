@@ -85,6 +85,7 @@ export const subject = (): Subject => {
       safe ??= await fillSafe(world);
       await insist(world, ["backup", "create"]);
     },
+    causes: () => [{ kind: "replaces-data" }],
     async run({ world, cast, troubles, isCalm }, chosen) {
       await troubles;
       // The history that tells what an `async` failover has lost is not in the backup.

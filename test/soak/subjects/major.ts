@@ -13,6 +13,7 @@ const upgrade = action({
   // The books of backups know one archive.
   fits: ({ major, archive }) => major !== TO && archive === "no",
   choices: { "way-back": ["10m", "0s"], goal: ["upgrade", "upgrade", "upgrade", "rehearse"] },
+  causes: (_, { goal }) => (goal === "upgrade" ? [{ kind: "replaces-data" }] : []),
   async run(scene, chosen) {
     const { world } = scene;
     const before = await world.onPrimary([MAJOR]);

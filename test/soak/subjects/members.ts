@@ -12,6 +12,7 @@ const stop = action({
   kind: "operator",
   weight: 2,
   choices: { host: ["primary", "standby", "other"], by: ["member", "maintenance"], seconds: ["0", "5"] },
+  causes: ({ cast }, { host }) => [{ kind: "restarts", hosts: [cast[host]] }],
   async run(scene, { host: role, by, seconds }) {
     const host = scene.cast[role];
     const [off, on] = by === "member" ? ["stop", "start"] : ["on", "off"];
@@ -33,6 +34,7 @@ const rebuild = action({
   kind: "operator",
   weight: 2,
   choices: { host: ["standby", "other"] },
+  causes: ({ cast }, { host }) => [{ kind: "clones", hosts: [cast[host]] }],
   async run(scene, { host: role }) {
     const host = scene.cast[role];
     // A backup by schedule may take the mark along, so each has a name of its own.
@@ -53,6 +55,7 @@ const clone = action({
   fits: hasArchive,
   choices: { host: ["standby", "other"] },
   prepare: untilOffered,
+  causes: ({ cast }, { host }) => [{ kind: "clones", hosts: [cast[host]] }],
   async run(scene, { host: role }) {
     const { world, cast } = scene;
     const host = cast[role];
@@ -73,6 +76,7 @@ const add = action({
   name: "add-member",
   kind: "alone",
   choices: {},
+  causes: ({ world }) => [{ kind: "clones", hosts: world.hosts.filter((host) => !world.members.has(host)) }],
   run: ({ world, troubles }) => addMember(world, troubles),
 });
 
@@ -83,6 +87,7 @@ const remove = action({
   async prepare(world) {
     if (world.members.size < 4) await addMember(world);
   },
+  causes: ({ cast }, { host }) => [{ kind: "breaks", hosts: [cast[host]] }],
   async run(scene, { host: role }) {
     const { world, cast } = scene;
     const host = cast[role];
@@ -112,6 +117,10 @@ const replace = action({
   name: "replace-host",
   kind: "alone",
   choices: { host: ["standby", "other"] },
+  causes: ({ cast }, { host }) => [
+    { kind: "breaks", hosts: [cast[host]] },
+    { kind: "clones", hosts: [cast[host]] },
+  ],
   async run(scene, { host: role }) {
     const { world, cast } = scene;
     const host = cast[role];

@@ -39,6 +39,8 @@ export const subject = (): Subject => {
     kind: "operator",
     weight: 4,
     choices: { name: Object.keys(VALUES) as Name[], value: ["0", "1", "2"], restart: ["yes", "yes", "no"] },
+    causes: ({ world }, { name, restart }) =>
+      restart === "yes" && !BY_RELOAD.includes(name) ? [{ kind: "restarts", hosts: world.servers }] : [],
     async run(scene, { name, value: index, restart }) {
       const { world } = scene;
       const value = VALUES[name][Number(index)] ?? "";
@@ -63,6 +65,7 @@ export const subject = (): Subject => {
     name: "maintenance-window",
     kind: "alone",
     choices: { name: ["shared_buffers", "max_connections"], value: ["0", "1", "2"] },
+    causes: ({ world }) => [{ kind: "restarts", hosts: world.servers }],
     async run(scene, { name, value }) {
       const times = ["--schedule", "every 15s", "--duration", "12s"];
       const answer = await scene.operate(["maintenance", "window", "set", ...times]);

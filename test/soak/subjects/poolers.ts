@@ -91,6 +91,10 @@ const change = action({
   weight: 5,
   fits: hasPoolers,
   choices: { by: ["switchover", "restart", "member-restart", "maintenance"], host: ["primary", "standby"] },
+  causes: ({ world, cast }, { by, host }) =>
+    by === "switchover"
+      ? [{ kind: "moves-primary" }]
+      : [{ kind: "restarts", hosts: by === "restart" ? world.servers : [cast[host]] }],
   run: (scene, { by, host }) =>
     unnoticed(scene, async () => {
       const { name } = scene.cast[host];
@@ -113,6 +117,7 @@ const holdUp = action({
   weight: 2,
   fits: hasPoolers,
   choices: { through: ["standby", "primary"], interrupt: ["no", "no", "yes"] },
+  causes: () => [{ kind: "moves-primary" }],
   run: (scene, { through, interrupt }) =>
     unnoticed(scene, () =>
       withLongTransaction(scene, through, async ({ pid, isOpen }) => {
@@ -136,6 +141,7 @@ const killInPause = action({
   weight: 2,
   fits: hasPoolers,
   choices: { on: ["primary", "standby"], part: ["member", "supervisor"], transaction: ["stays", "ends"] },
+  causes: () => [{ kind: "moves-primary" }],
   /** The long transaction makes the pause last until it is seen. */
   async run(scene, { on, part, transaction }) {
     const { world, cast } = scene;
@@ -184,6 +190,7 @@ const section = action({
   kind: "alone",
   fits: hasPoolers,
   choices: { on: ["standby", "primary"] },
+  causes: () => [{ kind: "ends-pooled" }],
   /** Adds it where it was removed, or else removes it. */
   async run({ world, cast, troubles }, { on }) {
     await troubles;
@@ -202,6 +209,7 @@ const trouble = action({
   fits: hasPoolers,
   // After ten seconds its supervisor replaces it.
   choices: { on: ROLES, frozen: ["no", "no", "3", "14"] },
+  causes: (_, { frozen }) => (frozen === "3" ? [] : [{ kind: "ends-pooled" }]),
   async run({ cast }, { on, frozen }) {
     cast[on].signal("pooler", frozen === "no" ? "SIGKILL" : "SIGSTOP");
     if (frozen === "no") return;

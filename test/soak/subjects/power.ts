@@ -23,6 +23,7 @@ const powerCut = action({
     "primary-later": ["0", "0", "15"],
     "late-disk": ["none", "none", "standby", "primary"],
   },
+  causes: (scene, { hosts }) => [{ kind: "breaks", hosts: GROUPS[hosts](scene) }],
   async run(scene, chosen) {
     const { world, cast } = scene;
     const hosts = GROUPS[chosen.hosts](scene).filter(({ isOn }) => isOn);

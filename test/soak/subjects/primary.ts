@@ -12,6 +12,7 @@ const switchover = action({
   kind: "operator",
   weight: 4,
   choices: { to: ["any", "standby", "other"] },
+  causes: () => [{ kind: "moves-primary" }],
   async run(scene, { to }) {
     const { cast, world } = scene;
     const answer = await scene.operate(["switchover", ...(to === "any" ? [] : [cast[to].name])]);
@@ -26,6 +27,7 @@ const failover = action({
   name: "failover",
   kind: "operator",
   choices: {},
+  causes: () => [{ kind: "moves-primary" }],
   async run(scene) {
     await scene.operate(["failover", scene.cast.standby.name]);
   },
@@ -36,6 +38,9 @@ const restart = action({
   kind: "operator",
   weight: 2,
   choices: { which: ["all", "primary", "standby"], stall: ["refused", "allowed"] },
+  causes: ({ world, cast }, { which }) => [
+    { kind: "restarts", hosts: which === "all" ? world.servers : [cast[which]] },
+  ],
   async run(scene, { which, stall }) {
     const hosts = which === "all" ? scene.world.promptServers : [scene.cast[which]];
     const before = await Promise.all(hosts.map(startedAt));

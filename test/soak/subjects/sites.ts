@@ -65,6 +65,7 @@ const handover = action({
     after: ["0", "0.2", "0.5", "1"],
   },
   prepare,
+  causes: () => [{ kind: "replaces-data" }],
   async run(scene, { mishap, on, after }) {
     const { world } = scene;
     const site = new SecondSite(world);
@@ -98,6 +99,7 @@ const promotion = action({
   kind: "alone",
   choices: { "first-site": ["cut-off", "off"] },
   prepare,
+  causes: () => [{ kind: "replaces-data" }],
   async run({ world, troubles }, chosen) {
     const site = new SecondSite(world);
     if (!site.exists) return;

@@ -10,6 +10,7 @@ const prefer = action({
   kind: "alone",
   weight: 2,
   choices: { goes: ["on-request", "by-itself", "at-a-failover"] },
+  causes: (_, { goes }) => (goes === "at-a-failover" ? [] : [{ kind: "moves-primary" }]),
   async run(scene, { goes }) {
     const { world, cast } = scene;
     const { standby } = cast;
