@@ -2,8 +2,10 @@
 import { DATA_DIRECTORY, DISKS, type Host } from "./host.ts";
 import { addMember, prepareHost, TABLESPACES } from "./joining.ts";
 import { insist } from "./operator.ts";
+import { SecondSite } from "./second-site.ts";
 import { hasArchive, hasPoolers, type Shape } from "./shape.ts";
 import { archiveCommands, PGBACKREST } from "./storage.ts";
+import { beginSchedule } from "./subjects/schedule.ts";
 import type { World } from "./world.ts";
 import { LOGIN, tables } from "./writers.ts";
 
@@ -40,6 +42,13 @@ export async function startPlainServer(host: Host, settings: readonly string[]):
 
 /** The application is writing afterwards. */
 export async function found(world: World): Promise<void> {
+  const site = world.shape["second-site"] === "yes" ? new SecondSite(world) : null;
+  await Promise.all([foundFirstSite(world), site?.form()]);
+  if (world.shape.schedule === "yes") await beginSchedule(world);
+  await site?.untilLinked();
+}
+
+async function foundFirstSite(world: World): Promise<void> {
   const { shape } = world;
   const first = world.host("m1");
   if (shape.members === "two-and-witness") world.witnesses.add(world.host("m3"));

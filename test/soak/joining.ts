@@ -1,4 +1,5 @@
 /** An empty host becomes a member, and a member an empty host. */
+import { certificateLines, notifySection, putCompanyFiles } from "./company.ts";
 import { DATA_DIRECTORY, DISKS, type Host } from "./host.ts";
 import { guacamole, insist } from "./operator.ts";
 import { configureTool } from "./storage.ts";
@@ -19,17 +20,18 @@ advertise = "${address}:8009"
 bin-dir = ${JSON.stringify(world.binDirectory)}
 data-dir = "${DATA_DIRECTORY}"
 advertise = "${address}:5432"
-${configureTool(world, host)}
-[tags]
+${certificateLines(world, host)}${configureTool(world, host)}
+${notifySection(world)}[tags]
 witness = ${world.witnesses.has(host)}
 ${world.hasPooler(host) ? `[pooler]\nprogram = ${JSON.stringify(world.pgbouncer)}\n` : ""}`;
 }
 
-/** A host that is off gets its file and the program, and boots. guacamole does not run yet. */
+/** A host that is off gets its files and the program, and boots. guacamole does not run yet. */
 export async function prepareHost(world: World, host: Host): Promise<void> {
   host.configure(fileOf(world, host));
   host.install(world.binary);
   await host.boot();
+  putCompanyFiles(world, host);
   await host.succeed("mkdir", "-p", ...TABLESPACES.map((name) => `${DISKS.data}/${name}`));
 }
 

@@ -10,7 +10,8 @@
  */
 import { defined } from "../../src/base/assert.ts";
 import { SeededRandom } from "../support/seeded-random.ts";
-import { formerRelease, madePossible, SHAPES, type Shape } from "./shape.ts";
+import { isLeftOut } from "./left-out.ts";
+import { drawFeatures, formerRelease, madePossible, SHAPES, type Shape } from "./shape.ts";
 import type { Action, Choices, Chosen } from "./subject.ts";
 
 export interface Step {
@@ -62,11 +63,14 @@ export function drawScript(
   focus: readonly Action[] = [],
 ): Script {
   const random = new SeededRandom(seed);
-  let shape = madePossible(choose(random, { ...SHAPES, ...possible }));
-  while (focus.some((each) => each.fits?.(shape) === false))
-    shape = madePossible(choose(random, { ...SHAPES, ...possible }));
+  const shapes = { ...SHAPES, ...possible };
+  const drawShape = (): Shape =>
+    drawFeatures(random, madePossible(choose(random, shapes)), shapes.pooler.includes("yes"));
+  let shape = drawShape();
+  const fits = (action: Action): boolean => action.fits?.(shape) !== false && !isLeftOut(shape, action.name);
+  while (!focus.every(fits)) shape = drawShape();
   // Each cluster does without some actions, so that the others meet each other more often.
-  const fitting = actions.filter((each) => each.fits?.(shape) !== false);
+  const fitting = actions.filter(fits);
   const used = fitting.filter(() => random.chance(65));
   const upgrade = formerRelease(shape) !== null ? actions.find(({ name }) => name === "upgrade") : undefined;
   return {
@@ -147,7 +151,7 @@ export function readScript(text: string, actions: readonly Action[]): Script {
   }
   if (!Bun.deepEquals(shape, madePossible(shape)))
     throw new Error(
-      "archive=pgbackrest needs major=15; it and pooler=yes need another origin than 'from-0.3.0'",
+      "archive=pgbackrest needs major=15, and schedule=yes an archive; origin=from-0.3.0 can have neither pgBackRest nor pooler, schedule, notifications, own-certificates or second-site",
     );
   return { shape, rounds };
 }

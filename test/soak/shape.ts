@@ -1,5 +1,7 @@
 /** The kinds of clusters that are drawn. */
 import { RELEASE_0_3_0, RELEASE_0_4_0, type Release } from "../support/releases/releases.ts";
+import type { SeededRandom } from "../support/seeded-random.ts";
+import { LEFT_OUT } from "./left-out.ts";
 import type { Chosen } from "./subject.ts";
 
 export const SHAPES = {
@@ -16,9 +18,31 @@ export const SHAPES = {
   "two-phase": ["yes", "no"],
   /** `yes`: each host with PostgreSQL has `[pooler]` in its file. */
   pooler: ["no", "yes"],
+  /** `yes`: from the founding on, and through all rounds. These four are drawn only in a cluster with all features. */
+  schedule: ["no", "yes"],
+  notifications: ["no", "yes"],
+  "own-certificates": ["no", "yes"],
+  "second-site": ["no", "yes"],
 } as const;
 
 export type Shape = Chosen<typeof SHAPES>;
+
+const WITHOUT_EXTRAS = {
+  schedule: "no",
+  notifications: "no",
+  "own-certificates": "no",
+  "second-site": "no",
+} as const;
+const ALL_FEATURES = {
+  pooler: "yes",
+  schedule: "yes",
+  notifications: "yes",
+  "own-certificates": "yes",
+  "second-site": "yes",
+} as const;
+export type Feature = keyof typeof ALL_FEATURES;
+/** Of the clusters that can have them, which are three in four. */
+const ALL_FEATURES_PERCENT = 45;
 
 /** The releases that the soak can play. */
 export const FORMER_RELEASES: readonly Release[] = [RELEASE_0_3_0, RELEASE_0_4_0];
@@ -28,11 +52,27 @@ export function formerRelease({ origin }: Pick<Shape, "origin">): Release | null
   return FORMER_RELEASES.find(({ version }) => origin === `from-${version}`) ?? null;
 }
 
-/** Debian's pgBackRest knows no later major, and release 0.3.0 knows neither pgBackRest nor poolers. */
+/** Debian's pgBackRest knows no later major, and release 0.3.0 knows neither pgBackRest nor any of the features. */
 export function madePossible(drawn: Shape): Shape {
-  const shape: Shape = drawn.origin === "from-0.3.0" ? { ...drawn, pooler: "no" } : drawn;
+  const known: Shape = drawn.origin === "from-0.3.0" ? { ...drawn, ...WITHOUT_EXTRAS, pooler: "no" } : drawn;
+  const shape: Shape = hasArchive(known) ? known : { ...known, schedule: "no" };
   if (shape.archive !== "pgbackrest") return shape;
   return { ...shape, major: "15", origin: shape.origin === "from-0.3.0" ? "init" : shape.origin };
+}
+
+/**
+ * About one cluster in three gets all features, as far as they go together. The others get none but their poolers.
+ *
+ * @param canPool false for a machine without PgBouncer, and for release 0.3.0, which lacks the other features too.
+ */
+export function drawFeatures(random: SeededRandom, drawn: Shape, canPool: boolean): Shape {
+  const canHaveAll = canPool && hasArchive(drawn) && drawn.origin !== "from-0.3.0";
+  if (!canHaveAll || !random.chance(ALL_FEATURES_PERCENT)) return { ...drawn, ...WITHOUT_EXTRAS };
+  const shape: { -readonly [Name in keyof Shape]: Shape[Name] } = { ...drawn, ...ALL_FEATURES };
+  for (const { feature, beside } of LEFT_OUT)
+    if (beside !== undefined && shape[feature] === "yes" && shape[beside] === "yes")
+      shape[random.chance(50) ? feature : beside] = "no";
+  return shape;
 }
 
 /** For an action's `fits`. */

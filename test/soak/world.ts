@@ -10,6 +10,8 @@ import { postgresUser } from "../../src/demo/postgres-user.ts";
 import { reachableBinDirectory, reachablePgBouncer } from "../../src/demo/reachable.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { freezeRefusal } from "../support/hosts/small-disk.ts";
+import { CompanyCa } from "../support/identity/company-ca.ts";
+import { WebhookReceiver } from "../support/monitoring/webhook-receiver.ts";
 import { pgBouncerProgram } from "../support/pooler/pgbouncer.ts";
 import { allMajors, postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
@@ -48,6 +50,10 @@ export class World {
   readonly newestBinDirectory: string;
   /** Null: the cluster has no poolers. */
   readonly pgbouncer: string | null;
+  /** Null: PostgreSQL shows the cluster's certificates. */
+  readonly companyCa: CompanyCa | null;
+  /** Null: hosts name no receiver of notifications. */
+  readonly receiver: WebhookReceiver | null;
   readonly network = new NamespaceNetwork(NAMES.length);
   readonly hosts: readonly Host[];
   readonly writers: Writers;
@@ -96,6 +102,9 @@ export class World {
     this.pgbouncer = hasPoolers(shape)
       ? reachablePgBouncer(postgresUser(), pgBouncerProgram(), this.directory)
       : null;
+    this.companyCa =
+      shape["own-certificates"] === "yes" ? new CompanyCa(join(this.directory, "company")) : null;
+    this.receiver = shape.notifications === "yes" ? new WebhookReceiver(this.network.ownAddress) : null;
     this.hosts = this.network.hosts.map((link, at) => new Host(NAMES[at] ?? "", link, this));
     const former = formerRelease(shape);
     this.binary = this.stock(former === null ? testedBinary() : releasedBinary(former));
@@ -220,6 +229,7 @@ export class World {
   async remove(): Promise<void> {
     this.isOver = true;
     await Promise.all([this.writers.stop(), ...this.hosts.map((host) => host.cutPower())]);
+    this.receiver?.[Symbol.dispose]();
     this.network.remove();
     runHere("umount", "-n", "--lazy", this.shared);
     rmSync(this.directory, { recursive: true });

@@ -5,6 +5,7 @@
 import { judgeCopies } from "../judges/copies.ts";
 import { guacamole, insist } from "../operator.ts";
 import { SecondSite } from "../second-site.ts";
+import type { Shape } from "../shape.ts";
 import { action, Finding, type Subject } from "../subject.ts";
 import type { World } from "../world.ts";
 
@@ -33,6 +34,9 @@ const MISHAPS = {
   },
 } satisfies Record<string, (site: SecondSite) => Promise<void>>;
 
+/** A second site of the founding stays through all rounds. */
+const comesAndGoes = (shape: Shape): boolean => shape["second-site"] === "no";
+
 async function prepare(world: World): Promise<void> {
   if (await world.isUpToDate()) await new SecondSite(world).untilLinked();
 }
@@ -40,6 +44,7 @@ async function prepare(world: World): Promise<void> {
 const link = action({
   name: "site-link",
   kind: "alone",
+  fits: comesAndGoes,
   choices: {},
   async prepare(world) {
     if (await world.isUpToDate()) await new SecondSite(world).form();
@@ -150,6 +155,7 @@ async function requireFork(world: World): Promise<void> {
 const unlink = action({
   name: "site-unlink",
   kind: "alone",
+  fits: comesAndGoes,
   choices: {},
   async run(scene) {
     const { world } = scene;
@@ -174,7 +180,9 @@ async function judge(world: World): Promise<void> {
   // As the manual says: the other site does not take the word of a cluster from a backup.
   if (world.answers.some(({ told }) => told.includes("$ guacamole recover from-backup"))) {
     await insist(world, ["site", "unlink", "--yes"]);
-    return site.scrap();
+    await site.scrap();
+    if (comesAndGoes(world.shape)) return;
+    await site.untilLinked();
   }
   await site.untilFollows();
   const primary = await world.primary();

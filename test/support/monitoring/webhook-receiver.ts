@@ -1,4 +1,4 @@
-/** A web server on loopback that takes notifications, and verifies each with the library of Standard Webhooks. */
+/** A web server that takes notifications, and verifies each with the library of Standard Webhooks. */
 import { Webhook } from "standardwebhooks";
 import type { Notification } from "../../../src/cluster/monitoring/notification.ts";
 
@@ -11,13 +11,13 @@ export class WebhookReceiver implements Disposable {
   readonly headers: Headers[] = [];
   /** Null: it accepts what is signed. */
   answer: ((request: Request) => Response | Promise<Response>) | null = null;
-  readonly #server = Bun.serve({
-    hostname: "127.0.0.1",
-    port: 0,
-    idleTimeout: 0,
-    fetch: (request) => this.#take(request),
-  });
-  readonly url = `http://127.0.0.1:${this.#server.port}/${SECRET_PATH}`;
+  readonly url: string;
+  readonly #server: Bun.Server<undefined>;
+
+  constructor(hostname = "127.0.0.1") {
+    this.#server = Bun.serve({ hostname, port: 0, idleTimeout: 0, fetch: (request) => this.#take(request) });
+    this.url = `http://${hostname}:${this.#server.port}/${SECRET_PATH}`;
+  }
 
   /** `name code member` of each. */
   get told(): readonly string[] {
