@@ -7,6 +7,10 @@
  */
 
 import { readFileSync } from "node:fs";
+import { thawAfterExit } from "./janitor.ts";
+
+/** An image with this in its name is thawed when whoever started the enclosure is gone. */
+export const IMAGE_MARK = process.env["ENCLOSURE_MARK"] ?? "unmarked";
 
 /**
  * For tests that make networks, which only root can: /sys shows the devices of the network in which it was mounted, and /run/netns
@@ -71,7 +75,10 @@ export function findEnclosure(
 ): { readonly enclose: Enclose } | { readonly refusal: string } {
   const [uid, gid] = [process.getuid?.() ?? 0, process.getgid?.() ?? 0];
   const isRoot = uid === 0;
+  const mark = crypto.randomUUID();
+  if (isRoot) thawAfterExit(mark);
   const enclose: Enclose = (command, visible) => [
+    ...["env", `ENCLOSURE_MARK=${mark}`],
     ...["setpriv", "--pdeathsig", "KILL", "unshare", ...(isRoot ? [] : ["--user", "--map-root-user"])],
     ...[
       ...NAMESPACES,
