@@ -12,6 +12,9 @@ export type Part =
   | "postgres"
   | "startup"
   | "walreceiver"
+  | "backend"
+  | "archive-command"
+  | "pgbackrest"
   | "pooler"
   | "clone"
   | "rewind"
@@ -32,18 +35,32 @@ export function processesOf(host: NamespaceHost, part: Part): readonly number[] 
 
 export function signalPart(host: NamespaceHost, part: Part, signal: NodeJS.Signals): number {
   const pids = processesOf(host, part);
-  for (const pid of pids) {
-    try {
-      process.kill(pid, signal);
-    } catch (error) {
-      // It ended by itself meanwhile.
-      if (!(error instanceof Error && "code" in error && error.code === "ESRCH")) throw error;
-    }
-  }
+  for (const pid of pids) signalProcess(pid, signal);
   return pids.length;
 }
 
-function isOf(part: Part, { program, argv, parent }: Found, all: readonly Found[]): boolean {
+export function signalProcess(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal);
+  } catch (error) {
+    // It ended by itself meanwhile.
+    if (!(error instanceof Error && "code" in error && error.code === "ESRCH")) throw error;
+  }
+}
+
+/** The backends and WAL senders of a host whose client is on another one. */
+export function processesServing(host: NamespaceHost, client: NamespaceHost): readonly number[] {
+  return everything(host)
+    .filter(({ program, argv }) => program === "postgres" && argv[0]?.includes(` ${client.address}(`))
+    .map(({ pid }) => pid);
+}
+
+/** Of a session over TCP: `postgres: m1: ledger ledger 198.18.0.254(40112) idle`. */
+const isBackend = ({ program, argv: [title = ""] }: Found): boolean =>
+  program === "postgres" && /\d\(\d+\) /.test(title) && !title.includes(": walsender");
+
+function isOf(part: Part, found: Found, all: readonly Found[]): boolean {
+  const { program, argv, parent } = found;
   switch (part) {
     case "everything":
       return true;
@@ -61,6 +78,13 @@ function isOf(part: Part, { program, argv, parent }: Found, all: readonly Found[
       return (
         program === "postgres" && !all.some((each) => each.pid === parent && each.program === "postgres")
       );
+    case "backend":
+      // A single one.
+      return found === all.find(isBackend);
+    case "archive-command":
+      return all.some((each) => each.pid === parent && each.argv[0]?.includes(": archiver"));
+    case "pgbackrest":
+      return program === "pgbackrest";
     case "pooler":
       return argv.includes(`./${INI_FILE}`);
     case "clone":

@@ -10,5 +10,5 @@ export type Cause =
   | { readonly kind: "ends-pooled" }
   /** `restarts`: as ordered. `breaks`: PostgreSQL dies, or cannot go on. `clones`: the member is told to copy the data anew. */
   | { readonly kind: "restarts" | "breaks" | "clones"; readonly hosts: readonly Host[] }
-  /** The hosts, their disks or their lines do not answer while the step lasts. Below the patience that excuses nothing. */
-  | { readonly kind: "silences"; readonly hosts: readonly Host[] };
+  /** The hosts, their disks or their lines do not answer for `seconds`, or while the step lasts. Below the patience that excuses nothing. */
+  | { readonly kind: "silences"; readonly hosts: readonly Host[]; readonly seconds?: number };

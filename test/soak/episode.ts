@@ -115,7 +115,7 @@ class Episode {
         isOperated: world.answers.length > 0,
         // A cluster that an earlier release has formed keeps that release's times.
         borneMs: formerRelease(world.shape) === null ? BORNE_MS : 0,
-        hasLease: world.shape.durability === "async",
+        hasLease: world.hasLease,
       };
     } finally {
       await watch.end();

@@ -15,11 +15,12 @@ import {
 import { join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import { postgresUser } from "../../src/demo/postgres-user.ts";
-import { type Part, processesOf, signalPart } from "../faults/host-processes.ts";
+import { type Part, processesOf, signalPart, signalProcess } from "../faults/host-processes.ts";
 import type { NamespaceHost } from "../support/hosts/network-namespaces.ts";
 import { FreezableDisk } from "../support/hosts/small-disk.ts";
 import { UNIT_PRIORITY } from "../support/hosts/unit-priority.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
+import { IMAGE_MARK } from "../support/runner/enclosure.ts";
 import type { Run } from "../support/tested-binary.ts";
 import { untilTrue } from "../support/until.ts";
 
@@ -35,6 +36,8 @@ const AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-
 /** As in the systemd unit. */
 const NOT_RESTARTED: readonly (number | null)[] = [65, 77];
 const RESTART_MS = 1_000;
+/** Thaws `$0` unless its input ends first: this process may itself come to wait for the disk. */
+const THAW_GUARD = 'timeout 120 cat || fsfreeze --unfreeze "$0"';
 
 /** The first process of a host. `$0`: its directory; `$1`: the shared storage. */
 const INIT = `
@@ -64,6 +67,9 @@ export class Host {
   cuts = 0;
   readonly #site: Site;
   readonly #mounted = new Set<Disk>();
+  /** By process: how many troubles keep it stopped. */
+  readonly #stops = new Map<number, number>();
+  readonly #frozen = new Map<Disk, { holders: number; readonly thaw: () => void }>();
   #init: number | null = null;
   #service: object | null = null;
   #hasStorage = false;
@@ -176,18 +182,54 @@ export class Host {
     return signalPart(this.link, part, signal);
   }
 
-  /** Until `signal("everything", "SIGCONT")`. */
-  freeze(): void {
+  /** These processes stand still. @returns the end of that, after which those go on that nobody else has stopped. */
+  stop(pids: readonly number[]): () => void {
+    for (const pid of pids) {
+      this.#stops.set(pid, (this.#stops.get(pid) ?? 0) + 1);
+      signalProcess(pid, "SIGSTOP");
+    }
+    return () => {
+      // Children first: a parent that goes on finds none of them stopped.
+      for (const pid of pids.toReversed()) {
+        const left = (this.#stops.get(pid) ?? 1) - 1;
+        if (left > 0) this.#stops.set(pid, left);
+        else if (this.#stops.delete(pid)) signalProcess(pid, "SIGCONT");
+      }
+    };
+  }
+
+  /** As `stop`, for all its processes. */
+  freeze(): () => void {
     // Those that lead into the host stop by themselves when their child does, and would do so once more afterwards.
     const outside = readlinkSync("/proc/self/ns/pid");
-    for (const pid of processesOf(this.link, "everything")) {
+    const isInside = (pid: number): boolean => {
       try {
-        if (readlinkSync(`/proc/${pid}/ns/pid`) !== outside) process.kill(pid, "SIGSTOP");
+        return readlinkSync(`/proc/${pid}/ns/pid`) !== outside;
       } catch (error) {
         const code = error instanceof Error && "code" in error ? error.code : null;
         if (code !== "ENOENT" && code !== "ESRCH") throw error;
+        return false;
       }
-    }
+    };
+    return this.stop(processesOf(this.link, "everything").filter(isInside));
+  }
+
+  /** Whoever writes there waits, as during a snapshot. @returns the end of that; a power cut ends it, too. */
+  freezeDisk(disk: Disk): () => void {
+    if (!this.#mounted.has(disk)) return () => {};
+    const frozen = this.#frozen.get(disk) ?? { holders: 0, thaw: freezeFileSystem(this.path(DISKS[disk])) };
+    this.#frozen.set(disk, frozen);
+    frozen.holders += 1;
+    return () => {
+      frozen.holders -= 1;
+      if (frozen.holders === 0 && this.#frozen.get(disk) === frozen) this.#thaw(disk);
+    };
+  }
+
+  #thaw(disk: Disk): void {
+    const frozen = this.#frozen.get(disk);
+    this.#frozen.delete(disk);
+    frozen?.thaw();
   }
 
   /** The part before the first `await` is the cut; the rest waits until the disks can be mounted again. */
@@ -196,7 +238,11 @@ export class Host {
     this.cuts += 1;
     this.#service = null;
     this.freeze();
-    for (const disk of this.#mounted) FreezableDisk.die(this.path(DISKS[disk]));
+    for (const disk of this.#mounted) {
+      this.#thaw(disk);
+      FreezableDisk.die(this.path(DISKS[disk]));
+    }
+    this.#stops.clear();
     this.#mounted.clear();
     process.kill(this.#init, "SIGKILL");
     this.#init = null;
@@ -252,8 +298,21 @@ export class Host {
   }
 
   #image(disk: Disk): string {
-    return join(this.directory, `${disk}.image`);
+    return join(this.directory, `${disk}-${IMAGE_MARK}.image`);
   }
+}
+
+/** @returns what thaws it. The end of this process does so, too, and the enclosure's janitor after a kill. */
+function freezeFileSystem(path: string): () => void {
+  runHere("fsfreeze", "--freeze", path);
+  const guard = Bun.spawn(["sh", "-c", THAW_GUARD, path], { stdio: ["pipe", "ignore", "inherit"] });
+  const thaw = (): void => {
+    process.off("exit", thaw);
+    runHere("fsfreeze", "--unfreeze", path);
+    void guard.stdin.end();
+  };
+  process.on("exit", thaw);
+  return thaw;
 }
 
 /** On the machine itself, to its end. @throws {Error} if it fails. */

@@ -44,6 +44,7 @@ const MIXTURES = [
   [0, 2],
   [0, 0],
 ] as const;
+const COMPANY_PERCENT = 90;
 const LOADS = [1, 2, 2, 3, 3, 4];
 /** Loads have begun by then, and hold what they hold. */
 const LEAD_SECONDS = 2;
@@ -75,14 +76,40 @@ export function drawScript(
   const upgrade = formerRelease(shape) !== null ? actions.find(({ name }) => name === "upgrade") : undefined;
   return {
     shape,
-    rounds: Array.from({ length: rounds }, (_, at) =>
-      drawRound(
-        random,
-        used,
-        (at === 0 ? upgrade : undefined) ?? (focus.length > 0 ? random.pick(focus) : undefined),
-      ),
-    ),
+    rounds: Array.from({ length: rounds }, (_, at) => {
+      const given = (at === 0 ? upgrade : undefined) ?? (focus.length > 0 ? random.pick(focus) : undefined);
+      return withCompany(random, drawRound(random, used, given), actions, fits);
+    }),
   };
+}
+
+/** A companion begins after its step, unless it is a load, and brings no company of its own. */
+function withCompany(
+  random: SeededRandom,
+  drawn: Round,
+  actions: readonly Action[],
+  fits: (action: Action) => boolean,
+): Round {
+  const round = [...drawn];
+  for (const { action: inviting, chosen, afterSeconds } of drawn)
+    for (const line of inviting.company?.(chosen) ?? []) {
+      const [name, ...words] = line.split(" ");
+      const action = actionNamed(name, actions);
+      if (!fits(action) || !hasRoom(round, action) || !random.chance(COMPANY_PERCENT)) continue;
+      const later = Math.round(10 * (afterSeconds + (random.pick(LATER_SECONDS) ?? 0))) / 10;
+      round.push({
+        afterSeconds: action.kind === "load" ? 0 : later,
+        action,
+        chosen: readChoices(words, action.choices, choose(random, action.choices)),
+      });
+    }
+  return round;
+}
+
+function hasRoom(round: Round, action: Action): boolean {
+  return !round.some(
+    ({ action: other }) => other === action || (other.kind === "alone" && action.kind === "operator"),
+  );
 }
 
 function drawRound(random: SeededRandom, actions: readonly Action[], given: Action | undefined): Round {
@@ -169,8 +196,14 @@ export function actionNamed(name: string | undefined, actions: readonly Action[]
   return action;
 }
 
-function readChoices<C extends Choices>(words: readonly string[], choices: C): Chosen<C> {
-  const chosen = Object.fromEntries(Object.entries(choices).map(([name, [first]]) => [name, first]));
+function readChoices<C extends Choices>(
+  words: readonly string[],
+  choices: C,
+  otherwise: Chosen<Choices> = {},
+): Chosen<C> {
+  const chosen = Object.fromEntries(
+    Object.entries(choices).map(([name, [first]]) => [name, otherwise[name] ?? first]),
+  );
   for (const word of words) {
     const [name = "", value = ""] = word.split("=");
     const possible = Object.hasOwn(choices, name) ? choices[name] : undefined;

@@ -21,6 +21,8 @@ export interface Action<C extends Choices = Choices> {
   /** How often it is drawn, beside the others of its kind; 1 unless it says. */
   readonly weight?: number;
   fits?(shape: Shape): boolean;
+  /** Steps that are mostly drawn beside it, as in a script but without their seconds. Choices that are left out are drawn. */
+  company?(chosen: Chosen<C>): readonly string[];
   /** Before its round begins: what takes long, and is not the point. */
   prepare?(world: World): Promise<void>;
   causes?(scene: Scene, chosen: Chosen<C>): readonly Cause[];

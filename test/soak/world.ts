@@ -73,6 +73,8 @@ export class World {
   isLossTold = false;
   /** Rows that the first site has acknowledged, and that an operator has given up by promoting the second. */
   readonly givenUp = new Set<number>();
+  /** `--stale-reads refuse` was asked for, which gives the primary a lease, and is not known to be taken back. */
+  mayRefuseStaleReads = false;
   /** The program that members have, and new hosts get. */
   binary: string;
   /** Of every command in the present round. */
@@ -133,6 +135,11 @@ export class World {
   /** Whether its file has `[pooler]`. */
   hasPooler(host: Host): boolean {
     return this.pgbouncer !== null && !this.witnesses.has(host) && !this.unpooled.has(host);
+  }
+
+  /** Whether the primary may have to stop when its lease is not renewed. */
+  get hasLease(): boolean {
+    return this.shape.durability === "async" || this.mayRefuseStaleReads;
   }
 
   /** Members with a pooler. */
@@ -240,5 +247,5 @@ export class World {
 export function whyNoSoak(): string | null {
   if (process.getuid?.() !== 0) return "only root makes networks and mounts disks";
   if (!isEnclosed()) return "not run by make, or this machine allows no namespaces";
-  return NamespaceNetwork.refusal() ?? freezeRefusal();
+  return NamespaceNetwork.refusal() ?? NamespaceNetwork.slowRefusal() ?? freezeRefusal();
 }

@@ -28,7 +28,9 @@ const setting = action({
   kind: "operator",
   choices: { to: ["member-slots:yes", "member-slots:auto", "stale-reads:refuse", "stale-reads:allow"] },
   async run(scene, { to }) {
-    await scene.operate(["topology", "set", ...`--${to}`.split(":")]);
+    if (to === "stale-reads:refuse") scene.world.mayRefuseStaleReads = true;
+    const { outcome } = await scene.operate(["topology", "set", ...`--${to}`.split(":")]);
+    if (to === "stale-reads:allow" && outcome === "done") scene.world.mayRefuseStaleReads = false;
   },
 });
 

@@ -35,6 +35,10 @@ export class NamespaceNetwork {
   readonly #serial: number;
   readonly #subnet: string;
   readonly #unplugged = new Set<NamespaceHost>();
+  /** A host stands here once for each of its outages. */
+  readonly #outages: NamespaceHost[] = [];
+  /** By sender and device: the rates of all who slow that line, in Mbit/s. */
+  readonly #rates = new Map<string, number[]>();
 
   /** Why there can be none here, in a few words; null if there can. */
   static refusal(): string | null {
@@ -44,6 +48,14 @@ export class NamespaceNetwork {
     } catch (error) {
       return `no network namespaces here: ${error instanceof Error ? error.message : String(error)}`;
     }
+  }
+
+  /** Why no line can be slowed here; null if one can. */
+  static slowRefusal(): string | null {
+    if (Bun.which("tc") === null) return "tc is not installed";
+    const command = "unshare --net tc qdisc add dev lo root tbf rate 1mbit burst 128k latency 100ms";
+    const { success, stderr } = Bun.spawnSync(command.split(" "));
+    return success ? null : `this kernel slows no line: ${stderr.toString().trim()}`;
   }
 
   /** @throws {Error} where the system does not allow it; then nothing is left of it. */
@@ -82,13 +94,55 @@ export class NamespaceNetwork {
 
   /** Undoes the cuts between two hosts. One that is unplugged stays so. */
   mendBothWays(one: NamespaceHost, other: NamespaceHost): void {
-    if (this.#unplugged.has(one) || this.#unplugged.has(other)) return;
+    if (this.#isOut(one) || this.#isOut(other)) return;
     this.#setNeighbour(one, other, hardwareAddress(this.hosts.indexOf(other)));
     this.#setNeighbour(other, one, hardwareAddress(this.hosts.indexOf(one)));
   }
 
   /** Nothing arrives at this host or leaves it any more, to and from this process neither: as if its cable were drawn. */
   unplug(host: NamespaceHost): void {
+    this.#disconnect(host);
+    this.#unplugged.add(host);
+  }
+
+  /** The cable of this host alone is in again: it reaches whoever is not unplugged, and is reached. */
+  plug(host: NamespaceHost): void {
+    if (this.#unplugged.delete(host)) this.#reconnect(host);
+  }
+
+  /** As `unplug`, but neither `plug` nor the end of another outage ends it. @returns its end. */
+  beginOutage(host: NamespaceHost): () => void {
+    this.#disconnect(host);
+    this.#outages.push(host);
+    return () => {
+      this.#outages.splice(this.#outages.indexOf(host), 1);
+      this.#reconnect(host);
+    };
+  }
+
+  /** What `from` sends to `to` goes at this rate, or at a lower one that somebody else has set. @returns the end of that. */
+  slow(from: NamespaceHost, to: NamespaceHost, megabits: number): () => void {
+    const device = linkTo(this.hosts.indexOf(to));
+    const rates = this.#rates.get(`${from.name} ${device}`) ?? [];
+    this.#rates.set(`${from.name} ${device}`, rates);
+    const apply = (): void => {
+      const limit = `replace dev ${device} root tbf rate ${Math.min(...rates)}mbit burst 128k latency 100ms`;
+      const change = rates.length > 0 ? limit : `delete dev ${device} root`;
+      run(["tc", "-netns", from.name, "qdisc", ...change.split(" ")]);
+    };
+    rates.push(megabits);
+    apply();
+    return () => {
+      rates.splice(rates.indexOf(megabits), 1);
+      apply();
+    };
+  }
+
+  #isOut(host: NamespaceHost): boolean {
+    return this.#unplugged.has(host) || this.#outages.includes(host);
+  }
+
+  #disconnect(host: NamespaceHost): void {
     const others = this.hosts.filter((each) => each !== host);
     const device = this.#device(this.hosts.indexOf(host));
     // As few commands as there are places: it shall happen at one moment.
@@ -98,24 +152,22 @@ export class NamespaceNetwork {
     ]);
     batch(null, [`neighbour replace ${host.address} lladdr ${NOBODY} dev ${device} nud permanent`]);
     for (const other of others) batch(other.name, [this.#neighbour(host, NOBODY)]);
-    this.#unplugged.add(host);
   }
 
-  /** The cable of this host alone is in again: it reaches whoever is not unplugged, and is reached. */
-  plug(host: NamespaceHost): void {
-    if (!this.#unplugged.delete(host)) return;
+  #reconnect(host: NamespaceHost): void {
+    if (this.#isOut(host)) return;
+    const others = this.hosts.filter((each) => each !== host && !this.#isOut(each));
     // Forgotten, not named: it is found out again as at the start.
     const device = this.#device(this.hosts.indexOf(host));
     batch(null, [`neighbour delete ${host.address} dev ${device}`]);
-    batch(host.name, [`neighbour delete ${this.ownAddress} dev tests`]);
-    for (const other of this.hosts) {
-      if (other === host || this.#unplugged.has(other)) continue;
-      this.#setNeighbour(host, other, hardwareAddress(this.hosts.indexOf(other)));
-      this.#setNeighbour(other, host, hardwareAddress(this.hosts.indexOf(host)));
-    }
+    batch(host.name, [
+      `neighbour delete ${this.ownAddress} dev tests`,
+      ...others.map((other) => this.#neighbour(other, hardwareAddress(this.hosts.indexOf(other)))),
+    ]);
+    for (const other of others) this.#setNeighbour(other, host, hardwareAddress(this.hosts.indexOf(host)));
   }
 
-  /** Everybody reaches everybody again. */
+  /** Everybody reaches everybody again. Not during an outage. */
   mend(): void {
     for (const host of [...this.#unplugged]) this.plug(host);
     for (const from of this.hosts) {

@@ -34,6 +34,17 @@ describe("a script", () => {
     }
   });
 
+  test("mostly has the clone that a trouble waits for, and no command beside one that is alone", () => {
+    const rounds = scripts.flatMap((script) => script.rounds);
+    const waiting = rounds
+      .filter((round) => round.every(({ action }) => action.kind !== "alone"))
+      .filter((round) => round.some(({ chosen }) => chosen["when"] === "in-a-clone"));
+    const served = waiting.filter((round) => round.some(({ action }) => action.name === "reinit"));
+    expect(served.length).toBeGreaterThan(waiting.length * 0.75);
+    const kinds = rounds.map((round) => round.map(({ action }) => action.kind));
+    expect(kinds.filter((each) => each.includes("alone") && each.includes("operator"))).toEqual([]);
+  });
+
   test("has no empty round", () => {
     expect(scripts.flatMap(({ rounds }) => rounds).filter(({ length }) => length === 0)).toEqual([]);
   });
