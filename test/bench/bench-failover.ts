@@ -30,6 +30,10 @@ import { type GrownReport, grownMarkdown } from "./failover/grown/grown-report.t
 import { FULL_SIZE, type Plan } from "./failover/grown/growth.ts";
 import { measureGrown } from "./failover/grown/measure-grown.ts";
 import { measureIndependence } from "./failover/independence.ts";
+import { CONTENDERS, chosenContenders } from "./failover/mishaps/contenders.ts";
+import { measureMishaps } from "./failover/mishaps/measure-mishaps.ts";
+import { chosenMishaps, MISHAPS } from "./failover/mishaps/mishap.ts";
+import { type MishapsReport, mishapsMarkdown } from "./failover/mishaps/mishaps-report.ts";
 import { measurePooled, pooledMarkdown } from "./failover/pooled-switchovers.ts";
 import { type FailoverReport, lostRows, markdown, type Sample, summary } from "./failover/report.ts";
 import { MODES, type Rival, type Tuning } from "./failover/rival.ts";
@@ -38,6 +42,7 @@ import type { RivalOptions } from "./failover/rivals/common-ground.ts";
 import { type GuacamoleOptions, GuacamoleServers } from "./failover/rivals/guacamole.ts";
 import { PatroniServers } from "./failover/rivals/patroni.ts";
 import { AutoFailoverServers } from "./failover/rivals/pg-auto-failover.ts";
+import { UnmanagedServers } from "./failover/rivals/unmanaged.ts";
 import { isBusy, SCENARIO_TEXTS, SCENARIOS } from "./failover/scenario.ts";
 import { runAndExit, say, testedPostgres, wholeNumber } from "./program.ts";
 import { minuteOf, publishTables } from "./publish.ts";
@@ -46,6 +51,7 @@ const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "failover/gaps.svg");
 const MEASURED = join(import.meta.dir, "failover/measured.json");
 const MEASURED_GROWN = join(import.meta.dir, "failover/grown/measured.json");
+const MEASURED_MISHAPS = join(import.meta.dir, "failover/mishaps/measured.json");
 const POOLED_RUNS = 5;
 
 const HELP = `make bench-failover ARGS="[rival …] [options]"
@@ -55,6 +61,9 @@ ours with a standby that follows another one, slots for members and a backup too
 
 Failures, each done to whoever is the primary:
 ${SCENARIOS.map((scenario) => `  ${scenario.padEnd(16)} ${SCENARIO_TEXTS[scenario].how}`).join("\n")}
+
+With --mishaps the rivals are ${CONTENDERS.map(({ system }) => system).join(", ")} (which nobody promotes then), and the failures are:
+${MISHAPS.map(({ name, title }) => `  ${name.padEnd(16)} ${title}`).join("\n")}
 
 Without options: sync mode, tight settings of the peers, ours 3 times, theirs once (about 20 min).
 
@@ -75,6 +84,8 @@ Without options: sync mode, tight settings of the peers, ours 3 times, theirs on
   --tables N             with --grown: tables (${FULL_SIZE.tables})
   --dirty-mb N           with --grown: dirty buffers of each server (${FULL_SIZE.dirtyMb})
   --segment-mb A,B       with --grown: ours with each of these sizes of a WAL file; --beside keeps its default
+  --mishaps              only ordinary mishaps: seconds without writes and sessions ended, everybody with its defaults, once
+                         a round (15 min); --json, --continue and --publish then concern its samples and table alone
   --json FILE            every sample, as JSON, written after each
   --continue             add to what that file holds (measured in several sittings, say); with --rounds 0, add nothing
   --publish              write the picture, its data and the tables of docs/benchmarks.md and the README anew
@@ -103,6 +114,7 @@ const { values: flags, positionals } = parseArgs({
     tables: { type: "string" },
     "dirty-mb": { type: "string" },
     "segment-mb": { type: "string" },
+    mishaps: { type: "boolean", default: false },
     json: { type: "string" },
     continue: { type: "boolean", default: false },
     publish: { type: "boolean", default: false },
@@ -127,9 +139,11 @@ async function main(): Promise<void> {
   say(`bench: ${place}`);
   const common = { binDirectory, postgresVersion, clock: systemClock };
   if (flags["only-pooled"]) return comparePooled(common, place);
+  if (flags.grown && flags.mishaps) throw new Error("--grown and --mishaps are two runs");
   if (flags.grown) return compareGrown(common, place);
   for (const flag of ["spare-mb", "write-spare", "tables", "dirty-mb", "segment-mb"] as const)
     if (flags[flag] !== undefined) throw new Error(`--${flag} needs --grown`);
+  if (flags.mishaps) return compareMishaps(common, place);
   const effort = effortFrom(flags.full ? FULL : QUICK);
   const contest = new Contest(
     {
@@ -225,6 +239,47 @@ async function compareGrown(common: Omit<RivalOptions, "mode" | "parameters">, p
   publishTables("grown cluster", tables);
 }
 
+async function compareMishaps(
+  common: Omit<RivalOptions, "mode" | "parameters">,
+  place: string,
+): Promise<void> {
+  if (flags.full || flags.modes !== "" || (flags.runs ?? flags.beside ?? flags.independence) !== undefined)
+    throw new Error(
+      "--mishaps has no --full, --modes, --runs, --beside or --independence; --rounds repeats it",
+    );
+  const mishaps = chosenMishaps(flags.scenarios.split(",").filter(Boolean));
+  const contenders = chosenContenders(positionals);
+  const before = earlier<MishapsReport>(MEASURED_MISHAPS);
+  if (before !== null && before.place !== place)
+    throw new Error(`--continue: the earlier samples are of ${before.place}`);
+  const samples = [...(before?.samples ?? [])];
+  const report: MishapsReport = { place, samples };
+  for (let round = 0; round < wholeNumber("--rounds", flags.rounds, 0); round += 1) {
+    for (const contender of contenders) {
+      const isComplete = await measureMishaps({
+        contender,
+        newRival: () => newRival(contender, { ...common, mode: contender.mode, parameters: {} }),
+        mishaps,
+        cleanUps,
+        clock: systemClock,
+        say,
+        keep: (sample) => {
+          samples.push(sample);
+          keep(report);
+        },
+      });
+      if (!isComplete) process.exitCode = 1;
+    }
+  }
+  if (samples.length === 0) throw new Error("nothing was measured");
+  const tables = `${mishapsMarkdown(report)}\n\n${place}; ${when(report)}.`;
+  process.stdout.write(`\n${tables}\n`);
+  if (samples.some(({ system, lost }) => system === "guacamole" && lost > 0)) process.exitCode = 1;
+  if (!flags.publish) return;
+  writeFileSync(MEASURED_MISHAPS, `${JSON.stringify(report)}\n`);
+  publishTables("mishaps", tables);
+}
+
 function chosenSize(): Plan {
   const chosen = (flag: "spare-mb" | "tables" | "dirty-mb", full: number): number =>
     wholeNumber(`--${flag}`, flags[flag] ?? String(full), 0);
@@ -279,7 +334,7 @@ function newRival({ system, tuning }: Entrant, options: RivalOptions, segmentMb?
   const peerTuning = tuning === "tight" ? tuning : "default";
   switch (system) {
     case "bare":
-      return new BareServers(options);
+      return tuning === "unmanaged" ? new UnmanagedServers(options) : new BareServers(options);
     case "patroni":
       return PatroniServers.versions() === null ? null : new PatroniServers(peerTuning, options);
     case "pg_auto_failover":
@@ -295,7 +350,7 @@ function earlier<Report>(published: string): Report | null {
   return existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as Report) : null;
 }
 
-function keep(report: FailoverReport | GrownReport): void {
+function keep(report: FailoverReport | GrownReport | MishapsReport): void {
   if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(report, null, 2)}\n`);
 }
 

@@ -10,6 +10,7 @@ import {
   openSync,
   readFileSync,
   readlinkSync,
+  rmdirSync,
   rmSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,22 +18,29 @@ import { basename, join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
 import { isAlive } from "../../../src/demo/local-cluster.ts";
 import { type NamespaceHost, NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
+import { FreezableDisk } from "../../support/hosts/small-disk.ts";
 import { remember, removed } from "../../support/runner/left-behind.ts";
 
 export interface BenchHost extends NamespaceHost {
   readonly directory: string;
+  /** An empty directory in that one, for the data directory and its siblings. */
+  readonly volume: string;
 }
 
 /** PostgreSQL refuses root, and so does everything that starts it. */
 const USER = "postgres";
 export const AS_USER = ["setpriv", `--reuid=${USER}`, `--regid=${USER}`, "--init-groups"];
 const GONE_MS_MAX = 20_000;
+/** Only the written blocks take room. */
+const DISK_MB = 4_096;
 
 export class BenchHosts {
   readonly hosts: readonly BenchHost[];
   readonly #network: NamespaceNetwork;
   readonly #root: string;
   readonly #clock: Clock;
+  readonly #disks = new Map<string, FreezableDisk>();
+  readonly #stalled = new Set<FreezableDisk>();
 
   constructor(size: number, clock: Clock) {
     this.#clock = clock;
@@ -44,9 +52,12 @@ export class BenchHosts {
     chmodSync(this.#root, 0o755);
     this.hosts = this.#network.hosts.map((host, index) => {
       const directory = join(this.#root, `h${index + 1}`);
-      mkdirSync(directory, { mode: 0o755 });
-      chownSync(directory, idOf("-u"), idOf("-g"));
-      return { ...host, directory };
+      const volume = join(directory, "postgres");
+      for (const each of [directory, volume]) {
+        mkdirSync(each, { mode: 0o755 });
+        chownSync(each, idOf("-u"), idOf("-g"));
+      }
+      return { ...host, directory, volume };
     });
   }
 
@@ -96,10 +107,35 @@ export class BenchHosts {
     return this.pids(host).filter((pid) => programOf(pid) === "postgres");
   }
 
-  /** Its cable is drawn and its power lost, in this order: nobody hears it end. */
-  async die(host: NamespaceHost): Promise<void> {
+  /** Their cables are drawn and their power lost, in this order: nobody hears them end. */
+  async die(...hosts: readonly NamespaceHost[]): Promise<void> {
+    for (const host of hosts) this.unplug(host);
+    await Promise.all(hosts.map((host) => this.killAll(host)));
+  }
+
+  /** Nothing arrives at this host or leaves it, to and from this process neither. */
+  unplug(host: NamespaceHost): void {
     this.#network.unplug(this.#own(host));
-    await this.#killAll(host);
+  }
+
+  /** Puts a disk that can stall in the place of an empty directory. */
+  giveDisk(host: NamespaceHost, directory: string): void {
+    rmdirSync(directory);
+    this.#disks.set(host.name, FreezableDisk.mount(directory, DISK_MB));
+    chownSync(directory, idOf("-u"), idOf("-g"));
+  }
+
+  /** Every write to this host's disk waits until `thawDisks`. */
+  stallDisk(host: NamespaceHost): void {
+    const disk = this.#disks.get(host.name);
+    if (disk === undefined) throw new Error(`${host.name} has no disk of its own`);
+    disk.freeze();
+    this.#stalled.add(disk);
+  }
+
+  thawDisks(): void {
+    for (const disk of this.#stalled) disk.thaw();
+    this.#stalled.clear();
   }
 
   /** What this host sends to another one no longer arrives, nor the other way round; this process reaches all. */
@@ -138,13 +174,17 @@ export class BenchHosts {
   }
 
   async remove(): Promise<void> {
-    for (const host of this.hosts) await this.#killAll(host);
+    // No signal ends a process that waits for a frozen disk.
+    this.thawDisks();
+    for (const host of this.hosts) await this.killAll(host);
+    for (const disk of this.#disks.values()) disk.unmount();
+    this.#disks.clear();
     this.#network.remove();
     rmSync(this.#root, { recursive: true, force: true });
     removed(this);
   }
 
-  async #killAll(host: NamespaceHost): Promise<void> {
+  async killAll(host: NamespaceHost): Promise<void> {
     const untilMs = this.#clock.nowMs() + GONE_MS_MAX;
     for (;;) {
       const left = this.pids(host);

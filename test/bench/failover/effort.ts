@@ -141,7 +141,7 @@ function namedScenario(text: string): readonly (readonly [Scenario, runs: number
   return found.map((scenario) => [scenario, runs === undefined ? null : Number(runs)]);
 }
 
-function pick<T>(
+export function pick<T>(
   all: readonly T[],
   names: readonly string[],
   namesOf: (each: T) => readonly string[],

@@ -5,10 +5,13 @@ import type { Scenario } from "./scenario.ts";
 export const SYSTEMS = ["bare", "guacamole", "patroni", "pg_auto_failover"] as const;
 export type System = (typeof SYSTEMS)[number];
 
-/** `default`: as it comes. `tight`: the shortest times that it accepts. `lan`: ours, with that timing. `beside`: another build of ours. `replicating`: ours, with a cascaded standby and slots. */
-export const TUNINGS = ["default", "tight", "lan", "beside", "replicating"] as const;
+/**
+ * `default`: as it comes. `tight`: the shortest times that it accepts. `lan`: ours, with that timing. `beside`: another build of ours.
+ * `replicating`: ours, with a cascaded standby and slots. `unmanaged`: bare servers that nobody promotes.
+ */
+export const TUNINGS = ["default", "tight", "lan", "beside", "replicating", "unmanaged"] as const;
 export type Tuning = (typeof TUNINGS)[number];
-export type PeerTuning = Exclude<Tuning, "lan" | "beside" | "replicating">;
+export type PeerTuning = Extract<Tuning, "default" | "tight">;
 
 /** `sync`: a commit is acknowledged once one of two standbys has flushed it. `async`: by the primary alone. */
 export const MODES = ["sync", "async"] as const;

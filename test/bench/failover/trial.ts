@@ -27,7 +27,7 @@ export interface Trial {
 }
 
 /** The slowest of all takes a minute; who has not gone on by then is said not to. */
-const WAIT_MS_MAX = 120_000;
+export const WAIT_MS_MAX = 120_000;
 const FROZEN_AGENT_MS = 60_000;
 /** How long a cut or a frozen server lasts at least, and goes on after the writers have left. */
 const STAYS_BROKEN_MS = 2_000;
@@ -148,7 +148,7 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
   };
 }
 
-async function reached(clock: Clock, isOver: () => Promise<boolean> | boolean): Promise<boolean> {
+export async function reached(clock: Clock, isOver: () => Promise<boolean> | boolean): Promise<boolean> {
   const untilMs = clock.nowMs() + WAIT_MS_MAX;
   for (;;) {
     if (await isOver()) return true;

@@ -79,6 +79,11 @@ export class Writers {
     await Promise.all(this.#connections.map((connections) => connections.prepare(habit)));
   }
 
+  /** The server's host has booted: its answer to a keepalive would end the connections from before. */
+  forget(server: number): void {
+    for (const connections of this.#connections) connections.forget(server);
+  }
+
   get acknowledgedCount(): number {
     return this.#acknowledged.length;
   }
@@ -216,6 +221,10 @@ class WriterConnections {
       this.#renew(connection);
       if (habit === "watchful") await this.#ask(connection.server);
     }
+  }
+
+  forget(server: number): void {
+    this.#renew(this.#at(server));
   }
 
   async insert(row: number, signal: AbortSignal): Promise<InsertEnd> {

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import postgres from "postgres";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { BenchHosts, signal } from "../bench-hosts.ts";
-import type { Mode, Rival, RivalServer } from "../rival.ts";
+import type { Mode, Rival, RivalServer, Tuning } from "../rival.ts";
 import type { Scenario } from "../scenario.ts";
 import {
   INITDB_ARGUMENTS,
@@ -35,10 +35,10 @@ interface Position {
 
 export class BareServers implements Rival {
   readonly system = "bare";
-  readonly tuning = "default";
+  readonly tuning: Tuning = "default";
   readonly mode: Mode;
   readonly version: string;
-  readonly settings = "no manager: the steps of a failover, done at once by the benchmark itself";
+  readonly settings: string = "no manager: the steps of a failover, done at once by the benchmark itself";
   readonly hosts: BenchHosts;
   readonly servers: readonly Instance[];
   readonly #binDirectory: string;

@@ -34,11 +34,11 @@ export function parameterLines(parameters: RivalOptions["parameters"]): string {
 }
 
 export function serversOn(hosts: BenchHosts): readonly RivalServer[] {
-  return hosts.hosts.slice(0, 3).map(({ address, directory }, index) => ({
+  return hosts.hosts.slice(0, 3).map(({ address, directory, volume }, index) => ({
     name: `s${index + 1}`,
     host: address,
     port: PORT,
-    dataDirectory: join(directory, "data"),
+    dataDirectory: join(volume, "data"),
     socketDirectory: directory,
   }));
 }

@@ -209,9 +209,9 @@ export class GuacamoleServers implements Rival {
   #keepLogs(): void {
     if (this.#logsDirectory === null) return;
     mkdirSync(this.#logsDirectory, { recursive: true });
-    for (const { name, logPath, dataDirectory } of this.#cluster.members) {
+    for (const { name, directory, logPath, dataDirectory } of this.#cluster.members) {
       // One that fell down is followed by another.
-      const began = statSync(dirname(dataDirectory)).ino;
+      const began = statSync(directory).ino;
       const segments = this.#segmentMb === undefined ? "" : `-${this.#segmentMb}mb`;
       const copy = join(this.#logsDirectory, `${this.tuning}${segments}-${this.mode}-${began}-${name}`);
       const serverLog = `${dataDirectory}.guacamole/postgresql.log`;

@@ -120,7 +120,7 @@ export class AutoFailoverServers implements Rival {
     const running = this.#running.get(index);
     if (running !== undefined && running.exitCode === null && running.signalCode === null) return;
     const host = this.hosts.host(index);
-    const data = join(host.directory, "data");
+    const data = join(host.volume, "data");
     this.#running.set(
       index,
       this.hosts.spawn(host, ["pg_autoctl", "run", "--pgdata", data], "pg_autoctl.log", places(host)),
@@ -138,7 +138,7 @@ export class AutoFailoverServers implements Rival {
 
   async #bringUpMonitor(): Promise<void> {
     const host = this.hosts.host(MONITOR);
-    const data = join(host.directory, "data");
+    const data = join(host.volume, "data");
     await this.#autoctl(host, [
       ...["create", "monitor", "--pgdata", data, "--pgport", String(PORT)],
       ...["--pgctl", join(this.#binDirectory, "pg_ctl"), "--hostname", host.address],

@@ -1,0 +1,144 @@
+/** What the mishaps cost each contender, and where we do worse than the better of the others. */
+import { median } from "../../measured.ts";
+import { table } from "../../publish.ts";
+import type { System } from "../rival.ts";
+import type { Stall } from "../writers.ts";
+import { CONTENDERS, type Contender, OURS } from "./contenders.ts";
+import { MISHAPS } from "./mishap.ts";
+
+export interface MishapSample {
+  readonly system: System;
+  readonly version: string;
+  readonly settings: string;
+  readonly mishap: string;
+  readonly atWallMs: number;
+  /** Of the machine's last minute. */
+  readonly load: number;
+  readonly stalls: readonly Stall[];
+  /** Open on the primary before the mishap. */
+  readonly sessions: number;
+  readonly ended: number;
+  /** Acknowledged rows that the primary does not have in the end. */
+  readonly lost: number;
+  /** Another server is the primary in the end. */
+  readonly isReplaced: boolean;
+  /** False: writes or a standby did not come back in time, and a silence may have gone on. */
+  readonly isWhole: boolean;
+}
+
+export interface MishapsReport {
+  readonly place: string;
+  readonly samples: readonly MishapSample[];
+}
+
+/** A busy machine causes shorter silences by itself: they neither add up nor decide a row. */
+const NOISE_MS = 500;
+
+/** Why we lose, by the mishap's name. Shown only where the figures say that we do. */
+const CAUSES: Readonly<Record<string, string>> = {};
+
+const MEASURES = [
+  { of: silentMs, tolerance: NOISE_MS, text: (more: number) => `${seconds(more)} s more without writes` },
+  {
+    of: ({ ended }: MishapSample) => ended,
+    tolerance: 0,
+    text: (more: number) => `${more} more sessions ended`,
+  },
+  { of: ({ lost }: MishapSample) => lost, tolerance: 0, text: (more: number) => `${more} more rows lost` },
+];
+
+/** The longest silence, and every other one that is no noise. */
+export function silentMs({ stalls }: Pick<MishapSample, "stalls">): number {
+  const [longest = 0, ...others] = stalls.map(({ forMs }) => forMs).sort((a, b) => b - a);
+  return others.filter((forMs) => forMs >= NOISE_MS).reduce((sum, forMs) => sum + forMs, longest);
+}
+
+/** Of one mishap's samples: each measure in which our median is worse than the best other one's. */
+export function defeats(samples: readonly MishapSample[]): readonly string[] {
+  return MEASURES.flatMap(({ of, tolerance, text }) => {
+    const figureOf = (contender: Contender): number => median(samplesOf(contender, samples).map(of));
+    const others = CONTENDERS.filter((each) => each !== OURS && samplesOf(each, samples).length > 0);
+    const [best] = others.sort((a, b) => figureOf(a) - figureOf(b));
+    if (best === undefined) return [];
+    const more = figureOf(OURS) - figureOf(best);
+    const winners = others.filter((each) => figureOf(each) === figureOf(best)).map(({ title }) => title);
+    return more > tolerance ? [`${text(more)} than with ${winners.join(" or ")}`] : [];
+  });
+}
+
+/** For the terminal. The time of day leads to the lines of the logs. */
+export function sampleLine({ title }: Contender, sample: MishapSample): string {
+  const silences = sample.stalls
+    .filter(({ forMs }) => forMs >= NOISE_MS)
+    .map(({ afterMs, forMs }) => `; none for ${seconds(forMs)} s after ${seconds(afterMs)} s`);
+  const timeOfDay = new Date(sample.atWallMs).toISOString().slice(11, 23);
+  return `bench: ${title}: ${sample.mishap} at ${timeOfDay} UTC: ${cell([sample])}${silences.join("")}`;
+}
+
+export function mishapsMarkdown({ samples }: MishapsReport): string {
+  const contenders = CONTENDERS.filter((each) => samplesOf(each, samples).length > 0);
+  const rows = MISHAPS.flatMap(({ name, title }) => {
+    const own = samples.filter(({ mishap }) => mishap === name);
+    const cells = contenders.map((each) => samplesOf(each, own));
+    return own.length === 0 ? [] : [{ name, title, cells, worse: defeats(own) }];
+  });
+  const lost = rows.filter(({ worse }) => worse.length > 0);
+  const rounds = span(rows.flatMap(({ cells }) => cells.map(({ length }) => length)));
+  const header = [
+    `without writes; sessions ended, of ${span(samples.map(({ sessions }) => sessions))}`,
+    ...contenders.map(({ title }) => title),
+    "guacamole loses",
+  ];
+  const parts = [
+    table(
+      header,
+      rows.map(({ title, cells, worse }) => [title, ...cells.map(cell), worse.length > 0 ? "**yes**" : ""]),
+    ),
+    `Rounds: ${rounds}. A cell has the least and the most of them. guacamole loses a row if its median is worse than the better of the other two: by more than ${seconds(NOISE_MS)} s, by a session, or by a lost row. It loses ${lost.length} of ${rows.length}.`,
+    lost
+      .map(({ name, title, worse }) => {
+        const cause = CAUSES[name] ?? "The cause is not known.";
+        return `- **${title.charAt(0).toUpperCase()}${title.slice(1)}**: ${worse.join("; ")}. ${cause}`;
+      })
+      .join("\n"),
+    "Contenders:",
+    contenders
+      .map((each) => {
+        const own = samplesOf(each, samples);
+        const facts = new Set(own.flatMap(({ version, settings }) => [version, settings]));
+        const load = median(own.map((sample) => sample.load)).toFixed(1);
+        return `- ${each.title}: ${[...facts].join("; ")}; median load of the machine ${load}`;
+      })
+      .join("\n"),
+  ];
+  return parts.filter((part) => part !== "").join("\n\n");
+}
+
+function cell(samples: readonly MishapSample[]): string {
+  if (samples.length === 0) return "–";
+  const remark = (text: string, isSo: (sample: MishapSample) => boolean): readonly string[] => {
+    const times = samples.filter(isSo).length;
+    if (times === 0) return [];
+    return [times === samples.length ? text : `${text} in ${times} of ${samples.length}`];
+  };
+  const lost = samples.map((each) => each.lost);
+  return [
+    `${span(samples.map(silentMs), seconds)} s`,
+    span(samples.map(({ ended }) => ended)),
+    ...remark("failover", ({ isReplaced }) => isReplaced),
+    ...remark("**not whole again**", ({ isWhole }) => !isWhole),
+    ...(Math.max(...lost) > 0 ? [`**acknowledged rows lost: ${span(lost)}**`] : []),
+  ].join("; ");
+}
+
+function samplesOf({ system }: Contender, samples: readonly MishapSample[]): readonly MishapSample[] {
+  return samples.filter((sample) => sample.system === system);
+}
+
+function span(figures: readonly number[], text: (figure: number) => string = String): string {
+  return [...new Set([Math.min(...figures), Math.max(...figures)].map((each) => text(each)))].join(" to ");
+}
+
+function seconds(durationMs: number): string {
+  return (durationMs / 1000).toFixed(1);
+}
