@@ -15,6 +15,7 @@ export class Scene {
   readonly cast: Readonly<Record<Role, Host>>;
   /** Its step is the only one beside loads: no fault is in its way, and nothing undoes what it did. */
   readonly isCalm: boolean;
+  readonly hasOnlyLoads: boolean;
   /** Resolves when the troubles of the round are over. */
   troubles: Promise<unknown> = Promise.resolve();
   /** Resolves when all steps but the loads are over. */
@@ -28,6 +29,7 @@ export class Scene {
     this.world = world;
     this.cast = { primary, standby, other: others.at(-1) ?? standby, leader };
     this.isCalm = round.filter(({ action }) => action.kind !== "load").length === 1;
+    this.hasOnlyLoads = round.every(({ action }) => action.kind === "load");
   }
 
   /** A command that is right for a healthy cluster, or is refused. @throws {Finding} if it fails with nothing in its way. */

@@ -7,6 +7,7 @@ import { messageOf } from "../../src/base/message-of.ts";
 import { within } from "../../src/base/within.ts";
 import { READ_SUFFIX } from "../../src/cluster/pooler/pooler.ts";
 import { connect, TIMELINE } from "../faults/recorder.ts";
+import { LOAD_SCHEMA } from "../support/load/schema.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../support/until.ts";
 import type { Host } from "./host.ts";
@@ -47,7 +48,7 @@ const POOLED_READ = "select host(inet_server_addr()) as address from pg_sleep(0.
 const POOLED_WRITE = `insert into ledger select $1::int from pg_sleep(0.02)
   returning host(inet_server_addr()) as address, ${TIMELINE} as timeline`;
 
-/** The tables, in the database `ledger`. */
+/** The tables, also those of the loads, in the database `ledger`. */
 export function tables(tablespace: string): readonly string[] {
   return [
     "create table ledger (id int primary key)",
@@ -56,6 +57,7 @@ export function tables(tablespace: string): readonly string[] {
     "insert into counts select generate_series(0, 199), 0",
     "grant all on ledger, counts to ledger",
     "create extension amcheck",
+    ...LOAD_SCHEMA,
   ];
 }
 
@@ -63,6 +65,8 @@ export class Writers {
   readonly entries: Entry[] = [];
   readonly pooled: PooledClient[] = [];
   isPaused = false;
+  /** Loads that are running, and that keep the writers out by a lock or by taking all connections. */
+  hindrances = 0;
   readonly #isTwoPhase: boolean;
   readonly #loops: Promise<void>[] = [];
   #isOver = false;
@@ -172,7 +176,7 @@ export class Writers {
       try {
         // The sessions that prepared these are gone, and their locks stay.
         if (isNew)
-          for (const { gid } of await ask("select gid from pg_prepared_xacts"))
+          for (const { gid } of await ask("select gid from pg_prepared_xacts where owner = current_user"))
             await ask(`rollback prepared '${gid}'`);
         isNew = false;
         const [id, sentMs] = [++this.#lastId, Date.now()];

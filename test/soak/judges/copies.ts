@@ -5,7 +5,7 @@ import type { World } from "../world.ts";
 
 /** For each table, a query for its number of rows and a sum over them. */
 const DIGESTS = `select format('select %L, count(*), sum(hashtext(t::text)) from %I t', relname, relname)
-  from pg_class where relkind = 'r' and relnamespace = 'public'::regnamespace order by relname`;
+  from pg_class where relkind = 'r' and (relnamespace = 'public'::regnamespace or relname = 'pg_largeobject') order by relname`;
 
 /** @throws {Finding} */
 export async function judgeCopies(world: World, hosts = world.promptServers): Promise<void> {

@@ -17,6 +17,8 @@ export async function watchWritable(world: World): Promise<void> {
       untrue.clear();
       continue;
     }
+    // Such a look proves nothing either way.
+    if (world.writers.hindrances > 0) continue;
     await Promise.all(
       [...world.members].map(async (host) => {
         const said = await world.said(host);

@@ -3,19 +3,6 @@ import { createTablespace } from "../founding.ts";
 import { TABLESPACES } from "../joining.ts";
 import { action, type Subject } from "../subject.ts";
 
-const load = action({
-  name: "bulk-load",
-  kind: "operator",
-  choices: {},
-  async run({ cast }) {
-    await cast.primary.psql([
-      "create table if not exists bulk (id int primary key, filler text)",
-      "truncate bulk",
-      "insert into bulk select id, repeat(md5(id::text), 8) from generate_series(1, 40000) id",
-    ]);
-  },
-});
-
 const tablespace = action({
   name: "tablespace",
   kind: "operator",
@@ -47,4 +34,4 @@ const pauseReplay = action({
 });
 
 /** With empty books. */
-export const subject = (): Subject => ({ actions: [load, tablespace, pauseReplay] });
+export const subject = (): Subject => ({ actions: [tablespace, pauseReplay] });
