@@ -29,6 +29,7 @@ export async function startPlainServer(host: Host, settings: readonly string[]):
     "--data-checksums",
     "--wal-segsize=4",
     "--auth-local=peer",
+    "--auth-host=scram-sha-256",
   );
   const lines = ["listen_addresses='*'", "unix_socket_directories='/run/postgresql'", ...settings];
   await host.succeed("sh", "-c", `printf '%s\\n' "$@" >>${DATA_DIRECTORY}/postgresql.conf`, "sh", ...lines);
