@@ -55,7 +55,7 @@ const slowLink = action({
   kind: "trouble",
   weight: 2,
   choices: { of: ["primary", "primary", "standby"], megabits: ["8", "40"], seconds: ["8", "15"] },
-  company: () => ["bulk-load"],
+  company: () => ["load-bulk-copy megabytes=30 via=direct"],
   async run({ world, cast }, { of, megabits, seconds }) {
     const one = cast[of].link;
     const ends = [...world.members]

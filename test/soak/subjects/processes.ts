@@ -62,7 +62,7 @@ const slowReplay = action({
   kind: "trouble",
   weight: 3,
   choices: { on: ["all", "all", "standby"], seconds: ["15", "30"] },
-  company: () => ["bulk-load", "outage when=at-once"],
+  company: () => ["load-bulk-copy megabytes=30 via=direct", "outage when=at-once"],
   async run({ world, cast }, { on, seconds }) {
     const hosts = on === "all" ? world.servers.filter((host) => host !== cast.primary) : [cast.standby];
     const endMs = performance.now() + Number(seconds) * 1000;
