@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import type postgres from "postgres";
 import { within } from "../../src/base/within.ts";
+import { processesOf } from "../faults/host-processes.ts";
 import { connect } from "../faults/recorder.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { DATA_DIRECTORY, type Host, SHARED } from "./host.ts";
@@ -114,7 +115,10 @@ export class HarmWatch {
         const network = readlinkSync(`/proc/${pid}/ns/net`);
         const isThere = ({ link }: Host): boolean =>
           network === `net:[${statSync(`/run/netns/${link.name}`).ino}]`;
-        this.#clones.set(pid, this.#world.hosts.find(isThere));
+        const host = this.#world.hosts.find(isThere);
+        // While its PostgreSQL still runs, a member only tries whether a copy can begin.
+        const isTrial = host !== undefined && processesOf(host.link, "postmaster").length > 0;
+        this.#clones.set(pid, isTrial ? undefined : host);
       });
   }
 }
