@@ -20,7 +20,7 @@ export type Moment = (typeof MOMENTS)[number];
 
 /** For each copy: whose it is, the step that leads to it, and how long that may take. */
 export const COPIES = {
-  "in-a-clone": { on: "standby", part: "clone", step: "reinit host=standby", waitMs: 12_000 },
+  "in-a-clone": { on: "standby", part: "clone", step: "reinit host=standby", waitMs: 20_000 },
   "in-a-rewind": {
     on: "primary",
     part: "rewind",
@@ -84,7 +84,12 @@ export async function atMoment(
   const sources = world.servers.filter((each) => each !== host);
   // Beforehand: at full speed the copy is over before anybody has seen it.
   const ends = sources.map(({ link }) => world.network.slow(link, host.link, COPY_MEGABITS));
-  if ((await awaitPart(world, host, part, waitMs)).length > 0) await Bun.sleep(UNDER_WAY_MS);
+  const endMs = performance.now() + waitMs;
+  // While its PostgreSQL still runs, a member only tries whether a copy can begin.
+  while (!world.isOver && performance.now() < endMs && processesOf(host.link, "postmaster").length > 0)
+    await Bun.sleep(4 * LOOK_MS);
+  if ((await awaitPart(world, host, part, endMs - performance.now())).length > 0)
+    await Bun.sleep(UNDER_WAY_MS);
   const isMet = processesOf(host.link, part).length > 0;
   world.say(`${host.name} makes ${isMet ? "a" : "no"} ${part} as the trouble strikes`);
   await strike();
