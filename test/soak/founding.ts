@@ -29,6 +29,8 @@ export async function startPlainServer(host: Host, settings: readonly string[]):
     "--data-checksums",
     "--wal-segsize=4",
     "--auth-local=peer",
+    // Poolers cannot follow a rule with `trust`, and `status` warns of one for good.
+    "--auth-host=scram-sha-256",
     "--auth-host=scram-sha-256",
   );
   const lines = ["listen_addresses='*'", "unix_socket_directories='/run/postgresql'", ...settings];
