@@ -6,9 +6,9 @@ import { action, type Subject } from "../subject.ts";
 const freezeDisk = action({
   name: "freeze-disk",
   kind: "trouble",
-  weight: 5,
+  weight: 7,
   choices: {
-    on: ["primary", "primary", ...ROLES],
+    on: ["primary", "primary", "primary", ...ROLES],
     disk: ["data", "data", "own", "both"],
     // The longest outlasts the time for which `status` may be wrong.
     seconds: [...PAUSES, "30"],

@@ -39,8 +39,12 @@ const cut = action({
 const outage = action({
   name: "outage",
   kind: "trouble",
-  weight: 5,
-  choices: { of: ["primary", "primary", "standby", "leader", "all", "all"], seconds: PAUSES, when: MOMENTS },
+  weight: 9,
+  choices: {
+    of: ["primary", "primary", "standby", "leader", "all", "all"],
+    seconds: PAUSES,
+    when: [...MOMENTS, "in-a-clone", "in-a-clone"],
+  },
   company: ({ when }) => leadingTo(when),
   causes: (scene, chosen) => silence(hostsOf(scene, chosen.of), chosen),
   run: (scene, { of, seconds, when }) =>

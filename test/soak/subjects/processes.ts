@@ -60,7 +60,7 @@ const freeze = action({
 const slowReplay = action({
   name: "slow-replay",
   kind: "trouble",
-  weight: 3,
+  weight: 4,
   choices: { on: ["all", "all", "standby"], seconds: ["15", "30"] },
   company: () => ["load-bulk-copy megabytes=30 via=direct", "outage when=at-once"],
   async run({ world, cast }, { on, seconds }) {
