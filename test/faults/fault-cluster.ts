@@ -17,6 +17,7 @@ import { newestPostgres } from "../support/cluster-life.ts";
 import { type NamespaceHost, NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { UNIT_PRIORITY } from "../support/hosts/unit-priority.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
+import { LOAD_SCHEMA } from "../support/load/schema.ts";
 import { PatientCluster } from "../support/patient-cluster.ts";
 import { nextPort } from "../support/ports-in-turn.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
@@ -24,7 +25,7 @@ import { remember, removed } from "../support/runner/left-behind.ts";
 import { bareEnvironment, testedBinary } from "../support/tested-binary.ts";
 import { type Part, processesOf, signalPart } from "./host-processes.ts";
 import { type Acknowledgement, findBroken, keyOf, lost } from "./judge.ts";
-import { type Login, Recorder } from "./recorder.ts";
+import { type Login, type RecordedServer, Recorder } from "./recorder.ts";
 import { SetReaders } from "./set-readers.ts";
 
 export interface FaultClusterOptions {
@@ -54,6 +55,7 @@ const LOG_LINES_SHOWN = 40;
 export class FaultCluster {
   readonly local: LocalCluster;
   readonly network: NamespaceNetwork;
+  readonly servers: readonly RecordedServer[];
   readonly recorder: Recorder;
   readonly setReaders: SetReaders;
   readonly #belongings: readonly string[];
@@ -80,6 +82,7 @@ export class FaultCluster {
     const servers = this.local.members.map(({ name, host, postgresPort }) => {
       return { name, host: host.address, port: postgresPort };
     });
+    this.servers = servers;
     this.recorder = new Recorder(servers, LOGIN);
     this.setReaders = new SetReaders(this.recorder, servers, LOGIN, (name) => this.#takesWrites(name));
   }
@@ -98,6 +101,8 @@ export class FaultCluster {
       const { socketDirectory, postgresPort: port } = primary;
       await createLedgerDatabase({ ...LOGIN, socketDirectory, port });
       await recorder.prepare(primary.name);
+      const refusal = await made.sql(primary, LOAD_SCHEMA.join("; "));
+      if (refusal !== "") throw new Error(`the tables of the loads: ${refusal}`);
       recorder.start();
       made.setReaders.start();
       if (options.isPatient !== true) await primary.api.patch("/v1/topology", { timing: { profile: "lan" } });

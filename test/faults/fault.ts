@@ -62,5 +62,7 @@ export interface Fault {
   readonly mayLose?: boolean;
   /** No primary outlives its reign, so that not even a read may be stale. */
   readonly endsPrimary?: boolean;
+  /** Applications work beside the writers. `unhindering`: none keeps others out, since the fault needs SQL for its preparation. */
+  readonly load?: "any" | "unhindering";
   inject(scene: Scene): Promise<Injected> | Injected;
 }

@@ -4,6 +4,7 @@
  * has more gets on more slowly, as on an older disk.
  */
 
+import { readFileSync } from "node:fs";
 import type { Position } from "../../src/base/lsn.ts";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
@@ -112,7 +113,7 @@ async function readWalEnds(cluster: FaultCluster, dead: readonly LocalMember[]):
 /** Replay stands still there from the moment in which PostgreSQL takes connections until a successor could have been chosen. */
 async function bootSlowly({ cluster, ahead, epoch }: Wreck): Promise<void> {
   const booted = cluster.boot(ahead);
-  await untilAnswering(cluster, ahead);
+  await untilConsistent(cluster, ahead);
   cluster.signal(ahead, "startup", "SIGSTOP");
   try {
     await booted;
@@ -126,9 +127,14 @@ async function bootSlowly({ cluster, ahead, epoch }: Wreck): Promise<void> {
   }
 }
 
-function untilAnswering(cluster: FaultCluster, member: LocalMember): Promise<void> {
-  return cluster.until(`PostgreSQL answers on ${member.name}`, WAIT_MS_MAX, async () => {
-    return (await cluster.sql(member, "select 'yes'")) === "yes";
+/** PostgreSQL answers, or would if its checkpoint had not found a transaction with many savepoints open. */
+function untilConsistent(cluster: FaultCluster, member: LocalMember): Promise<void> {
+  const log = `${member.dataDirectory}.guacamole/postgresql.log`;
+  return cluster.until(`PostgreSQL is consistent on ${member.name}`, WAIT_MS_MAX, async () => {
+    const said = await cluster.sql(member, "select 'yes'");
+    if (!said.includes("not yet accepting connections")) return said === "yes";
+    const sinceStart = readFileSync(log, "utf8").split("database system was").at(-1) ?? "";
+    return sinceStart.includes("consistent recovery state reached");
   });
 }
 
@@ -143,18 +149,21 @@ export const POWER_FAULTS: readonly Fault[] = [
     name: "power cut of the primary's host",
     expects: "failover",
     endsPrimary: true,
+    load: "unhindering",
     inject: cutPower({ hosts: ({ primary }) => [primary] }),
   },
   {
     name: "power cut of the primary and a standby, which comes back alone",
     expects: "failover",
     endsPrimary: true,
+    load: "unhindering",
     inject: cutPower({ hosts: ({ primary, ahead }) => [primary, ahead], comeBack: bootSlowly }),
   },
   {
     name: "power cut of all hosts, and the primary's stays dead",
     expects: "failover",
     endsPrimary: true,
+    load: "unhindering",
     inject: cutPower({
       hosts: everybody,
       comeBack: (wreck) => Promise.all([wreck.cluster.boot(wreck.behind), bootSlowly(wreck)]),
@@ -164,6 +173,7 @@ export const POWER_FAULTS: readonly Fault[] = [
     name: "power cut of all hosts",
     expects: "nothing",
     endsPrimary: true,
+    load: "unhindering",
     inject: cutPower({
       hosts: everybody,
       mend: (wreck) => {
@@ -176,12 +186,13 @@ export const POWER_FAULTS: readonly Fault[] = [
     name: "power cut of all hosts, which come back in turn",
     expects: "nothing",
     endsPrimary: true,
+    load: "unhindering",
     inject: cutPower({
       hosts: everybody,
       mend: async (wreck) => {
         const { cluster, behind, primary } = wreck;
         await cluster.boot(behind);
-        await untilAnswering(cluster, behind);
+        await untilConsistent(cluster, behind);
         await bootSlowly(wreck);
         await cluster.boot(primary);
       },

@@ -50,7 +50,7 @@ async function killHost({ cluster, random }: Scene, victim: LocalMember): Promis
   };
 }
 
-export const PROCESS_FAULTS: readonly Fault[] = [
+const KILLS: readonly Fault[] = [
   { name: "postmaster of the primary killed", expects: "failover", inject: kill(primary, "postmaster") },
   { name: "all of PostgreSQL killed on the primary", expects: "failover", inject: kill(primary, "postgres") },
   { name: "postmaster of a standby killed", expects: "no failover", inject: kill(standby, "postmaster") },
@@ -78,6 +78,10 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     expects: "no failover",
     inject: (scene) => killHost(scene, standby(scene)),
   },
+];
+
+export const PROCESS_FAULTS: readonly Fault[] = [
+  ...KILLS.map((fault): Fault => ({ ...fault, load: "any" })),
   { name: "postmaster of the primary frozen", expects: "writes", inject: freeze(primary, "postmaster") },
   {
     name: "all of PostgreSQL frozen on the primary",

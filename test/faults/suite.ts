@@ -8,6 +8,7 @@ import { defined } from "../../src/base/assert.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { SeededRandom } from "../support/seeded-random.ts";
+import { startCrashLoad } from "./crash-load.ts";
 import type { Fault, Injected, Scene, Setup } from "./fault.ts";
 import type { FaultCluster } from "./fault-cluster.ts";
 import { findUntoldLoss } from "./history-judge.ts";
@@ -136,6 +137,7 @@ interface Circumstances {
 async function suffer(fault: Fault, cluster: FaultCluster, circumstances: Circumstances): Promise<Outcome> {
   const { seed, random, freezeMs, rollingMs } = circumstances;
   await cluster.untilWhole();
+  const load = startCrashLoad(fault, cluster, random.fork());
   await realClock.sleep(CALM_MS + random.integer(0, CALM_MS));
   const before = defined(await cluster.seen(), "somebody answers");
   const reign = defined(before.reign, "there is a reign");
@@ -152,16 +154,19 @@ async function suffer(fault: Fault, cluster: FaultCluster, circumstances: Circum
 
   const askedMs = performance.now();
   const injected = await injectInto(fault, scene, broken);
+  load.stopHindering();
   const fromMs = injected.beganMs ?? askedMs;
   const injectedMs = performance.now();
   await awaitExpected(fault, { cluster, timeline, injectedMs }, broken);
   await realClock.sleep(Math.max(0, (injected.lastsMs ?? 0) - (performance.now() - injectedMs)));
   await refuteFailover(fault, cluster, reign.epoch, broken);
   const mendedMs = performance.now();
+  const stopped = load.stop();
   const wholeAfterMs = await awaitWhole(cluster, injected, mendedMs, broken);
   const toMs = performance.now();
   // Before anything is taken off the books.
   const since = recorder.acknowledged.slice(counts.acknowledged);
+  broken.push(...(await stopped));
   let lost = 0;
   if (wholeAfterMs !== null) {
     await attempt(broken, async () => {
@@ -184,7 +189,7 @@ async function suffer(fault: Fault, cluster: FaultCluster, circumstances: Circum
     fault: fault.name,
     setup: setupOf(fault),
     seed,
-    what: injected.what,
+    what: load.names.length === 0 ? injected.what : `${injected.what}; under ${load.names.join(" and ")}`,
     primary: primary.name,
     leader: leader.name,
     hasMoved,
