@@ -73,13 +73,24 @@ export class SecondSite {
     await this.untilFollows();
   }
 
-  /** Hands the writes back if the second site has them. */
-  async untilFollows(): Promise<void> {
+  /**
+   * Hands the writes back if the second site has them.
+   *
+   * @param isRestored the first site was set back. A member whose WAL begins after that moment waits for a command, which is given once.
+   */
+  async untilFollows(isRestored = false): Promise<void> {
     const world = this.#world;
+    let mayCopyAnew = isRestored;
     await world.comesTrue("the first site writes, and the second follows it", async () => {
       const [first, second] = await Promise.all([world.status(), this.status()]);
       const seen = `first: ${first.site?.text} ${first.decision?.text} Second: ${second.site?.text} ${second.decision?.text}`;
       if ([first, second].some(({ runningOperations }) => runningOperations.length > 0)) return seen;
+      const texts = [second.site?.text, ...second.members.map(({ detail }) => detail)];
+      if (mayCopyAnew && texts.some((text) => text?.includes("'guacamole site set --anew'"))) {
+        const { outcome, told } = await this.operate(["site", "set", "--anew", "--yes"]);
+        mayCopyAnew = outcome !== "done";
+        return told;
+      }
       if (first.site?.role === "standby" && second.isWritable) return (await this.handBack()).told;
       return first.isWritable && first.site?.isStreaming === true && (await streams(this.hosts))
         ? null

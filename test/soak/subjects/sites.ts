@@ -184,7 +184,7 @@ async function judge(world: World): Promise<void> {
     if (comesAndGoes(world.shape)) return;
     await site.untilLinked();
   }
-  await site.untilFollows();
+  await site.untilFollows(world.setBack !== null);
   const primary = await world.primary();
   await world.writers.paused(() => judgeCopies(world, [primary, ...site.hosts]));
 }
