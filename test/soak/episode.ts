@@ -12,13 +12,9 @@ import { judgeLedger, judgeOneWriter } from "./judges/ledger.ts";
 import { watchWritable } from "./judges/writable.ts";
 import { Scene } from "./scene.ts";
 import { type Round, type Script, writeScript, writeStep } from "./script.ts";
-import { formerRelease } from "./shape.ts";
 import { archivedFiles } from "./storage.ts";
 import { Finding, type Subject } from "./subject.ts";
 import { World } from "./world.ts";
-
-/** The manual promises that a pause of so long does no harm. */
-const BORNE_MS = 5_000;
 
 export interface Stage {
   readonly subjects: readonly Subject[];
@@ -102,7 +98,7 @@ class Episode {
     world.setBack = null;
     world.answers = [];
     this.#generation = generation;
-    const members = world.members.size;
+    const [members, borneMs] = [world.members.size, world.borneMs];
     const watch = await HarmWatch.begin(world);
     let harm: Evidence;
     try {
@@ -113,8 +109,7 @@ class Episode {
         causes,
         members,
         isOperated: world.answers.length > 0,
-        // A cluster that an earlier release has formed keeps that release's times.
-        borneMs: formerRelease(world.shape) === null ? BORNE_MS : 0,
+        borneMs,
         hasLease: world.hasLease,
       };
     } finally {

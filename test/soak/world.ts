@@ -28,6 +28,8 @@ import { Writers } from "./writers.ts";
 export const PATIENCE_MS = 180_000;
 /** Of the storage for backups and WAL. It takes only the memory that is used. */
 export const STORAGE_BYTES = 8 * 2 ** 30;
+/** With the default patience. */
+export const BORNE_MS = 5_000;
 const LOOK_MS = 700;
 const TELL_MS = 20_000;
 const NAMES = ["m1", "m2", "m3", "m4", "m5", "outside", "s1", "s2", "control"];
@@ -75,6 +77,8 @@ export class World {
   readonly givenUp = new Set<number>();
   /** `--stale-reads refuse` was asked for, which gives the primary a lease, and is not known to be taken back. */
   mayRefuseStaleReads = false;
+  /** The manual promises that a pause of so long does no harm. A cluster of an earlier release keeps that release's times. */
+  borneMs: number;
   /** The program that members have, and new hosts get. */
   binary: string;
   /** Of every command in the present round. */
@@ -109,6 +113,7 @@ export class World {
     this.receiver = shape.notifications === "yes" ? new WebhookReceiver(this.network.ownAddress) : null;
     this.hosts = this.network.hosts.map((link, at) => new Host(NAMES[at] ?? "", link, this));
     const former = formerRelease(shape);
+    this.borneMs = former === null ? BORNE_MS : 0;
     this.binary = this.stock(former === null ? testedBinary() : releasedBinary(former));
     this.writers = new Writers(shape["two-phase"] === "yes");
   }

@@ -7,7 +7,7 @@ import type { Host } from "../host.ts";
 import { insist } from "../operator.ts";
 import { formerRelease } from "../shape.ts";
 import { action, Finding, type Subject } from "../subject.ts";
-import type { World } from "../world.ts";
+import { BORNE_MS, type World } from "../world.ts";
 
 const startTimes = async (world: World): Promise<string> =>
   (await Promise.all(world.servers.map((host) => host.ask("select pg_postmaster_start_time()")))).join(", ");
@@ -40,14 +40,19 @@ export const subject = (): Subject => {
       // The other build is this one with a patched name, and tells that name from the same one that it is sent.
       if (world.binary === another) world.expectedWarnings.add("releases-differ");
       const others = [...world.members].filter((host) => host !== cast.primary);
+      // As the manual says for a busy host: the lease of an earlier release is four seconds.
+      const needsLongLease = world.hasLease && world.borneMs === 0;
+      if (needsLongLease) await insist(world, ["topology", "set", "--lease", "30s"]);
       const before = await startTimes(world);
       for (const host of first === "primary" ? [cast.primary, ...others] : [...others, cast.primary])
         await replace(world, host, world.binary);
       const after = await startTimes(world);
       if (isCalm && after !== before)
         throw new Finding("PostgreSQL runs on through an upgrade", `${before} became ${after}`);
-      if (finish === "yes" && formerRelease(world.shape) !== null)
-        await insist(world, ["upgrade", "finish"], { isNeedless: /already|no upgrade/i });
+      if (finish === "no" || world.borneMs > 0) return;
+      await insist(world, ["upgrade", "finish"], { isNeedless: /already|no upgrade/i });
+      await insist(world, ["topology", "set", "--patience", "6500ms"]);
+      world.borneMs = BORNE_MS;
     },
   });
   return { actions: [upgrade] };
