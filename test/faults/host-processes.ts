@@ -33,6 +33,15 @@ export function processesOf(host: NamespaceHost, part: Part): readonly number[] 
   return found.filter((each) => isOf(part, each, found)).map(({ pid }) => pid);
 }
 
+/** Each `nsenter` that leads into the host, with the program that it runs there. */
+export function entriesOf(host: NamespaceHost): readonly { readonly pid: number; readonly child: number }[] {
+  const found = everything(host);
+  const entries = found.filter(({ program }) => program === "nsenter").map(({ pid }) => pid);
+  return found
+    .filter(({ parent }) => entries.includes(parent))
+    .map(({ pid, parent }) => ({ pid: parent, child: pid }));
+}
+
 export function signalPart(host: NamespaceHost, part: Part, signal: NodeJS.Signals): number {
   const pids = processesOf(host, part);
   for (const pid of pids) signalProcess(pid, signal);

@@ -2,6 +2,8 @@
 import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { FailoverDocument } from "../../src/api/failover/failover-documents.ts";
+import { within } from "../../src/base/within.ts";
+import { realClock } from "../support/postgres/postgres-clock.ts";
 import { found } from "./founding.ts";
 import { HarmWatch } from "./harm-watch.ts";
 import { Healing } from "./healing.ts";
@@ -14,7 +16,10 @@ import { Scene } from "./scene.ts";
 import { type Round, type Script, writeScript, writeStep } from "./script.ts";
 import { archivedFiles } from "./storage.ts";
 import { Finding, type Subject } from "./subject.ts";
-import { World } from "./world.ts";
+import { PATIENCE_MS, World } from "./world.ts";
+
+/** Every wait of a step has a shorter limit: this one is for a fault of the soak itself. */
+const ROUND_MS_MAX = 3 * PATIENCE_MS;
 
 export interface Stage {
   readonly subjects: readonly Subject[];
@@ -48,7 +53,7 @@ export async function play(script: Script, stage: Stage): Promise<Played> {
     for (const round of script.rounds) {
       if (stage.isTimeUp()) break;
       world.say(`round ${++rounds}`);
-      await episode.playRound(round);
+      await within(episode.playRound(round), ROUND_MS_MAX, { clock: realClock, what: "the end of a round" });
     }
     await episode.healing.heedWarnings(true);
   };

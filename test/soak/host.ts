@@ -15,7 +15,7 @@ import {
 import { join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import { postgresUser } from "../../src/demo/postgres-user.ts";
-import { type Part, processesOf, signalPart, signalProcess } from "../faults/host-processes.ts";
+import { entriesOf, type Part, processesOf, signalPart, signalProcess } from "../faults/host-processes.ts";
 import type { NamespaceHost } from "../support/hosts/network-namespaces.ts";
 import { FreezableDisk } from "../support/hosts/small-disk.ts";
 import { UNIT_PRIORITY } from "../support/hosts/unit-priority.ts";
@@ -195,6 +195,9 @@ export class Host {
         if (left > 0) this.#stops.set(pid, left);
         else if (this.#stops.delete(pid)) signalProcess(pid, "SIGCONT");
       }
+      // `nsenter` stops when its child does, and lets the child go on when it goes on itself.
+      for (const { pid, child } of entriesOf(this.link))
+        if (!this.#stops.has(child)) signalProcess(pid, "SIGCONT");
     };
   }
 
