@@ -27,6 +27,7 @@ const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
 const GENERAL = "F1 to F10: |same seed";
 /** About half of the work. */
 const HALF_OF_HISTORIES = "F1 to F10: |with a theme";
+const HALF_OF_SCRIPTS = "nothing in (all|each)-";
 const SITE_HISTORIES = "test/simulation/sites/sites.test.ts";
 const MAJOR_HISTORIES = "test/simulation/major/major.test.ts";
 const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
@@ -138,6 +139,7 @@ export const TEST: Lanes = [
     { path: HISTORIES, environment: { CLUSTER_SEEDS: "16" } },
     ...paths("test/simulation/control-plane/sabotages.test.ts", SITE_HISTORIES, MAJOR_HISTORIES),
     { path: FAULTS, only: ONE_OF_EACH_KIND },
+    ...paths("test/soak/production-day.test.ts"),
     ...HEAVY_UNITS,
     ...units("api", "main", "peer"),
     ...LIGHT_UNITS,
@@ -303,7 +305,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   console: lives("tickets"),
 
   // The random operator.
-  soak: [paths("test/soak")],
+  soak: [HALF_OF_SCRIPTS, allBut(HALF_OF_SCRIPTS)].map((only) => [{ path: "test/soak/soak.test.ts", only }]),
+  "soak-judges": [paths("test/soak/judges.test.ts")],
 };
 
 /** What each name on the command line stands for; null: it is none of these, but a path. */
