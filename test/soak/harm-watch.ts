@@ -90,6 +90,7 @@ export class HarmWatch {
     const begun = [...this.#clones.values()].filter((each) => each === host).length;
     return {
       host: host.name,
+      isDelayed: this.#world.delayed.has(host),
       endedSessions: [...(isEnded ? ["an idle session"] : []), ...this.#endedOn(host)],
       isRestarted: now.started !== before.started,
       isRewound: now.born === before.born && now.label !== before.label && now.label.includes("pg_rewind"),

@@ -18,6 +18,8 @@ export interface Happened {
 /** What was seen of one server between the beginning of a round and its healing. */
 export interface Suffered {
   readonly host: string;
+  /** Such a standby restarts to learn of a new timeline. */
+  readonly isDelayed: boolean;
   readonly endedSessions: readonly string[];
   readonly isRestarted: boolean;
   readonly isRewound: boolean;
@@ -43,21 +45,36 @@ export interface Evidence {
   readonly hasLease: boolean;
 }
 
-/** @throws {Finding} for the gravest harm without a cause. */
+/** @throws {Finding} under the name of the gravest harm without a cause. */
 export function judgeHarm(evidence: Evidence): void {
+  const harms = unexcused(evidence);
+  if (harms[0] === undefined) return;
+  const told = evidence.causes.map(({ kind, hosts, ms }) =>
+    [kind, ...hosts, ...(kind === "silences" ? [`for ${(ms / 1000).toFixed(1)} s`] : [])].join(" "),
+  );
+  const seen = harms.map((each) => each.seen).join("; ");
+  throw new Finding(
+    `each ${harms[0].harm} has a cause`,
+    `${seen}. The script: ${told.join(", ") || "no cause"}`,
+  );
+}
+
+interface Harm {
+  readonly harm: string;
+  readonly seen: string;
+}
+
+/** The gravest first. */
+function unexcused(evidence: Evidence): readonly Harm[] {
   const { reigns, servers, members } = evidence;
   const causes = excusing(evidence);
-  if (causes.some(({ kind }) => kind === "replaces-data")) return;
+  if (causes.some(({ kind }) => kind === "replaces-data")) return [];
   const count = (...kinds: readonly Happened["kind"][]): number =>
     causes.filter(({ kind }) => kinds.includes(kind)).length;
   const struck = (...kinds: readonly Happened["kind"][]): readonly string[] =>
     causes.flatMap(({ kind, hosts }) => (kinds.includes(kind) ? hosts : []));
-  const complain = (harm: string, seen: string): never => {
-    const told = evidence.causes.map(({ kind, hosts, ms }) =>
-      [kind, ...hosts, ...(kind === "silences" ? [`for ${(ms / 1000).toFixed(1)} s`] : [])].join(" "),
-    );
-    throw new Finding(`each ${harm} has a cause`, `${seen}; the script: ${told.join(", ") || "no cause"}`);
-  };
+  const harms: Harm[] = [];
+  const complain = (harm: string, seen: string): void => void harms.push({ harm, seen });
 
   // Those that are left cannot know whether the others have a new primary.
   const isMajorityGone = 2 * new Set(struck("breaks", "silences")).size >= members;
@@ -71,26 +88,30 @@ export function judgeHarm(evidence: Evidence): void {
     complain("failover", `the primary was ${reigns.join(", then ")}`);
 
   // A former primary comes back as a standby, and any server may have had WAL that the successor lacks.
-  const mayRestart = ({ host, isRewound }: Suffered): boolean =>
-    stopped.includes(host) || reigns.slice(0, -1).includes(host) || (isRewound && failovers > 0);
+  const mayRestart = ({ host, isRewound, isDelayed }: Suffered): boolean =>
+    stopped.includes(host) ||
+    reigns.slice(0, -1).includes(host) ||
+    ((isRewound || isDelayed) && failovers > 0);
   const interruptions = count("moves-primary", "restarts", "breaks", "silences");
   for (const { host, clones, isRewound } of servers) {
     const ordered = struck("clones").filter((each) => each === host).length;
     // A rewind that is cut short leaves data that no server can start on.
     const isRewindCut = failovers > 0 && interruptions > 1;
     const allowed = ordered > 0 ? ordered + interruptions : isRewindCut ? interruptions - 1 : 0;
-    if (clones > allowed) complain("clone", `${host} began ${clones}`);
+    if (clones > allowed) complain("clone", `${host} was cloned ${clones} times`);
     if (isRewound && failovers === 0) complain("rewind", `${host} was rewound`);
   }
   for (const server of servers)
-    if (server.isRestarted && !mayRestart(server)) complain("restart", `PostgreSQL on ${server.host}`);
+    if (server.isRestarted && !mayRestart(server)) complain("restart", `${server.host} restarted`);
   for (const server of servers)
     if (server.endedSessions.length > 0 && !mayRestart(server) && !isMajorityGone)
-      complain("ended session", `on ${server.host}: ${server.endedSessions.join(", ")}`);
-  if (causes.length > 0) return;
+      complain("ended session", `ended on ${server.host}: ${server.endedSessions.join(", ")}`);
+  if (causes.length > 0) return harms;
   if (evidence.endedPooled.length > 0) complain("ended session", evidence.endedPooled.join(", "));
   const cut = servers.find(({ isStreamEnded }) => isStreamEnded);
-  if (cut !== undefined && !evidence.isOperated) complain("ended stream", `the WAL receiver of ${cut.host}`);
+  if (cut !== undefined && !evidence.isOperated)
+    complain("ended stream", `the WAL receiver of ${cut.host} was ended`);
+  return harms;
 }
 
 /** One silence may follow another so closely that nobody can tell them apart. */

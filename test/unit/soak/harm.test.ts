@@ -12,6 +12,7 @@ type Seen = Partial<Evidence> & Partial<Record<"m1" | "m2" | "m3", Partial<Suffe
 
 function verdict(causes: readonly Happened[], seen: Seen): string {
   const unharmed = {
+    isDelayed: false,
     endedSessions: [],
     isRestarted: false,
     isRewound: false,
@@ -49,6 +50,12 @@ test.each<[string, Happened[], Seen, string]>([
   ["one crash, two failovers", [cause("breaks", "m1")], { reigns: ["m1", "m2", "m3"] }, "failover"],
   ["a switchover", [cause("moves-primary")], FAILOVER, "excused"],
   ["a switchover restarts a bystander", [cause("moves-primary")], { ...FAILOVER, m3: RESTARTED }, "restart"],
+  [
+    "unless that is delayed",
+    [cause("moves-primary")],
+    { ...FAILOVER, m3: { ...RESTARTED, isDelayed: true } },
+    "excused",
+  ],
   ["the successor's sessions", [cause("breaks", "m1")], { ...FAILOVER, m2: ENDED }, "ended session"],
   [
     "a standby that was ahead",
