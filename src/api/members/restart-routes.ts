@@ -19,9 +19,11 @@ import type { Caller } from "../http/access.ts";
 import { showOperation } from "../http/describe-operation.ts";
 import { action, command, operation } from "../http/endpoint.ts";
 import { OperationSchema } from "../http/operation-document.ts";
+import type { ApiPorts } from "../http/ports.ts";
 import { ApiProblem, conflict } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireFollowedReign } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
+import { awaitStandbys } from "./await-standbys.ts";
 import { describeMember } from "./describe-member.ts";
 import { MemberSchema } from "./member-documents.ts";
 import { MemberRestartRequestSchema, RestartRequestSchema } from "./restart-documents.ts";
@@ -38,12 +40,12 @@ export const restartRoutes = [
       "Standbys first, one at a time: each must stream again before the next. The primary comes last, after a switchover if another member can take over. If a limit that standbys share is lowered, the primary comes first. A member that is sick comes first. Otherwise it waits while the cluster is unhealthy, for at most `timeoutSeconds`, and stops at the first member that does not come back. It fails if a value is not in force afterwards. Refused if commits would have to wait.",
     body: RestartRequestSchema,
     repeatAs: "restart",
-    change({ snapshot, state, body }, operationId) {
+    change({ ports, state, body }, operationId) {
       const members =
         body.members === undefined
           ? state.members.filter((member) => member.kind === "data" && shouldRun(member))
           : body.members.map((name) => namedMember(state, name));
-      return planRestart(snapshot, operationId, { strategy: "auto", ...body, members });
+      return planRestart(ports, operationId, { strategy: "auto", ...body, members });
     },
   }),
   operation("POST /v1/members/:name/restart", {
@@ -55,10 +57,10 @@ export const restartRoutes = [
     params: MEMBER_PARAM,
     body: MemberRestartRequestSchema,
     repeatAs: ({ params }) => `restart ${params.name}`,
-    change({ snapshot, state, params, body }, operationId) {
+    change({ ports, snapshot, state, params, body }, operationId) {
       const member = namedMember(state, params.name);
       requireRole(snapshot, member, body.ifRole);
-      return planRestart(snapshot, operationId, { strategy: "in-place", ...body, members: [member] });
+      return planRestart(ports, operationId, { strategy: "in-place", ...body, members: [member] });
     },
   }),
   action("POST /v1/members/:name/reload", {
@@ -148,10 +150,15 @@ interface Planned {
 }
 
 /** Checks everything that can be known before the restart starts. */
-function planRestart(snapshot: ClusterSnapshot, operationId: string, planned: Planned): Change {
-  const reign = requireFollowedReign(snapshot, "to restart");
+async function planRestart(ports: ApiPorts, operationId: string, planned: Planned): Promise<Change> {
   const { strategy, onlyIfPending = false, allowStall = false, timeoutSeconds = TIMEOUT_SECONDS } = planned;
   const { members } = planned;
+  const snapshot = await awaitStandbys(
+    ports,
+    allowStall ? [] : members,
+    (seen, member) => whyStallWithout(seen, member) !== null,
+  );
+  const reign = requireFollowedReign(snapshot, "to restart");
   const waiting = onlyIfPending ? members.filter((each) => isWaiting(snapshot, each)) : members;
   if (waiting.length === 0)
     throw conflict(
@@ -163,7 +170,7 @@ function planRestart(snapshot: ClusterSnapshot, operationId: string, planned: Pl
   // Includes members without a pending restart: they may not have noticed it yet, and are checked again when their
   // turn comes.
   const targets = members.map((member) => ({ memberId: member.id, instance: instanceOf(snapshot, member) }));
-  if (!allowStall) for (const member of waiting) requireOthers(snapshot, reign, member);
+  if (!allowStall) for (const member of waiting) requireOthers(snapshot, member);
   return {
     kind: "plan-restart",
     operationId,
@@ -206,14 +213,18 @@ function requireEffect(snapshot: ClusterSnapshot, { primaryId }: Reign, members:
   if (why !== null) throw conflict("condition-not-met", `${why}. Nothing was restarted.`);
 }
 
-/** Enough standbys must remain for commits while one restarts. @throws {ApiProblem} 409 `restart-would-stall`. */
-function requireOthers(snapshot: ClusterSnapshot, reign: Reign, member: Member): void {
-  const primary = seenPrimary(snapshot);
-  if (primary === null) return;
-  const why = whyStall(snapshot.state, reign, member, {
+function whyStallWithout(snapshot: ClusterSnapshot, member: Member): string | null {
+  const [reign, primary] = [snapshot.state.reign, seenPrimary(snapshot)];
+  if (reign === null || primary === null) return null;
+  return whyStall(snapshot.state, reign, member, {
     acknowledging: ableToAcknowledge(snapshot, reign, primary),
     isReached: (id) => !isUnreachable(snapshot, id),
   });
+}
+
+/** Enough standbys must remain for commits while one restarts. @throws {ApiProblem} 409 `restart-would-stall`. */
+function requireOthers(snapshot: ClusterSnapshot, member: Member): void {
+  const why = whyStallWithout(snapshot, member);
   if (why === null) return;
   throw conflict(
     "restart-would-stall",

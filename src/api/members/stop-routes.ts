@@ -1,14 +1,14 @@
 import type { MemberId } from "../../base/ids.ts";
-import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import type { Member } from "../../cluster/member.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
 import { ableToAcknowledge, type ClusterSnapshot, seenPrimary } from "../../decision/cluster-snapshot.ts";
-import { awaitTarget, PATIENCE_MS, POLL_MS } from "../failover/switchover-target.ts";
+import { awaitTarget } from "../failover/switchover-target.ts";
 import { operation } from "../http/endpoint.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { conflict } from "../http/problem.ts";
 import { namedMember, readSnapshot, requireFollowedReign } from "../http/read-snapshot.ts";
 import { EmptyRequestSchema, MEMBER_PARAM } from "../http/schema.ts";
+import { awaitStandbys } from "./await-standbys.ts";
 import { StopRequestSchema } from "./member-documents.ts";
 import { requireRole } from "./restart-routes.ts";
 
@@ -67,12 +67,8 @@ async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
     );
   const reign = requireFollowedReign(readSnapshot(ports), "to stop");
   if (reign.primaryId === id && stopped === undefined) await awaitTarget(ports, "needed");
-  const untilMs = ports.clock.nowMs() + PATIENCE_MS;
-  let lack = lackWithout(readSnapshot(ports), id);
-  while (lack?.mayPass === true && ports.clock.nowMs() < untilMs) {
-    await ports.clock.sleep(POLL_MS);
-    lack = lackWithout(readSnapshot(ports), id);
-  }
+  const snapshot = await awaitStandbys(ports, [member], (seen) => lackWithout(seen, id) !== null);
+  const lack = lackWithout(snapshot, id);
   if (lack === null) return;
   throw conflict(
     "stop-would-block",
@@ -81,15 +77,8 @@ async function requireOthers(ports: ApiPorts, member: Member): Promise<void> {
   );
 }
 
-/**
- * Null: commits go on without this member.
- *
- * `mayPass`: another one may be about to become synchronous, as the former primary is just after a switchover.
- */
-function lackWithout(
-  snapshot: ClusterSnapshot,
-  id: MemberId,
-): { readonly k: number; readonly mayPass: boolean } | null {
+/** Null: commits go on without this member. */
+function lackWithout(snapshot: ClusterSnapshot, id: MemberId): { readonly k: number } | null {
   const { state } = snapshot;
   const [reign, primary] = [state.reign, seenPrimary(snapshot)];
   if (reign === null || primary === null || mayDegrade(state.spec)) return null;
@@ -97,12 +86,5 @@ function lackWithout(
   if (primaryId !== id && !cohort.standbyIds.includes(id)) return null;
   const left = ableToAcknowledge(snapshot, reign, primary).filter((each) => each !== id);
   // One of them becomes primary.
-  if (left.length - (primaryId === id ? 1 : 0) >= cohort.k) return null;
-  const mayPass = state.members.some(
-    (other) =>
-      other.kind === "data" &&
-      ![id, primaryId, ...left].includes(other.id) &&
-      whyOutside(state, primaryId, other) === null,
-  );
-  return { k: cohort.k, mayPass };
+  return left.length - (primaryId === id ? 1 : 0) >= cohort.k ? null : { k: cohort.k };
 }

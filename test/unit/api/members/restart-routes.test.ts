@@ -15,6 +15,7 @@ import {
   OPERATOR,
   observed,
   PRIMARY,
+  pollingClock,
   reignOf,
   STANDBY,
   stateOf,
@@ -108,6 +109,18 @@ describe("POST /v1/restart", () => {
     expect(await codeOf(living([], k2), "/restart")).toEqual([409, "restart-would-stall"]);
     expect((await ask(living([], k2), "/restart", { allowStall: true })).status).toBe(202);
     expect((await ask(living([], k2), "/members/m1/restart")).status).toBe(202);
+  });
+
+  test("waits for a standby that is about to become synchronous, as after a switchover, but not for ever", async () => {
+    const alone = () => living([], { reign: reignOf({ cohort: { standbyIds: [M2], k: 1 } }) });
+    const [joined, left] = [alone(), alone()];
+    const admit = () => {
+      joined.state = living().state;
+    };
+    Object.assign(joined.ports, { clock: pollingClock(admit) });
+    Object.assign(left.ports, { clock: pollingClock() });
+    expect((await ask(joined, "/members/m2/restart")).status).toBe(202);
+    expect(await codeOf(left, "/members/m2/restart")).toEqual([409, "restart-would-stall"]);
   });
 
   test("refuses impossible requests, and callers without the scope", async () => {
