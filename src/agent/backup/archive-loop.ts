@@ -198,8 +198,8 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
       this.#lastWal = archive.lastWal;
       this.#fromWal = archive.fromWal ?? null;
     }
-    // No primary here says that the archive is new. The supervisor must know, to keep the source's last WAL for it at a promotion.
-    if (consensus.state.following != null && this.#told === JSON.stringify(null)) this.#lastWal = null;
+    // No primary here tells of the archive. The supervisor must know that there is one, to keep the source's last WAL for it at a promotion.
+    if (consensus.state.following != null && this.#lastWal === undefined) this.#lastWal = await this.#noted();
     if (this.#lastWal === undefined) return;
     const isFilled = before !== null && laterWal(before, this.#fromWal) !== this.#fromWal;
     await this.#tell({
@@ -292,6 +292,12 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
       ...(foreignFrom === null ? {} : { foreignFrom }),
     };
     await this.#settleUnarchived(this.#status, archiver);
+  }
+
+  /** What the supervisor knows, which may be from when this site wrote. Undefined: it is too old to say. */
+  async #noted(): Promise<string | null | undefined> {
+    if (this.#told === JSON.stringify(null)) return null;
+    return (await this.#ask({ kind: "list-inherited-wal" })).inheritedWal.lastWal;
   }
 
   /** Of a primary whose member has just started. */

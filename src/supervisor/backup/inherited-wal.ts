@@ -73,6 +73,11 @@ export class InheritedWal {
     return this.#noted?.fromWal ?? null;
   }
 
+  /** The same. */
+  get lastWal(): string | null {
+    return this.#noted?.lastWal ?? null;
+  }
+
   /** How far the archive has all WAL, as the member knows it. Null: there is no archive. */
   note(archive: NotedArchive | null): void {
     const known = this.fromWal;

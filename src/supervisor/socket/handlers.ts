@@ -155,7 +155,7 @@ export const HANDLERS = {
 
   "note-archive": ({ inherited }, { archive }) => inherited.note(archive),
   "list-inherited-wal": async ({ inherited }) => ({
-    inheritedWal: { files: await inherited.list(), fromWal: inherited.fromWal },
+    inheritedWal: { files: await inherited.list(), fromWal: inherited.fromWal, lastWal: inherited.lastWal },
   }),
   "mark-wal": async ({ inherited, postmaster }, request) => {
     inherited.mark(request);

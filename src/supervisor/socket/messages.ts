@@ -246,10 +246,15 @@ export const MESSAGES = {
 
   /** How far the archive has all WAL. Null: there is no archive. */
   "note-archive": message({ request: { archive: nullable(notedArchive) }, deadlineMs: 2_000 }),
-  /** WAL of earlier timelines that may not be in the archive. Of a primary. */
+  /** WAL of earlier timelines that may not be in the archive, and what is known of the archive. The files are those of a primary. */
   "list-inherited-wal": message({
     answer: trusted<{
-      readonly inheritedWal: { readonly files: readonly InheritedFile[]; readonly fromWal: string | null };
+      readonly inheritedWal: {
+        readonly files: readonly InheritedFile[];
+        readonly fromWal: string | null;
+        /** As it was noted last. Null: none was. Absent: a supervisor of 0.4.0 or before. */
+        readonly lastWal?: string | null;
+      };
     }>,
     deadlineMs: 2_000,
   }),
