@@ -20,6 +20,16 @@ async function warning(life: ClusterLife, code: string): Promise<string> {
   return warnings.find((each) => each.code === code)?.text ?? "";
 }
 
+/** Logins and sessions that wait for a lock. Autovacuum is none of them: it comes by each minute, and waits for catalogs too. */
+async function waitingClients(holder: postgres.Sql): Promise<number> {
+  // A transaction goes on seeing the activities that it saw first.
+  await holder`SELECT pg_stat_clear_snapshot()`;
+  const [row] = await holder`
+    SELECT count(*)::int AS n FROM pg_lock_status() AS lock
+    WHERE NOT granted AND NOT EXISTS (SELECT FROM pg_stat_get_activity(lock.pid) WHERE backend_type LIKE 'autovacuum %')`;
+  return row?.["n"];
+}
+
 /** Clients that take all they get on whichever server is primary, and try again each second. @returns what ends them. */
 function crowd(life: ClusterLife, count: number, options: string): () => Promise<void> {
   const { members } = life.cluster;
@@ -69,14 +79,12 @@ describeLife(
         ]) {
           const holder = session(primary);
           try {
-            const waiters = async () =>
-              (await holder`SELECT count(*)::int AS n FROM pg_lock_status() WHERE NOT granted`)[0]?.["n"];
             const [own] = await holder`SELECT pg_backend_pid() AS pid`;
             await holder.unsafe(`BEGIN; LOCK TABLE pg_catalog.${catalog}`);
             expect(await warning(life, "catalog-locked")).toContain(
               `${catalog}, which process ${own?.["pid"]} holds`,
             );
-            const before = await waiters();
+            const before = await waitingClients(holder);
             // Twice the time after which a server that takes no connection is replaced.
             for (let second = 0; second < 8; second += 1) {
               await Bun.sleep(1_000);
@@ -85,7 +93,8 @@ describeLife(
               });
               expect([catalog, answer.status]).toEqual([catalog, 200]);
             }
-            expect(await waiters()).toBeLessThanOrEqual(before + 2);
+            // The one login that waits for all may have come since, and a look waits for a moment.
+            expect(await waitingClients(holder)).toBeLessThanOrEqual(before + 2);
           } finally {
             await holder.end({ timeout: 0 });
           }
