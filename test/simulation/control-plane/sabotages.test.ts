@@ -26,6 +26,7 @@ const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
   "count-a-lease-by-the-wall-clock": "leased",
   "appoint-before-the-lease-ends": "leased",
   "forget-whom-a-supervisor-promoted": "promotions",
+  "show-what-no-standby-has": "promotions",
   "take-a-silence-for-wal-that-is-gone": "short-wal",
   "give-a-named-member-a-backup": "backups",
   "sign-before-all-trust": "authorities",
@@ -52,11 +53,20 @@ function shows(seed: number, sabotage: Sabotage): boolean {
   }
 }
 
+const sound = new Set<string>();
+
+/** Without a sabotage. Many are found in the same history. */
+function liveOnce(seed: number, theme: Theme | undefined): void {
+  if (sound.has(`${seed} ${theme}`)) return;
+  live(seed, "none", theme);
+  sound.add(`${seed} ${theme}`);
+}
+
 test.each([...SABOTAGES])(`finds the sabotage '%s' within ${SEEDS.length} histories`, (sabotage) => {
   const found = [...new Set([known[sabotage] ?? 1, ...SEEDS])].find((seed) => shows(seed, sabotage));
   if (found === undefined) throw new Error("no history breaks a promise");
   // A history that breaks a promise anyway says nothing about the sabotage.
-  expect(() => live(found, "none", THEMES[sabotage])).not.toThrow();
+  expect(() => liveOnce(found, THEMES[sabotage])).not.toThrow();
   if (isRecording) known[sabotage] = found;
 });
 
