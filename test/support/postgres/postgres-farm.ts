@@ -29,6 +29,7 @@ import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { createAuthority, createKeyAndRequest, signMember } from "../../../src/peer/certificates.ts";
 import { Probe } from "../../../src/postgres/probe.ts";
 import type { Installation } from "../../../src/postgres/versions.ts";
+import { processState } from "../../../src/supervisor/process/process-table.ts";
 import {
   replaceSupervisorProcess,
   type StartSupervisorOptions,
@@ -50,6 +51,7 @@ import { FreezableDisk, TinyDisk } from "../hosts/small-disk.ts";
 import { WAIT_MS_MAX } from "../limits.ts";
 import { freePort } from "../ports-in-turn.ts";
 import { until } from "../until.ts";
+import { makeFreshData } from "./fresh-data.ts";
 import { patientClock, realClock } from "./postgres-clock.ts";
 
 export const CLUSTER_ID = "11111111-2222-4333-8444-555555555555" as ClusterId;
@@ -110,7 +112,10 @@ export class PostgresFarm {
     await this.installCertificates(server);
     const settings = server.settings(changes);
     const options = { encoding: "UTF8", locale: "C.UTF-8" };
-    await server.ask({ kind: "initdb", clusterId: settings.clusterId, options });
+    const initdb = () => server.ask({ kind: "initdb", clusterId: settings.clusterId, options });
+    const key = `${this.installation.binDirectory} ${settings.clusterId}`;
+    // Another primary of the same farm needs a system identifier of its own.
+    await (server === this.#servers[0] ? makeFreshData(key, server.paths.dataDirectory, initdb) : initdb());
     await server.ask({ kind: "configure", epoch: epoch(1), timelines: [], settings });
     await server.ask({ kind: "start", epoch: epoch(1) });
     await server.probed("standby");
@@ -424,10 +429,7 @@ function isOfKind<K extends ProbedStatus["kind"]>(
 }
 
 function isRunning(pid: number): boolean {
-  const stat = Bun.spawnSync(["ps", "-o", "stat=", "-p", String(pid)])
-    .stdout.toString()
-    .trim();
-  return stat !== "" && !stat.startsWith("Z");
+  return processState(pid) !== null;
 }
 
 function asOwner(): readonly string[] {
