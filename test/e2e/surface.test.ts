@@ -24,19 +24,12 @@ async function surfaceOf(binary: string, wanted?: readonly string[]): Promise<Re
 
 const noHistory = RELEASES.map(whyNoHistory).find((why) => why !== null) ?? null;
 
-test.skipIf(noHistory !== null)(
-  `commands, options, routes, fields, values and metrics of every release still exist${noHistory === null ? "" : ` (${noHistory})`}`,
-  async () => {
-    const promised: (readonly [version: string, line: string])[] = [];
-    for (const release of RELEASES) {
-      const lines = [...(await surfaceOf(releasedBinary(release)))];
-      expect(lines.length).toBeGreaterThan(5_000);
-      promised.push(...lines.map((line) => [release.version, line] as const));
-    }
-    const now = await surfaceOf(
-      testedBinary(),
-      promised.map(([, line]) => line),
-    );
-    expect(promised.filter(([, line]) => !now.has(line) && !CORRECTED.includes(line))).toEqual([]);
+test.skipIf(noHistory !== null).each([...RELEASES])(
+  `commands, options, routes, fields, values and metrics of release $version still exist${noHistory === null ? "" : ` (${noHistory})`}`,
+  async (release) => {
+    const promised = [...(await surfaceOf(releasedBinary(release)))];
+    expect(promised.length).toBeGreaterThan(5_000);
+    const now = await surfaceOf(testedBinary(), promised);
+    expect(promised.filter((line) => !now.has(line) && !CORRECTED.includes(line))).toEqual([]);
   },
 );

@@ -3,6 +3,7 @@
  * hold; test/tidy/parts.test.ts, that none is forgotten.
  */
 
+import { FIRST_RELEASE, RELEASES } from "../releases/releases.ts";
 import { listFiles } from "../source-tree.ts";
 
 /** One run of `bun test`. */
@@ -39,8 +40,17 @@ const MANUAL = "test/manual";
 const REAL_FOLDERS: readonly string[] = ["test/postgres", "test/e2e", "test/faults", "test/soak", MANUAL];
 const ONE_OF_EACH_KIND = "by itself: (one of each kind|power cuts)";
 const UPGRADE = "test/e2e/members/upgrade.test.ts";
-/** Each waits for a lease to end. `make test` has that of the first release, whose supervisor cannot hand over. */
-const LATER_LEASES = "release (?!0\\.2\\.0).*under a lease";
+const EARLIER_RELEASES = `release (?!${RELEASES.at(-1)?.version})`;
+/** `make test` upgrades the last release and goes back, and the first under a lease, since its supervisor cannot hand over. */
+const OTHER_UPGRADES = `${EARLIER_RELEASES}.*quorum|release (?!${FIRST_RELEASE.version}).*under a lease`;
+/** Each kind of job bears these in the same way. `make test` tries a backup, and the part `majors` all of them. */
+const MORE_JOB_TROUBLES = "the job '(?!backup').*(on a full disk|after whichever record)";
+const SURFACE = "test/e2e/surface.test.ts";
+const DEMO = "test/e2e/demo.test.ts";
+const POOLED_DEMO = "with PgBouncer no client";
+const BROWSER = "test/e2e/console/in-a-browser.test.ts";
+/** More buttons, and every screen a second time. The rest of the story goes on without them. */
+const MORE_OF_THE_CONSOLE = "are carried through|turns grey";
 const NEWEST = { GUACAMOLE_TEST_MAJORS: "newest" };
 
 const units = (...names: readonly string[]): readonly TestRun[] =>
@@ -61,7 +71,6 @@ const LIGHT_UNITS = units(
   "console",
   "demo",
   "disk",
-  "outside",
   "faults",
   "packaging",
   "soak",
@@ -97,27 +106,21 @@ function e2e(...names: readonly string[]): readonly TestRun[] {
   });
 }
 
-/** Whole clusters in `make test`: what nothing else shows, or what somebody sees first. */
-const TELLING_LIVES = e2e(
-  "life-of-a-cluster",
-  "consensus-partitions",
-  "demo",
-  "forming",
-  "surface",
-  "divergence",
-  "failover",
-  "outlived-lease",
-  "unopened-servers",
-  "who-may-do-what",
-  "generated-client",
-  "in-a-browser",
-);
+/** Whole clusters in `make test`: what nothing else shows, or what somebody sees first. The other lane takes them from the end, so the shortest are in the middle. */
+const TELLING_LIVES: readonly TestRun[] = [
+  { path: UPGRADE, only: allBut(OTHER_UPGRADES) },
+  ...e2e("life-of-a-cluster", "consensus-partitions"),
+  { path: DEMO, only: allBut(POOLED_DEMO) },
+  { path: SURFACE, only: allBut(EARLIER_RELEASES) },
+  ...e2e("forming", "who-may-do-what", "divergence", "failover", "generated-client"),
+  ...e2e("outlived-lease", "unopened-servers"),
+  { path: BROWSER, only: allBut(MORE_OF_THE_CONSOLE) },
+];
 
 /** Short runs come last, where the other lane can take them over. */
 export const TEST: Lanes = [
   [
-    { path: "test/postgres", environment: { ...NEWEST, MANY_ROLES: "200" } },
-    { path: UPGRADE, only: allBut(LATER_LEASES), environment: NEWEST },
+    { path: "test/postgres", only: allBut(MORE_JOB_TROUBLES), environment: { ...NEWEST, MANY_ROLES: "200" } },
     ...TELLING_LIVES.map((run) => ({ ...run, environment: NEWEST })),
     ...e2e("planned-changes").map((run) => ({ ...run, environment: { SWITCHOVERS: "3" } })),
   ],
@@ -172,8 +175,12 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     [{ path: RAFT_HISTORIES, environment: { SEEDS: "500" } }, ...e2e("consensus-crashes", "consensus-disks")],
   ],
   releases: [
-    [...paths(...HEAVY_UNITS.map(({ path }) => path)), ...e2e("upgrade-with-sites")],
-    [...e2e("upgrade-with-replication"), { path: UPGRADE, only: LATER_LEASES }],
+    [
+      ...paths(...HEAVY_UNITS.map(({ path }) => path)),
+      ...e2e("upgrade-with-sites"),
+      { path: SURFACE, only: EARLIER_RELEASES },
+    ],
+    [...e2e("upgrade-with-replication"), { path: UPGRADE, only: OTHER_UPGRADES }],
   ],
   access: lives(
     ...["break-glass", "declared-roles", "own-certificates", "authority", "certificates"],
@@ -205,7 +212,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "random-rules",
     "changed-names",
     "borne-pauses",
-  ),
+  ).map((lane, at) => (at === 0 ? lane : [...lane, { path: DEMO, only: POOLED_DEMO }])),
   replication: [
     [
       {
@@ -302,7 +309,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 
   "around-upgrades": lives("upgraded-backups", "upgraded-replication", "pooled-upgrade"),
 
-  console: lives("tickets"),
+  console: lives("in-a-browser", "tickets"),
 
   // The random operator.
   soak: [HALF_OF_SCRIPTS, allBut(HALF_OF_SCRIPTS)].map((only) => [{ path: "test/soak/soak.test.ts", only }]),

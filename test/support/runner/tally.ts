@@ -48,11 +48,13 @@ export class Tally {
   async #runOne(run: TestRun, isShown: boolean): Promise<void> {
     const { cloneOf, write, ...surroundings } = this.#settings;
     const hear = (text: string): void => (isShown ? write(text) : undefined);
+    const beganMs = performance.now();
     const outcome = await runBunTest(run, { ...surroundings, clone: cloneOf(run), hear });
     const { counts, stories, output, cpuSeconds } = outcome;
     this.counts = add(this.counts, counts);
     this.#stories.push(...stories);
     if (counts.failed > 0) write(`\n${isShown ? "" : output}\n${stories.join("\n")}\n`);
-    write(`tests: ${run.path}: ${closingLine(counts)} (${cpuSeconds} s of processor time)\n`);
+    const seconds = Math.round((performance.now() - beganMs) / 1_000);
+    write(`tests: ${run.path}: ${closingLine(counts)} (${seconds} s, ${cpuSeconds} s of processor time)\n`);
   }
 }
