@@ -244,7 +244,9 @@ class DiskWork {
 
   async end(): Promise<null> {
     const { lock, log } = this.#taken;
-    await this.#supervisor.pooler.rest();
+    const { pooler } = this.#supervisor;
+    // The next supervisor cannot find a PgBouncer whose directory is covered, and needs its port.
+    await (this.#isCovered ? pooler.stop() : pooler.rest());
     await this.#supervisor.enforceDeadlines(lock);
     // The next supervisor may extend it.
     tell({ kind: "lease", lease: null });

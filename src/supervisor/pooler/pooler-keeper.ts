@@ -117,11 +117,16 @@ export class PoolerKeeper {
 
   /** The host has no pooler any more. */
   async end(): Promise<void> {
-    await this.rest();
-    await this.#process.stop();
+    await this.stop();
     await this.#files.remove();
     [this.#settings, this.#settingsId, this.#problem, this.#startProblem] = [null, null, null, null];
     this.#isResting = false;
+  }
+
+  /** As `rest`, and PgBouncer ends. */
+  async stop(): Promise<void> {
+    await this.rest();
+    await this.#process.stop();
   }
 
   /** No more turns until `goOn`: another supervisor may take over. PgBouncer goes on, and is not left paused. */
