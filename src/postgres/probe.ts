@@ -24,7 +24,13 @@ import {
   SUPERUSER,
 } from "./login-fallbacks.ts";
 import { OTHER_PASSWORD_QUERY, passwordStatements } from "./member-password.ts";
-import { mayStand, openSession, requireEntry, type SuperuserHome } from "./own-session.ts";
+import {
+  mayStand,
+  openSession,
+  requireEntry,
+  type SessionOptions,
+  type SuperuserHome,
+} from "./own-session.ts";
 import { KEEP_QUERY } from "./parameters/keep-query.ts";
 import { ARCHIVER_QUERY, type ArchiverRow } from "./parameters/settings-query.ts";
 import {
@@ -33,7 +39,6 @@ import {
   END_CLIENTS_QUERY,
   END_WAITING_CLIENTS_QUERY,
   endSessionsQuery,
-  FREE_REPLAY_QUERY,
   PROVISION_STATEMENTS,
   type Sessions,
 } from "./probe-query.ts";
@@ -59,14 +64,16 @@ import {
   warm,
   writeLittle,
 } from "./probe-session.ts";
+import { freeReplay } from "./replication/free-replay.ts";
 import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./replication/logical-slots-query.ts";
 import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
 import { plainSession, superuserSession } from "./session-settings.ts";
 import { CROWD_QUERY, EVICT_QUERY } from "./status/crowd-query.ts";
 import { DATABASES_QUERY, troublesIn } from "./status/database-trial.ts";
+import { KEPT_MS, KeptSession } from "./status/kept-session.ts";
 import { isLockTimeout, LOCK_QUERY, type LockRow, lockWaitOf } from "./status/lock-witness.ts";
 import { withServersReadOnly } from "./status/read-only-query.ts";
-import { LEAVE_LAST_QUERY, refusalOf, whyFull } from "./status/refusals.ts";
+import { HUNG_UP, LEAVE_LAST_QUERY, NO_PROCESS, refusalOf, whyFull } from "./status/refusals.ts";
 
 export interface ProbeOptions {
   readonly socketDirectory: string;
@@ -75,12 +82,6 @@ export interface ProbeOptions {
   /** The verifier that the members' role is created with. Absent or null: none. */
   readonly memberVerifier?: () => string | null;
 }
-
-/** Where each connection is written down, the one that checks is used for so long. */
-const LOGGED_MS = 15_000;
-
-/** How long a session takes to end that was told to, and replay to notice. */
-const SESSION_END_MS = 5;
 
 const DATABASES_TRIED = 3;
 
@@ -103,8 +104,10 @@ export class Probe {
   #waiting: postgres.Sql | null = null;
   /** How much WAL the last replication connection showed. */
   #witnessedLsn: number | null = null;
-  /** Only where each connection is written down. */
-  #checking: (Session & { readonly sinceMs: number }) | null = null;
+  /** Not in yet, and to become the one that looks. */
+  readonly #entering: KeptSession<LookingSession>;
+  /** Not in yet, or each new connection would be a line in a log. */
+  readonly #checking: KeptSession<Session & { checks: number }>;
   /** For what takes long: a checkpoint must not stand in the way of a look. */
   #working: postgres.Sql | null = null;
   /** Where WAL ended at the last check. */
@@ -122,6 +125,8 @@ export class Probe {
   constructor(options: ProbeOptions) {
     this.#options = options;
     this.#logins = new LoginFallbacks(options.clock);
+    this.#entering = new KeptSession(options.clock);
+    this.#checking = new KeptSession(options.clock);
   }
 
   /** As far as it is known. */
@@ -140,6 +145,7 @@ export class Probe {
       [this.#instance, this.#major, this.#lostMemory, this.#full] = [instance, null, null, null];
       this.#dropLooking();
       this.#dropWaiting();
+      void this.#entering.drop();
       this.#logins.noteNewServer();
     }
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
@@ -209,18 +215,7 @@ export class Probe {
 
   /** Ends a pause of replay, or the sessions that it waits for, one after the other. Rejects if that took too long. */
   async freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void> {
-    await this.#work(deadlineMs, true, async (sql) => {
-      for (;;) {
-        const ended = await sql.unsafe<{ session: string | null }[]>(FREE_REPLAY_QUERY);
-        for (const { session } of ended) onEnded(session);
-        // After a pause of its own PostgreSQL shuts down.
-        if (ended.every(({ session }) => session === null)) return;
-        await this.#options.clock.sleep(SESSION_END_MS);
-        // Replay sleeps for up to a second before it looks whether they have ended; any signal wakes it.
-        await sql.unsafe("SELECT pg_reload_conf()");
-        await this.#options.clock.sleep(SESSION_END_MS);
-      }
-    });
+    await this.#work(deadlineMs, true, (sql) => freeReplay(sql, this.#options.clock, onEnded));
   }
 
   /** Ends the sessions of clients, or of those whose commits wait. Rejects if it took too long. */
@@ -245,7 +240,7 @@ export class Probe {
   #alone<T>(deadlineMs: number, work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
     return this.#logins.take(async (login) => {
-      const sql = await this.#open(login, untilMs, 5);
+      const sql = await this.#open(login, untilMs);
       try {
         return await this.#within(untilMs, work(sql));
       } finally {
@@ -264,7 +259,7 @@ export class Probe {
   /** What applications would meet in this database. Rejects if nothing was learnt, as of a server that is full. */
   async tryDatabase(database: string, deadlineMs: number): Promise<readonly DatabaseTrouble[]> {
     const [untilMs, instance] = [this.#options.clock.nowMs() + deadlineMs, this.#instance];
-    const sql = await this.#open({ user: SUPERUSER, database }, untilMs, 5);
+    const sql = await this.#open({ user: SUPERUSER, database }, untilMs);
     let isIn = false;
     try {
       // A catalog may be locked, and a session that waits does not notice that its client has gone.
@@ -460,44 +455,37 @@ export class Probe {
         await this.#within(untilMs, this.#looking.sql.unsafe(LEAVE_LAST_QUERY)).catch(ignoreClosed);
       if (NOT_ACCEPTING.has(errorCode(error)) || error instanceof postgres.PostgresError)
         return { ...UNKNOWN, refusal: refusalOf(error) };
+      if (HUNG_UP.has(errorCode(error))) return { ...UNKNOWN, refusal: NO_PROCESS };
       return { connection: "failed", write: "unknown", detail: `a new connection: ${messageOf(error)}` };
     }
   }
 
   /** Rejects where there is no connection, or nothing to be learnt by it. */
   async #checkBy(login: Login, question: CheckQuestion, untilMs: number): Promise<CheckResult> {
-    const { clock } = this.#options;
-    const kept = this.#takeChecking(login);
-    const session = kept ?? {
-      sql: await this.#open(login, untilMs, 2 * (LOGGED_MS / 1_000), withServersReadOnly),
-      login,
-      sinceMs: clock.nowMs(),
-    };
+    const session = await this.#checking.take(login, async () => {
+      const lasting = { idleTimeout: 2 * (KEPT_MS / 1_000), isPatient: true } as const;
+      return { login, sql: await this.#open(login, untilMs, lasting, withServersReadOnly), checks: 0 };
+    });
     const { sql } = session;
+    const isNew = session.checks === 0;
     let isKept = false;
     try {
       const [row] = await this.#within(untilMs, sql.unsafe<CheckRow[]>(CHECK_QUERY));
+      session.checks += 1;
       requireTrust(login, row);
       if (question.withParameters || this.#full !== null)
         this.#full = await this.#within(untilMs, whyFull(sql));
       const checked = await this.#checkFurther(sql, row, login, question, untilMs);
       isKept = row.is_logged && mayStand(login.database) && checked.write !== "failed";
-      return kept === null ? { ...checked, isAdmitted: true } : checked;
+      return isNew ? { ...checked, isAdmitted: true } : checked;
+    } catch (error) {
+      isKept = error instanceof DeadlinePassed && session.checks === 0 && mayStand(login.database);
+      throw error;
     } finally {
-      if (isKept) this.#checking = session;
+      if (isKept) this.#checking.keep(session);
       // A query that waits for a lock stays until the witness has seen it.
       else sql.end({ timeout: WITNESS_MS / 1_000 }).catch(ignoreClosed);
     }
-  }
-
-  /** The connection of a check before, where another would be one more line in a log. */
-  #takeChecking(login: Login): (Session & { readonly sinceMs: number }) | null {
-    const kept = this.#checking;
-    this.#checking = null;
-    if (kept === null) return null;
-    if (kept.login === login && this.#options.clock.nowMs() - kept.sinceMs < LOGGED_MS) return kept;
-    kept.sql.end({ timeout: 0 }).catch(ignoreClosed);
-    return null;
   }
 
   async #checkFurther(
@@ -547,12 +535,12 @@ export class Probe {
   }
 
   async close(): Promise<void> {
-    const open = [this.#looking?.sql, this.#checking?.sql, this.#working, this.#waiting];
+    const open = [this.#looking?.sql, this.#working, this.#waiting];
     this.#waiting = null;
     this.#looking = null;
-    this.#checking = null;
     this.#working = null;
-    await Promise.all(open.map((sql) => sql?.end({ timeout: 0 })));
+    const kept = [this.#entering.drop(), this.#checking.drop()];
+    await Promise.all([...kept, ...open.map((sql) => sql?.end({ timeout: 0 }))]);
   }
 
   async #lookOnce(untilMs: number): Promise<ProbedServer> {
@@ -567,7 +555,8 @@ export class Probe {
       }
     }
     return this.#logins.take(async (login) => {
-      const session: LookingSession = { login, sql: await this.#open(login, untilMs, 0) };
+      const open = () => this.#open(login, untilMs, { idleTimeout: 0, isPatient: true });
+      const session = await this.#entering.take(login, async () => ({ login, sql: await open() }));
       try {
         const isWitness = mayStand(login.database) && login.user === SUPERUSER && login.isWalSender !== true;
         if (isWitness) await makeWitness(this.#options.clock, session, untilMs);
@@ -577,7 +566,8 @@ export class Probe {
         else session.sql.end({ timeout: 0 }).catch(ignoreClosed);
         return seen;
       } catch (error) {
-        session.sql.end({ timeout: 0 }).catch(ignoreClosed);
+        if (error instanceof DeadlinePassed && mayStand(login.database)) this.#entering.keep(session);
+        else session.sql.end({ timeout: 0 }).catch(ignoreClosed);
         throw error;
       }
     });
@@ -592,7 +582,7 @@ export class Probe {
   ): Promise<void> {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
     await this.#logins.take(async (login) => {
-      const sql = await this.#open(login, untilMs, 5);
+      const sql = await this.#open(login, untilMs);
       this.#working?.end({ timeout: 0 }).catch(ignoreClosed);
       this.#working = sql;
       try {
@@ -617,7 +607,7 @@ export class Probe {
   async #open(
     login: Login,
     untilMs: number,
-    idleTimeout: number,
+    life: Pick<SessionOptions, "idleTimeout" | "isPatient"> = { idleTimeout: 5 },
     adapt = (settings: Readonly<Record<string, string>>) => settings,
   ): Promise<postgres.Sql> {
     requireEntry(this.home);
@@ -631,7 +621,7 @@ export class Probe {
     const open = () =>
       openSession(place, {
         settings: { ...adapt(settingsFor(this.#major)), ...EVENTS_UNSEEN[login.user], ...protocol },
-        idleTimeout,
+        ...life,
         onMajor,
       });
     if (this.#major !== null) return open();
@@ -642,7 +632,8 @@ export class Probe {
       // What refuses us may be what the newer settings turn off.
       if (this.#major === null) throw error;
     } finally {
-      first.end({ timeout: 0 }).catch(ignoreClosed);
+      // A slow login still tells the major, for the next session.
+      first.end({ timeout: KEPT_MS / 1_000 }).catch(ignoreClosed);
     }
     return open();
   }

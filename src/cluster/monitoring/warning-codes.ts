@@ -142,7 +142,7 @@ export const STATUS_WARNINGS = {
     `Repair the cause that \`guacamole status\` and ${LOG} name, then run \`guacamole member restart NAME\`.`,
   ),
   "server-full": critical(
-    "PostgreSQL has no connection left on a member. A failover would not help.",
+    "PostgreSQL has no connection, process or memory left on a member. A failover would not help.",
     "End sessions that are not needed (`pg_stat_activity`), use a pooler, or raise the limit with `guacamole config set`.",
   ),
   "connections-low": warning(

@@ -27,6 +27,17 @@ function causeOf({ code, file }: postgres.PostgresError): RefusalCause | null {
   return file === "dsm_impl.c" ? "memory" : "fault";
 }
 
+/**
+ * A postmaster that cannot fork says so without a SQLSTATE, and closes the connection before it has read from it. Only the closing reaches the
+ * member. A server that crashes closes connections, too, but the supervisor reports its end.
+ */
+export const HUNG_UP: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
+
+export const NO_PROCESS: Refusal = {
+  cause: "full",
+  why: "it closes each new connection at once, as when it cannot fork for lack of memory or under a limit of processes",
+};
+
 /** The session that asks leaves in a moment. `reserved_connections` came with 16. */
 const CONNECTIONS_QUERY = `
   SELECT

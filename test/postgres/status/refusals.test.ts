@@ -1,9 +1,10 @@
 /** What the probe makes of a server that refuses sessions, and of databases that need something of the host. */
 import { expect, test } from "bun:test";
-import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { openSession } from "../../../src/postgres/own-session.ts";
 import { Probe } from "../../../src/postgres/probe.ts";
+import { readPidFile } from "../../../src/supervisor/postmaster.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
@@ -133,6 +134,59 @@ describePrimary(
         await Promise.all(sessions.map((sql) => sql.end()));
       }
       await untilCause(undefined);
+    });
+
+    test("a server that cannot fork is full, and does not hang", async () => {
+      const { probe, paths } = primary.server;
+      const pid = readPidFile(paths.dataDirectory)?.pid;
+      const [, limit] = /^Max processes +(\S+)/m.exec(readFileSync(`/proc/${pid}/limits`, "utf8")) ?? [];
+      // Root may lack the right to change the limits of another user's process.
+      const { uid, gid } = statSync(`/proc/${pid}`);
+      const asOwner =
+        process.getuid?.() === uid ? [] : ["setpriv", `--reuid=${uid}`, `--regid=${gid}`, "--clear-groups"];
+      const allow = (count = limit) =>
+        expect(Bun.spawnSync([...asOwner, "prlimit", `--pid=${pid}`, `--nproc=${count}:`]).exitCode).toBe(0);
+      await probe.look(WAIT_MS_MAX);
+      allow("1");
+      try {
+        expect(await probe.check(QUESTION, WAIT_MS_MAX)).toMatchObject({
+          connection: "unknown",
+          refusal: { cause: "full", why: expect.stringContaining("fork") },
+        });
+        expect(await probe.look(WAIT_MS_MAX)).toMatchObject({ kind: "primary" });
+      } finally {
+        allow();
+      }
+      await untilCause(undefined);
+    });
+
+    test("logins that outlast every deadline still let a new member look and check", async () => {
+      const { server } = primary;
+      const slow = new Probe({
+        socketDirectory: server.socketDirectory,
+        port: server.port,
+        clock: realClock,
+      });
+      const delayOfLogins = (seconds: number) => {
+        server.sql(`ALTER SYSTEM SET post_auth_delay = ${seconds}`);
+        server.sql("SELECT pg_reload_conf()");
+      };
+      delayOfLogins(1);
+      try {
+        await until("logins are slow", async () =>
+          server.sql("SHOW post_auth_delay") === "1s" ? true : null,
+        );
+        await Promise.all([
+          until("it looks", async () => ((await slow.look(500)).kind === "primary" ? true : null)),
+          until("a check gets in", async () =>
+            (await slow.check(QUESTION, 500)).connection === "works" ? true : null,
+          ),
+        ]);
+        expect(await slow.look(WAIT_MS_MAX)).toMatchObject({ kind: "primary" });
+      } finally {
+        delayOfLogins(0);
+        await slow.close();
+      }
     });
 
     test("the supervisor misses the socket", async () => {
