@@ -177,7 +177,7 @@ export interface FailoverSpec {
   readonly calmMs: number;
   /**
    * If this many primaries in a row fail within `crashLoopMs` after their appointment, the next failover waits,
-   * longer each time.
+   * the longer the longer that has gone on.
    */
   readonly crashLoopCount: number;
   readonly crashLoopMs: number;

@@ -6,6 +6,7 @@ import type { ClusterState, FailoverRecord, Fence } from "../../../../src/cluste
 import type { ClusterDecision } from "../../../../src/decision/cluster-decision.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
+import { crashLoop } from "../../../../src/decision/failover/crash-loop.ts";
 import { leaseEndMs } from "../../../../src/decision/failover/lease.ts";
 import { REASONS, type Reason } from "../../../../src/decision/reasons.ts";
 import {
@@ -230,16 +231,34 @@ describe("a failover is held", () => {
     expect(decision).toMatchObject({ kind: "hold", reason: "paused", detail: "storage is being moved" });
   });
 
-  test("by a crash loop, longer each time, and not for ever", () => {
-    const failovers = Array.from({ length: 4 }, (_, at) => record(at + 1, at * 2_000));
-    const looping = { ...STATE, failovers };
-    const at = (sinceMs: number) => decide(looping, dead, { reignSinceMs: NOW_MS - sinceMs });
-    expect(at(2_000)).toBe("hold crash-loop");
-    expect(at(14_000)).toBe("hold crash-loop");
-    expect(at(16_000)).toBe("fence postmaster-died");
-    const longer = { ...STATE, failovers: [...failovers, record(5, 6_000 + 17_000)] };
-    expect(decide(longer, dead, { reignSinceMs: NOW_MS - 16_000 })).toBe("hold crash-loop");
-    expect(decide(longer, dead, { reignSinceMs: NOW_MS - 31_000 })).toBe("fence postmaster-died");
+  describe("by a crash loop", () => {
+    /** Each primary crashes after 2 s, and the next comes as soon as the leader allows. @returns each hold, and the loop's age before it. */
+    const loop = (count: number) => {
+      const holds: { readonly ageMs: number; readonly heldMs: number }[] = [];
+      let [failovers, ageMs] = [[record(1, 0)], 0];
+      for (let number = 2; number <= count; number += 1) {
+        const decision = decideCluster(
+          clusterView({ ...STATE, failovers }, dead, { reignSinceMs: NOW_MS - 2_000 }),
+        );
+        const untilMs = crashLoop(
+          clusterView({ ...STATE, failovers }, dead, { reignSinceMs: NOW_MS - 2_000 }),
+        )?.untilMs;
+        const heldMs = Math.max(0, (untilMs ?? NOW_MS) - NOW_MS);
+        expect(say(decision)).toBe(heldMs > 0 ? "hold crash-loop" : "fence postmaster-died");
+        holds.push({ ageMs, heldMs });
+        ageMs += 2_000 + heldMs;
+        failovers = [...failovers.slice(-49), record(number, ageMs)];
+      }
+      return holds;
+    };
+
+    test("for a tenth of its time at most, so that the outage ends soon after its cause", () => {
+      for (const { ageMs, heldMs } of loop(150)) expect(heldMs).toBeLessThanOrEqual(ageMs / 10);
+    });
+
+    test("so that one which never ends makes a tenth of the timelines that it would without holds", () => {
+      expect(loop(150).at(-1)?.ageMs).toBeGreaterThan(10 * 150 * 2_000);
+    });
   });
 
   test("not by failovers with time between them, or on request", () => {
