@@ -61,7 +61,7 @@ export class HarmWatch {
   }
 
   /** When it is whole again. */
-  async seen(): Promise<Pick<Evidence, "reigns" | "servers" | "endedPooled">> {
+  async seen(): Promise<Pick<Evidence, "reigns" | "servers" | "endedElsewhere">> {
     const world = this.#world;
     const after = new Map<Host, Marks>();
     await Promise.all(world.servers.map(async (host) => after.set(host, await marksOf(world, host))));
@@ -74,7 +74,7 @@ export class HarmWatch {
     return {
       reigns: [...reigns].map((reign) => reign.replace(/ .*/, "")),
       servers: await Promise.all([...after].map(([host, marks]) => this.#sufferedBy(host, marks))),
-      endedPooled: this.#endedOn(null),
+      endedElsewhere: this.#endedOn(null),
     };
   }
 

@@ -83,7 +83,7 @@ export class World {
   binary: string;
   /** Of every command in the present round. */
   answers: Answer[] = [];
-  /** Of the present round: sessions of applications that a server has ended. Null: nobody knows which server. */
+  /** Of the present round: sessions of applications that a server has ended. Null: a cause on any host may end it. */
   ended: { readonly host: Host | null; readonly what: string }[] = [];
   /** Once it is, nobody waits for anything any more. */
   isOver = false;

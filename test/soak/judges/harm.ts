@@ -33,8 +33,8 @@ export interface Evidence {
   /** The host of each timeline that took commits, in their order. */
   readonly reigns: readonly string[];
   readonly servers: readonly Suffered[];
-  /** Sessions through poolers: nobody knows which server had them. */
-  readonly endedPooled: readonly string[];
+  /** Sessions that a cause on any host may end, such as those through poolers. */
+  readonly endedElsewhere: readonly string[];
   /** Witnesses too. */
   readonly members: number;
   /** A command was given, and may have led a standby to another upstream. */
@@ -107,7 +107,7 @@ function unexcused(evidence: Evidence): readonly Harm[] {
     if (server.endedSessions.length > 0 && !mayRestart(server) && !isMajorityGone)
       complain("ended session", `ended on ${server.host}: ${server.endedSessions.join(", ")}`);
   if (causes.length > 0) return harms;
-  if (evidence.endedPooled.length > 0) complain("ended session", evidence.endedPooled.join(", "));
+  if (evidence.endedElsewhere.length > 0) complain("ended session", evidence.endedElsewhere.join(", "));
   const cut = servers.find(({ isStreamEnded }) => isStreamEnded);
   if (cut !== undefined && !evidence.isOperated)
     complain("ended stream", `the WAL receiver of ${cut.host} was ended`);

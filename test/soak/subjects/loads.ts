@@ -53,7 +53,8 @@ async function run(kind: Kind, scene: Scene, chosen: Readonly<Record<string, str
       mustSucceed: scene.hasOnlyLoads,
       onEnded: (server, why) =>
         world.ended.push({
-          host: server === null ? null : world.host(server.name),
+          // A query that holds up replay is ended when commits or a promotion need that standby.
+          host: server === null || chosen["conflict"] === "yes" ? null : world.host(server.name),
           what: `load-${kind.name}: ${why}`,
         }),
     });

@@ -22,7 +22,7 @@ function verdict(causes: readonly Happened[], seen: Seen): string {
   const servers = (["m1", "m2", "m3"] as const).map((host) => ({ host, ...unharmed, ...seen[host] }));
   const round = {
     reigns: ["m1"],
-    endedPooled: [],
+    endedElsewhere: [],
     members: 3,
     isOperated: false,
     borneMs: 5_000,
@@ -76,8 +76,8 @@ test.each<[string, Happened[], Seen, string]>([
   ["a primary that is left alone ends its sessions", [cause("breaks", "m2 m3")], { m1: ENDED }, "excused"],
   ["but goes on running", [cause("breaks", "m2 m3")], { m1: RESTARTED }, "restart"],
   ["unless its lease ends", [cause("breaks", "m2 m3")], { ...FAILOVER, hasLease: true }, "excused"],
-  ["a pooler's client", [], { endedPooled: ["a migration"] }, "ended session"],
-  ["a killed pooler", [cause("ends-pooled")], { endedPooled: ["a migration"] }, "excused"],
+  ["a pooler's client", [], { endedElsewhere: ["a migration"] }, "ended session"],
+  ["a killed pooler", [cause("ends-pooled")], { endedElsewhere: ["a migration"] }, "excused"],
   ["a hiccup ends a stream", [cause("silences", "m2", 2)], { m2: { isStreamEnded: true } }, "ended stream"],
   ["a restore", [cause("replaces-data")], { ...FAILOVER, m3: { clones: 1 } }, "excused"],
 ])("%s", (_, causes, seen, expected) => {
