@@ -35,7 +35,16 @@ export interface MishapsReport {
 const NOISE_MS = 500;
 
 /** Why we lose, by the mishap's name. Shown only where the figures say that we do. */
-const CAUSES: Readonly<Record<string, string>> = {};
+const CAUSES: Readonly<Record<string, string>> = {
+  "network-out":
+    "The outage outlasts the patience of 6.5 s, so guacamole fails over: writes are back sooner, but the sessions are gone.",
+  "disk-stall":
+    "The stall outlasts the patience, too, and the failover gains little when the disk is back soon after.",
+  "standbys-away":
+    "Commits wait for a standby, whose member starts before its PostgreSQL; and a primary that hears nobody cannot know whether it was replaced, so after the patience it sends its clients away.",
+  "power-cut":
+    "The members start and elect a leader first, and the servers then recover as standbys, of which one is promoted; plain PostgreSQL recovers at once.",
+};
 
 const MEASURES = [
   { of: silentMs, tolerance: NOISE_MS, text: (more: number) => `${seconds(more)} s more without writes` },
