@@ -35,13 +35,14 @@ import type { Headway } from "./status/headway.ts";
 import type { LockWait, Obstacles } from "./status/obstacles.ts";
 import type { ReadOnlyDefaults } from "./status/read-only.ts";
 import type { LastingRefusal } from "./status/refusal.ts";
+import type { StartReport } from "./status/start-failure.ts";
 import type { ExistingData } from "./takeover/existing-data.ts";
 
 /**
  * The status that a member reports. It is sent to other members as JSON and kept in memory. It is never written to
  * the log, which only contains decisions.
  */
-export interface MemberStatus extends FormersReport, KeptWalReport {
+export interface MemberStatus extends FormersReport, KeptWalReport, StartReport {
   readonly memberId: MemberId;
   /** Changes with each start of the process, so that an old status can be dropped. */
   readonly bootId: string;
@@ -110,8 +111,6 @@ export interface MemberStatus extends FormersReport, KeptWalReport {
   readonly databases?: DatabasesStatus;
   /** Parameters with a pending restart. Absent: none are known. */
   readonly pendingRestart?: readonly string[];
-  /** Why PostgreSQL does not start, or not with the configured parameters. Absent: it starts, or has not tried. */
-  readonly startProblem?: string;
   /** Why the member cannot log in to PostgreSQL as superuser. Absent: it can, or that is unknown. */
   readonly entry?: EntryProblem;
   /** Unused replication slots that keep WAL: the few with the most WAL. Absent: there are none. */

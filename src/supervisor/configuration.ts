@@ -49,6 +49,7 @@ import type { AccessRules } from "./hba/access-rules.ts";
 import { TlsFiles } from "./identity/tls-files.ts";
 import { readJson, readJsonOrWarn } from "./json-file.ts";
 import { OwnFiles } from "./own-files.ts";
+import { BaseFile } from "./parameters/base-file.ts";
 import { SourceLogins, withoutPassword } from "./site/source-logins.ts";
 import type { SupervisorReport, SupervisorRequest } from "./socket/protocol.ts";
 import { RequestRefused, refuseIf, unavailable } from "./socket/refused.ts";
@@ -68,6 +69,9 @@ export interface ConfigurationOptions {
   readonly breakGlassRules: () => readonly string[];
   /** PostgreSQL's major version. */
   readonly major: () => number;
+  readonly binDirectory: () => string;
+  /** Has PostgreSQL read its files, if it runs. */
+  readonly reload: () => void;
   /** As in `ConfigPlaces`. */
   readonly keepsOldWal: () => boolean;
   readonly superuserSystemUsers: readonly string[];
@@ -79,6 +83,7 @@ export interface ConfigurationOptions {
 /** PostgreSQL's configuration files and TLS files, made from the member's settings and the pledges. */
 export class Configuration {
   readonly guard: GuardKeeper;
+  readonly base: BaseFile;
   readonly logins: SourceLogins;
   readonly #options: ConfigurationOptions;
   readonly #paths: StatePaths;
@@ -101,7 +106,8 @@ export class Configuration {
     this.#options = options;
     this.#paths = options.paths;
     this.#fencing = options.fencing;
-    this.guard = new GuardKeeper(options.paths, options.log);
+    this.base = new BaseFile({ ...options, onChange: () => this.#changeBase() });
+    this.guard = new GuardKeeper(options.paths, options.log, () => void this.base.check());
     this.logins = new SourceLogins(options.paths.stateDirectory);
     this.#tls = new TlsFiles(options.paths, options.log);
     const taken = "PostgreSQL has to be configured again";
@@ -233,6 +239,14 @@ export class Configuration {
     this.#options.onDrift({ place: "alter-system", names: found, isLeft: false });
   }
 
+  /** It leaves the data directory alone, which a job may just be replacing. */
+  #changeBase(): void {
+    const settings = this.written;
+    if (settings === null) return;
+    this.#write(this.#paths.configFile, renderPostgresqlConf(settings, this.#places()));
+    this.#options.reload();
+  }
+
   #write(file: string, text: string): void {
     if (!this.#files.write(file, text)) return;
     const name = basename(file);
@@ -281,9 +295,11 @@ export class Configuration {
   }
 
   /** What people have changed behind guacamole, as in `SupervisorReport`. */
-  get byHand(): Pick<SupervisorReport, "takenOut" | "rewritten"> {
+  get byHand(): Pick<SupervisorReport, "takenOut" | "rewritten" | "configProblem"> {
     const { takenOut, rewritten } = this;
+    const { problem } = this.base;
     return {
+      ...(problem === null ? {} : { configProblem: problem }),
       ...(takenOut.length === 0 ? {} : { takenOut }),
       ...(rewritten.length === 0 ? {} : { rewritten }),
     };
@@ -324,7 +340,7 @@ export class Configuration {
     if (settings === null) throw unavailable("PostgreSQL is not configured yet");
     const { logical: _logical, late: _late, ...rest } = settings;
     const alone = { ...rest, upstream: null, synchronousStandbyNames: null };
-    return renderPostgresqlConf(alone, { ...this.#places(), major, dataDirectory });
+    return renderPostgresqlConf(alone, { ...this.#places(), major, dataDirectory, baseStandIn: null });
   }
 
   /** Whether PostgreSQL would start with these parameters. One check at a time. @throws {RequestRefused} with PostgreSQL's message. */
@@ -384,6 +400,7 @@ export class Configuration {
   #places(): ConfigPlaces {
     return {
       ...this.#paths,
+      baseStandIn: this.base.standIn,
       revocationsFile: this.#tls.refusesRevoked ? this.#paths.revocationsFile : null,
       upstreamFiles:
         this.#kept?.settings.upstream?.outside === undefined

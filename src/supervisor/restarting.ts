@@ -42,7 +42,7 @@ export class Restarting {
     this.#requireReigning(request.epoch);
     const settings = this.#requireSettings();
     const { stopCount } = task;
-    await recheckAccess();
+    await Promise.all([recheckAccess(), configuration.base.check()]);
     task.begin("start", "restarting in place");
     this.#isUnderWay = true;
     const restart = async () => {

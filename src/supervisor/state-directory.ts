@@ -40,6 +40,8 @@ export interface StatePaths {
   readonly settingsFile: string;
   /** The parameters of PostgreSQL's last successful start. */
   readonly startedFile: string;
+  /** The last text of the data directory's `postgresql.conf` that PostgreSQL accepted. */
+  readonly acceptedBaseFile: string;
   /** As in `ConfigPlaces`. */
   readonly keptWalFile: string;
   /** The rules for connections in force, and the lines that PostgreSQL has accepted. */
@@ -142,6 +144,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     revocationsFile: inside("revoked.crl"),
     settingsFile: inside("settings.json"),
     startedFile: inside("started.json"),
+    acceptedBaseFile: inside("accepted.conf"),
     keptWalFile: inside(KEPT_WAL_FILE),
     accessFile: inside("access.json"),
     promisesFile: inside("promises.json"),

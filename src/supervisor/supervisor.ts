@@ -143,6 +143,8 @@ export class Supervisor {
       access: this.#access,
       breakGlassRules: () => this.#breakGlass.rules,
       major: () => installation.major,
+      binDirectory: () => installation.binDirectory,
+      reload: () => this.#postmaster.reload(),
       keepsOldWal: () => this.#inherited.unarchived.isKept,
       superuserSystemUsers,
       onDrift: (drift) => options.onEvent({ kind: "changed-by-hand", ...drift }),
@@ -326,6 +328,8 @@ export class Supervisor {
 
   #reload(): void {
     if (!this.#postmaster.reload()) throw notRunning();
+    // An included file is not watched, and may have made PostgreSQL ignore this reload.
+    void this.#configuration.base.check();
     const settings = this.#configuration.effective;
     // PostgreSQL leaves a WAL receiver that is not configured while replay waits at a commit, or the receiver at the end of a timeline.
     if (settings?.upstream === null) this.#postmaster.endWalReceiver(settings.memberName);
@@ -500,6 +504,7 @@ export class Supervisor {
     this.#data.forgetControl();
     const { code, signal, logTail, wasStopped, isBeforeData } = exit;
     this.#starting.forget();
+    if (isBeforeData) void this.#configuration.base.check();
     this.#lastExit = wasStopped ? null : { code, signal, logTail, ...fatalIn(logTail) };
     const phase = isBeforeData ? ({ isBeforeData: true } as const) : {};
     this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase });
@@ -522,6 +527,7 @@ export class Supervisor {
     if (stampMs - this.#guardLookedAtMs >= GUARD_LOOK_MS) {
       this.#guardLookedAtMs = stampMs;
       void this.#configuration.guard.look(() => this.#task.work === null);
+      if (this.#configuration.base.needsLook) void this.#configuration.base.check();
     }
     const { problem } = this.#starting;
     const { found } = this.#restoring;

@@ -69,6 +69,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeOverlaps(snapshot.state, now),
     ...describeBreakGlass(snapshot.state),
     ...describeStartProblems(snapshot),
+    ...describeConfigProblems(snapshot),
     ...describeCopyTroubles(snapshot),
     ...describeMissedWindow(snapshot, now),
     ...describePlacement(snapshot),
@@ -277,6 +278,16 @@ function describeStartProblems(snapshot: ClusterSnapshot): Warning[] {
         ? ofHost
         : ofParameter;
     return [{ code: "start-refused", member: name, text: `${name}: ${why}.`, hint }];
+  });
+}
+
+function describeConfigProblems(snapshot: ClusterSnapshot): Warning[] {
+  return snapshot.state.members.flatMap(({ id, name }) => {
+    const why = statusOf(snapshot, id)?.configProblem;
+    const hint = `Correct the file on ${name}: PostgreSQL then reads it by itself.`;
+    return why === undefined
+      ? []
+      : [{ code: "config-rejected", member: name, text: `${name}: ${why}.`, hint }];
   });
 }
 

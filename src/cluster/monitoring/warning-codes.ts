@@ -121,6 +121,10 @@ export const STATUS_WARNINGS = {
     "PostgreSQL does not start on a member.",
     "`guacamole status` has its message. Repair what it names, such as a missing directory or a full disk: PostgreSQL then starts by itself. After correcting a parameter (`guacamole config show`), run `guacamole restart --pending-only`.",
   ),
+  "config-rejected": warning(
+    "PostgreSQL rejects the `postgresql.conf` in a member's data directory, or a file that it includes. The last version that it accepted stands in, if there is one.",
+    "Correct the line that `guacamole status` names: PostgreSQL then reads the file by itself.",
+  ),
   "outside-preferred-zone": info(
     "The primary is not in its preferred zone.",
     "`guacamole status` says whether it returns by itself, and what that waits for. `guacamole switchover --preferred-zone` moves it now.",

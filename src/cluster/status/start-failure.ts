@@ -18,3 +18,11 @@ const OF_DATA =
 export function showsDamage(fatal: string): boolean {
   return OF_DATA.test(fatal) && !OF_HOST.test(fatal);
 }
+
+/** Part of a member's status. */
+export interface StartReport {
+  /** Why PostgreSQL does not start, or not with the configured parameters. Absent: it starts, or has not tried. */
+  readonly startProblem?: string;
+  /** Why PostgreSQL rejects the data directory's `postgresql.conf`, and what follows. Absent: it does not, or an older release. */
+  readonly configProblem?: string;
+}

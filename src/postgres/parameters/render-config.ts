@@ -30,6 +30,8 @@ export interface ConfigPlaces {
   readonly keepsOldWal?: boolean;
   /** It raises `wal_keep_size` for other members, or is empty. Absent: this server is no member's. */
   readonly keptWalFile?: string;
+  /** Included in place of a base file that PostgreSQL rejects. */
+  readonly baseStandIn?: string | null;
   /** The system users that may be PostgreSQL's superuser over the Unix socket. */
   readonly superuserSystemUsers: readonly string[];
 }
@@ -243,7 +245,7 @@ export function renderPostgresqlConf(settings: ManagedSettings, places: ConfigPl
     "# Defaults: the base file may change them.",
     ...DEFAULTS.map(line),
     "",
-    `include_if_exists = ${quoteSetting(`${places.dataDirectory}/postgresql.conf`)}`,
+    `include_if_exists = ${quoteSetting(places.baseStandIn ?? `${places.dataDirectory}/postgresql.conf`)}`,
     "",
     ...(parameters.length === 0
       ? []

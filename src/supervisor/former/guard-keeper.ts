@@ -13,6 +13,7 @@ import {
 export class GuardKeeper {
   readonly #places: GuardPlaces;
   readonly #log: Log;
+  readonly #onEdit: () => void;
   /** False until this host has had the cluster's data. */
   #isWatched = false;
   #isTakenOver = false;
@@ -22,7 +23,9 @@ export class GuardKeeper {
   #checked = "";
   #told = "";
 
-  constructor(places: GuardPlaces, log: Log) {
+  /** @param onEdit `postgresql.conf` is seen for the first time, or has been written. */
+  constructor(places: GuardPlaces, log: Log, onEdit: () => void = () => undefined) {
+    this.#onEdit = onEdit;
     this.#places = places;
     this.#log = log;
   }
@@ -66,6 +69,7 @@ export class GuardKeeper {
         }
       }
       this.#checked = stamp;
+      this.#onEdit();
       this.#told = "";
     } catch (error) {
       this.#complain(error);

@@ -125,6 +125,8 @@ export interface SupervisorReport {
   readonly rewritten?: readonly string[];
   /** Why PostgreSQL did not start with the parameters that are wanted. Absent: it did, or has not tried. */
   readonly startProblem?: string;
+  /** As in `MemberStatus`. */
+  readonly configProblem?: string;
   /** Why this directory can only be mended by a clone, or null. */
   readonly needsClone: string | null;
   /** PostgreSQL's files name a list of revoked certificates. Absent in older releases. */

@@ -53,6 +53,12 @@ test("a start that fails by ALTER SYSTEM is not blamed on the cluster's paramete
   expect(warnings.find(({ code }) => code === "start-refused")?.hint).toStartWith("Remove that line");
 });
 
+test("a configuration file that PostgreSQL rejects is a warning about its member", () => {
+  const snapshot = { ...seeing({}, { configProblem: "a typo" }), raft: createFake().ports.consensus()?.raft };
+  const warnings = describeWarnings(snapshot as ClusterSnapshot, "2027-01-01T00:00:00Z");
+  expect(warnings.filter(({ code }) => code === "config-rejected")).toMatchObject([{ text: "m2: a typo." }]);
+});
+
 test("a full disk chooses the hint of a start that fails, and the way out where commits wait", () => {
   const hintOf = (over: Partial<MemberStatus>) => {
     const snapshot = { ...seeing({}, over), raft: createFake().ports.consensus()?.raft };
