@@ -75,6 +75,8 @@ function lastingLimits(timeoutS: number): readonly (readonly [string, string])[]
     "tcp_keepalives_interval=1",
     // Linux takes at most 127, and goes by `tcp_user_timeout` instead.
     `tcp_keepalives_count=${STREAM_TIMEOUT_S}`,
+    // `pg_rewind` turns the other timeouts off itself. It is idle while it reads its own files and WAL, and a rewind that fails costs a clone.
+    "idle_session_timeout=0",
   ];
   return [
     ["connect_timeout", "10"],

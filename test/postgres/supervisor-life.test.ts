@@ -354,6 +354,8 @@ describe.each(majors.map((installation) => [installation.major, installation] as
       expect(await m1.refusal({ ...rewind, source: m2.upstream })).toBe("program-failed");
       expect(await m1.look()).toMatchObject({ needsClone: null, hasStandbySignal: true });
       m2.sql(`SET synchronous_commit = local; GRANT ${listing} TO ${REPLICATION_ROLE}`);
+      // Its session is idle while it reads its own files and WAL. The streams that follow bear this, too.
+      m2.sql(`SET synchronous_commit = local; ALTER ROLE ${REPLICATION_ROLE} SET idle_session_timeout = 1`);
 
       const mute = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data: () => undefined } });
       const hanging = m1.refusal({ ...rewind, source: { host: "127.0.0.1", port: mute.port } });
