@@ -254,7 +254,7 @@ export class Postmaster {
     limit: number | StopLimit,
     immediateMs: number = IMMEDIATE_DEADLINE_MS,
   ): Promise<boolean> {
-    const { deadlineMs, whileAdvancing }: StopLimit =
+    const { deadlineMs, whileAdvancing, awaitsSessions }: StopLimit =
       typeof limit === "number" ? { deadlineMs: limit } : limit;
     this.adopt();
     const running = this.#running;
@@ -268,7 +268,7 @@ export class Postmaster {
       if (isFrozen || mode === "immediate") this.#signal(isFrozen ? "SIGKILL" : "SIGQUIT");
       const hasEnded =
         mode === "fast"
-          ? await this.#endsFast(running, { deadlineMs, whileAdvancing })
+          ? await this.#endsFast(running, { deadlineMs, whileAdvancing, awaitsSessions })
           : await this.#endsWithin(running.ended.promise, deadlineMs);
       if (!hasEnded && mode === "fast") {
         this.#signal("SIGQUIT");

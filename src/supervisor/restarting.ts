@@ -86,7 +86,12 @@ export class Restarting {
 
   async #end({ withinMs, whileAdvancing }: RestartRequest): Promise<void> {
     const { postmaster, data } = this.#parts;
-    const isGone = await postmaster.stop("fast", { deadlineMs: withinMs, whileAdvancing });
+    // An end by force would cost a failover, and the rows of unlogged tables.
+    const isGone = await postmaster.stop("fast", {
+      deadlineMs: withinMs,
+      whileAdvancing,
+      awaitsSessions: true,
+    });
     if (!isGone) throw unavailable("processes of PostgreSQL do not end, even killed");
     data.forgetControl();
     const control = await data.readControl();

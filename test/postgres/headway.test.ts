@@ -31,10 +31,13 @@ function processOf({ paths }: TestServer, title: RegExp): OwnProcess | undefined
 }
 
 /** The worker stands still. `crawl` lets it do a tiny step again and again for twice the limit, and then lets it go. */
-function hold(server: TestServer, work: WatchedWork) {
-  const worker = defined(processOf(server, WORKER_TITLES[work]), "the worker runs");
+function hold(server: TestServer, work: WatchedWork | RegExp) {
+  const worker = defined(
+    processOf(server, typeof work === "string" ? WORKER_TITLES[work] : work),
+    "the worker runs",
+  );
   // Otherwise it takes the processor from this process when it wakes, and does all its work in one step.
-  setPriority(worker.pid, 19);
+  if (typeof work === "string") setPriority(worker.pid, 19);
   signalOwn(worker, "SIGSTOP");
   const step = (): void => {
     signalProcess(worker, "SIGCONT");
@@ -94,6 +97,22 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await until("the stop is escalated", async () => (log().includes("stood still") ? true : null));
       held[Symbol.dispose]();
       await stopping;
+    });
+
+    test("a restart in place waits for a query that takes no signal, and keeps unlogged tables", async () => {
+      m1.sql("CREATE UNLOGGED TABLE u AS SELECT 1");
+      const { socketDirectory, port } = m1.settings();
+      const query = "SELECT repeat('a', 60000) LIKE '%' || repeat('a', 15000) || 'b'";
+      const psql = `${m1.binDirectory}/psql -X -h ${socketDirectory} -p ${port} -U postgres -d template1`;
+      m1.runAsOwner(["sh", "-c", `${psql} -c "${query}" >/dev/null 2>&1 &`]);
+      const title = /template1 \[local\] SELECT/;
+      await until("the query runs", async () => processOf(m1, title) ?? null);
+      using session = hold(m1, title);
+      const limit = { withinMs: STILL_MS, whileAdvancing: true } as const;
+      const restart = m1.ask({ kind: "restart-in-place", epoch: epoch(1), ...limit, needsLease: false });
+      await Promise.all([restart, session.crawl(() => Promise.resolve())]);
+      await m1.probed("primary");
+      expect(m1.sql("SELECT count(*) FROM u")).toBe("1");
     });
 
     test("an archiver that hangs, and a logical consumer that confirms nothing, cost no clean end", async () => {

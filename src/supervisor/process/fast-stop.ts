@@ -19,6 +19,8 @@ export interface StopLimit {
   /** How long the stop may take; with `whileAdvancing`, how long it may stand still. */
   readonly deadlineMs: number;
   readonly whileAdvancing?: true | undefined;
+  /** With `whileAdvancing`: a session that still works counts as an advance. For a stop whose clean end is worth more than a short pause. */
+  readonly awaitsSessions?: true | undefined;
 }
 
 export interface FastStopOptions extends StopLimit {
@@ -35,6 +37,8 @@ const SENDER_STUCK_MS = 1_000;
 const FULL_SOCKET_BYTES_MIN = 16 * 1024;
 /** For the checkpoint to begin, once the senders that held it up are ended. */
 const RELEASED_MS = 1_000;
+/** A query may take no signal for hours. `pg_ctl` waits as long as this. */
+const SESSIONS_MS_MAX = 60_000;
 /** These outlive the sessions. */
 const LATE_TITLE = /^postgres: (?:\S+: )?(?:walsender |archiver\b|logger$|io worker\b)/;
 
@@ -44,6 +48,7 @@ interface Sender extends OwnProcess {
 
 export class FastStop {
   readonly #options: FastStopOptions;
+  readonly #beganAtMs: number;
   #untilMs: number;
   #writtenAtMs: number | null = null;
   /** Those that the first look found, and that have not ended. Later ones are only refused. */
@@ -52,7 +57,8 @@ export class FastStop {
   /** The members' senders of the last look that were left to run. */
   #spared: readonly number[];
   #hasStandbyConfirmed = false;
-  #hasReleased = false;
+  /** The consumers' senders that were told to end. Null: they may still finish. */
+  #released: ReadonlySet<number> | null = null;
 
   /** Before the signal: a standby may have confirmed everything by the first look. */
   constructor(options: FastStopOptions, nowMs: number) {
@@ -60,6 +66,7 @@ export class FastStop {
     const pids = postmaster !== null && whileAdvancing ? (childIdsOf(postmaster.pid) ?? []) : [];
     this.#spared = pids.filter((pid) => isOf({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE));
     this.#options = options;
+    this.#beganAtMs = nowMs;
     this.#untilMs = nowMs + options.deadlineMs;
   }
 
@@ -89,7 +96,7 @@ export class FastStop {
 
   /** @returns whether it has got more time. */
   look(nowMs: number): boolean {
-    const { postmaster, headway, whileAdvancing, deadlineMs } = this.#options;
+    const { postmaster, headway, whileAdvancing, awaitsSessions, deadlineMs } = this.#options;
     this.glance(nowMs);
     const all = postmaster === null ? [] : allPostgresIn(postmaster.directory);
     const titled = all
@@ -102,6 +109,8 @@ export class FastStop {
       ({ pid, title }) => isSession(title) && this.#sessions?.has(pid) !== false,
     );
     if (isSending || sessions.length < (this.#sessions?.size ?? 0)) headway.note(nowMs);
+    else if (awaitsSessions === true && nowMs - this.#beganAtMs < SESSIONS_MS_MAX)
+      headway.lookAtEnding([...sessions, ...senders.filter(({ pid }) => this.#released?.has(pid))], nowMs);
     this.#sessions = new Set(sessions.map(({ pid }) => pid));
     // Before that the checkpointer may be at a timed checkpoint, for minutes.
     if (sessions.length === 0 && !this.isWritten) headway.look("checkpoint", nowMs);
@@ -151,9 +160,9 @@ export class FastStop {
    * recovery. @returns whether any was ended.
    */
   #release(senders: readonly Sender[]): boolean {
-    if (this.#hasReleased || this.isWritten) return false;
-    this.#hasReleased = true;
+    if (this.#released !== null || this.isWritten) return false;
     const others = senders.filter((sender) => !isOf(sender, REPLICATION_ROLE) && !isOf(sender, LINK_ROLE));
+    this.#released = new Set(others.map(({ pid }) => pid));
     for (const sender of others) signalOwn(sender, "SIGTERM");
     return others.length > 0;
   }

@@ -59,6 +59,7 @@ export class HeadwayWatch {
     readonly sample: Sample;
     readonly stepSinceMs: number;
   } | null = null;
+  #ending = new Map<number, Sample | null>();
   #advancedAtMs: number | null = null;
 
   constructor(postmaster: OwnProcess, disks: () => readonly DiskStatus[]) {
@@ -87,10 +88,23 @@ export class HeadwayWatch {
     const isSameStep = last?.sample.waits === sample.waits && last.sample.bytes === sample.bytes;
     const stepSinceMs = isSameStep ? last.stepSinceMs : nowMs;
     this.#last = { work, worker, sample, stepSinceMs };
-    const isStalled = this.#disks().some(
-      ({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= STALLED_MS,
-    );
-    if (last !== null && hasAdvanced(last.sample, sample, nowMs - stepSinceMs, !isStalled)) this.note(nowMs);
+    if (last !== null && hasAdvanced(last.sample, sample, nowMs - stepSinceMs, this.#doDisksWork))
+      this.note(nowMs);
+  }
+
+  /** Processes that were told to end may first have to finish a computation, or remove their files. The caller limits the time for that. */
+  lookAtEnding(processes: readonly OwnProcess[], nowMs: number): void {
+    const earlier = this.#ending;
+    this.#ending = new Map(processes.map(({ pid }) => [pid, sampleOf(pid, nowMs)]));
+    for (const [pid, sample] of this.#ending) {
+      const before = earlier.get(pid);
+      if (before != null && sample !== null && hasAdvanced(before, sample, 0, this.#doDisksWork))
+        this.note(nowMs);
+    }
+  }
+
+  get #doDisksWork(): boolean {
+    return !this.#disks().some(({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= STALLED_MS);
   }
 
   #find(work: WatchedWork): OwnProcess | undefined {
