@@ -145,6 +145,8 @@ export function recoverySettings({
     datestyle: "ISO",
     recovery_min_apply_delay: "0",
     recovery_target_action: "promote",
+    // Nothing is archived here, and a checkpoint would remove the new timeline's first segment before a member has archived it.
+    wal_keep_size: "128MB",
     ...(target === null ? {} : targetSettings(target, timeline)),
   };
 }

@@ -1,7 +1,7 @@
 /** Restores that meet trouble on the host: no data is lost, and the supervisor goes on. */
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { existsSync, linkSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, linkSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { mountRefusal } from "../../support/hosts/small-disk.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
@@ -140,6 +140,35 @@ test("a clone that replaces restored data on its way does not count as restored"
     await m1.supervise();
     expect(await m1.restore({ kind: "describe-restore" })).toMatchObject({ phase: "failed" });
     expect((await m1.look()).isRestored).toBeUndefined();
+  } finally {
+    await farm.remove();
+  }
+});
+
+test("a recovery that ends just before the end of a segment keeps its first segment for the archive", async () => {
+  if (installation === undefined) throw new Error("there is a PostgreSQL to test with");
+  const farm = await PostgresFarm.create(installation);
+  try {
+    const m1 = await farm.addPrimary("m1");
+    // As on a new host, where no member's configuration is there yet.
+    m1.sql("ALTER SYSTEM SET wal_keep_size = 0");
+    m1.sql("ALTER SYSTEM SET restore_command = 'false'");
+    m1.sql(`DO $$ DECLARE
+      size bigint := (SELECT bytes_per_wal_segment FROM pg_control_init()); room bigint;
+    BEGIN LOOP
+      room := size - (pg_current_wal_insert_lsn() - '0/0')::bigint % size;
+      EXIT WHEN room BETWEEN 250 AND 330;
+      PERFORM pg_logical_emit_message(false, 'p', repeat('x', CASE WHEN room > 9000 THEN 8000 ELSE 0 END));
+    END LOOP; END $$`);
+    const last = m1.sql("SELECT pg_walfile_name(pg_current_wal_insert_lsn())");
+    await m1.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
+    m1.runAsOwner(["touch", join(m1.paths.dataDirectory, "recovery.signal")]);
+    expect(await m1.refusal({ kind: "start", epoch: epoch(1) })).toBe("unavailable");
+    await until("its recovery has ended", async () =>
+      (await m1.look()).foundRestore?.phase === "recovering" ? null : true,
+    );
+    const newTimeline = (Number.parseInt(last.slice(0, 8), 16) + 1).toString(16).padStart(8, "0");
+    expect(readdirSync(join(m1.paths.restoreDirectory, "pg_wal"))).toContain(newTimeline + last.slice(8));
   } finally {
     await farm.remove();
   }
