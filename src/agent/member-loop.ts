@@ -57,6 +57,7 @@ import { UpstreamWatch } from "./replication/upstream-watch.ts";
 import { RetryLater } from "./retry-later.ts";
 import { endsServer, isFailoverStep, keyOf, mayOvertake, stepOf, workToWatch } from "./running-plans.ts";
 import { HealthChecks } from "./status/health-checks.ts";
+import { loginLocks } from "./status/login-locks.ts";
 import { witnessesOf } from "./status/outside-view.ts";
 import { SilenceWatch } from "./status/silence-watch.ts";
 import { UnopenedStandby } from "./status/unopened-standby.ts";
@@ -172,7 +173,10 @@ export class MemberLoop {
   constructor(options: MemberLoopOptions) {
     this.#options = options;
     const { local, clock } = options;
-    this.#checks = local === null ? null : new HealthChecks(local.probe, clock, () => this.#loop.wake());
+    this.#checks =
+      local === null
+        ? null
+        : new HealthChecks(local.probe, clock, () => this.#loop.wake(), loginLocks(options));
     this.#streams = local === null ? null : new StreamKeeper(local, clock, options.log);
     this.#copies = new CopyWatch(local, clock, options.log);
     this.#loop = new WakeableLoop(options.clock, async () => {

@@ -19,6 +19,8 @@ export interface CheckQuestion {
   readonly isPrimary: boolean;
   /** Also what waits for a start, for which every parameter is read. */
   readonly withParameters: boolean;
+  /** A session is ended if it keeps logins out while its commit waits for a standby. Absent: none is. */
+  readonly freesLogins?: true;
 }
 
 /** `unknown`: not asked, or the server said itself why it did not (it is there, then). */
@@ -45,6 +47,8 @@ export interface CheckResult {
   readonly refusal?: Refusal | null;
   /** Absent: the check did not wait for a lock. */
   readonly lockWait?: LockWait;
+  /** The session that was ended for `freesLogins`. Absent: none was. */
+  readonly endedPid?: number;
   /** The check had a new session, and not one that was kept. */
   readonly isAdmitted?: true;
 }

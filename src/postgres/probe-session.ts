@@ -18,6 +18,7 @@ import {
 import { LOOK_QUERY, MONITOR_LOOK_QUERY, type ProbeRow, WRITE_STATEMENTS } from "./probe-query.ts";
 import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
 import {
+  CACHE_SUPERUSERS_QUERY,
   CATALOG_NAMES_QUERY,
   completeLook,
   isLockTimeout,
@@ -206,7 +207,11 @@ export async function warm(
   untilMs: number,
 ): Promise<void> {
   if (catalogNames === undefined) return;
-  const asked = [sql.unsafe(LOCK_QUERY, [false], PREPARED), sql.unsafe(LOCKED_LOOK_QUERY, [], PREPARED)];
+  const asked = [
+    sql.unsafe(LOCK_QUERY, [false, false], PREPARED),
+    sql.unsafe(LOCKED_LOOK_QUERY, [], PREPARED),
+    sql.unsafe(CACHE_SUPERUSERS_QUERY, [], PREPARED),
+  ];
   await byDeadline(clock, untilMs, Promise.all(asked));
 }
 

@@ -393,7 +393,7 @@ export class Probe {
    * that the server works and a lock is in the way.
    */
   async #excuse(
-    { isPrimary }: CheckQuestion,
+    { isPrimary, freesLogins }: CheckQuestion,
     untilMs: number,
     isOfWrite = false,
   ): Promise<CheckResult | null> {
@@ -407,9 +407,9 @@ export class Probe {
       return isReached ? { ...UNKNOWN, lockWait: UNSEEN_LOCK } : null;
     }
     try {
-      const ask = (isWriting: boolean) =>
-        this.#within(untilMs, standing.sql.unsafe<LockRow[]>(LOCK_QUERY, [isWriting], PREPARED));
-      const [row] = await ask(false);
+      const ask = (isWriting: boolean, isEnding = false) =>
+        this.#within(untilMs, standing.sql.unsafe<LockRow[]>(LOCK_QUERY, [isWriting, isEnding], PREPARED));
+      const [row] = await ask(false, freesLogins);
       const lockWait = row === undefined ? null : lockWaitOf(row, standing.catalogNames);
       if (lockWait === null) {
         this.#dropWaiting();
@@ -417,7 +417,8 @@ export class Probe {
       }
       // The holder of the lock may itself hang in a write.
       if (isPrimary) await ask(true);
-      return { ...UNKNOWN, write: isPrimary ? "works" : "unknown", lockWait };
+      const ended = row?.is_ended === true && row.holder !== null ? { endedPid: row.holder } : {};
+      return { ...UNKNOWN, write: isPrimary ? "works" : "unknown", lockWait, ...ended };
     } catch (error) {
       return isLockTimeout(error) ? { ...UNKNOWN, lockWait: UNSEEN_LOCK } : null;
     }

@@ -113,7 +113,6 @@ class Episode {
         ...(await watch.seen()),
         causes,
         members,
-        isOperated: world.answers.length > 0,
         borneMs,
         hasLease: world.hasLease,
       };

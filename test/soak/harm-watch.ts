@@ -13,12 +13,15 @@ import { LOGIN } from "./writers.ts";
 const LOOK_MS = 250;
 const ANSWER_MS_MAX = 10_000;
 const MARKS = `select pg_postmaster_start_time(), (select pid from pg_stat_wal_receiver),
+  md5(current_setting('primary_conninfo') || current_setting('primary_slot_name')),
   case when not pg_is_in_recovery() then ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int end`;
 
 /** Each changes with one harm. */
 interface Marks {
   readonly started: string;
   readonly receiver: string;
+  /** A standby connects anew when it is given another upstream or slot. */
+  readonly upstream: string;
   /** Empty on a standby. */
   readonly timeline: string;
   /** When its directories were made. */
@@ -94,7 +97,8 @@ export class HarmWatch {
       endedSessions: [...(isEnded ? ["an idle session"] : []), ...this.#endedOn(host)],
       isRestarted: now.started !== before.started,
       isRewound: now.born === before.born && now.label !== before.label && now.label.includes("pg_rewind"),
-      isStreamEnded: before.receiver !== "" && now.receiver !== before.receiver,
+      isStreamEnded:
+        before.receiver !== "" && now.receiver !== before.receiver && now.upstream === before.upstream,
       clones: Math.max(begun, now.born === before.born ? 0 : 1),
     };
   }
@@ -126,11 +130,14 @@ export class HarmWatch {
 
 function marksOf(world: World, host: Host): Promise<Marks> {
   return world.until("a healed server answers", async () => {
-    const [started, receiver = "", timeline = ""] = (await host.ask(MARKS, "postgres"))?.split("|") ?? [];
+    const [started, receiver = "", upstream = "", timeline = ""] =
+      (await host.ask(MARKS, "postgres"))?.split("|") ?? [];
     if (started === undefined) return `${host.name} does not`;
     const data = host.path(DATA_DIRECTORY);
     const label = unlessGone(() => readFileSync(`${data}/backup_label.old`, "utf8")) ?? "";
-    return { found: { started, receiver, timeline, label, born: statSync(`${data}/global`).birthtimeMs } };
+    return {
+      found: { started, receiver, upstream, timeline, label, born: statSync(`${data}/global`).birthtimeMs },
+    };
   });
 }
 

@@ -37,10 +37,17 @@ type Told = Pick<
   "pendingRestart" | "limits" | "idleSlots" | "lostSlots" | "readOnly" | "archiveFailure" | "entry"
 >;
 
+/** Of a primary whose logins wait for a lock. */
+export interface LoginLocks {
+  readonly isStandbyKeptOut: () => boolean;
+  readonly onEnded: (pid: number) => void;
+}
+
 export class HealthChecks {
   readonly #probe: ProbePort;
   readonly #clock: Clock;
   readonly #onNews: () => void;
+  readonly #locks: LoginLocks | null;
   #isAsking = false;
   #wasUp = false;
   #consideredAtMs = Number.POSITIVE_INFINITY;
@@ -62,7 +69,8 @@ export class HealthChecks {
   #parametersOwed = 0;
 
   /** `onNews` is called when something begins to fail, or works again. */
-  constructor(probe: ProbePort, clock: Clock, onNews: () => void) {
+  constructor(probe: ProbePort, clock: Clock, onNews: () => void, locks: LoginLocks | null = null) {
+    this.#locks = locks;
     this.#probe = probe;
     this.#clock = clock;
     this.#onNews = onNews;
@@ -184,7 +192,15 @@ export class HealthChecks {
     this.#checkCount += 1;
     const isFailing = this.#connectionFailingSinceMs !== null || this.#writeFailingSinceMs !== null;
     const deadlineMs = isFailing ? SECOND_DEADLINE_MS : CHECK_DEADLINE_MS;
-    void this.#probe.check({ isPrimary, withParameters }, deadlineMs).then((result) => {
+    const mayBeDeadlocked =
+      isPrimary && this.#lockWait !== undefined && this.#locks?.isStandbyKeptOut() === true;
+    const question = {
+      isPrimary,
+      withParameters,
+      ...(mayBeDeadlocked ? ({ freesLogins: true } as const) : {}),
+    };
+    void this.#probe.check(question, deadlineMs).then(({ endedPid, ...result }) => {
+      if (endedPid !== undefined) this.#locks?.onEnded(endedPid);
       this.#isAsking = false;
       // No check takes much longer than its deadline, unless this process was paused.
       const askedAtMs = Math.max(nowMs, this.#clock.nowMs() - PAUSED_MS);

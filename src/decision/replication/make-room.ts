@@ -43,6 +43,22 @@ export function claimsOn(
   });
 }
 
+/**
+ * A standby that commits may wait for has tried to log in to this primary, in vain. If logins wait for a lock whose holder waits for a standby
+ * at its commit, neither wait ever ends.
+ */
+export function isStandbyKeptOut(
+  state: ClusterState,
+  observations: ReadonlyMap<MemberId, Observation>,
+  primaryId: MemberId,
+): boolean {
+  if (state.reign?.primaryId !== primaryId || state.reign.fence !== null) return false;
+  return [...observations.values()].some(
+    ({ isConnected, status }) =>
+      isConnected && status.obstacles?.upstream !== undefined && isNamedByReign(state, status.memberId),
+  );
+}
+
 function claimOf(state: ClusterState, status: MemberStatus): Omit<Claim, "member"> | null {
   const { memberId, reason, detail, obstacles, postgres } = status;
   if (detail?.includes("pg_rewind") === true && lacksConnection(detail))

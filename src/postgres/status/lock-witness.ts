@@ -20,12 +20,18 @@ export const CATALOG_NAMES_QUERY = `
     UNION ALL SELECT oid, rolname FROM pg_roles WHERE rolname = '${REPLICATION_ROLE}'
   ) AS named (oid, name)`;
 
+/** To end a session PostgreSQL looks up its role, and only superusers lock shared catalogs. */
+export const CACHE_SUPERUSERS_QUERY = "SELECT count(pg_get_userbyid(oid)) FROM pg_roles WHERE rolsuper";
+
 /** A login also locks its database, as an object of this catalog. */
 const PG_DATABASE = 1262;
 
 /**
  * `$1`: also the test write. A process that is still logging in has no database among the activities. Whoever queues for an exclusive lock
  * keeps others out, too: then a process is named that it waits for.
+ *
+ * `$2`: that process is ended if the catalog is shared, as those of a standby's login are, and its commit waits for a standby. The commit stands,
+ * and its client gets no acknowledgement.
  */
 export const LOCK_QUERY = `
   WITH locks AS MATERIALIZED (
@@ -39,10 +45,14 @@ export const LOCK_QUERY = `
       SELECT FROM pg_stat_get_activity(locks.pid) WHERE datid IS NOT NULL AND application_name <> '${OWN_NAME}'
     )
     LIMIT 1
+  ), holder AS MATERIALIZED (
+    SELECT pid, database FROM locks JOIN awaited USING (database, relation, objid) WHERE granted ORDER BY is_exclusive DESC LIMIT 1
   )
   SELECT
     (SELECT relation::text FROM awaited) AS relation,
-    (SELECT pid FROM locks JOIN awaited USING (database, relation, objid) WHERE granted ORDER BY is_exclusive DESC LIMIT 1) AS holder,
+    (SELECT pid FROM holder) AS holder,
+    (SELECT pg_terminate_backend(pid) FROM holder
+      WHERE $2::boolean AND database = 0::oid AND EXISTS (SELECT FROM pg_stat_get_activity(holder.pid) WHERE wait_event = 'SyncRep')) AS is_ended,
     CASE WHEN $1::boolean AND NOT pg_is_in_recovery() THEN pg_logical_emit_message(true, '${OWN_NAME}', '')::text END AS written`;
 
 export interface LockRow {
@@ -50,11 +60,12 @@ export interface LockRow {
   readonly relation: string | null;
   /** Null: a prepared transaction. */
   readonly holder: number | null;
+  readonly is_ended: boolean | null;
 }
 
 /** Null: nothing of ours waits. `names`: of catalogs, by their ids. */
 export function lockWaitOf(
-  { relation, holder }: LockRow,
+  { relation, holder }: Omit<LockRow, "is_ended">,
   names: Readonly<Record<string, string>>,
 ): LockWait | null {
   return relation === null ? null : { catalog: names[relation] ?? null, holderPid: holder };

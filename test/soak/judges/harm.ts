@@ -37,8 +37,6 @@ export interface Evidence {
   readonly endedElsewhere: readonly string[];
   /** Witnesses too. */
   readonly members: number;
-  /** A command was given, and may have led a standby to another upstream. */
-  readonly isOperated: boolean;
   /** Silences up to that long, taken together, excuse nothing. */
   readonly borneMs: number;
   /** The primary stops when it cannot renew its lease. */
@@ -109,8 +107,7 @@ function unexcused(evidence: Evidence): readonly Harm[] {
   if (causes.length > 0) return harms;
   if (evidence.endedElsewhere.length > 0) complain("ended session", evidence.endedElsewhere.join(", "));
   const cut = servers.find(({ isStreamEnded }) => isStreamEnded);
-  if (cut !== undefined && !evidence.isOperated)
-    complain("ended stream", `the WAL receiver of ${cut.host} was ended`);
+  if (cut !== undefined) complain("ended stream", `the WAL receiver of ${cut.host} was ended`);
   return harms;
 }
 

@@ -53,8 +53,11 @@ async function run(kind: Kind, scene: Scene, chosen: Readonly<Record<string, str
       mustSucceed: scene.hasOnlyLoads,
       onEnded: (server, why) =>
         world.ended.push({
-          // A query that holds up replay is ended when commits or a promotion need that standby.
-          host: server === null || chosen["conflict"] === "yes" ? null : world.host(server.name),
+          // A session that holds up a standby's replay or login is ended when commits or a promotion need that standby.
+          host:
+            server === null || chosen["conflict"] === "yes" || kind.name === "catalog-rebuild"
+              ? null
+              : world.host(server.name),
           what: `load-${kind.name}: ${why}`,
         }),
     });

@@ -21,9 +21,13 @@ const upgrade = action({
     const how = isRehearsal ? ["--rehearse"] : ["--way-back", chosen["way-back"]];
     const { outcome, told } = await guacamole(world, ["postgres", "upgrade", "--to", TO, ...how]);
     if (outcome === "refused") return;
-    // Slots and subscriptions of earlier rounds are a reason for the checks to say no.
+    // Prepared transactions, and slots and subscriptions of earlier rounds, are a reason for the checks to say no.
     const isRefused = told.includes("Nothing was changed");
-    if (scene.isCalm && outcome === "open" && !(isRefused && /logical slot|subscriptions/.test(told)))
+    if (
+      scene.isCalm &&
+      outcome === "open" &&
+      !(isRefused && /logical slot|subscriptions|prepared transactions/.test(told))
+    )
       throw new Finding("'postgres upgrade' succeeds with nothing in its way", told);
     await scene.troubles;
     await world.comesTrue("an upgrade ends", async () =>

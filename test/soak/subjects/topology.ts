@@ -47,6 +47,8 @@ export const subject = (): Subject => {
     async prepare(world) {
       if (world.delayed.size === 0 && world.servers.length < 3) await addMember(world);
     },
+    // One that a restore has left behind keeps its data until its delay ends.
+    causes: ({ world }) => [{ kind: "clones", hosts: [...world.delayed] }],
     /** Makes a standby late, or ends that. */
     async run(scene) {
       const { world, cast } = scene;

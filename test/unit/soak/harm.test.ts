@@ -24,7 +24,6 @@ function verdict(causes: readonly Happened[], seen: Seen): string {
     reigns: ["m1"],
     endedElsewhere: [],
     members: 3,
-    isOperated: false,
     borneMs: 5_000,
     hasLease: false,
   };
