@@ -173,10 +173,8 @@ export class MemberLoop {
   constructor(options: MemberLoopOptions) {
     this.#options = options;
     const { local, clock } = options;
-    this.#checks =
-      local === null
-        ? null
-        : new HealthChecks(local.probe, clock, () => this.#loop.wake(), loginLocks(options));
+    const wake = (): void => this.#loop.wake();
+    this.#checks = local === null ? null : new HealthChecks(local.probe, clock, wake, loginLocks(options));
     this.#streams = local === null ? null : new StreamKeeper(local, clock, options.log);
     this.#copies = new CopyWatch(local, clock, options.log);
     this.#loop = new WakeableLoop(options.clock, async () => {
