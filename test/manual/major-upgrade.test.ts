@@ -104,6 +104,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await story.expectNothingLost();
     await untilArchivedIn(story, "/backup/wal");
     if ((await story.primary()) !== m1) await succeed(m1, "guacamole switchover m1");
+    await untilAllStream(story);
     expect(await page.run("dry-run", m1, { exitCode: 5 })).toContain("Name an empty place");
     await succeed(m1, "rm /backup/wal-18/*");
   });
