@@ -121,7 +121,7 @@ describeStory(
         await type(story, `topology set ${words}`, "", { answers: { "Type 'async' to continue:": "async" } });
         return Bun.YAML.parse(await m1.succeed("guacamole", "spec", "export"));
       };
-      expect(await set("--timing lan")).toMatchObject({ timing: { suspectMs: 1000 } });
+      expect(await set("--patience 30s")).toMatchObject({ timing: { suspectMs: 30_000 } });
       expect(await set("--on-quorum-loss degrade")).toMatchObject({
         durability: { onQuorumLoss: "degrade" },
       });
