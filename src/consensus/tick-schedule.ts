@@ -3,6 +3,7 @@
  * allows. Time during which the process did not run does not count for the election timeout. Otherwise a paused follower could depose a
  * leader whose heartbeats wait in its sockets.
  */
+import { quorumMsOf } from "../cluster/failover/patience.ts";
 import type { Timing as SpecTiming } from "../cluster/spec/spec.ts";
 
 /** Small enough for every heartbeat interval. Larger ticks would also make election timeouts equal. */
@@ -20,14 +21,17 @@ export interface TickTiming {
   readonly heartbeatTicks: number;
   readonly electionTicksMin: number;
   readonly electionTicksMax: number;
+  readonly quorumTicks: number;
 }
 
 /** The cluster's timing in ticks. */
-export function ticksOf({ heartbeatMs, electionMsMin, electionMsMax }: SpecTiming): TickTiming {
+export function ticksOf(timing: SpecTiming): TickTiming {
+  const { heartbeatMs, electionMsMin, electionMsMax } = timing;
   return {
     heartbeatTicks: Math.max(1, Math.round(heartbeatMs / TICK_MS)),
     electionTicksMin: Math.max(1, Math.round(electionMsMin / TICK_MS)),
     electionTicksMax: Math.max(1, Math.round(electionMsMax / TICK_MS)),
+    quorumTicks: Math.max(1, Math.round(quorumMsOf(timing) / TICK_MS)),
   };
 }
 

@@ -1,5 +1,6 @@
 /** Each sort of silence, under the patience of a new cluster: 5 s of it do no harm, and more than the patience causes a failover. */
 
+import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { stall } from "./disk-faults.ts";
 import type { Fault, Injected, Scene, Setup } from "./fault.ts";
@@ -12,6 +13,10 @@ import { ownDirectoryOf, placeOf } from "./setups.ts";
 const PAUSE_MS = 5_000;
 /** A decision that the pause has caused comes within this time after it. */
 const AFTERMATH_MS = 4_000;
+const RUNS_MS = 200;
+const STANDS_MS = 550;
+/** Longer than a lease. */
+const STARVED_MS = 20_000;
 const SENDERS = "select string_agg(pid::text, ' ' order by pid) from pg_stat_replication";
 
 const primary = (scene: Scene) => scene.primary;
@@ -37,8 +42,28 @@ const OF_OTHERS: Readonly<Record<string, Fault["inject"]>> = {
   "leader's log stalled": stall(leader, ownDirectoryOf),
 };
 
+/** As on hosts with far too few cores: each member runs only now and then, so that every answer comes later than an election. */
+function starve({ cluster, primary, standbys }: Scene): Injected {
+  let isOver = false;
+  const stutter = async (member: LocalMember, at: number) => {
+    await realClock.sleep(at * RUNS_MS);
+    while (!isOver) {
+      cluster.signal(member, "member", "SIGSTOP");
+      await realClock.sleep(STANDS_MS);
+      cluster.signal(member, "member", "SIGCONT");
+      await realClock.sleep(RUNS_MS);
+    }
+  };
+  const stuttering = Promise.all([primary, ...standbys].map(stutter));
+  const mend = () => {
+    isOver = true;
+    return stuttering;
+  };
+  return { what: "every member", mend };
+}
+
 /** One session commits during the pause. It, the streams and the epoch must all outlast it. */
-function briefly(inject: Fault["inject"]): Fault["inject"] {
+function briefly(inject: Fault["inject"], pauseMs = PAUSE_MS): Fault["inject"] {
   return async (scene) => {
     const { cluster, primary } = scene;
     const session = connect(
@@ -59,13 +84,13 @@ function briefly(inject: Fault["inject"]): Fault["inject"] {
     const beganMs = performance.now();
     const { what, mend } = await inject(scene);
     const during = commit();
-    await realClock.sleep(PAUSE_MS - (performance.now() - beganMs));
+    await realClock.sleep(pauseMs - (performance.now() - beganMs));
     await mend?.();
     return {
       what,
       beganMs,
       judge: async () => {
-        await realClock.sleep(Math.max(0, beganMs + PAUSE_MS + AFTERMATH_MS - performance.now()));
+        await realClock.sleep(Math.max(0, beganMs + pauseMs + AFTERMATH_MS - performance.now()));
         const [answer, after] = [await during, await look()];
         await session.end({ timeout: 1 });
         const isSame = answer === before.session && JSON.stringify(after) === JSON.stringify(before);
@@ -95,7 +120,13 @@ function faultsOf(setup: Setup, mode: "quorum" | "async"): readonly Fault[] {
       inject: async (scene) => ({ ...(await inject(scene)), lastsMs: 0 }),
     }),
   );
-  return [...short, ...long];
+  const starved: Fault = {
+    name: `members starved (patient, ${mode})`,
+    setup,
+    expects: "nothing",
+    inject: briefly(starve, STARVED_MS),
+  };
+  return [...short, starved, ...long];
 }
 
 export const SILENCE_FAULTS: readonly Fault[] = [

@@ -11,7 +11,7 @@ test
   .skipIf(refusal !== null)
   .each(
     ["quorum", "async"].flatMap((mode) =>
-      ["for 5 s", "beyond the patience"].map((time) => `${time} (patient, ${mode})`),
+      ["for 5 s", "starved", "beyond the patience"].map((time) => `${time} (patient, ${mode})`),
     ),
   )(`each sort of silence %s${refusal === null ? "" : ` (${refusal})`}`, async (ending) => {
   await expectToBear(SILENCE_FAULTS.filter(({ name }) => name.endsWith(ending)));

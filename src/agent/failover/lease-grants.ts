@@ -9,6 +9,7 @@ import type { Epoch, MemberId, Term } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
+import { quorumMsOf } from "../../cluster/failover/patience.ts";
 import { leaseMsOf, longestLeaseMs } from "../../cluster/state.ts";
 import { leaseEndMs } from "../../decision/failover/lease.ts";
 import { needsLease } from "../../decision/failover/quorum.ts";
@@ -100,7 +101,9 @@ export class LeaseGrants {
     term: Term,
   ): Promise<void> {
     const { consensus, clock, log, selfId, grantHere } = this.#options;
-    const confirmed = await consensus.barrier(CONFIRM_DEADLINE_MS);
+    // A late confirmation is as good as a quick one: the lease counts from the stamp.
+    const deadlineMs = Math.max(CONFIRM_DEADLINE_MS, quorumMsOf(consensus.state.spec.timing));
+    const confirmed = await consensus.barrier(deadlineMs);
     const { raft, state } = consensus;
     const isStillLeading = raft.role === "leader" && raft.term === term;
     const { reign } = state;

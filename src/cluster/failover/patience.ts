@@ -3,7 +3,7 @@
  * quickest decides. So whatever ends an epoch, a session, a stream or a health check because something is silent takes its limit from here.
  */
 
-import { type ClusterSpec, failoverOf } from "../spec/spec.ts";
+import { type ClusterSpec, failoverOf, type Timing } from "../spec/spec.ts";
 import { REFUSAL_MS_MAX } from "../status/refusal.ts";
 
 export interface Patience {
@@ -50,6 +50,14 @@ export function basisOf({
 }: Readonly<Record<"kind" | "reason", string>>): "proof" | "silence" | null {
   if (kind !== "automatic") return null;
   return PROVEN.has(reason) ? "proof" : "silence";
+}
+
+/**
+ * For how long a Raft leader may hear no quorum. On busy hosts answers are late, and a leader that gives up for that renews no lease; nor
+ * does the next one, whose answers are as late. The limit leaves most of the patience to an election, for a leader that is heard and deaf.
+ */
+export function quorumMsOf({ electionMsMin, suspectMs, isPatient }: Timing): number {
+  return Math.max(electionMsMin, isPatient === true ? Math.round(suspectMs / 3) : 0);
 }
 
 /** The limits that follow from these settings. */

@@ -6,7 +6,7 @@
  * New sessions are read-only instead of being refused: libpq tries its next host for `target_session_attrs=read-write` then, and does not
  * after a refusal by pg_hba.conf.
  */
-import { patienceOf } from "../../cluster/failover/patience.ts";
+import { patienceOf, quorumMsOf } from "../../cluster/failover/patience.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { PrimaryStatus } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
@@ -43,8 +43,10 @@ export function settingsIfCutOff(view: MemberView, settings: ManagedSettings): M
 function cutOffMs({ state, leaderlessMs, unwitnessedMs }: MemberView): number {
   const electionsMs = Math.min(2 * state.spec.timing.electionMsMax, LEADERLESS_MS_MAX);
   const patience = patienceOf(state.spec);
+  // A primary that leads Raft has been alone for a while when it steps down.
+  const ledAloneMs = quorumMsOf(state.spec.timing) - state.spec.timing.electionMsMin;
   return Math.min(
-    (leaderlessMs ?? 0) - Math.max(electionsMs, patience.hostMs),
+    (leaderlessMs ?? 0) - Math.max(electionsMs, patience.hostMs - ledAloneMs),
     (unwitnessedMs ?? 0) - patience.cutOffMs,
   );
 }

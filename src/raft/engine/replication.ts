@@ -1,6 +1,5 @@
 import { assert, defined } from "../../base/assert.ts";
 import type { LogIndex, MemberId } from "../../base/ids.ts";
-import { isActive } from "./followers.ts";
 import { next, previous } from "./log.ts";
 import type { Entry, Message } from "./message.ts";
 import type { Progress } from "./progress.ts";
@@ -22,8 +21,8 @@ type HeartbeatResponse = Extract<Message, { type: "heartbeat-response" }>;
 /**
  * One tick of a leader: it steps down if it hears no quorum, and sends heartbeats when they are due.
  *
- * @param trueTicks the ticks that really passed: after a pause longer than an election there may be another leader,
- *   so this one must not continue.
+ * @param trueTicks the ticks that really passed: after a long pause there may be another leader, so this one must not
+ *   continue.
  */
 export function tickLeader(state: EngineState, leader: LeaderRole, trueTicks: number): void {
   for (const progress of leader.progress.values()) progress.quietTicks += trueTicks;
@@ -38,7 +37,9 @@ export function tickLeader(state: EngineState, leader: LeaderRole, trueTicks: nu
 
 /** A leader that hears no quorum must step down (CheckQuorum, thesis §6.2). */
 function hearsQuorum(state: EngineState, leader: LeaderRole): boolean {
-  return hasQuorum(state.membership.latest.config, (id) => id === state.id || isActive(state, leader, id));
+  const { electionTicksMin, quorumTicks = electionTicksMin } = state.timing;
+  const isHeard = (id: MemberId) => (leader.progress.get(id)?.quietTicks ?? quorumTicks) < quorumTicks;
+  return hasQuorum(state.membership.latest.config, (id) => id === state.id || isHeard(id));
 }
 
 /** Sends a round of heartbeats for waiting reads. */

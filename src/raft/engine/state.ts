@@ -14,12 +14,13 @@ import type { PendingRead, ReadState } from "./read-state.ts";
 export interface Timing {
   readonly heartbeatTicks: number;
   /**
-   * The minimum election timeout: no member campaigns earlier, no member votes this soon after it heard a leader, and
-   * a leader that hears no quorum for this long steps down.
+   * The minimum election timeout: no member campaigns earlier, and no member votes this soon after it heard a leader.
    */
   readonly electionTicksMin: number;
   /** Members choose their election timeout at random up to this value, so that they do not all campaign at once. */
   readonly electionTicksMax: number;
+  /** A leader that hears no quorum for this long steps down. No read relies on that. Absent: `electionTicksMin`. */
+  readonly quorumTicks?: number;
 }
 
 export interface LeaderRole {

@@ -13,6 +13,7 @@ import type {
   FollowerStatus,
   ProposeResult,
 } from "../../../src/cluster/consensus.ts";
+import { quorumMsOf } from "../../../src/cluster/failover/patience.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { endMember, type Host, isAlive } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
@@ -158,7 +159,9 @@ export class Group {
     const { nowMs } = this.#world;
     if (this.#world.hasMajority(host)) this.#lonelySinceMs.delete(process);
     else if (!this.#lonelySinceMs.has(process)) this.#lonelySinceMs.set(process, nowMs);
-    if (nowMs - (this.#lonelySinceMs.get(process) ?? nowMs) < QUORUM_LOST_MS) return;
+    const { timing } = process.consensus.state.spec;
+    const limitMs = timing.isPatient === true ? Math.max(QUORUM_LOST_MS, quorumMsOf(timing)) : QUORUM_LOST_MS;
+    if (nowMs - (this.#lonelySinceMs.get(process) ?? nowMs) < limitMs) return;
     this.#lonelySinceMs.delete(process);
     process.enter(() => process.consensus.stepDown());
   }

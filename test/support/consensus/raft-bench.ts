@@ -23,6 +23,7 @@ export const TIMING = { heartbeatTicks: 2, electionTicksMin: 10, electionTicksMa
 export type MessageOf<Type extends Message["type"]> = Message & { readonly type: Type };
 
 export interface BenchOptions {
+  readonly timing?: { readonly quorumTicks: number };
   readonly id?: MemberId;
   readonly voters?: readonly MemberId[];
   readonly learners?: readonly MemberId[];
@@ -58,7 +59,7 @@ export class Bench {
       id: this.id,
       stored: this.store.load(),
       reader: this.store,
-      timing: TIMING,
+      timing: { ...TIMING, ...options.timing },
       random: { integer: options.integer ?? ((min) => min) },
       ...(options.limits === undefined ? {} : { limits: options.limits }),
     });

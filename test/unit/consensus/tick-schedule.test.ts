@@ -65,6 +65,7 @@ test("the profiles have the same proportions in ticks", () => {
     heartbeatTicks: 15,
     electionTicksMin: 100,
     electionTicksMax: 160,
+    quorumTicks: 100,
   });
   expect(ticksOf(TIMING_PROFILES["lan-fast"]).heartbeatTicks).toBe(10);
 });

@@ -24,6 +24,14 @@ describe("CheckQuorum", () => {
     expect(bench.status).toMatchObject({ role: "follower", term: 1, leaderId: null });
   });
 
+  test("with a longer limit, a leader bears late answers and a pause of its own, and steps down after it", () => {
+    const quorumTicks = 4 * electionTicksMin;
+    const bench = new Bench({ timing: { quorumTicks } }).becomeLeader();
+    bench.tick(quorumTicks - 1).receive(M3, 1, { type: "heartbeat-response", round: 1 });
+    expect(bench.tick(1, quorumTicks - 1).status.role).toBe("leader");
+    expect(bench.tick().status).toMatchObject({ role: "follower", term: 1, leaderId: null });
+  });
+
   test("one of two followers is enough", () => {
     const bench = new Bench().becomeLeader();
     for (let round = 1; round <= 30; round += 1) {
