@@ -56,7 +56,7 @@ function beginCommand(ports: CliPorts) {
     .option(...YES)
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole restore begin --to '2027-01-31 14:03'\n  guacamole restore begin --latest --command 'pgbackrest --stanza=orders --pg1-path=%p --type=none restore'",
+      "\nExamples:\n  guacamole restore begin --to '2027-01-31 14:03'\n  guacamole restore begin --latest --command 'pgbackrest --stanza=orders --pg1-path=%p --target-timeline=current restore'",
     )
     .action(async (options) => {
       const client = await openClient(ports, options);

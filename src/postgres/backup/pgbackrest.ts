@@ -64,8 +64,18 @@ const WHOLE_AND_APART = [
   "--reset-db-exclude",
 ];
 
+/**
+ * guacamole chooses the timeline and recovers the copy. Unless told `current`, pgBackRest 2.55 refuses a backup that is not on the history of the
+ * archive's latest timeline. That option excludes `--type=none`, so recovery settings are written: the other two keep the host's file out of them.
+ */
+const NO_RECOVERY = [
+  "--target-timeline=current",
+  "--recovery-option=restore_command=false",
+  "--archive-mode=preserve",
+];
+
 function restoreCommand(tool: PgBackRest, label: string): string {
-  const words = pgbackrestCommand(tool, `--set=${label}`, "--type=none", ...WHOLE_AND_APART);
+  const words = pgbackrestCommand(tool, `--set=${label}`, ...NO_RECOVERY, ...WHOLE_AND_APART);
   const restore = `${shellCommand(words)} --pg1-path=%p --tablespace-map-all=%p.tablespaces restore`;
   // A backup that was made by hand has no such file, but `info` prints `NAME (OID) => DIRECTORY`.
   const info = shellCommand(pgbackrestCommand(tool, `--set=${label}`, ...logOptions("off"), "info"));

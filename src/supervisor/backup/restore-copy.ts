@@ -14,6 +14,7 @@ import { verifyFiles } from "../../postgres/backup/verify-files.ts";
 import { readControlData } from "../../postgres/control-data.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { makeDataDirectory } from "../../postgres/data-files.ts";
+import { cleanAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { isWithin } from "../../postgres/tablespaces.ts";
 import type { LocalData } from "../local-data.ts";
 import { endLeftProgram, jobProgram } from "../process/left-program.ts";
@@ -39,6 +40,8 @@ export interface CopyOptions {
 type Source = RestoreRequest["source"];
 
 const MEGABYTE = 2 ** 20;
+/** A tool writes these for a recovery of its own. Left in the data, they would be reported as somebody's ALTER SYSTEM. */
+const TOOLS_RECOVERY = new Set(["restore_command", "recovery_target_timeline"]);
 
 /** A restore has failed, and an operator's command has printed something. That may contain a key, so it is not part of the message. */
 export class CommandFailed extends Error {
@@ -141,6 +144,7 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
     throw new CommandFailed("the command that brings the backup failed", brought.error.message);
   const major = majorOfData(restoreDirectory);
   if (major === null) throw new Error("the command brought no base backup");
+  cleanAutoConf(restoreDirectory, TOOLS_RECOVERY);
   await place(
     ["mv"],
     tablespacesIn(

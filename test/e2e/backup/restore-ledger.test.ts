@@ -104,7 +104,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
         const source =
           tool === OWN_BACKUPS
             ? ["--from", join(backups, newest())]
-            : ["--command", `${commandOf(life)} --pg1-path=%p --type=none restore`];
+            : ["--command", `${commandOf(life)} --pg1-path=%p --target-timeline=current restore`];
         const { exitCode, stderr } = await life.ask(
           primary,
           "restore",
