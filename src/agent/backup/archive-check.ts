@@ -16,7 +16,7 @@ import {
   type NeededFile,
   type RestoreVerdict,
 } from "../../cluster/backup/checked-wal.ts";
-import { unaffectedBy } from "../../cluster/backup/faults.ts";
+import { standingsOf } from "../../cluster/backup/faults.ts";
 import { givenUpTimeline, laterThan } from "../../cluster/backup/histories.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
@@ -137,7 +137,9 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
       if (checked !== null && checked.count > (this.#checked?.count ?? 0)) this.#checked = checked;
     }
     const ours = (this.#backups ?? []).filter((each) => isBackupOf(consensus.state, each));
-    const sound = unaffectedBy(consensus.state, ours, ["files", "wal"]);
+    const sound = standingsOf(consensus.state, ours).flatMap((each) =>
+      each.isRestorable ? [each.backup] : [],
+    );
     const backups = laterThan(givenUpTimeline(consensus.state), sound).flatMap((each) =>
       place(each, history, segmentBytes),
     );

@@ -73,6 +73,7 @@ export class HostOperationsLoop extends LoopBase<HostOperationsLoopOptions> impl
       ...(await this.#reportsOf(operation)),
       operation,
       reign: consensus.state.reign,
+      featureLevel: consensus.state.featureLevel,
       seenForMs: nowMs - times.seenAtMs,
       silentForMs: nowMs - times.toldAtMs,
     });

@@ -1,5 +1,4 @@
-import { affectedBy } from "../../cluster/backup/faults.ts";
-import { FAULT_KINDS } from "../../cluster/backup/job-records.ts";
+import { standingsOf } from "../../cluster/backup/faults.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { planBackup } from "../../dispatch/plan-backup.ts";
 import { listBackups } from "../../dispatch/plan-rehearsal.ts";
@@ -70,13 +69,12 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
       same[0] === undefined ? [] : [{ ...same[0], seenBy: same.map(({ seenBy }) => seenBy) }],
     )
     .sort((one, other) => one.backup.endedAtMs - other.backup.endedAtMs);
-  const faults = affectedBy(
+  const standings = standingsOf(
     snapshot.state,
     backups.map(({ backup }) => backup),
-    FAULT_KINDS,
   );
   return {
-    backups: backups.map(({ backup, seenBy, directory }) => ({
+    backups: backups.map(({ backup, seenBy, directory }, at) => ({
       name: backup.name,
       member: backup.member,
       type: backup.type ?? "full",
@@ -85,7 +83,7 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
       endedAt: toInstant(backup.endedAtMs),
       bytes: backup.bytes,
       isVerified: backup.isVerified,
-      failedRehearsal: faults.get(backup.name)?.operationId ?? null,
+      failedRehearsal: standings[at]?.failedRehearsal ?? null,
       stateKeys: [...(backup.stateKeys ?? [])],
       ...(snapshot.state.formerSystems?.includes(backup.systemIdentifier ?? "")
         ? { isOfOtherMajor: true }

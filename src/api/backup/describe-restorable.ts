@@ -97,8 +97,9 @@ function whyUnchecked(snapshot: ClusterSnapshot, listed: readonly string[] | und
   // A member that has not seen the newest backup yet knows nothing against it.
   const current = checks.filter(({ backupCount }) => (backupCount ?? 0) >= (listed?.length ?? 1));
   if (seeing.length > 0 || current.length === 0) return "the backups and their WAL are not checked yet";
-  if (snapshot.state.jobs?.rehearsal?.faults?.some(({ kind }) => kind !== "contents"))
-    return "no backup of the cluster's present history is left that a rehearsal has not failed with. Make a new full backup";
+  const isMarked = snapshot.state.jobs?.rehearsal?.faults?.some(({ isProven }) => isProven) === true;
+  if (isMarked || current.some(({ withDamagedPages }) => withDamagedPages !== undefined))
+    return "each backup of the cluster's present history has damaged pages, or a rehearsal has found damage that affects it. Remove the cause, and make a new full backup";
   return current.some(({ lacksTablespace }) => lacksTablespace)
     ? "a tablespace was created after the last backup, and a restore stops there. Make a new backup"
     : "no backup is of the cluster's present history";

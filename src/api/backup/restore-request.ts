@@ -151,11 +151,11 @@ async function sourceOf(
   const copies = copiesIn(listings);
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
   const chosen = chooseForRestore(snapshot.state, copies, { aim, expected }, fromWal);
-  if (chosen !== null && (chosen.isSound || skipVerify === true)) return chosen;
+  if (chosen !== null && (chosen.trust !== "damaged" || skipVerify === true)) return chosen;
   if (chosen !== null)
     throw conflict(
       "backup-unknown",
-      `Each backup that fits the target has damaged pages, or a failed rehearsal affects it; the newest is ${chosen.backup.name}. Nothing was changed.`,
+      `Each backup that fits the target has damaged pages, or a rehearsal has found damage that affects it; the newest is ${chosen.backup.name}. Nothing was changed.`,
       "'guacamole status' and 'guacamole backup list' say more. --skip-verify takes it all the same: check the data afterwards.",
     );
   const all = copies.map(({ backup }) => backup).filter((each) => isBackupOf(snapshot.state, each));

@@ -79,9 +79,7 @@ export interface JobResult {
 }
 
 /** Where a rehearsal failed: in the backup's `files`, in the `wal` after it, or in the `contents` of the recovered data. */
-export const FAULT_KINDS = ["files", "wal", "contents"] as const;
-
-export type FaultKind = (typeof FAULT_KINDS)[number];
+export type FaultKind = "files" | "wal" | "contents";
 
 /** What a rehearsal says of its backup. Without a fault it has succeeded. */
 export interface Rehearsed {
@@ -89,6 +87,8 @@ export interface Rehearsed {
   /** When that ended. */
   readonly backupAtMs: number;
   readonly fault?: FaultKind;
+  /** The fault rests on evidence. Absent: release 0.4.0 may have taken a busy store or a wrong query for one. Since feature level 7. */
+  readonly isProven?: true;
 }
 
 /** It stands until a rehearsal of that backup succeeds. */

@@ -38,4 +38,6 @@ export interface RehearsalReport {
   readonly message: string;
   /** Absent: it has not failed, or for a reason that says nothing of the backup. */
   readonly fault?: FaultKind;
+  /** As in `Rehearsed`. A supervisor of 0.4.0 never says it. */
+  readonly isProven?: true;
 }

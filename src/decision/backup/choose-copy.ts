@@ -7,7 +7,7 @@ import {
   isLastMade,
   restoreSourceOf,
 } from "../../cluster/backup/backup.ts";
-import { soundBackups } from "../../cluster/backup/faults.ts";
+import { standingsOf, TRUSTS, type Trust } from "../../cluster/backup/faults.ts";
 import { laterThan } from "../../cluster/backup/histories.ts";
 import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/restore.ts";
 import { type Aim, chooseBackup, expectationOf } from "../../cluster/backup/restore-plan.ts";
@@ -93,22 +93,22 @@ export function rankForRestore(
     .map(({ member }) => member);
 }
 
-/** The newest sound backup that leads to the aim, or else the newest of all that do. Null: none does. */
+/** Of the backups that lead to the aim, the newest among those that are trusted most. Null: none does. */
 export function chooseForRestore(
   state: ClusterState,
   copies: readonly Copy[],
   { aim, expected }: { readonly aim: Aim; readonly expected: RestoreExpectation },
   fromWal: string | null,
-): (Copy & { readonly isSound: boolean }) | null {
+): (Copy & { readonly trust: Trust }) | null {
   const all = copies.map(({ backup }) => backup).filter((each) => isBackupOf(state, each));
-  const among = (backups: readonly Backup[]) =>
-    chooseBackup(laterThan(expected.givenUpTimeline, backups), aim, expected.history, fromWal);
-  const sound = soundBackups(state, all)
-    .map(among)
-    .find((each) => each !== null);
-  const name = (sound ?? among(all))?.name;
-  const copy = copies.find(({ backup }) => backup.name === name);
-  return copy === undefined ? null : { ...copy, isSound: sound !== undefined };
+  const standings = standingsOf(state, all);
+  for (const trust of TRUSTS) {
+    const backups = standings.flatMap((each) => (each.trust === trust ? [each.backup] : []));
+    const chosen = chooseBackup(laterThan(expected.givenUpTimeline, backups), aim, expected.history, fromWal);
+    const copy = copies.find(({ backup }) => backup.name === chosen?.name);
+    if (copy !== undefined) return { ...copy, trust };
+  }
+  return null;
 }
 
 // ---- a rehearsal ------------------------------------------------------------------------------------------------------

@@ -13,8 +13,7 @@ import {
   readingOperation,
   type WalCut,
 } from "../../cluster/backup/expiry.ts";
-import { affectedBy, doubtAbout } from "../../cluster/backup/faults.ts";
-import { FAULT_KINDS } from "../../cluster/backup/job-records.ts";
+import { standingsOf } from "../../cluster/backup/faults.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
@@ -229,9 +228,8 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
   const record = carriedOver(checked, commandMarkOf(state), along);
   const hasCommand = restoreCommandOf(state.spec) !== "";
   const flaws = new Map<string, Hindrance>();
-  const faults = affectedBy(state, ours, FAULT_KINDS);
   const unverified = new Set<string | undefined>();
-  for (const backup of ours) {
+  for (const { backup, flaw } of standingsOf(state, ours)) {
     const { name, prior, command } = backup;
     if (!backup.isVerified || unverified.has(prior)) unverified.add(name);
     // An older backup lacks a later tablespace, too.
@@ -239,16 +237,15 @@ function flawsOf({ state, retention, checked }: RetentionView, known: Known): Re
     const backups = place(whole, history, segmentBytes);
     // A backup of pg_basebackup has the WAL that makes it consistent.
     const needsArchive = hasCommand || retention.windowMs !== undefined || command !== undefined;
-    const fault = faults.get(name) ?? doubtAbout(state, backup);
-    if (fault !== undefined)
+    if (flaw !== null)
       flaws.set(name, {
-        why: `the rehearsal of ${fault.backup} has failed`,
+        why: flaw,
         remedy: "Remove the cause, make a new full backup, and run 'guacamole backup rehearse'.",
       });
     else if (unverified.has(name))
       flaws.set(name, {
         why: `the newer backup ${name} is not verified`,
-        remedy: `Install pg_verifybackup, or repair the pages that pgBackRest has found damaged. ${NEW_BACKUP}`,
+        remedy: `Install pg_verifybackup. ${NEW_BACKUP}`,
       });
     else if (
       backups.length === 0 ||

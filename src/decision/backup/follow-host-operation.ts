@@ -12,6 +12,7 @@ import type { ClusterState, Operation } from "../../cluster/state.ts";
 export interface HostOperationView {
   readonly operation: Operation;
   readonly reign: ClusterState["reign"];
+  readonly featureLevel: number;
   /** Null: the supervisor has none, or it is another kind of operation. */
   readonly backups: BackupReport | null;
   readonly restore: RestoreReport | null;
@@ -48,13 +49,14 @@ export function followHostOperation(view: HostOperationView): Step | null {
 function updateOf({
   operation,
   reign,
+  featureLevel,
   backups,
   restore,
   rehearsal,
 }: HostOperationView): OperationUpdate | null {
   if (backups?.begun?.operationId === operation.id) return ofBackup(backups, backups.begun);
   if (restore?.operationId === operation.id) return ofRestore(restore);
-  if (rehearsal?.operationId === operation.id) return ofRehearsal(rehearsal, reign);
+  if (rehearsal?.operationId === operation.id) return ofRehearsal(rehearsal, reign, featureLevel);
   const isPrimary = reign?.primaryId === operation.memberId && reign.lineage !== null;
   if (operation.kind !== "restore-adopt" || restore?.phase !== "adopted" || !isPrimary) return null;
   // Below feature level 7 the leader may be of a release that would never end it.
@@ -96,13 +98,18 @@ function ofRestore({ phase, progress, problem, reached, missing }: RestoreReport
 }
 
 /** A copy that has WAL which the cluster has lost since says nothing about a restore of the cluster's data. */
-function ofRehearsal(report: RehearsalReport, reign: ClusterState["reign"]): OperationUpdate {
-  const { phase, message, point, backup, backupAtMs, fault } = report;
+function ofRehearsal(
+  report: RehearsalReport,
+  reign: ClusterState["reign"],
+  featureLevel: number,
+): OperationUpdate {
+  const { phase, message, point, backup, backupAtMs, fault, isProven } = report;
+  const proof = isProven === true && featureLevel >= 7 ? { isProven } : {};
   if (phase === "failed")
     return {
       status: phase,
       message,
-      ...(fault === undefined ? {} : { rehearsed: { backup, backupAtMs, fault } }),
+      ...(fault === undefined ? {} : { rehearsed: { backup, backupAtMs, fault, ...proof } }),
     };
   if (phase !== "succeeded") return { phase, message };
   const history = reign === null ? null : historyOf(reign);

@@ -5,9 +5,8 @@
  * can stand in for asks the leader to take it out of the cohort first.
  */
 import { type Backup, isBackupOf, restoreSourceOf } from "../../cluster/backup/backup.ts";
-import { affectedBy } from "../../cluster/backup/faults.ts";
+import { standingsOf } from "../../cluster/backup/faults.ts";
 import { givenUpTimeline, laterThan } from "../../cluster/backup/histories.ts";
-import { FAULT_KINDS } from "../../cluster/backup/job-records.ts";
 import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
 import { chooseBackup } from "../../cluster/backup/restore-plan.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
@@ -146,8 +145,7 @@ function newestFitting(state: ClusterState, lineage: Lineage, backups: readonly 
     null,
   );
   if (newest === null) return "no backup is on the primary's history";
-  const fault = affectedBy(state, own, FAULT_KINDS).get(newest.name);
-  if (fault !== undefined) return `the rehearsal of ${fault.backup} has failed`;
-  if (newest.hasDamagedPages === true) return `backup ${newest.name} has damaged pages`;
+  const flaw = standingsOf(state, own).find(({ backup }) => backup === newest)?.flaw;
+  if (flaw != null) return flaw;
   return newest.lacksTablespace === true ? `a tablespace is newer than backup ${newest.name}` : newest;
 }

@@ -14,7 +14,7 @@ import { readTail } from "../../disk/read-part.ts";
 import { type ProgramFailure, type ProgramOptions, runProgram } from "../../outside/program.ts";
 import { type PsqlResult, psql, type SuperuserSession, superuserEnvironment } from "../psql.ts";
 import { newReaderName, readerAdmission, readerCreation } from "./copy-reader.ts";
-import { FaultFound, hostTroubleIn, isDamage } from "./fault-found.ts";
+import { FaultFound, isChangedFile, isDamage } from "./fault-found.ts";
 import { type SealedServer, startSealed } from "./recover-backup.ts";
 import { verifyFiles } from "./verify-files.ts";
 
@@ -33,7 +33,6 @@ const PORT = 5432;
 const TOLD_MAX = 3;
 const REPORT_LINES_MAX = 1_000;
 const LOG_BYTES_MAX = 4 * 2 ** 20;
-const UNDEFINED_TABLE = "42P01";
 const INSUFFICIENT_PRIVILEGE = "42501";
 const FROM_THE_CLUSTER =
   "The cluster's own data may have the same damage: check it on each member, repair it, and make a new backup";
@@ -91,7 +90,8 @@ function run(copy: CheckedCopy, [program = "", ...args]: readonly string[], more
   });
 }
 
-const lacks = ({ binDirectory }: CheckedCopy, program: string) => !existsSync(join(binDirectory, program));
+const lacks = ({ binDirectory }: Pick<CheckedCopy, "binDirectory">, program: string) =>
+  !existsSync(join(binDirectory, program));
 
 /** The first few, each once. */
 function someOf(all: readonly string[]): string {
@@ -100,18 +100,24 @@ function someOf(all: readonly string[]): string {
 }
 
 /** Before the recovery, against the manifest of `pg_basebackup`. */
-export async function checkFiles(copy: CheckedCopy): Promise<Finding> {
+export async function checkFiles(
+  copy: Pick<CheckedCopy, "binDirectory" | "dataDirectory" | "signal">,
+): Promise<Finding> {
   if (lacks(copy, "pg_verifybackup")) return { skipped: "files (pg_verifybackup is not installed)" };
   const { binDirectory, dataDirectory, signal } = copy;
+  let isChanged = false;
   const damage = await verifyFiles({
     binDirectory,
     copy: dataDirectory,
     options: ["--quiet"],
     signal,
     isBackground: true,
+    onDataError(words) {
+      isChanged ||= isChangedFile(words);
+    },
   });
   if (damage === null) return { passed: "files by pg_verifybackup" };
-  if (hostTroubleIn(damage) !== null) throw new Error(`pg_verifybackup failed: ${damage}`);
+  if (!isChanged) throw new Error(`pg_verifybackup failed: ${damage}`);
   throw new FaultFound(
     "files",
     `the backup is not as it was made: ${damage}. Check its storage, and make a new one with 'guacamole backup create'`,
@@ -176,7 +182,7 @@ function failure(isFault: boolean, message: string): Error {
 async function damageLogged({ workDirectory }: CheckedCopy): Promise<ReadonlySet<string>> {
   const log = (await readTail(checksLogOf(workDirectory), LOG_BYTES_MAX))?.toString() ?? "";
   const errors = [...log.matchAll(/^\S+ \S+ UTC (\w{5}) ((?:ERROR|FATAL|PANIC): .*)$/gm)];
-  return new Set(errors.flatMap(([, code = "", words = ""]) => (isDamage(code) ? [words] : [])));
+  return new Set(errors.flatMap(([, code = "", words = ""]) => (isDamage(code, words) ? [words] : [])));
 }
 
 function sessionOf({ workDirectory: directory, major }: CheckedCopy, user: string): SuperuserSession {
@@ -320,7 +326,7 @@ const COUNT_TWICE = `
 async function compareCounts(copy: CheckedCopy, database: string, reader: string): Promise<void> {
   copy.onProgress(`counting the rows of tables and indexes in database "${database}"`);
   const done = await ask(copy, database, reader, COUNT_TWICE);
-  const isDamaged = !done.ok && isDamage(codeOf(done.error));
+  const isDamaged = !done.ok && (await damageLogged(copy)).size > 0;
   const short = done.lines.flatMap((line, at) => {
     const [, oid, rows] = /^(\d+)\|(\d+)$/.exec(line) ?? [];
     const indexed = done.lines[at + 1];
@@ -384,6 +390,7 @@ function judging(sql: string): string {
 const VERDICT =
   /^(?:true|returned (?:false|null|no row|no boolean|more than one row)|did not return exactly one column)$/;
 
+/** No query marks a backup. The copy is recovered to the present, so a row that was deleted by mistake is missing in it, and is in the backup. */
 async function checkQueries(
   copy: CheckedCopy,
   databases: readonly string[],
@@ -391,36 +398,29 @@ async function checkQueries(
   reader: string,
 ): Promise<Finding> {
   const failed: string[] = [];
-  let isFault = false;
   for (const [at, check] of checks.entries()) {
     copy.onProgress(`query ${at + 1} of ${checks.length}`);
-    const miss = databases.includes(check.database)
+    const why = databases.includes(check.database)
       ? await whyNotTrue(copy, check, reader)
-      : { why: "did not run: the copy has no such database that allows connections", isOfData: true };
-    if (miss === null) continue;
-    failed.push(`query ${at + 1} in database "${check.database}" ${miss.why}`);
-    isFault ||= miss.isOfData;
+      : "did not run: the copy has no such database that allows connections";
+    if (why !== null) failed.push(`query ${at + 1} in database "${check.database}" ${why}`);
   }
   if (failed.length === 0) return { passed: checks.length === 1 ? "1 query" : `${checks.length} queries` };
-  throw failure(
-    isFault,
+  throw new Error(
     `${someOf(failed)}. Run it on the primary: if it is not true there either, mend the data or backups.rehearsal.checks in the spec`,
   );
 }
 
-/** `isOfData` is false for a query that is wrong in itself, or was cut short. */
 async function whyNotTrue(
   copy: CheckedCopy,
   { database, sql }: RehearsalCheck,
   reader: string,
-): Promise<{ readonly why: string; readonly isOfData: boolean } | null> {
+): Promise<string | null> {
   const done = await ask(copy, database, reader, judging(sql));
   if (done.ok) {
     const why = VERDICT.exec(done.lines.at(-1) ?? "")?.[0] ?? "returned nothing";
-    return why === "true" ? null : { why, isOfData: /^returned (?:false|null|no row)$/.test(why) };
+    return why === "true" ? null : why;
   }
-  const code = codeOf(done.error);
-  if (code === INSUFFICIENT_PRIVILEGE)
-    return { why: `${failureOf(copy, done.error)}: it runs as a role that only reads`, isOfData: false };
-  return { why: failureOf(copy, done.error), isOfData: isDamage(code) || code === UNDEFINED_TABLE };
+  const role = codeOf(done.error) === INSUFFICIENT_PRIVILEGE ? ": it runs as a role that only reads" : "";
+  return `${failureOf(copy, done.error)}${role}`;
 }

@@ -10,6 +10,8 @@ export interface Verification extends Pick<ProgramOptions, "isBackground" | "onS
   readonly options: readonly string[];
   /** Added files do not count, nor do configuration, logs and whatever else an operator may edit. */
   readonly isDataOnly?: true;
+  /** Gets each error about data, also those beyond the first few. */
+  readonly onDataError?: (words: string) => void;
 }
 
 const TOLD_MAX = 3;
@@ -18,7 +20,7 @@ const DATA =
 
 /** @returns the first differences, as a clause. Null: there is none. @throws {Error} if the program has not got to a verdict. */
 export async function verifyFiles(verification: Verification): Promise<string | null> {
-  const { binDirectory, copy, options, isDataOnly, onErrorLine, ...run } = verification;
+  const { binDirectory, copy, options, isDataOnly, onErrorLine, onDataError, ...run } = verification;
   const found = new Set<string>();
   let hasPassedOver = false;
   const done = await runProgram({
@@ -30,6 +32,7 @@ export async function verifyFiles(verification: Verification): Promise<string | 
       onErrorLine?.(line);
       const words = /pg_\w+: (?:error|fatal): (.*)$/.exec(line)?.[1];
       if (words === undefined) return;
+      if (isAboutData(words)) onDataError?.(words);
       if (isDataOnly === true && !isAboutData(words)) hasPassedOver = true;
       else if (found.size <= TOLD_MAX) found.add(words);
     },

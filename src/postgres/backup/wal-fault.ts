@@ -8,8 +8,8 @@ import { restoredIn } from "./recovery-log.ts";
 
 export type WalFault =
   | { readonly file: string; readonly isReturned: false }
-  /** `words` are PostgreSQL's. */
-  | { readonly file: string; readonly isReturned: true; readonly words: string };
+  /** `words` are PostgreSQL's. `isCut`: the file came with the wrong size, which a broken transfer explains, too. */
+  | { readonly file: string; readonly isReturned: true; readonly words: string; readonly isCut?: true };
 
 const ENDED =
   /(?:FATAL|PANIC): {2}(?:recovery ended before configured|WAL ends before|could not locate (?:required|a valid) checkpoint)/;
@@ -28,7 +28,7 @@ export function walFaultIn(
   if (timeline !== undefined)
     return { file: historyFileName(Number(timeline) as TimelineId), isReturned: false };
   const [, cut, size = ""] = /FATAL: {2}archive file "(\w+)" has (wrong size.*)/.exec(log) ?? [];
-  if (cut !== undefined) return { file: cut, isReturned: true, words: size };
+  if (cut !== undefined) return { file: cut, isReturned: true, words: size, isCut: true };
   if (!ENDED.test(log)) return null;
   const restored = restoredIn(log);
   const startOf = (wal: string | undefined) => parseWalSegment(wal ?? "", segmentBytes)?.startLsn ?? null;

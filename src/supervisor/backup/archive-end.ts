@@ -26,7 +26,7 @@ const STEPS_AHEAD = [
 /** The last record of a full file usually ends in the next one. */
 const CUT_RECORD_BYTES_MAX = 2 ** 20;
 /** No archive has it, so its names show how the command says "not found". */
-const NO_TIMELINE = 0x7fff_fff0 as TimelineId;
+export const NO_TIMELINE = 0x7fff_fff0 as TimelineId;
 /** Higher ones are the shell's, or those of `ssh` without a connection. */
 const EXIT_CODE_MAX = 125;
 
@@ -186,7 +186,7 @@ async function whyNotAbsent(archive: Archive, probes: readonly Probe[]): Promise
 }
 
 /** `cp` has one exit code for all failures, and only its words differ. pgBackRest has 1 for "not found" alone. */
-function isNotFound({ exitCode, said }: Miss, absent: string | Miss): boolean {
+export function isNotFound({ exitCode, said }: Miss, absent: string | Miss): boolean {
   if (typeof absent === "string" || exitCode === null || exitCode > EXIT_CODE_MAX) return false;
   return exitCode === absent.exitCode && shapeOf(said) === shapeOf(absent.said);
 }

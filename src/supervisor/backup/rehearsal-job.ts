@@ -36,7 +36,7 @@ export interface RehearsalJob {
 }
 
 export type Progress = Pick<RehearsalReport, "phase" | "message">;
-export type Ending = Pick<RehearsalReport, "phase" | "message" | "fault">;
+export type Ending = Pick<RehearsalReport, "phase" | "message" | "fault" | "isProven">;
 
 /** Any of it shows that the disk answers. */
 export interface News {
@@ -83,7 +83,8 @@ export async function runRehearsalJob(clock: Clock, shutdown: AbortSignal): Prom
     tell({ ending: { phase: "succeeded", message } });
   } catch (error) {
     const { aborted, reason } = cancel.signal;
-    const fault = error instanceof FaultFound && !aborted ? { fault: error.kind } : {};
+    const fault =
+      error instanceof FaultFound && !aborted ? ({ fault: error.kind, isProven: true } as const) : {};
     tell({ ending: { phase: "failed", message: messageOf(aborted ? reason : error), ...fault } });
   }
 }

@@ -3,13 +3,16 @@ import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { lstat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
+import type { Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { segmentName } from "../../base/wal-names.ts";
 import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
 import { checkContents, checkFiles, checkPages, type Finding } from "../../postgres/backup/check-copy.ts";
-import { FaultFound, hostTroubleIn } from "../../postgres/backup/fault-found.ts";
+import { FaultFound, isUnreplayable, pgbackrestEvidence } from "../../postgres/backup/fault-found.ts";
 import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
 import { walFaultIn } from "../../postgres/backup/wal-fault.ts";
-import { type ControlData, readControlData } from "../../postgres/control-data.ts";
+import { type ControlData, controlOf } from "../../postgres/control-data.ts";
+import { fetcherOf, isLost } from "./lost-wal.ts";
 import { CommandFailed, type CopyOptions, copyBackup } from "./restore-copy.ts";
 import { recoverCopy } from "./restore-recovery.ts";
 import { removeDroppedTablespaces } from "./restore-tablespaces.ts";
@@ -27,17 +30,8 @@ const NO_SPOOL = "export PGBACKREST_ARCHIVE_ASYNC=n; ";
 /** Beside the copy. */
 const TABLESPACE_HOME = "tablespaces";
 const FILES_TOLD_MAX = 3;
-/** Of the log. What a server has outlived earlier is not why it ended. */
-const LAST_WORDS_MAX = 4_000;
-const NOT_THE_BACKUP = "That says nothing of the backup: remove the cause, and begin it again";
+const NOT_THE_BACKUP = "That does not show that the backup is bad: remove the cause, and begin it again";
 const NEW_BACKUP = "make a new backup with 'guacamole backup create'";
-
-/** A backup that cannot be copied or read is at fault, unless the host is. */
-function unreadable(what: string, remedy: string): Error {
-  return hostTroubleIn(what) === null
-    ? new FaultFound("files", `${what}. ${remedy}`)
-    : new Error(`${what}. ${NOT_THE_BACKUP}`);
-}
 
 /** @returns what was reached and checked. @throws {Error} with the reason, and the way out. */
 export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Promise<string> {
@@ -46,30 +40,28 @@ export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Pr
   mkdirSync(tablespaceHome, { recursive: true, mode: 0o700 });
   const options = { ...run, tablespaceHome, homeFor: () => tablespaceHome, isBackground: true } as const;
   await bring(options, request);
-  const control = await readControlData(installation.binDirectory, paths.restoreDirectory);
-  if (!control.ok) throw unreadable(control.error, `Check the backup's storage, and ${NEW_BACKUP}`);
+  const place = { binDirectory: installation.binDirectory, dataDirectory: paths.restoreDirectory, signal };
+  const isDirectory = request.source.kind === "directory";
+  if (isDirectory) onProgress("verifying", "comparing each file with the backup's manifest");
+  const files = isDirectory ? await checkFiles(place) : { passed: "files by pgBackRest" };
+  const control = await controlOf(installation, paths.restoreDirectory);
   const copy = {
-    binDirectory: installation.binDirectory,
+    ...place,
     major: installation.major,
-    dataDirectory: paths.restoreDirectory,
     workDirectory: paths.stateDirectory,
     memberConfigFile: paths.configFile,
     memberDataDirectory: paths.dataDirectory,
-    preparedMax: control.value.limits.max_prepared_transactions,
+    preparedMax: control.limits.max_prepared_transactions,
     isBesideData: run.data.contents().kind !== "absent",
     isBackground: true,
     target: null,
     timeline: "current",
     restoreCommand: null,
     clock,
-    signal,
     onProgress: (text: string) => onProgress("checking", text),
   } as const;
-  const isDirectory = request.source.kind === "directory";
-  if (isDirectory) onProgress("verifying", "comparing each file with the backup's manifest");
-  const files = isDirectory ? await checkFiles(copy) : { passed: "files by pgBackRest" };
   onProgress("recovering");
-  const reachedAt = await recover(options, request, control.value);
+  const reachedAt = await recover(options, request, control);
   removeDroppedTablespaces(options);
   onProgress("checking", "checking the recovered data");
   const findings = [files, await checkPages(copy), ...(await checkContents(copy, request.checks))];
@@ -83,26 +75,34 @@ function summaryOf(findings: readonly Finding[]): string {
   return `Checked: ${passed.join(", ") || "nothing else"}${lack}`;
 }
 
-async function bring(run: RehearsalRun, { source }: RehearsalRequest): Promise<void> {
+/** A directory's files are judged by `pg_verifybackup`, once they are copied. */
+async function bring(run: RehearsalRun, request: RehearsalRequest): Promise<void> {
+  const { source, backup } = request;
   const value = source.kind === "command" ? `${OWN_SPOOL}${source.value}` : source.value;
   try {
     await copyBackup(run, { ...source, value }, run.signal);
   } catch (error) {
     if (!(error instanceof CommandFailed))
-      throw unreadable(
-        `the backup cannot be copied: ${messageOf(error)}`,
-        `Check its storage, or ${NEW_BACKUP}`,
-      );
+      throw new Error(`the backup cannot be copied: ${messageOf(error)}. ${NOT_THE_BACKUP}`);
     run.signal.throwIfAborted();
     // The command is guacamole's own, and has no key in it.
     const said = error.output.replace(/^\/bin\/sh /, "").replace(/\s+/g, " ");
-    const files = await incompleteFiles(run.paths.restoreDirectory);
+    const evidence = pgbackrestEvidence(error.output);
+    const isRepositoryThere = async () =>
+      typeof (await fetcherIn(run, request)(backup.startWal)) === "number";
+    if (evidence === null || (evidence === "missing" && !(await isRepositoryThere())))
+      throw new Error(`pgBackRest's restore failed: it ${said}. ${NOT_THE_BACKUP}`);
+    const files = evidence === "missing" ? [] : await incompleteFiles(run.paths.restoreDirectory);
     const where = files.length === 0 ? "" : ` at ${files.join(", ")}`;
-    throw unreadable(
-      `pgBackRest's restore failed${where}: it ${said}`,
-      "Check its repository with 'pgbackrest verify', and make a new backup with 'guacamole backup create --type full'",
+    throw new FaultFound(
+      "files",
+      `pgBackRest's restore failed${where}: it ${said}. Check its repository with 'pgbackrest verify', and make a new backup with 'guacamole backup create --type full'`,
     );
   }
+}
+
+function fetcherIn({ paths, signal }: RehearsalRun, { restoreCommand }: RehearsalRequest) {
+  return fetcherOf(`${NO_SPOOL}${restoreCommand}`, paths.restoreDirectory, signal);
 }
 
 /** pgBackRest does not say which file it cannot decompress. But it gives each complete one its time in the backup. */
@@ -126,32 +126,43 @@ async function recover(run: RehearsalRun, request: RehearsalRequest, control: Co
     restoreCommand: `${NO_SPOOL}${restoreCommand}`,
     isArchiveAlone: true,
   } as const;
-  const logFile = recoveryLogOf(run.paths.stateDirectory);
-  const { reached } = await recoverCopy(run, how, run.signal).catch((error: unknown) => {
-    const log = existsSync(logFile) ? readFileSync(logFile, "utf8") : "";
-    const fault = walFaultIn(log, backup.startWal, expected.history, control.walSegmentBytes);
-    const trouble = hostTroubleIn(`${messageOf(error)}\n${log.slice(-LAST_WORDS_MAX)}`);
-    // A server that refuses WAL says so. One that was killed does not.
-    if (trouble !== null || (fault === null && !/\b(?:FATAL|PANIC): /.test(log)))
-      throw new Error(
-        `recovery was cut short (${trouble ?? messageOf(error)}); see ${logFile}. ${NOT_THE_BACKUP}`,
-      );
-    if (fault === null)
-      throw new FaultFound(
-        "wal",
-        `recovery failed: ${messageOf(error)}. A restore from this backup would fail too, so ${NEW_BACKUP}`,
-      );
-    const what = fault.isReturned
-      ? `the archive's file ${fault.file} is damaged (${fault.words})`
-      : `restore_command does not return ${fault.file}: it is missing in the archive or damaged, or the command fails on this host`;
-    throw new FaultFound(
-      "wal",
-      `${what}. ${logFile} has what the command printed. Put a good copy of that file into the archive, or ${NEW_BACKUP}`,
-    );
+  const { reached } = await recoverCopy(run, how, run.signal).catch(async (error: unknown) => {
+    throw await failureOfRecovery(run, request, control.walSegmentBytes, messageOf(error));
   });
   const [, name, day, time] =
     /stopping at restore point "(.*)", time (\S+) (\d+:\d+:\d+)/.exec(reached) ?? [];
-  if (name !== point.name)
-    throw new FaultFound("wal", `recovery did not end at the restore point: ${reached}`);
+  if (name !== point.name) throw new Error(`recovery did not end at the restore point: ${reached}`);
   return `${day}T${time}Z`;
+}
+
+async function failureOfRecovery(
+  run: RehearsalRun,
+  request: RehearsalRequest,
+  segmentBytes: number,
+  why: string,
+): Promise<Error> {
+  const { backup, history, point } = request;
+  const logFile = recoveryLogOf(run.paths.stateDirectory);
+  const log = existsSync(logFile) ? readFileSync(logFile, "utf8") : "";
+  const fault = walFaultIn(log, backup.startWal, history, segmentBytes);
+  if (fault === null)
+    return isUnreplayable(log)
+      ? new FaultFound(
+          "wal",
+          `recovery failed: ${why}. A restore from this backup would fail too, so ${NEW_BACKUP}`,
+        )
+      : new Error(`recovery failed: ${why}. ${NOT_THE_BACKUP}`);
+  const { file } = fault;
+  const lastWal = segmentName(point.timeline, (point.lsn - 1) as Lsn, segmentBytes);
+  const isRead = fault.isReturned && fault.isCut !== true;
+  const printed = `${logFile} has what the command printed`;
+  if (!isRead && !(await isLost(fetcherIn(run, request), file, lastWal, segmentBytes)))
+    return new Error(`restore_command has failed for ${file}. ${printed}. ${NOT_THE_BACKUP}`);
+  const what = fault.isReturned
+    ? `the archive's file ${file} is damaged (${fault.words})`
+    : `restore_command does not return ${file}: it is missing in the archive or damaged`;
+  return new FaultFound(
+    "wal",
+    `${what}. ${printed}. Put a good copy of that file into the archive, or ${NEW_BACKUP}`,
+  );
 }

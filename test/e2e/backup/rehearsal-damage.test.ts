@@ -1,6 +1,6 @@
 /** Whatever is missing or damaged fails a rehearsal, and the reason names the file. With both tools. */
 import { describe, expect, test } from "bun:test";
-import { renameSync, truncateSync } from "node:fs";
+import { chmodSync, renameSync, truncateSync } from "node:fs";
 import { basename, join } from "node:path";
 import { DEBIANS, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
@@ -40,6 +40,32 @@ function findsDamage(m1: RehearsedServer, walOffset: number): void {
     expect(result).toContain(NEW_BACKUP);
   });
 
+  test("a WAL file that is out of reach is no finding", async () => {
+    const wal = await m1.archive("UPDATE account SET owner = owner");
+    const busy = `if [ %f = ${wal} ]; then echo 503 Slow Down >&2; exit 1; fi; ${m1.restoreCommand}`;
+    expect(await m1.rehearse({ restoreCommand: busy })).toStartWith(
+      `failed: restore_command has failed for ${wal}.`,
+    );
+    expect(await m1.fault()).toBeUndefined();
+    expect(await m1.rehearse({ restoreCommand: "cp /not-mounted/%f %p" })).toStartWith(
+      "failed: restore_command has failed",
+    );
+    expect(await m1.fault()).toBeUndefined();
+  });
+
+  test("a stored file that cannot be read is no finding, and one that is gone is", async () => {
+    const file = storedAs(basename(m1.sql("SELECT pg_relation_filepath('account')")));
+    chmodSync(file, 0);
+    const result = await m1.rehearse();
+    chmodSync(file, 0o600);
+    expect(result).toMatch(/^failed: .*Permission denied/s);
+    expect(await m1.fault()).toBeUndefined();
+    renameSync(file, m1.place("aside"));
+    await m1.rehearse();
+    renameSync(m1.place("aside"), file);
+    expect(await m1.fault()).toBe("files");
+  });
+
   test("a flipped bit in a WAL file", async () => {
     const wal = await m1.archive("UPDATE account SET owner = md5(owner)");
     flipBit(storedAs(wal), walOffset);
@@ -77,7 +103,7 @@ describe("a rehearsal of pg_basebackup's backup", () => {
 
   test("a recovery that is killed is no finding", async () => {
     const restoreCommand = `case %f in *.history) exit 1;; esac; kill -KILL $PPID`;
-    expect(await m1.rehearse({ restoreCommand })).toStartWith("failed: recovery was cut short (signal 9)");
+    expect(await m1.rehearse({ restoreCommand })).toStartWith("failed: recovery failed");
     expect(await m1.fault()).toBeUndefined();
   });
 

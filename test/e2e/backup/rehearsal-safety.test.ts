@@ -52,7 +52,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     );
     expect(result).toStartWith('failed: query 1 in database "postgres" returned false; query 2 in');
     expect(result).toMatch(/returned no boolean; query 3 .* failed with SQLSTATE 22P02/);
-    expect(await m1.fault()).toBe("contents");
+    expect(await m1.fault()).toBeUndefined();
     expect(result).not.toContain("private");
     expect(readFileSync(join(m1.server.paths.rehearsalWorkDirectory, "checks.log"), "utf8")).toContain(
       "private-1",
@@ -65,8 +65,11 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     ).toMatch(/returned null; .* no boolean; .* SQLSTATE 42P11/);
   });
 
-  test("a query that is wrong in itself is no finding", async () => {
-    expect(await m1.rehearse(checksOf("SELEKT true", "SELECT 1"))).toStartWith("failed: query 1");
+  test("a query that is wrong, or names an unknown table or database, is no finding", async () => {
+    const { checks } = checksOf("SELEKT true", "SELECT count(*) > 0 FROM acount");
+    expect(await m1.rehearse({ checks: [...checks, { database: "gone", sql: "SELECT true" }] })).toMatch(
+      /^failed: query 1 .* query 2 .* 42P01 .* no such database/,
+    );
     expect(await m1.fault()).toBeUndefined();
   });
 

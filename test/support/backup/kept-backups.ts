@@ -5,6 +5,8 @@ import type { Backup } from "../../../src/cluster/backup/backup.ts";
 import type { Retention } from "../../../src/cluster/backup/backups-spec.ts";
 import { type CheckedWal, commandMarkOf } from "../../../src/cluster/backup/checked-wal.ts";
 import type { BackupStore, HostStorage } from "../../../src/cluster/backup/expiry.ts";
+import { withRehearsed } from "../../../src/cluster/backup/faults.ts";
+import type { FaultKind, JobRecord } from "../../../src/cluster/backup/job-records.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { RetentionView } from "../../../src/decision/backup/decide-retention.ts";
 import { clusterState, lsn, reign, SYSTEM, timeline } from "../situation.ts";
@@ -27,6 +29,16 @@ export function backupAt(endedAtMs: number, more: Partial<Backup> = {}, line = 1
     systemIdentifier: SYSTEM,
     ...more,
   };
+}
+
+/** @param story rehearsals in their order, as in "1, 3 files, 4 wal?": the day of the backup, the fault, and "?" if it has no proof. */
+export function rehearsed(story: string): JobRecord {
+  return story.split(", ").reduce<JobRecord>((record, words) => {
+    const [day, fault] = words.replace("?", "").split(" ") as [string, FaultKind?];
+    const found = fault && { fault, ...(words.endsWith("?") ? {} : { isProven: true as const }) };
+    const about = { backup: `day-${day}`, backupAtMs: Number(day) * DAY, ...found };
+    return withRehearsed(record, about, { operationId: words, atMs: 5 * DAY });
+  }, {});
 }
 
 export function stateWith(retention: Retention, more: Partial<ClusterState> = {}): ClusterState {

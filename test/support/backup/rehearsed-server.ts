@@ -115,8 +115,8 @@ export class RehearsedServer {
     const backup = report.backups.at(-1);
     if (backup === undefined) throw new Error("there is no backup");
     const name = crypto.randomUUID();
-    const wal = await this.archive(`SELECT pg_create_restore_point('${name}')`);
-    const lsn = Number(this.sql("SELECT pg_current_wal_lsn() - '0/0'")) as Lsn;
+    const lsn = Number(this.sql(`SELECT pg_create_restore_point('${name}') - '0/0'`)) as Lsn;
+    const wal = await this.archive("SELECT");
     const timeline = Number.parseInt(wal.slice(0, 8), 16) as TimelineId;
     return {
       operationId: name,

@@ -168,6 +168,7 @@ test("a backup has succeeded only if it is there, and work that nobody reports f
     followHostOperation({
       operation,
       reign: null,
+      featureLevel: 6,
       backups: report,
       restore: null,
       seenForMs: 0,

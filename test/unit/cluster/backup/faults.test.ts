@@ -1,34 +1,48 @@
-/** Which backup a restore takes after rehearsals have failed. */
+/** What counts as restorable after rehearsals have failed, and which backup a restore takes. */
 import { expect, test } from "bun:test";
-import { soundBackups, withRehearsed } from "../../../../src/cluster/backup/faults.ts";
-import type { FaultKind, JobRecord } from "../../../../src/cluster/backup/job-records.ts";
-import { backupAt, DAY } from "../../../support/backup/kept-backups.ts";
+import { standingsOf } from "../../../../src/cluster/backup/faults.ts";
+import { expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
+import { type Copy, chooseForRestore, LATEST } from "../../../../src/decision/backup/choose-copy.ts";
+import { backupAt, DAY, rehearsed, stateWith } from "../../../support/backup/kept-backups.ts";
 
 const BACKUPS = [1, 2, 3, 4].map((day) => backupAt(day * DAY));
 
-function taken(story: string, backups = BACKUPS): string | undefined {
-  const rehearsal = story.split(", ").reduce<JobRecord>((record, words) => {
-    const [day, fault] = words.split(" ") as [string, FaultKind?];
-    const rehearsed = { backup: `day-${day}`, backupAtMs: Number(day) * DAY, ...(fault && { fault }) };
-    return withRehearsed(record, rehearsed, { operationId: words, atMs: 5 * DAY });
-  }, {});
-  return soundBackups({ jobs: { rehearsal } }, backups)
-    .find((some) => some.length > 0)
-    ?.at(-1)?.name;
+/** The backup of a restore to the present with its trust, and the days whose backups count for the range. */
+function outcome(story: string, backups = BACKUPS): readonly [string, string] {
+  const state = stateWith({}, { jobs: { rehearsal: rehearsed(story) } });
+  const copies = backups.map((backup) => ({ backup }) as Copy);
+  const chosen = chooseForRestore(
+    state,
+    copies,
+    { aim: LATEST, expected: expectationOf(state, LATEST, null) },
+    null,
+  );
+  const restorable = standingsOf(state, backups).filter(({ isRestorable }) => isRestorable);
+  return [
+    `${chosen?.backup.name} ${chosen?.trust}`,
+    restorable.map(({ backup }) => backup.endedAtMs / DAY).join(""),
+  ];
 }
 
-// Rehearsals in their order: the day of the backup, and the fault.
 test.each([
-  ["4 files", "day-3"],
-  ["1, 3 contents", "day-1"],
-  ["3 contents", "day-2"],
-  ["1 contents", undefined],
-  ["1, 1 contents", "day-1"],
-  ["1, 3 contents, 4", "day-4"],
-])("after the rehearsals %s it is %s", (story, expected) => {
-  expect(taken(story)).toBe(expected);
+  ["4 files", "day-3 sound", "123"],
+  ["2 wal", "day-4 sound", "34"],
+  ["1, 3 contents", "day-1 sound", "12"],
+  ["3 contents", "day-2 doubted", "12"],
+  ["1 contents", "day-4 damaged", ""],
+  ["1, 1 contents", "day-1 sound", "1"],
+  ["1, 3 contents, 4", "day-4 sound", "124"],
+  // As release 0.4.0 has stored them.
+  ["4 files?", "day-3 sound", "1234"],
+  ["4 wal?", "day-4 sound", "1234"],
+  ["1 contents?", "day-4 suspected", "1234"],
+  ["1 contents?, 4 files", "day-3 suspected", "123"],
+  ["1 contents?, 1 contents", "day-4 damaged", ""],
+])("after the rehearsals %s a restore takes %s, and '%s' are restorable", (story, taken, restorable) => {
+  expect(outcome(story)).toEqual([taken, restorable]);
 });
 
-test("it is none with damaged pages", () => {
-  expect(taken("1", BACKUPS.with(3, backupAt(4 * DAY, { hasDamagedPages: true })))).toBe("day-3");
+test("a backup with damaged pages is neither taken nor restorable", () => {
+  const backups = BACKUPS.with(3, backupAt(4 * DAY, { hasDamagedPages: true }));
+  expect(outcome("1", backups)).toEqual(["day-3 sound", "123"]);
 });

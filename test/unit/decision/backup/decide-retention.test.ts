@@ -6,8 +6,6 @@ import { positionInName } from "../../../../src/base/wal-names.ts";
 import type { Backup } from "../../../../src/cluster/backup/backup.ts";
 import type { Retention } from "../../../../src/cluster/backup/backups-spec.ts";
 import type { HostStorage } from "../../../../src/cluster/backup/expiry.ts";
-import { withRehearsed } from "../../../../src/cluster/backup/faults.ts";
-import type { FaultKind, JobRecord } from "../../../../src/cluster/backup/job-records.ts";
 import { chooseBackup, expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
 import type { Lineage, Operation, ReplacedHistory } from "../../../../src/cluster/state.ts";
 import { decideRetention, type RetentionView } from "../../../../src/decision/backup/decide-retention.ts";
@@ -19,6 +17,7 @@ import {
   HOUR,
   lsnAt,
   MINUTE,
+  rehearsed,
   stateWith,
   storageOf,
   viewOf,
@@ -104,6 +103,7 @@ describe("what stays", () => {
   // Rehearsals in their order: the day of the backup, and the fault.
   test.each([
     ["5 files", "goes goes goes unproven count"],
+    ["5 files?", "goes goes goes unproven count"],
     ["5 wal", "unproven unproven unproven unproven count"],
     ["5 files, 5", "goes goes goes goes count"],
     ["3 contents", "unproven unproven unproven unproven count"],
@@ -113,11 +113,7 @@ describe("what stays", () => {
     ["3 contents, 2", "goes unproven unproven unproven count"],
     ["3 contents, 5", "goes goes goes goes count"],
   ])("after the rehearsals %s: %s", (story, expected) => {
-    const rehearsal = story.split(", ").reduce<JobRecord>((record, words) => {
-      const [day, fault] = words.split(" ") as [string, FaultKind?];
-      const rehearsed = { backup: `day-${day}`, backupAtMs: Number(day) * DAY, ...(fault && { fault }) };
-      return withRehearsed(record, rehearsed, { operationId: words, atMs: NOW });
-    }, {});
+    const rehearsal = rehearsed(story);
     const view = daily({ fullBackups: 1 });
     expect(reasons({ ...view, state: { ...view.state, jobs: { rehearsal } } })).toBe(expected);
   });
