@@ -20,12 +20,12 @@ import {
   markDataDirectory,
 } from "../postgres/data-directory.ts";
 import { archiveFork } from "../postgres/replication/rewind.ts";
-import type { Installation } from "../postgres/versions.ts";
 import { newestHistory, readAncestors } from "../postgres/wal/timeline-history.ts";
 import { readTimelineMark } from "../postgres/wal/timeline-mark.ts";
 import { oldestWal } from "../postgres/wal/wal-held.ts";
 import { readJson } from "./json-file.ts";
 import type { Postmaster } from "./postmaster.ts";
+import type { Programs } from "./programs.ts";
 import type { DataDirectory, SupervisorReport } from "./socket/protocol.ts";
 import { RequestRefused, unavailable } from "./socket/refused.ts";
 import type { StatePaths } from "./state-directory.ts";
@@ -50,7 +50,7 @@ const LIST_EVERY_MS = 1_000;
 
 export interface LocalDataOptions {
   readonly paths: StatePaths;
-  readonly installation: Installation;
+  readonly installation: Programs;
   readonly postmaster: Postmaster;
   readonly clock: Clock;
   readonly log: Log;
@@ -168,7 +168,12 @@ export class LocalData {
   }
 
   contents(): DirectoryContents {
-    const contents = inspectDataDirectory(this.#paths.dataDirectory, this.#options.installation.major);
+    const { installation } = this.#options;
+    const { dataDirectory } = this.#paths;
+    const inspect = () => inspectDataDirectory(dataDirectory, installation.major);
+    const first = inspect();
+    // A person who restores by hand may bring data of another major than this host had guessed.
+    const contents = first.kind === "foreign" && installation.follow(dataDirectory) ? inspect() : first;
     // A backup from before guacamole came has no marker.
     const isUnmarked = contents.kind === "foreign" && contents.systemIdentifier !== undefined;
     return isUnmarked && contents.systemIdentifier === this.other?.found.systemIdentifier

@@ -5,6 +5,8 @@ import { type Installation, installationOf } from "../postgres/versions.ts";
 /** PostgreSQL's programs, of the major that the data is: where several are installed, another clone may need others. */
 export class Programs implements Installation {
   #chosen: Installation;
+  /** The last search has not found this major. A search runs programs, so not every look at the data repeats it. */
+  #missing: number | null = null;
 
   constructor(chosen: Installation) {
     this.#chosen = chosen;
@@ -25,10 +27,27 @@ export class Programs implements Installation {
   /** Those that can copy a server of `major`, and run the copy. The error says what to install. */
   ofMajor(major: number): Result<Installation, string> {
     const found = installationOf(this.binDirectory, process.env["PATH"] ?? "", major);
-    if (found.ok && found.value.major === major) return ok(found.value);
+    const isFound = found.ok && found.value.major === major;
+    this.#missing = isFound ? null : major;
+    if (isFound) return ok(found.value);
     return err(
       `the cluster's PostgreSQL is ${major}, and here are the programs of ${this.major} (${this.binDirectory}): ` +
         `install PostgreSQL ${major}, or set postgres.bin-dir to where it is`,
+    );
+  }
+
+  /**
+   * Those that read a backup or its copy, whichever this host runs: without data, its choice is a guess. If the directory names no major,
+   * the checks that follow say what is wrong with it.
+   *
+   * @throws {Error} if they are not installed.
+   */
+  ofBackup(directory: string): Installation {
+    const major = majorOfData(directory) ?? this.major;
+    const found = major === this.major ? ok(this.#chosen) : this.ofMajor(major);
+    if (found.ok) return found.value;
+    throw new Error(
+      `it is PostgreSQL ${major}'s, and this host has ${this.major}. Install PostgreSQL ${major} beside it. If that lies elsewhere, name it as [postgres] bin-dir, end 'guacamole supervise' here, and restart guacamole`,
     );
   }
 
@@ -38,11 +57,12 @@ export class Programs implements Installation {
     return found?.ok === true ? found.value : this;
   }
 
-  /** Other data stands there than when they were chosen. */
-  follow(dataDirectory: string): void {
+  /** Other data stands there than when they were chosen. @returns whether they have changed. */
+  follow(dataDirectory: string): boolean {
     const major = majorOfData(dataDirectory);
-    if (major === null || major === this.major) return;
+    if (major === null || major === this.major || major === this.#missing) return false;
     const found = this.ofMajor(major);
     if (found.ok) this.#chosen = found.value;
+    return found.ok;
   }
 }

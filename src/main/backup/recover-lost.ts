@@ -23,8 +23,6 @@ import { membershipFrom, stateIn } from "./lost-state.ts";
 import { signsOfLife } from "./old-members.ts";
 
 const POLL_MS = 200;
-const OTHER_MAJOR =
-  "Install that version beside this one. If it lies elsewhere, name it as [postgres] bin-dir, end 'guacamole supervise' here, and restart guacamole.";
 
 /** The recovery cannot go on. */
 export class NotRecovered extends Error {
@@ -51,15 +49,8 @@ export async function askSupervisor<Kind extends MessageKind>(
   request: RequestOfKind<Kind>,
 ) {
   const answer = await supervisor.request<Kind>(request);
-  if (!answer.ok) throw unfit(answer.message);
+  if (!answer.ok) throw new NotRecovered(`${answer.message}.`);
   return answer;
-}
-
-function unfit(problem: string, output = ""): NotRecovered {
-  const isOtherMajor = /is PostgreSQL \d+'s/.test(problem);
-  return isOtherMajor
-    ? new NotRecovered(`${problem.replace("the cluster has", "this host has")}.`, OTHER_MAJOR)
-    : new NotRecovered(`${problem}.`, null, output);
 }
 
 /** Recovers the backup beside the place of the data. @throws {Error} */
@@ -144,8 +135,9 @@ async function recoverBegun(
         isPatient: true,
       });
       if (restore == null || restore.phase === "failed")
-        throw unfit(
-          `The backup could not be recovered: ${restore?.problem ?? "it was removed"}`,
+        throw new NotRecovered(
+          `The backup could not be recovered: ${restore?.problem ?? "it was removed"}.`,
+          null,
           restore?.output,
         );
       const seen = await look(restore);

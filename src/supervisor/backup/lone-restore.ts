@@ -16,7 +16,6 @@ import { recoveryLogOf, withAbsolutePath } from "../../postgres/backup/recover-b
 import { commandOutputIn, resultIn } from "../../postgres/backup/recovery-log.ts";
 import { archivedIn } from "../../postgres/backup/wal-directory.ts";
 import { type ControlData, controlOf } from "../../postgres/control-data.ts";
-import { majorOfData } from "../../postgres/data-directory.ts";
 import { quoteSetting } from "../../postgres/parameters/render-config.ts";
 import { newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { unavailable } from "../socket/refused.ts";
@@ -64,16 +63,13 @@ export class LoneRestore {
   /** After the copy. @throws {Error} with the reason. */
   async recover(signal: AbortSignal, onBegun: () => void): Promise<RecoveredCopy & LoneFindings> {
     const { paths, installation } = this.#options;
-    installation.follow(paths.restoreDirectory);
-    const major = majorOfData(paths.restoreDirectory);
-    if (major !== installation.major)
-      throw new Error(`it is PostgreSQL ${major}'s, and the cluster has ${installation.major}`);
+    const programs = installation.ofBackup(paths.restoreDirectory);
     signal.throwIfAborted();
     signal.addEventListener("abort", () => this.#plan.reject(new Error("it was cancelled")));
     this.#isCopied = true;
     const plan = await this.#plan.promise;
     onBegun();
-    const control = await controlOf(installation, paths.restoreDirectory);
+    const control = await controlOf(programs, paths.restoreDirectory);
     // The cluster's parameters: without `track_commit_timestamp`, for example, replay would drop data.
     const configFile = join(paths.stateDirectory, "restore-member.conf");
     const lines = Object.entries(plan.parameters).map(

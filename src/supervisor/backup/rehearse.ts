@@ -40,14 +40,15 @@ export async function rehearse(run: RehearsalRun, request: RehearsalRequest): Pr
   mkdirSync(tablespaceHome, { recursive: true, mode: 0o700 });
   const options = { ...run, tablespaceHome, homeFor: () => tablespaceHome, isBackground: true } as const;
   await bring(options, request);
-  const place = { binDirectory: installation.binDirectory, dataDirectory: paths.restoreDirectory, signal };
+  const { binDirectory, major } = installation.ofBackup(paths.restoreDirectory);
+  const place = { binDirectory, dataDirectory: paths.restoreDirectory, signal };
   const isDirectory = request.source.kind === "directory";
   if (isDirectory) onProgress("verifying", "comparing each file with the backup's manifest");
   const files = isDirectory ? await checkFiles(place) : { passed: "files by pgBackRest" };
-  const control = await controlOf(installation, paths.restoreDirectory);
+  const control = await controlOf(place, paths.restoreDirectory);
   const copy = {
     ...place,
-    major: installation.major,
+    major,
     workDirectory: paths.stateDirectory,
     memberConfigFile: paths.configFile,
     memberDataDirectory: paths.dataDirectory,

@@ -11,7 +11,7 @@ import { hasOwnManifest } from "../../postgres/backup/backup-manifest.ts";
 import { TABLESPACES } from "../../postgres/backup/backup-tablespaces.ts";
 import { withPath } from "../../postgres/backup/shell-path.ts";
 import { verifyFiles } from "../../postgres/backup/verify-files.ts";
-import { readControlData } from "../../postgres/control-data.ts";
+import { type ControlData, controlOf } from "../../postgres/control-data.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
 import { makeDataDirectory } from "../../postgres/data-files.ts";
 import { cleanAutoConf } from "../../postgres/parameters/auto-conf.ts";
@@ -62,21 +62,21 @@ export async function requireFit(
   const refuse = (why: string) => unavailable(`${source.value}: ${why}`);
   const major = majorOfData(source.value);
   if (major === null) throw refuse("there is no base backup of PostgreSQL in it");
-  if (major !== installation.major)
-    throw refuse(`it is PostgreSQL ${major}'s, and the cluster has ${installation.major}`);
-  const [theirs, ours] = [
-    await readControlData(installation.binDirectory, source.value),
-    systemIdentifier === undefined ? await data.readControl() : null,
-  ];
-  if (!theirs.ok) throw refuse(theirs.error);
-  const wanted = systemIdentifier ?? ours?.systemIdentifier;
-  if (wanted !== undefined && theirs.value.systemIdentifier !== wanted)
-    throw refuse("it is a backup of another cluster: its system identifier differs");
   try {
+    const theirs = await controlOf(installation.ofBackup(source.value), source.value);
+    requireOfCluster(theirs, systemIdentifier ?? (await data.readControl())?.systemIdentifier);
     await requireRoom(paths, source.value, tablespacesIn(paths, source.value, major, null, homeFor));
   } catch (error) {
     throw refuse(messageOf(error));
   }
+}
+
+/** @param wanted the cluster's system identifier, which a major upgrade changes. Undefined: nobody knows it. */
+export function requireOfCluster({ systemIdentifier }: ControlData, wanted: string | undefined): void {
+  if (wanted !== undefined && wanted !== systemIdentifier)
+    throw new Error(
+      "it is a backup of another cluster: its system identifier differs, as it does after a major upgrade",
+    );
 }
 
 /** @throws {Error} unless each disk has room for its part of the backup. */
@@ -129,7 +129,8 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
   };
   const { kind, value } = source;
   if (kind === "directory") {
-    const tablespaces = tablespacesIn(paths, value, installation.major, null, options.homeFor);
+    const major = majorOfData(value) ?? installation.major;
+    const tablespaces = tablespacesIn(paths, value, major, null, options.homeFor);
     const rest = readdirSync(value).filter((name) => name !== TABLESPACES);
     makeDataDirectory(restoreDirectory, value);
     await bring(
@@ -161,7 +162,7 @@ export async function copyBackup(options: CopyOptions, source: Source, signal: A
 
 /** Before the recovery. Another tool's copy without a manifest passes: pgBackRest's is verified on its way. @throws {Error} if data is damaged. */
 export async function verifyCopy(
-  { paths, installation: { binDirectory }, log }: CopyOptions,
+  { paths, installation, log }: CopyOptions,
   { kind, value }: Source,
   signal: AbortSignal,
 ): Promise<void> {
@@ -169,6 +170,7 @@ export async function verifyCopy(
   // The manifest of guacamole's own backup counts also if it is missing, or if it or the label is damaged.
   const isOwn = kind === "directory" && (await exists(`${resolve(value)}${DESCRIPTION}`));
   if (!isOwn && !(existsSync(join(copy, "backup_manifest")) && (await hasOwnManifest(copy)))) return;
+  const { binDirectory } = installation.ofBackup(copy);
   if (!existsSync(join(binDirectory, "pg_verifybackup")))
     return log.warn("supervisor.restore.not-verified", { why: "pg_verifybackup is not installed" });
   // Recovery checks the WAL, which may also come from the archive.

@@ -29,7 +29,7 @@ import { valueInAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { isPlaceholder, newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { segmentName } from "../../postgres/wal/wal-segments.ts";
 import type { StatePaths } from "../state-directory.ts";
-import { CommandFailed, type CopyOptions } from "./restore-copy.ts";
+import { CommandFailed, type CopyOptions, requireOfCluster } from "./restore-copy.ts";
 import { removeStateFiles } from "./state-file.ts";
 
 /** How a backup is recovered, and what is to come of it. */
@@ -53,7 +53,7 @@ export async function recoverCopy(
   signal: AbortSignal,
 ): Promise<RecoveredCopy> {
   const { restoreDirectory, stateDirectory, configFile, dataDirectory } = paths;
-  const { binDirectory } = installation;
+  const { binDirectory } = installation.ofBackup(restoreDirectory);
   const isBesideData = data.contents().kind !== "absent";
   const consent = paths.tablespacesEmptiedFile;
   const mayLinkTablespaces = !isBesideData && existsSync(consent);
@@ -72,9 +72,7 @@ export async function recoverCopy(
   await cutLinks(restoreDirectory, dataDirectory);
   const backup = await controlOf({ binDirectory }, restoreDirectory);
   const own = isBesideData ? await data.readControl() : null;
-  const wanted = how.systemIdentifier ?? own?.systemIdentifier;
-  if (wanted !== undefined && wanted !== backup.systemIdentifier)
-    throw new Error("it is a backup of another cluster: its system identifier differs");
+  requireOfCluster(backup, how.systemIdentifier ?? own?.systemIdentifier);
   if (backup.checkpointTimeline <= (how.givenUpTimeline ?? 0))
     throw new Error(
       `it is a backup of timeline ${backup.checkpointTimeline}, and its recovery could replay what this site gave up when it gave way to the other one. Choose a backup of a timeline after ${how.givenUpTimeline}`,

@@ -287,9 +287,6 @@ export class Restoring {
         `the WAL from before the last restore is still in ${oldWal}: move or remove it`,
       );
     this.#parts.data.requireRenamable();
-    // A host without data has chosen the newest of its major versions.
-    if (request.loneBackup !== undefined && request.source.kind === "directory")
-      this.#parts.installation.follow(request.source.value);
     await requireFit(this.#parts, request);
     const { target, source, history, operationId, loneBackup: backup } = request;
     // A cancellation may have come during the checks.
@@ -319,7 +316,7 @@ export class Restoring {
       this.#job.isWaiting = true;
       const { reached, missing, ...found } = await lone.recover(signal, () => {
         this.#job.isWaiting = false;
-        this.#job.save({ ...kept, phase: "recovering" });
+        this.#beginRecovery(kept);
       });
       const lacks = missing === null ? {} : { missing };
       return this.#recovered({ ...kept, reached, ...lacks, lone: { backup, found } }, signal);
@@ -467,15 +464,25 @@ export class Restoring {
   }
 
   async #recover(kept: Kept, how: HowToRecover, signal: AbortSignal): Promise<void> {
-    this.#job.save({ ...kept, phase: "recovering" });
+    this.#beginRecovery(kept);
     const { reached, missing } = await recoverCopy(this.#parts, how, signal);
     return this.#recovered({ ...kept, reached, ...(missing === null ? {} : { missing }) }, signal);
   }
 
+  #beginRecovery(kept: Kept): void {
+    const { data, installation, configuration } = this.#parts;
+    this.#job.save({ ...kept, phase: "recovering" });
+    if (data.contents().kind !== "absent") return;
+    // Recovery reads the member's configuration, which was written for the major that this host had guessed.
+    installation.follow(this.#paths.restoreDirectory);
+    configuration.apply();
+  }
+
   async #recovered(kept: Kept, signal: AbortSignal): Promise<void> {
     const { installation, log } = this.#parts;
+    const { restoreDirectory } = this.#paths;
     removeDroppedTablespaces(this.#parts);
-    const control = await controlOf(installation, this.#paths.restoreDirectory);
+    const control = await controlOf(installation.ofBackup(restoreDirectory), restoreDirectory);
     const { timeline, checkpointLsn: lsn } = control;
     // Found data cannot be brought again, so its only WAL is not moved.
     const moved = kept.foundBy === undefined ? await moveWalOut(this.#parts, signal) : ok(null);
@@ -519,7 +526,8 @@ export class Restoring {
 
   /** Of no epoch: nobody follows it, and no failover takes it for the newest, unless a person says that it counts. */
   #countAsRestored({ timeline }: Position): void {
-    const { data, fencing } = this.#parts;
+    const { data, fencing, installation } = this.#parts;
+    installation.follow(this.#paths.dataDirectory);
     fencing.keep({ ...fencing.current, timelines: [{ timeline, epoch: EPOCH_ZERO }] });
     data.forgetControl();
     data.trust();

@@ -30,6 +30,7 @@ import {
   copyBackup,
   removeCopy,
   requireFit,
+  requireOfCluster,
 } from "../backup/restore-copy.ts";
 import { removeDroppedTablespaces } from "../backup/restore-tablespaces.ts";
 import { endLeftProgram, killServersIn } from "../process/left-program.ts";
@@ -202,8 +203,7 @@ async function build(options: CopyOptions, run: BackupCopyRun): Promise<void> {
   // pgBackRest compares checksums while it restores.
   if (backup.source.kind === "directory") await verify(copy, run);
   const control = await controlOf(programs, copy);
-  if (control.systemIdentifier !== backup.systemIdentifier)
-    throw new Error("it is a backup of another cluster: its system identifier differs");
+  requireOfCluster(control, backup.systemIdentifier);
   await rm(join(copy, "pg_wal"), { recursive: true, force: true });
   await cutLinks(copy, dataDirectory);
   await makeWalDirectory(copy, run);
