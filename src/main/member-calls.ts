@@ -25,6 +25,7 @@ import { ask } from "../supervisor/socket/ask.ts";
 import type { MessageKind } from "../supervisor/socket/messages.ts";
 import type { RequestOfKind, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import { sealForBackup } from "./backup/seal-for-backup.ts";
+import { tryArchive } from "./backup/try-archive.ts";
 import type { MemberConfig } from "./config/config.ts";
 import type { Hooks } from "./failover/hooks.ts";
 import { type OwnPostgres, ownSettingsHere } from "./local-postgres.ts";
@@ -80,6 +81,8 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
         : { kind: "list-backups", ...toolFields(tool) };
     return (await inTime(askSupervisor(called, question), deadlineMs)).backups;
   },
+  "try-archive": ({ local }, setting, deadlineMs) =>
+    inTime(tryArchive(requirePostgres(local), setting), deadlineMs),
   storage: ({ retention }) => requirePostgres(retention?.host ?? null).describe(),
   "remove-old": ({ retention }, { step, expiryId }) =>
     requirePostgres(retention?.host ?? null).take(step, expiryId),

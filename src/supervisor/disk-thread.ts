@@ -27,6 +27,7 @@ import { HandOver } from "./process/hand-over.ts";
 import { hostTime } from "./process/host-time.ts";
 import type { LockHolder } from "./process/lock-holder.ts";
 import { MemberGuard } from "./process/member-guard.ts";
+import { linkOwnProgram, pathWithOwnProgram } from "./process/own-program.ts";
 import { startMember } from "./process/start-member.ts";
 import { end, takePlace } from "./process/successor.ts";
 import { Programs } from "./programs.ts";
@@ -128,6 +129,14 @@ async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: Lo
   const before = isFree
     ? null
     : await takePlace({ paths, socketPath, lock, release, hostTime: hostTime(), clock, log });
+  // This thread starts all programs, and has an environment of its own.
+  process.env["PATH"] = pathWithOwnProgram(process.env["PATH"], settings.dataDirectory);
+  try {
+    if (Bun.isStandaloneExecutable) linkOwnProgram(settings.dataDirectory, process.execPath);
+  } catch (error) {
+    // On a full disk PostgreSQL needs its supervisor all the more. The former link, or the rest of `PATH`, may do.
+    log.warn("supervisor.program-not-linked", { message: messageOf(error) });
+  }
   const installation = new Programs(found.value);
   return { settings, clock, log, paths, socketPath, installation, username, lock, before };
 }

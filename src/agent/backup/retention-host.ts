@@ -1,7 +1,9 @@
 /** A member's part in a removal: it passes the leader's questions on to its supervisor. */
 
+import { withArchiveOf } from "../../cluster/backup/archive-setting.ts";
 import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import type { HostStorage, RemovalStep, StepResult } from "../../cluster/backup/expiry.ts";
+import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { afterReading, type SteadyClock } from "../../decision/backup/steady-clock.ts";
 import { type Askable, ask } from "../../supervisor/socket/ask.ts";
 import type { OwnMember } from "../own-member.ts";
@@ -25,7 +27,8 @@ export class RetentionHost {
   }
 
   async describe(): Promise<HostStorage> {
-    const { consensus, supervisor, backupTool: tool, clock } = this.#options;
+    const { consensus, supervisor, clock } = this.#options;
+    const tool = this.#tool();
     const { storage } = await ask(supervisor, { kind: "describe-storage", tool, ...this.#system() });
     // Without a window no jump is waited out, nor is the time of any use.
     const { windowMs = Number.POSITIVE_INFINITY } = consensus.state.spec.backups?.retention ?? {};
@@ -36,7 +39,8 @@ export class RetentionHost {
 
   /** @param expiryId of the removal in the log. A step that arrives after its end is not taken. */
   async take(step: RemovalStep, expiryId: string | null): Promise<StepResult> {
-    const { consensus, supervisor, backupTool: tool } = this.#options;
+    const { consensus, supervisor } = this.#options;
+    const tool = this.#tool();
     if (tool === null) throw new Error("its configuration names no tool for backups");
     if (step.kind !== "look-at-wal") {
       const { kind } = await consensus.barrier(BARRIER_MS);
@@ -44,6 +48,11 @@ export class RetentionHost {
       if (kind !== "reached" || expiry?.id !== expiryId || expiry.backups === null) return { isPutOff: true };
     }
     return (await ask(supervisor, { kind: "remove-old", tool, step, ...this.#system() })).removal;
+  }
+
+  #tool(): BackupTool | null {
+    const { backupTool, consensus } = this.#options;
+    return withArchiveOf(backupTool, restoreCommandOf(consensus.state.spec));
   }
 
   #system(): { readonly systemIdentifier: string } {

@@ -10,6 +10,7 @@ import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { closed, ONE_LINE, orNull } from "../http/schema.ts";
 import { contradiction, section } from "../spec/section.ts";
+import { ArchiveSettingSchema } from "./archive-setting.ts";
 
 const line = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 200, description });
 
@@ -47,6 +48,7 @@ export const RetentionSchema = t.Object(
 
 export const BackupPolicySchema = t.Object(
   {
+    archive: t.Optional(ArchiveSettingSchema),
     schedule: t.Optional(
       t.Object(
         {
@@ -83,7 +85,7 @@ export const BackupPolicySchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "BackupPolicy", description: "Schedule, retention and rehearsal of backups" },
+  { ...closed, title: "BackupPolicy", description: "Archive, schedule, retention and rehearsal of backups" },
 );
 
 export type BackupPolicy = Static<typeof BackupPolicySchema>;
@@ -135,8 +137,13 @@ export function describeBackupPolicy({
   });
 }
 
-/** Null: nothing is set. @throws {ApiProblem} 422 */
-export function backupsFrom({ retention = {}, rehearsal = {}, ...rest }: BackupPolicy): BackupsSpec | null {
+/** Null: nothing is set. The archive is stored as parameters. @throws {ApiProblem} 422 */
+export function backupsFrom({
+  archive: _archive,
+  retention = {},
+  rehearsal = {},
+  ...rest
+}: BackupPolicy): BackupsSpec | null {
   const { schedule = {}, timeZone } = rest;
   for (const [type, text] of Object.entries(schedule)) requireSchedule(`backups.schedule.${type}`, text);
   if (rehearsal.schedule !== undefined) requireSchedule("backups.rehearsal.schedule", rehearsal.schedule);

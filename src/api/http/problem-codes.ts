@@ -4,6 +4,7 @@ import type { RefusalCode } from "../../cluster/command.ts";
 /** What each means, whichever route gives it. Those that only `apply()` gives are in `refusal-sentences.ts`. */
 export const PROBLEM_MEANINGS = {
   "archive-behind": "The latest WAL is not known to be archived, so a restore could miss it.",
+  "archive-refused": "A host cannot archive WAL as the setting says.",
   "archive-unknown": "guacamole does not know how to get WAL from the archive.",
   "backup-failed": "The copy of guacamole's own state could not be written.",
   "backup-key-unknown": "The spec has no key for backups with this id.",

@@ -2,9 +2,11 @@
 import type { Static, TOptional } from "@sinclair/typebox";
 import { t } from "elysia";
 import { isSameJson } from "../../base/json-hash.ts";
+import { archiveSettingOf } from "../../cluster/backup/archive-setting.ts";
 import type { Hides } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { withoutArchiveCommands } from "../backup/archive-setting.ts";
 import { backups } from "../backup/backups-section.ts";
 import { durability, failover, placement, timing } from "../failover/policy-sections.ts";
 import { access } from "../hba/access-section.ts";
@@ -74,11 +76,13 @@ export type SpecBody = Static<typeof SpecBodySchema>;
 
 /** A present or earlier spec, with masked secrets and parameters. */
 export function describeSpec(state: ClusterState, spec: ClusterSpec, hides: Hides): SpecBody {
+  const [archive, rest] = [archiveSettingOf(spec), withoutArchiveCommands(spec)];
   const shown = SECTIONS.flatMap(({ key, whileUnset, show }) => {
-    const stored = spec[key] ?? whileUnset?.(spec);
+    const stored = rest[key] ?? whileUnset?.(spec);
     return stored === undefined ? [] : [[key, stored && show(stored, { ...state, spec }, hides)]];
   });
-  return Object.fromEntries(shown);
+  const body: SpecBody = Object.fromEntries(shown);
+  return archive === null ? body : { ...body, backups: { archive, ...body.backups } };
 }
 
 /**

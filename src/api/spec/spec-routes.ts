@@ -4,6 +4,7 @@ import { changesBetween, specAt, versionsOf } from "../../cluster/spec/spec-hist
 import type { SpecVersion } from "../../cluster/spec/spec-version.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import { withArchiveSetting } from "../backup/archive-setting.ts";
 import { read, specChange } from "../http/endpoint.ts";
 import { ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
@@ -70,10 +71,11 @@ export const specRoutes = [
       const { state, caller, query, body } = call;
       const declaresSettings = query.declare === "true";
       const sent = targetOf(call, body);
-      const target = query.keepArchive === "true" ? keepingArchive(state, sent) : sent;
+      const kept = query.keepArchive === "true" ? keepingArchive(state, sent) : sent;
+      const { target, notices: untried } = await withArchiveSetting(call, kept, body.backups?.archive);
       const { change, after, notices, tried } = await validateSpec({ ...call, declaresSettings }, target);
       const changes = describeChanges(state, changesBetween(state.spec, after), hiddenFrom(caller));
-      return { change, result: { changes, notices, tried } };
+      return { change, result: { changes, notices: [...notices, ...untried], tried } };
     },
     show: ({ state, query }, result) => ({
       generation: state.generation,

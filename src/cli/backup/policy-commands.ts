@@ -6,21 +6,31 @@ import { clientCommand, openClient, printResult, REASON } from "../client/client
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
-import type { Client } from "../client/typed-client.ts";
+import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
+import { RESTART, settleParameters, warnOfRestart } from "../parameters/config-commands.ts";
 import { heldBackups, renderExpiry, tryRetention } from "./expire-command.ts";
 import { renderJob } from "./render-jobs.ts";
 
 /** Takes a setting out. */
 const OFF = "off";
+/** The hosts try the archive, and then the parameters. */
+const ARCHIVE_DEADLINE_MS = 2 * TRIAL_DEADLINE_MS;
 
 export function setPolicyCommand(ports: CliPorts) {
   return clientCommand("set")
-    .summary("set when backups are made and rehearsed, and how long they are kept")
+    .summary("set where WAL is archived, when backups are made and rehearsed, and how long they are kept")
     .description(
       `Changes the settings that are named; '${OFF}' takes one out. A schedule is a line as in crontab (minute, hour, day, month, weekday), or an interval such as 'every 6h'. Without any backup, the first one begins at once.`,
     )
+    .addOption(
+      new Option(
+        "--archive-dir <directory>",
+        "archive WAL into this directory, which every host has",
+      ).conflicts("archiveStanza"),
+    )
+    .option("--archive-stanza <name>", "archive WAL into this stanza of pgBackRest")
     .option("--full <schedule>", "when a full backup is made")
     .option("--differential <schedule>", "when the changes since the last full backup are saved (pgBackRest)")
     .option("--incremental <schedule>", "when the changes since the last backup are saved (pgBackRest)")
@@ -41,16 +51,18 @@ export function setPolicyCommand(ports: CliPorts) {
       ] as const),
     )
     .option("--dry-run", "change nothing, and show what the retention would remove")
+    .addOption(new Option(...RESTART).conflicts("dryRun"))
     .option(...YES)
     .option(...REASON)
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole backup set --full '0 2 * * *' --keep 14d --rehearse '0 4 * * sun'\n  guacamole backup set --full '0 2 * * sun' --incremental 'every 6h' --time-zone Europe/Berlin\n  guacamole backup set --keep 7d --dry-run",
+      "\nExamples:\n  guacamole backup set --archive-dir /backup/wal --restart\n  guacamole backup set --full '0 2 * * *' --keep 14d --rehearse '0 4 * * sun'\n  guacamole backup set --full '0 2 * * sun' --incremental 'every 6h' --time-zone Europe/Berlin\n  guacamole backup set --keep 7d --dry-run",
     )
     .action(async (options) => {
       const { full, differential, incremental, rehearse, timeZone, keep, keepFull, cloneFrom } = options;
+      const archive = archiveIn(options);
       if (
-        [full, differential, incremental, rehearse, timeZone, keep, keepFull, cloneFrom].every(
+        [archive, full, differential, incremental, rehearse, timeZone, keep, keepFull, cloneFrom].every(
           (each) => each === undefined,
         )
       )
@@ -64,6 +76,7 @@ export function setPolicyCommand(ports: CliPorts) {
       const present = spec.backups ?? {};
       const backups = {
         ...changed(present, { timeZone, cloneFrom }),
+        ...(archive === undefined ? {} : { archive }),
         schedule: changed(present.schedule, { full, differential, incremental }),
         retention: changed(present.retention, { window: keep, fullBackups: keepFull }),
         rehearsal: changed(present.rehearsal, { schedule: rehearse }),
@@ -74,6 +87,7 @@ export function setPolicyCommand(ports: CliPorts) {
           body: { backups },
           ifMatch: generation,
           reason: options.reason,
+          ...(archive === undefined ? {} : { deadlineMs: ARCHIVE_DEADLINE_MS }),
         });
       const tried = await put(true);
       const isNew = (keep ?? keepFull) !== undefined && Object.keys(backups.retention).length > 0;
@@ -82,9 +96,26 @@ export function setPolicyCommand(ports: CliPorts) {
         return printResult(ports, options.output, { notices: tried.notices, expiry }, renderTrial);
       const loss = expiry === null ? "" : describeLoss(expiry);
       if (loss !== "") await warnFirst(ports, options, "The retention changes.", loss);
+      if (options.restart === true) await warnOfRestart(ports, options);
       const { notices } = await put(undefined);
-      printResult(ports, options.output, { ...(await readPolicy(client)), notices }, renderPolicy);
+      const isPending =
+        (archive !== undefined || options.restart === true) &&
+        (await settleParameters(ports, client, options, ["archive_mode", "archive_command"]));
+      const pending = `Archiving ${archive === null ? "ends" : "begins"} when PostgreSQL has restarted: 'guacamole restart --pending-only'.`;
+      const shown = { ...(await readPolicy(client)), notices: isPending ? [...notices, pending] : notices };
+      printResult(ports, options.output, shown, renderPolicy);
     });
+}
+
+/** Undefined: it stays. Null: it is turned off. */
+function archiveIn(options: {
+  readonly archiveDir?: string;
+  readonly archiveStanza?: string;
+}): BackupPolicy["archive"] {
+  const { archiveDir: directory, archiveStanza: stanza } = options;
+  if ((directory ?? stanza) === OFF) return null;
+  if (directory !== undefined) return { directory };
+  return stanza === undefined ? undefined : { stanza };
 }
 
 /** A sentence after a space. Empty: no backup goes. */
@@ -150,7 +181,9 @@ function renderPolicy({ policy, backup, rehearsal, notices }: Shown): string {
     retention.window ?? [],
     retention.fullBackups === undefined ? [] : `${retention.fullBackups} full`,
   ].flat();
+  const { directory, stanza } = policy.archive ?? {};
   const rows = {
+    archive: stanza === undefined ? directory : `pgBackRest, stanza ${stanza}`,
     full: schedule.full ?? "on request",
     differential: schedule.differential,
     incremental: schedule.incremental,

@@ -125,6 +125,24 @@ function unknownIn({ parameters, unseen }: ParametersDocument): readonly string[
   });
 }
 
+export const RESTART = [
+  "--restart",
+  "then restart PostgreSQL where that is needed, like 'guacamole restart --pending-only'",
+] as const;
+
+/** Before a change with `RESTART`. */
+export async function warnOfRestart(
+  ports: CliPorts,
+  options: ClientOptions & { readonly yes?: true },
+): Promise<void> {
+  await warnFirst(
+    ports,
+    options,
+    `If a restart is needed, this does a rolling restart. ${SESSIONS_END}`,
+    await strandedConsumers(await openClient(ports, options), undefined),
+  );
+}
+
 function setCommand(ports: CliPorts) {
   return clientCommand("set")
     .summary("set parameters: for the cluster, or with --role or --member for a part of it")
@@ -135,10 +153,7 @@ function setCommand(ports: CliPorts) {
     .addOption(roleOption())
     .addOption(memberOption())
     .option("--declare", "also accept custom parameters, such as app.tenant")
-    .option(
-      "--restart",
-      "then restart PostgreSQL where that is needed, like 'guacamole restart --pending-only'",
-    )
+    .option(...RESTART)
     .option(...YES)
     .addHelpText(
       "after",
@@ -146,13 +161,7 @@ function setCommand(ports: CliPorts) {
     )
     .action(async (values, options) => {
       const changes = Object.fromEntries(values.map(parseAssignment));
-      if (options.restart === true)
-        await warnFirst(
-          ports,
-          options,
-          `If a restart is needed, this does a rolling restart. ${SESSIONS_END}`,
-          await strandedConsumers(await openClient(ports, options), undefined),
-        );
+      if (options.restart === true) await warnOfRestart(ports, options);
       await change(
         ports,
         options,
@@ -294,6 +303,35 @@ async function change(
   if (isShownLater) print(now);
   const left = notInForce(now, options);
   if (left !== null) throw left;
+}
+
+/**
+ * Waits until parameters of the cluster that were just changed are in force, with the restart if that is wanted.
+ *
+ * @returns whether a restart is still pending.
+ * @throws {CliError} if another value stays in force.
+ */
+export async function settleParameters(
+  ports: CliPorts,
+  client: Client,
+  options: ClientOptions & { readonly restart?: true },
+  names: readonly string[],
+): Promise<boolean> {
+  const isPending = async () => {
+    const seen = await untilInEffect(
+      ports,
+      client,
+      await readParameters(client, { name: names.join(",") }),
+      {},
+    );
+    const hindrance = notInForce(seen, {});
+    if (hindrance !== null) throw hindrance;
+    return seen.pendingRestart.length > 0;
+  };
+  if (!(await isPending())) return false;
+  if (options.restart !== true) return true;
+  await restartPending(ports, client, options);
+  return isPending();
 }
 
 function readAgain(client: Client, { parameters }: ParametersDocument): Promise<ParametersDocument> {

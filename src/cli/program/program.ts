@@ -1,6 +1,7 @@
 import { Argument, Command, type CommandUnknownOpts } from "@commander-js/extra-typings";
 import { backupCommand } from "../backup/backup-commands.ts";
 import { restoreCommand } from "../backup/restore-commands.ts";
+import { walCommand } from "../backup/wal-commands.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { consoleCommand } from "../console/console-command.ts";
 import { explainCommand, failoverCommand, historyCommand } from "../failover/failover-commands.ts";
@@ -151,6 +152,7 @@ export function createProgram(
     .addCommand(supportBundleCommand(ports))
     .commandsGroup("Other commands")
     .helpCommand("help [command]", "show the help of a command")
+    .addCommand(walCommand())
     .addCommand(superviseCommand(ports, finish))
     .addCommand(versionCommand(ports));
   program.addCommand(

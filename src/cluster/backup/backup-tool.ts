@@ -21,6 +21,8 @@ export interface PgBackRest {
   readonly repository: number | null;
 }
 
+export const STANZA = /^\w[\w.-]{0,99}$/;
+
 /** A differential backup has the changes since the last full one, an incremental one those since the last of any type. */
 export const BACKUP_TYPES = ["full", "differential", "incremental"] as const;
 

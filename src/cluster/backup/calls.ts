@@ -1,4 +1,5 @@
 import { hostCall, nothing, trusted } from "../host-call.ts";
+import type { ArchiveSetting, PgBackRestCall } from "./archive-setting.ts";
 import type { BackupReport, Preparation, WalEnd } from "./backup.ts";
 import type { BackupType } from "./backup-tool.ts";
 import type { Retention } from "./backups-spec.ts";
@@ -19,6 +20,14 @@ export const BACKUPS = hostCall({
   }>,
   answer: trusted<BackupReport | null>,
   answerField: "backups",
+});
+
+/** Why a host could not archive there; null: it can. `pgbackrest` is absent unless the host's file names that tool. */
+export const TRY_ARCHIVE = hostCall({
+  method: "try-archive",
+  deadlineMs: 15_000,
+  request: trusted<ArchiveSetting>,
+  answer: trusted<{ readonly problem: string | null; readonly pgbackrest?: PgBackRestCall }>,
 });
 
 /** The backups that a member sees, and what it does and needs, for the retention. */

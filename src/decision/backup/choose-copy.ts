@@ -53,7 +53,7 @@ export function restoreCommandIn({ spec }: ClusterState): Decided<string> {
   return refused(
     "archive-unknown",
     "guacamole does not know how to get WAL from the archive. Nothing was changed.",
-    "Set the command, for instance: guacamole config set restore_command='cp /backup/wal/%f %p'",
+    "Name the archive, for instance: guacamole backup set --archive-dir /backup/wal. Or set restore_command with 'guacamole config set'.",
   );
 }
 

@@ -1,5 +1,5 @@
 /** `[backup]` and `[postgres] backup-dir` of the host's file. */
-import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
+import { type BackupTool, STANZA } from "../../cluster/backup/backup-tool.ts";
 import type { Keys } from "../config/config-keys.ts";
 
 const REPOSITORY_MAX = 256;
@@ -15,7 +15,7 @@ export function buildBackupTool(keys: Keys): BackupTool | null {
       if (keys.text(key) !== null)
         keys.fail(key, "is for pg_basebackup: pgBackRest's own file names its repositories");
     const stanza = keys.text("backup.stanza") ?? "";
-    if (!/^\w[\w.-]{0,99}$/.test(stanza))
+    if (!STANZA.test(stanza))
       keys.fail(
         "backup.stanza",
         "must name pgBackRest's stanza: letters, digits, dots, dashes or underscores",

@@ -4,6 +4,7 @@ import { openState } from "../../api/backup/sealed-state.ts";
 import { defined } from "../../base/assert.ts";
 import type { TimelineId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { withArchiveOf } from "../../cluster/backup/archive-setting.ts";
 import { restoreSourceOf } from "../../cluster/backup/backup.ts";
 import { toolFields } from "../../cluster/backup/backup-tool.ts";
 import { highestTimeline } from "../../cluster/backup/histories.ts";
@@ -166,7 +167,10 @@ async function recoverBegun(
   onProgress("asking the addresses of the former members");
   await requireLost(state, body);
   const plan = {
-    tool: defined(config.postgres?.backupTool ?? undefined, "the backup was listed with it"),
+    tool: withArchiveOf(
+      defined(config.postgres?.backupTool ?? undefined, "the backup was listed with it"),
+      restoreCommand,
+    ),
     restoreCommand,
     stateAtMs,
     parameters: state.spec.postgres?.parameters?.cluster ?? {},

@@ -13,6 +13,7 @@ import type { Fetching } from "../backup/fetching.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
 import type { Rehearsing } from "../backup/rehearsing.ts";
 import type { Restoring } from "../backup/restoring.ts";
+import { whyNoArchiveIn } from "../backup/try-archive.ts";
 import type { DataWatch } from "../failover/data-watch.ts";
 import { refusePledged } from "../failover/fencing-state.ts";
 import type { LeaseKeeper } from "../failover/lease-keeper.ts";
@@ -122,6 +123,9 @@ export const HANDLERS = {
 
   "list-forks": async ({ paths, installation }) => ({
     forks: await listForks(paths.forkedDirectory, installation.binDirectory),
+  }),
+  "try-archive": async ({ paths }, { directory }) => ({
+    archiveProblem: await whyNoArchiveIn(directory, paths.dataDirectory),
   }),
   "try-access": async ({ access }, { lines }) => ({ trial: await access.try(lines) }),
   "try-own-tls": async ({ paths, installation: { binDirectory, version } }, { own }) => {

@@ -275,6 +275,12 @@ export const MESSAGES = {
     answer: trusted<{ readonly walProblem: string | null }>,
     deadlineMs: ARCHIVE_MS,
   }),
+  /** Why PostgreSQL could not run `guacamole wal archive` into this directory. Null: it can. */
+  "try-archive": message({
+    request: { directory: text },
+    answer: trusted<{ readonly archiveProblem: string | null }>,
+    deadlineMs: 15_000,
+  }),
   /** WAL that this member had not archived when it was primary last. */
   "list-unarchived-wal": message({
     answer: trusted<{ readonly unarchivedWal: UnarchivedWal }>,

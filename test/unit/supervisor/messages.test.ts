@@ -31,8 +31,9 @@ const RECORDED = readRecording().exchanges.flatMap(({ asked }) => {
   const envelope = parseEnvelope(asked);
   return envelope.ok ? [envelope.value.request] : [];
 });
+const TRY_ARCHIVE = { kind: "try-archive", directory: "/backup/wal" } as const;
 /** A new kind of message needs a request here. */
-const SAMPLES: readonly SupervisorRequest[] = [...RECORDED, HANG_UP, FIRST_LOOK, ...KEPT_WAL];
+const SAMPLES: readonly SupervisorRequest[] = [...RECORDED, HANG_UP, FIRST_LOOK, TRY_ARCHIVE, ...KEPT_WAL];
 
 describe("the declarations", () => {
   test.each(KINDS)("%s has a deadline, and arrives as it was sent", (kind) => {

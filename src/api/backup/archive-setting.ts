@@ -1,0 +1,196 @@
+/** `backups.archive` of a spec, which is sent and shown in place of the parameters that it stands for. */
+
+import { posix } from "node:path";
+import { type Static, t } from "elysia";
+import { isSameJson } from "../../base/json-hash.ts";
+import {
+  type ArchiveCommands,
+  type ArchiveSetting,
+  archiveDirectoryOf,
+  archiveSettingOf,
+  directoryCommands,
+  isArchiveModeOn,
+  PLAIN_PGBACKREST,
+  stanzaCommands,
+  withoutMajor,
+} from "../../cluster/backup/archive-setting.ts";
+import { STANZA } from "../../cluster/backup/backup-tool.ts";
+import { TRY_ARCHIVE } from "../../cluster/backup/calls.ts";
+import { ARCHIVE_COMMANDS } from "../../cluster/parameters/parameter-rules.ts";
+import { changedLayers, namesOf, type ParameterChanges } from "../../cluster/parameters/parameters.ts";
+import { type ClusterSpec, postgresWithoutDefaults } from "../../cluster/spec/spec.ts";
+import { isUnreachable } from "../../decision/cluster-snapshot.ts";
+import { stayingDataMembers } from "../../decision/cluster-view.ts";
+import { mayDo, scopesText } from "../http/access.ts";
+import { conflict, lacksScope } from "../http/problem.ts";
+import { closed, ONE_LINE, orNull } from "../http/schema.ts";
+import { contradiction, type SpecCall, withSections } from "../spec/section.ts";
+
+const FIELD = "backups.archive";
+/** From here on no member can go back to a release without `guacamole wal`. */
+const LEVEL = 7;
+const ARCHIVERS = [...ARCHIVE_COMMANDS, "archive_library"];
+/** A quiet server archives its WAL, too. */
+const DEFAULTS = { archive_mode: "on", archive_timeout: "1min" };
+
+export const archiveDirectorySchema = (description: string) =>
+  t.String({ pattern: ONE_LINE, minLength: 1, maxLength: 500, description });
+
+export const ArchiveSettingSchema = orNull(
+  t.Object(
+    {
+      directory: t.Optional(
+        archiveDirectorySchema("WAL is archived into this directory, which every host has"),
+      ),
+      stanza: t.Optional(
+        t.String({ pattern: STANZA.source, description: "WAL is archived into this stanza of pgBackRest" }),
+      ),
+    },
+    {
+      ...closed,
+      description:
+        "One of the two. It sets `archive_command` and `restore_command`, and `archive_mode` and `archive_timeout` unless they are set. Left out, archiving stays as it is; null turns `archive_mode` off",
+    },
+  ),
+);
+
+type Sent = Static<typeof ArchiveSettingSchema> | undefined;
+
+/** The spec as it is shown: without the commands that the setting stands for. */
+export function withoutArchiveCommands(spec: ClusterSpec): ClusterSpec {
+  if (archiveSettingOf(spec) === null) return spec;
+  return withParameters(spec, { archive_command: null, restore_command: null });
+}
+
+/**
+ * `target` with the parameters of the setting that was sent, or else of the present one.
+ *
+ * @throws {ApiProblem} 403, 409 if a host cannot archive there, or 422.
+ */
+export async function withArchiveSetting(
+  call: SpecCall,
+  target: ClusterSpec,
+  sent: Sent,
+): Promise<{ readonly target: ClusterSpec; readonly notices: readonly string[] }> {
+  const { spec } = call.state;
+  const present = archiveSettingOf(spec);
+  const had = spec.postgres?.parameters?.cluster ?? {};
+  const { cluster = {} } = target.postgres?.parameters ?? {};
+  // Only parameters that this request has replaced can lack the commands, or contradict the setting.
+  const isReplaced = !isSameJson(target.postgres, spec.postgres);
+  const written = isReplaced ? ARCHIVERS.filter((name) => cluster[name] && cluster[name] !== had[name]) : [];
+  const kept: ParameterChanges =
+    present === null ? {} : Object.fromEntries(ARCHIVE_COMMANDS.map((name) => [name, had[name] ?? null]));
+  const result = (changes: ParameterChanges, notices: readonly string[] = []) => ({
+    target: withParameters(target, changes),
+    notices,
+  });
+  // Until its restart PostgreSQL would keep all WAL without a command, and restores need the other one.
+  if (sent === null)
+    return result({ ...kept, ...cluster, ...(isArchiveModeOn(had) ? { archive_mode: "off" } : {}) });
+  if (sent === undefined) {
+    if (present === null || !isReplaced || written.length > 0) return result({});
+    return result({ ...DEFAULTS, archive_mode: had["archive_mode"] ?? null, ...cluster, ...kept });
+  }
+  const wanted = settingFrom(sent);
+  const isOff = cluster["archive_mode"] !== undefined && !isArchiveModeOn(cluster);
+  const isTurnedOff = isOff && cluster["archive_mode"] !== had["archive_mode"];
+  const [other] = [...written, ...(isTurnedOff ? ["archive_mode"] : [])];
+  if (other !== undefined)
+    throw contradiction(FIELD, `it sets ${other}, which postgres.parameters sets too. Leave out one of them`);
+  const isSame = isSameJson(
+    present,
+    "stanza" in wanted ? wanted : { directory: withoutMajor(wanted.directory) },
+  );
+  if (isSame && !isReplaced) return result({});
+  const { commands, notices } = isSame ? { commands: kept, notices: [] } : await tried(call, target, wanted);
+  const library = cluster["archive_library"] ? { archive_library: null } : {};
+  return result(
+    { ...DEFAULTS, ...cluster, ...(isOff ? { archive_mode: "on" } : {}), ...library, ...commands },
+    notices,
+  );
+}
+
+/** Without a slash at its end. @throws {ApiProblem} 422 */
+export function archiveDirectoryFrom(field: string, sent: string): string {
+  if (!sent.startsWith("/")) throw contradiction(field, "it must be an absolute path");
+  return posix.resolve(sent);
+}
+
+/** @throws {ApiProblem} 409 */
+export function requireWalCommand({ featureLevel }: SpecCall["state"]): void {
+  if (featureLevel >= LEVEL) return;
+  throw conflict(
+    "archive-refused",
+    "Members of this cluster may still run a release that cannot archive by this setting. Nothing was changed.",
+    "Upgrade guacamole on every host, and finish that: 'guacamole upgrade show' says what is left.",
+  );
+}
+
+function settingFrom({ directory, stanza }: NonNullable<Sent>): ArchiveSetting {
+  if (stanza !== undefined && directory === undefined) return { stanza };
+  if (directory === undefined || stanza !== undefined)
+    throw contradiction(FIELD, "it needs either 'directory' or 'stanza'");
+  return { directory: archiveDirectoryFrom(`${FIELD}.directory`, directory) };
+}
+
+/** The commands for a new setting, once the hosts have said that they can run them. */
+async function tried(
+  { ports, caller, snapshot, state }: SpecCall,
+  target: ClusterSpec,
+  wanted: ArchiveSetting,
+): Promise<{ readonly commands: ArchiveCommands; readonly notices: readonly string[] }> {
+  if (!mayDo(caller.scopes, "admin"))
+    throw lacksScope(
+      `Changing ${FIELD} needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
+    );
+  requireWalCommand(state);
+  const { cluster: _cluster, ...others } = target.postgres?.parameters ?? {};
+  const overriding = namesOf(others).find((name) => [...ARCHIVERS, "archive_mode"].includes(name));
+  if (overriding !== undefined)
+    throw contradiction(
+      FIELD,
+      `${overriding} is set for a role or a member, and would override it. Reset that first`,
+    );
+  // Archiving that was turned off goes on in the directory of the present major.
+  const last = archiveDirectoryOf(state.spec);
+  const place =
+    "directory" in wanted && last !== null && withoutMajor(last) === wanted.directory
+      ? { directory: last }
+      : wanted;
+  const answers = await Promise.all(
+    stayingDataMembers(state).map(async ({ id, name }) => ({
+      name,
+      answer: isUnreachable(snapshot, id) ? null : await ports.ask(id, TRY_ARCHIVE, place),
+    })),
+  );
+  const problems = answers.flatMap(({ name, answer }) => {
+    const problem = answer?.ok === false ? `it could not be tried (${answer.error})` : answer?.value.problem;
+    return problem == null ? [] : [{ name, problem }];
+  });
+  const told = [...Map.groupBy(problems, ({ problem }) => problem)].map(
+    ([problem, hosts]) => `On ${hosts.map(({ name }) => name).join(", ")}: ${problem}.`,
+  );
+  if (told.length > 0) throw conflict("archive-refused", `${told.join(" ")} Nothing was changed.`);
+  const notices = answers.flatMap(({ name, answer }) =>
+    answer === null ? `${name} cannot be reached, so it is not known whether it can archive there.` : [],
+  );
+  if ("directory" in place) return { commands: directoryCommands(place.directory), notices };
+  const calls = answers.flatMap(({ answer }) => (answer?.ok ? (answer.value.pgbackrest ?? []) : []));
+  const [call = PLAIN_PGBACKREST] = calls;
+  if (calls.every((each) => isSameJson(each, call)))
+    return { commands: stanzaCommands(place.stanza, call), notices };
+  throw conflict(
+    "archive-refused",
+    "The hosts differ in program or config-file under [backup] of guacamole.toml, and all get the same commands. Nothing was changed.",
+    "Use the same paths on every host; the files' contents may differ.",
+  );
+}
+
+function withParameters(spec: ClusterSpec, cluster: ParameterChanges): ClusterSpec {
+  if (Object.keys(cluster).length === 0) return spec;
+  const { parameters = {}, drift } = spec.postgres ?? {};
+  const { cluster: _before, ...others } = parameters;
+  const changed = changedLayers({ cluster: parameters.cluster ?? {} }, { cluster }, []);
+  return withSections(spec, { postgres: postgresWithoutDefaults({ ...changed, ...others }, drift) });
+}

@@ -1,0 +1,26 @@
+import type { ArchiveSetting } from "../../cluster/backup/archive-setting.ts";
+import type { AnswerOf } from "../../cluster/host-calls.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
+import type { OwnPostgres } from "../local-postgres.ts";
+
+const OLD_SUPERVISOR = "the supervisor runs an older release: 'guacamole status' says how it is replaced";
+
+/** Answers `TRY_ARCHIVE` for this host. @throws {Error} if its supervisor does not answer. */
+export async function tryArchive(
+  { supervisor, backupTool: tool }: OwnPostgres,
+  setting: ArchiveSetting,
+): Promise<AnswerOf<"try-archive">> {
+  if ("stanza" in setting) {
+    if (tool?.kind !== "pgbackrest") return { problem: null };
+    const { program, configFile, stanza } = tool;
+    const other = `guacamole.toml names the stanza ${stanza}, whose backups need their WAL in that stanza`;
+    return { problem: stanza === setting.stanza ? null : other, pgbackrest: { program, configFile } };
+  }
+  if (tool?.kind === "pgbackrest")
+    return {
+      problem: `guacamole.toml names pgBackRest, whose backups need their WAL in the stanza ${tool.stanza}`,
+    };
+  const { understands = [] } = await ask(supervisor, { kind: "look", wantsKinds: true, isPatient: true });
+  if (!understands.includes("try-archive")) return { problem: OLD_SUPERVISOR };
+  return { problem: (await ask(supervisor, { kind: "try-archive", ...setting })).archiveProblem };
+}

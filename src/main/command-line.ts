@@ -1,0 +1,82 @@
+/**
+ * Reads what the binary was asked to do, and wires the real world to it.
+ *
+ * What a command needs is loaded when it is given, so that a supervisor, which lives as long as its PostgreSQL, does not
+ * carry what only a member needs.
+ */
+import type { CliPorts } from "../cli/client/ports.ts";
+import { runProcessProgram, runsProcess } from "../cli/program/process-program.ts";
+import { allWritten } from "../cli/program/terminal.ts";
+import { readerGone } from "./process/reader-gone.ts";
+import { applyRuntimeSettings } from "./process/runtime-settings.ts";
+import { systemClock } from "./process/system-clock.ts";
+import { newId } from "./process/system-random.ts";
+import { REHEARSAL_JOB, selfCommand, shutdownSignal, terminal } from "./this-process.ts";
+import { RELEASE } from "./version.ts";
+
+const ports: CliPorts = {
+  version: RELEASE,
+  env: process.env,
+  terminal,
+  clock: systemClock,
+  interrupted: shutdownSignal,
+  newId,
+  readerGone,
+  socketPathOf: async (configPath) => {
+    const { socketPathIn } = await import("./config/config-file.ts");
+    return socketPathIn(configPath, process.env);
+  },
+  readClusters: async () => (await import("./config/clusters-file.ts")).readClusters(process.env),
+  readLine: async (question) => (await import("./process/read-line.ts")).readLine(question),
+  readSecret: async (question) => (await import("./process/read-line.ts")).readSecret(question),
+  readNewSecret: async (question) => (await import("./process/read-line.ts")).readNewSecret(question),
+  enterPressed: async (until) => (await import("./process/read-line.ts")).enterPressed(until),
+  edit: async (text) => (await import("./process/edit-text.ts")).editText(text, process.env),
+  certificateRequest: async (commonName, presentKey) =>
+    (await import("./identity/certificate-request.ts")).certificateRequest(commonName, presentKey),
+  recover: {
+    dataDirOf: async (configPath) =>
+      (await import("./config/config-file.ts")).dataDirIn(configPath, process.env),
+    inspect: async (place) => (await import("./members/recover-command.ts")).inspect(place),
+    plan: async (request) => (await import("./members/recover-command.ts")).plan(request),
+    forceNewGroup: async (...args) => (await import("./members/recover-command.ts")).forceNewGroup(...args),
+    restore: async (...args) => (await import("./members/recover-command.ts")).restore(...args),
+    setAddresses: async (request) => (await import("./members/set-address-command.ts")).setAddresses(request),
+  },
+  examineHost: async (configPath) =>
+    (await import("./doctor/examine-host.ts")).examineHost(configPath, process.env),
+  readHostFiles: async (configPath) =>
+    (await import("./monitoring/host-sources.ts")).readHostFiles(configPath, process.env, systemClock),
+  release: async (...args) => (await import("./takeover/release-command.ts")).release(...args),
+  stopPooler: async (configPath) => (await import("./pooler/stop-pooler.ts")).stopPooler(configPath),
+  accessLocally: async (options) => (await import("./roles/local-access-command.ts")).accessLocally(options),
+  run: async (options) => (await import("./run-command.ts")).run(options),
+  supervise: async (options) => (await import("./supervise-command.ts")).supervise(options),
+  demo: async (options) => {
+    const { runDemo } = await import("../demo/run-demo.ts");
+    return runDemo(options, {
+      selfCommand: selfCommand(),
+      environment: process.env,
+      clock: systemClock,
+      terminal,
+      interrupted: shutdownSignal,
+    });
+  },
+};
+
+/** @returns the exit code. */
+export async function main(argv: readonly string[]): Promise<number> {
+  if (argv[0] === REHEARSAL_JOB) {
+    const { runRehearsalJob } = await import("../supervisor/backup/rehearsal-job.ts");
+    await runRehearsalJob(systemClock, shutdownSignal);
+    return 0;
+  }
+  if (runsProcess(argv)) {
+    applyRuntimeSettings();
+    return runProcessProgram(ports, argv);
+  }
+  const { runProgram } = await import("../cli/program/program.ts");
+  const exitCode = await runProgram(ports, argv);
+  await allWritten();
+  return exitCode;
+}

@@ -1,0 +1,226 @@
+/**
+ * A WAL archive in a directory, which several hosts may write at once. A file appears under its name whole and synced, or not at all.
+ * The directory itself is never made: its disk may not be mounted.
+ */
+import {
+  accessSync,
+  closeSync,
+  constants,
+  fstatSync,
+  fsyncSync,
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  opendirSync,
+  openSync,
+  readdirSync,
+  readSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from "node:fs";
+import { basename, join } from "node:path";
+import { unlessMissingSync } from "../../disk/missing.ts";
+
+/** Files are written here first. It is a directory of its own, so that leftovers are found without a list of the whole archive. */
+const INCOMING = ".incoming";
+/** The ending of a copy that another program has left incomplete. */
+export const INCOMPLETE = ".incomplete";
+/** A copy that has not grown for this long is removed. If its writer lives, that one fails, and PostgreSQL tries again. */
+const ABANDONED_MS = 60_000;
+const CHUNK_BYTES = 1024 * 1024;
+/** As `link` fails on file systems without hard links, such as FAT, SMB and object stores. */
+const NO_LINKS = ["EPERM", "ENOSYS", "ENOTSUP", "EOPNOTSUPP", "EMLINK", "EXDEV", "EACCES"];
+
+/** What the archive has under a file's name. `torn`: a beginning of that file, as an interrupted `cp` or a power cut leaves it. */
+type Found = "absent" | "same" | "torn" | "other";
+
+/**
+ * On return the archive has the file, also after a power cut.
+ *
+ * @returns where a torn copy was moved to. Null: there was none, or it was empty.
+ * @throws {Error} if it has other contents under that name, or cannot be written.
+ */
+export function archiveFile(file: string, directory: string): { readonly aside: string | null } {
+  requireDirectory(directory);
+  const target = join(directory, basename(file));
+  let aside: string | null = null;
+  if (!isArchived(compare(file, target), target)) aside = bringIn(file, directory, target);
+  // Whoever wrote it may have synced nothing.
+  withFile(target, fsyncSync);
+  syncNames(directory);
+  return { aside };
+}
+
+/** @returns false if the archive is there, and lacks the file. @throws {Error} if that is not known, or the copy fails. */
+export function fetchFile(directory: string, name: string, target: string): boolean {
+  const source = unlessMissingSync(() => openSync(join(directory, name), "r"));
+  if (source === null) {
+    requireDirectory(directory);
+    if (lstatSync(join(directory, name), { throwIfNoEntry: false })?.isSymbolicLink())
+      throw new Error(`${join(directory, name)} is a link that leads nowhere`);
+    if (isBareMountPoint(directory))
+      throw new Error(`${directory} is empty, and this user cannot write there. Is its disk mounted?`);
+    return false;
+  }
+  try {
+    const copy = openSync(target, "w", modeOf(source));
+    try {
+      copyAll(source, copy);
+    } catch (error) {
+      rmSync(target, { force: true });
+      throw error;
+    } finally {
+      closeSync(copy);
+    }
+    return true;
+  } finally {
+    closeSync(source);
+  }
+}
+
+function requireDirectory(directory: string): void {
+  const found = statSync(directory, { throwIfNoEntry: false });
+  if (found === undefined) throw new Error(`${directory} does not exist. Is its disk mounted?`);
+  if (!found.isDirectory()) throw new Error(`${directory} is not a directory`);
+}
+
+function isBareMountPoint(directory: string): boolean {
+  if (!failsWith(["EACCES", "EROFS", "EPERM"], () => accessSync(directory, constants.W_OK))) return false;
+  const listing = opendirSync(directory);
+  try {
+    return listing.readSync() === null;
+  } finally {
+    listing.closeSync();
+  }
+}
+
+function isArchived(found: Found, target: string): boolean {
+  if (found === "other") throw new Error(`${target} exists with other contents, and is never overwritten`);
+  return found === "same";
+}
+
+/** @returns as `aside` of `archiveFile`. */
+function bringIn(file: string, directory: string, target: string): string | null {
+  const incoming = join(directory, INCOMING);
+  failsWith(["EEXIST"], () => mkdirSync(incoming));
+  const own = join(incoming, `${basename(file)}-${crypto.randomUUID()}`);
+  try {
+    withFile(file, (source) => {
+      const copy = openSync(own, "wx", modeOf(source));
+      try {
+        // First, since they may have taken the room.
+        removeAbandoned(incoming, own);
+        copyAll(source, copy);
+        fsyncSync(copy);
+      } finally {
+        closeSync(copy);
+      }
+    });
+    // Unlike a rename, a link replaces nothing.
+    if (!failsWith(["EEXIST", ...NO_LINKS], () => linkSync(own, target))) return null;
+    return renameAlone(own, incoming, target);
+  } finally {
+    rmSync(own, { force: true });
+  }
+}
+
+/** Each writer has its copy in `incoming` before it looks for others. So of two at most one goes on, and the name cannot change under it. */
+function renameAlone(own: string, incoming: string, target: string): string | null {
+  if (isArchived(compare(own, target), target)) return null;
+  const rival = readdirSync(incoming).find(
+    (name) => name.startsWith(`${basename(target)}-`) && name !== basename(own),
+  );
+  if (rival !== undefined)
+    throw new Error(`another process writes ${join(incoming, rival)}, or did so less than a minute ago`);
+  const found = compare(own, target);
+  if (isArchived(found, target)) return null;
+  const aside = found === "torn" && statSync(target).size > 0 ? target + INCOMPLETE : null;
+  if (aside !== null) renameSync(target, aside);
+  renameSync(own, target);
+  return aside;
+}
+
+/** Ages are by the clock of the storage, which may differ from this host's. */
+function removeAbandoned(incoming: string, own: string): void {
+  const nowMs = statSync(own).mtimeMs;
+  for (const path of readdirSync(incoming).map((name) => join(incoming, name))) {
+    const found = lstatSync(path, { throwIfNoEntry: false });
+    if (found?.isFile() && Math.abs(nowMs - found.mtimeMs) > ABANDONED_MS) rmSync(path, { force: true });
+  }
+}
+
+function compare(file: string, target: string): Found {
+  const theirs = unlessMissingSync(() => openSync(target, "r"));
+  if (theirs === null) return "absent";
+  try {
+    return withFile(file, (ours) => compareOpen(ours, theirs, target.endsWith(".history")));
+  } finally {
+    closeSync(theirs);
+  }
+}
+
+/** After a power cut a file may have its length, and zeros where its end was not written. */
+function compareOpen(ours: number, theirs: number, isHistory: boolean): Found {
+  const [ourSize, theirSize] = [fstatSync(ours).size, fstatSync(theirs).size];
+  if (theirSize > ourSize) return "other";
+  const [ourChunk, theirChunk] = [Buffer.alloc(CHUNK_BYTES), Buffer.alloc(CHUNK_BYTES)];
+  let hasParted = false;
+  for (let at = 0; at < theirSize; at += CHUNK_BYTES) {
+    const length = Math.min(CHUNK_BYTES, theirSize - at);
+    const [our, their] = [readAt(ours, ourChunk, at, length), readAt(theirs, theirChunk, at, length)];
+    // Whole lines may be all of another server's history.
+    if (isHistory && theirSize < ourSize && their.at(-1) === "\n".charCodeAt(0)) return "other";
+    if (!hasParted && our.equals(their)) continue;
+    const rest = their.subarray(hasParted ? 0 : their.findIndex((byte, index) => byte !== our[index]));
+    if (!rest.equals(Buffer.alloc(rest.length))) return "other";
+    hasParted = true;
+  }
+  return hasParted || theirSize < ourSize ? "torn" : "same";
+}
+
+function readAt(file: number, chunk: Buffer, position: number, length: number): Buffer {
+  for (let done = 0; done < length; ) {
+    const count = readSync(file, chunk, done, length - done, position + done);
+    if (count === 0) throw new Error("a file became shorter while it was read");
+    done += count;
+  }
+  return chunk.subarray(0, length);
+}
+
+function copyAll(source: number, copy: number): void {
+  const chunk = Buffer.allocUnsafe(CHUNK_BYTES);
+  for (let count = readSync(source, chunk); count > 0; count = readSync(source, chunk))
+    for (let done = 0; done < count; ) done += writeSync(copy, chunk, done, count - done);
+}
+
+/** As `cp` makes it, so that a group that may read the data may read the archive. */
+function modeOf(source: number): number {
+  return (fstatSync(source).mode & 0o666) | 0o600;
+}
+
+/** Some file systems cannot sync a directory. PostgreSQL passes over the same errors. */
+function syncNames(directory: string): void {
+  withFile(directory, (opened) => failsWith(["EINVAL", "EBADF"], () => fsyncSync(opened)));
+}
+
+function withFile<T>(path: string, use: (file: number) => T): T {
+  const file = openSync(path, "r");
+  try {
+    return use(file);
+  } finally {
+    closeSync(file);
+  }
+}
+
+/** @throws {Error} with any other code. */
+function failsWith(codes: readonly string[], act: () => void): boolean {
+  try {
+    act();
+    return false;
+  } catch (error) {
+    if (error instanceof Error && "code" in error && codes.includes(String(error.code))) return true;
+    throw error;
+  }
+}

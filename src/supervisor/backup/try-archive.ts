@@ -1,0 +1,34 @@
+import { access, constants, stat } from "node:fs/promises";
+import { messageOf } from "../../base/message-of.ts";
+import { readProcess } from "../../outside/own-processes.ts";
+import { runProgram } from "../../outside/program.ts";
+import { readPidFile } from "../postmaster.ts";
+import { SHELL_PATH } from "../process/own-program.ts";
+
+const RUN_MS_MAX = 10_000;
+
+/** Why this host's PostgreSQL could not archive into the directory. Null: nothing is known against it. Nothing is written. */
+export async function whyNoArchiveIn(directory: string, dataDirectory: string): Promise<string | null> {
+  try {
+    if (!(await stat(directory)).isDirectory()) return `${directory} is not a directory`;
+    await access(directory, constants.R_OK | constants.W_OK | constants.X_OK);
+  } catch (error) {
+    return `PostgreSQL's system user cannot write to ${directory} (${messageOf(error)}). Make that directory, or mount its disk`;
+  }
+  const ran = await runProgram({
+    command: ["/bin/sh", "-c", "guacamole wal archive --help"],
+    environment: { PATH: pathOfServer(dataDirectory) },
+    deadlineMs: RUN_MS_MAX,
+  });
+  // A release without the command prints its general help.
+  if (ran.ok && ran.value.stdout.includes("guacamole wal archive")) return null;
+  return "PostgreSQL was started without this release of guacamole in its PATH. Run 'guacamole restart' first";
+}
+
+/** The server may have been started by an older release, or before a takeover. */
+function pathOfServer(dataDirectory: string): string | undefined {
+  const pid = readPidFile(dataDirectory)?.pid;
+  const environ = pid === undefined ? null : readProcess(pid, "environ");
+  if (!environ) return process.env["PATH"];
+  return /(?:^|\0)PATH=([^\0]*)/.exec(environ)?.[1] ?? SHELL_PATH;
+}
