@@ -73,6 +73,7 @@ import {
   requestBreakGlass,
 } from "./roles/apply-break-glass.ts";
 import { declare, noteDeclared } from "./roles/apply-declared.ts";
+import { noteDrops, withDropsFollowed } from "./roles/apply-drops.ts";
 import { noteLocalAccess } from "./roles/apply-local-access.ts";
 import {
   noteRoleCertificate,
@@ -136,7 +137,7 @@ function applySafely(state: ClusterState | null, command: Command): Applied {
 }
 
 function applyAudited(state: ClusterState | null, command: Command): Applied {
-  const applied = revokedWithRoles(state, command, applyUnaudited(state, command));
+  const applied = withDropsFollowed(state, revokedWithRoles(state, command, applyUnaudited(state, command)));
   return withJobsRecorded(state, command, audited(state, command, versioned(state, command, applied)));
 }
 
@@ -190,6 +191,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "change-spec": (state, ...asked) => unlessMirrored(state, changeSpec(state, ...asked)),
   declare: (state, ...asked) => unlessMirrored(state, declare(state, ...asked)),
   "note-declared": noteDeclared,
+  "note-drops": noteDrops,
   "forget-slots": forgetSlots,
   pause,
   resume,

@@ -20,6 +20,7 @@ import type { RestorePause } from "./replication/paused-subscriptions.ts";
 import type { DroppedSlot, FormerSlot } from "./replication/replication-slots.ts";
 import type { BreakGlassGrant } from "./roles/break-glass.ts";
 import type { PowerfulRoles } from "./roles/declared.ts";
+import type { DropTargets } from "./roles/drop-targets.ts";
 import type { NotedLocalAccess } from "./roles/local-access.ts";
 import type { RoleCertificate } from "./roles/role-certificate.ts";
 import type { Following } from "./site/following.ts";
@@ -117,6 +118,8 @@ export interface ClusterState {
   readonly acceptedLoss?: AcceptedLoss | null;
   /** All declarations up to this revision were in effect on a primary once. Absent: not needed. */
   readonly declaredInForce?: number;
+  /** Which object each declared drop means. Absent: none is noted. */
+  readonly dropTargets?: DropTargets;
   /** When this site was last promoted with a loss: its declarations may have been older than its data then. Absent: never. */
   readonly declaredUnsureAtMs?: number;
   /**

@@ -13,6 +13,7 @@ import type {
   CorrectedDrift,
   DeclaredProblem,
   DeclaredReport,
+  ObservedCatalog,
 } from "../../cluster/roles/catalog.ts";
 import {
   type DeclaredSpec,
@@ -20,11 +21,13 @@ import {
   insideQuestions,
   roleSpecOf,
 } from "../../cluster/roles/declared.ts";
+import { DROP_TARGETS_LEVEL, type DropTargets } from "../../cluster/roles/drop-targets.ts";
 import { endedOverlaps } from "../../cluster/roles/login-pair.ts";
 import { withoutRemovedSlots } from "../../decision/replication/plan-declared-slots.ts";
 import type { CatalogPlan, CatalogStep } from "../../decision/roles/catalog-step.ts";
+import { newTargets, withDropsGuarded } from "../../decision/roles/guard-drops.ts";
 import { planCatalog } from "../../decision/roles/plan-catalog.ts";
-import { proposeFound } from "../members/note-for-record.ts";
+import { proposeFound, record } from "../members/note-for-record.ts";
 import { type OwnMember, reigns, servesWrites } from "../own-member.ts";
 import type { CatalogPort } from "../ports.ts";
 import type { SubscriptionWatch } from "../replication/subscription-watch.ts";
@@ -92,6 +95,8 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
   readonly #times = new Map<string, number>();
   /** Subscriptions that a restore has paused, by the marks in the data. Null: not read yet. */
   #paused: { readonly epoch: Epoch | undefined; readonly marked: readonly SubscriptionPlace[] } | null = null;
+  /** The targets of drops while the cluster state cannot hold them. Null: there was no look in this reign. */
+  #ownTargets: DropTargets | null = null;
   #report = NOTHING;
 
   /** What was found last; only while this member's PostgreSQL is primary. */
@@ -146,6 +151,7 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     const { consensus } = this.options;
     if (!servesWrites(this.options)) {
       this.#paused = null;
+      this.#ownTargets = null;
       const isRestoredHere = () => {
         const { reign, restorePause } = consensus.state;
         return reigns(this.options) && reign?.epoch === restorePause?.epoch;
@@ -157,7 +163,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     }
     await this.#keepPaused();
     const { declared } = consensus.state.spec;
-    if (declared === undefined) await this.#rest();
+    if (declared === undefined) {
+      this.#ownTargets = {};
+      await this.#rest();
+    }
     const pauseMs = declared === undefined ? LOOK_MS : await this.#look(declared);
     const isIdle = declared === undefined && this.#paused?.marked.length === 0;
     return isIdle ? { until: () => !servesWrites(this.options) } : pauseMs;
@@ -196,8 +205,10 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     if (settled !== null && fingerprint !== settled.fingerprint) this.#hurry();
     if (isSame && !isInsideDue && nowMs < this.#retryAtMs()) return LOOK_MS;
     const observed = await catalog.read(inside);
+    const targets = await this.#dropTargets(declared, observed);
     const { slotsBeforeLoss, featureLevel } = consensus.state;
-    const plan = planCatalog(declared, observed, held, slotsBeforeLoss, featureLevel);
+    const wanted = planCatalog(declared, observed, held, slotsBeforeLoss, featureLevel);
+    const plan = withDropsGuarded(wanted, declared, observed, targets);
     const { due, drifted } = this.#sort(plan, declared);
     // What was read before is not what is there now: only a look that finds nothing to do is the last, and is told.
     if (await this.#carryOut(due, declared)) return 0;
@@ -211,6 +222,26 @@ export class CatalogLoop extends LoopBase<CatalogLoopOptions> implements SideLoo
     if (forgotten !== null && spec.declared?.revision === declared.revision)
       await proposeFound(this.options, { kind: "declare", generation, changes: forgotten });
     return Math.max(PASSING_RETRY_MS, Math.min(LOOK_MS, this.#retryAtMs() - clock.nowMs()));
+  }
+
+  /** Has the targets of new drops agreed on. Rejects without a quorum, so the look is repeated. */
+  async #dropTargets(declared: DeclaredSpec, observed: ObservedCatalog): Promise<DropTargets> {
+    const { consensus } = this.options;
+    const { featureLevel, dropTargets = {}, declaredInForce = 0 } = consensus.state;
+    if (featureLevel < DROP_TARGETS_LEVEL) {
+      // Only this member's memory has them, so a drop that is older than its first look may be done.
+      const isFirst = this.#ownTargets === null;
+      const found = newTargets(declared, observed, this.#ownTargets ?? {}, () => isFirst);
+      this.#ownTargets = { ...this.#ownTargets, ...found };
+      return this.#ownTargets;
+    }
+    const isStale = (name: string) =>
+      declared.drift === "report" && (databaseSpecOf(declared, name)?.since ?? 0) <= declaredInForce;
+    const targets = newTargets(declared, observed, dropTargets, isStale);
+    if (Object.keys(targets).length === 0) return dropTargets;
+    if (!(await record(this.options, { kind: "note-drops", targets })))
+      throw new Error("the objects of new drops could not be noted in the cluster state");
+    return { ...targets, ...consensus.state.dropTargets };
   }
 
   /** Somebody did something to the catalogs: it may be what was in the way. */

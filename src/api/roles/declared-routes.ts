@@ -54,6 +54,7 @@ interface Declaration<Request> {
   readonly requests: Requests<Request>;
   /** Those that the request does not name are no longer declared. */
   readonly isWhole?: boolean;
+  readonly isMany?: boolean;
   /** Replaces each declaration as a whole, instead of the fields that are sent. */
   readonly isReplaced?: boolean;
   readonly drift?: Drift | undefined;
@@ -85,7 +86,7 @@ export function declaredRoutes<K extends Key, S extends Schemas>(kind: DeclaredK
     const { [key]: requests = {}, drift } = call.body as Partial<Record<Key, Requests<Request>>> & {
       drift?: Drift;
     };
-    return declareAll(call, kind, { requests, isWhole, isReplaced: isWhole, drift });
+    return declareAll(call, kind, { requests, isMany: true, isWhole, isReplaced: isWhole, drift });
   };
   return [
     read(`GET /v1/access/${key}`, { ...about("viewer", texts.list), ...ofAll }),
@@ -138,12 +139,16 @@ export function declaredRoutes<K extends Key, S extends Schemas>(kind: DeclaredK
 async function declareAll<K extends Key, S extends Schemas>(
   { ports, caller, snapshot, state }: ClusterCall,
   kind: DeclaredKind<K, S>,
-  { requests, isWhole = false, isReplaced = false, drift }: Declaration<Static<S["request"]>>,
+  { requests, isMany = false, isWhole = false, isReplaced = false, drift }: Declaration<Static<S["request"]>>,
 ): Promise<Prepared> {
-  const named = await kind.specsOf(ports, caller, state, requests, isReplaced);
-  const others = Object.keys(state.spec.declared?.[kind.key] ?? {}).filter(
-    (name) => !Object.hasOwn(requests, name),
-  );
+  const present: Readonly<Record<string, { readonly isAbsent?: true }>> =
+    state.spec.declared?.[kind.key] ?? {};
+  const specs = await kind.specsOf(ports, caller, state, requests, isReplaced);
+  // Tools send their whole list again and again. That is no new order to drop whatever has the name now.
+  const isRepeatedDrop = ([name, spec]: [string, { readonly isAbsent?: true } | null]) =>
+    isMany && spec?.isAbsent === true && present[name]?.isAbsent === true;
+  const named = Object.fromEntries(Object.entries(specs).filter((each) => !isRepeatedDrop(each)));
+  const others = Object.keys(present).filter((name) => !Object.hasOwn(requests, name));
   const gone = isWhole ? Object.fromEntries(others.map((name) => [name, null])) : {};
   return declare(ports, snapshot, {
     [kind.key]: { ...gone, ...named },

@@ -17,7 +17,7 @@ export function databaseCommand(ports: CliPorts) {
     noun: "database",
     example: "sales",
     dropText:
-      "Drops a database with everything in it, and drops it again if somebody creates it. It ends only the idle connections of poolers: it waits until nobody else is connected.",
+      "Drops a database with everything in it, once: a restored or later database of that name stays. It ends only the idle connections of poolers: it waits until nobody else is connected.",
     dropWarning: (name) => `This drops the database ${name} with everything in it.`,
     readAll: (client) => client.get("/v1/access/databases"),
     read: (client, name) => client.get(ONE, { params: { name } }),

@@ -76,7 +76,7 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
     .action((name, options) => askAndPrint(ports, options, (client) => kind.read(client, name), render));
 
   const drop = declaringCommand("drop")
-    .summary(`drop a ${noun}, and keep it dropped`)
+    .summary(`drop a ${noun}`)
     .description(kind.dropText)
     .argument(`<${noun}>`, `the ${noun}'s name`)
     .option(...YES)
@@ -118,6 +118,7 @@ function renderOne<One extends Item, Many extends Items>(kind: DeclaredNoun<One,
   const declared = kind.summaryOf(one);
   if (declared === ABSENT && one.state === "in-force") return `${one.name} is dropped.\n`;
   const reason = one.reason === null ? "" : `: ${withoutControls(one.reason)}`;
+  if (declared === ABSENT && one.state === "drift") return `${one.name} exists${reason}\n`;
   if (declared === ABSENT && one.state === "pending") return `${one.name} will be dropped${reason}\n`;
   return `${one.name} ${ON_PRIMARY[one.state]}${reason}\n${declared}\n${kind.detailsOf?.(one) ?? ""}`;
 }

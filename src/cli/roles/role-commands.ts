@@ -19,7 +19,7 @@ export function roleCommand(ports: CliPorts) {
     noun: "role",
     example: "app",
     dropText:
-      "Drops a role, and drops it again if somebody creates it. A role that owns objects is not dropped: the answer says what to do first.",
+      "Drops a role, and drops it again if somebody creates it, but not after a restore. A role that owns objects is not dropped: the answer says what to do first.",
     dropWarning: (name) => `This drops the role ${name}: nobody can log in with it afterwards.`,
     readAll: (client) => client.get("/v1/access/roles"),
     read: (client, name) => client.get(ONE, { params: { name } }),

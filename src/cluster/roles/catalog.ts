@@ -35,6 +35,7 @@ export interface ObservedCatalog {
 export type ObservedPrivileges = ReadonlyMap<string, ReadonlySet<string>>;
 
 export interface ObservedDatabase {
+  readonly oid: number;
   readonly owner: string;
   readonly encoding: string;
   /** Of collation. A declared locale applies to all categories. */
@@ -47,7 +48,7 @@ export interface ObservedDatabase {
 }
 
 export interface ObservedInside {
-  readonly extensions: ReadonlyMap<string, { readonly version: string; readonly schema: string }>;
+  readonly extensions: ReadonlyMap<string, Readonly<{ oid: number; version: string; schema: string }>>;
   /** Installed on the host, by name. */
   readonly available: ReadonlyMap<string, { readonly isTrusted: boolean }>;
   readonly schemas: ReadonlyMap<string, { readonly owner: string; readonly privileges: ObservedPrivileges }>;

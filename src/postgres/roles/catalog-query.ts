@@ -29,7 +29,7 @@ export const CATALOG_QUERY = `
   SELECT ${NOW},
     current_setting('server_version_num')::int / 10000 AS major,
     (SELECT json_agg(json_build_array(
-        datname, pg_get_userbyid(datdba), pg_encoding_to_char(encoding), datcollate, datconnlimit,
+        datname, oid::bigint, pg_get_userbyid(datdba), pg_encoding_to_char(encoding), datcollate, datconnlimit,
         (SELECT json_agg(json_build_array(
             CASE WHEN grantee = 0 THEN 'public' ELSE pg_get_userbyid(grantee) END, lower(privilege_type)))
           FROM aclexplode(coalesce(datacl, acldefault('d', datdba))))))
@@ -66,6 +66,7 @@ type PrivilegeRows = readonly (readonly [role: string, privilege: string])[] | n
 
 type DatabaseRow = readonly [
   name: string,
+  oid: number,
   owner: string,
   encoding: string,
   locale: string,
@@ -84,7 +85,7 @@ const namesIn = (parameter: string) => `(SELECT json_array_elements_text(${param
 /** The contents of the connected database, in one row, as far as the four parts of an `InsideQuestion` ask for them. */
 export const INSIDE_QUERY = `
   SELECT
-    (SELECT json_agg(json_build_array(extname, extversion, nspname))
+    (SELECT json_agg(json_build_array(extname, pg_extension.oid::bigint, extversion, nspname))
       FROM pg_extension JOIN pg_namespace ON pg_namespace.oid = extnamespace) AS extensions,
     (SELECT json_agg(json_build_array(name, trusted))
       FROM (SELECT name, bool_or(trusted) AS trusted FROM pg_available_extension_versions
@@ -151,7 +152,9 @@ export const INSIDE_QUERY = `
 
 /** The row of `INSIDE_QUERY`. */
 export interface InsideRow {
-  readonly extensions: readonly (readonly [name: string, version: string, schema: string])[] | null;
+  readonly extensions:
+    | readonly (readonly [name: string, oid: number, version: string, schema: string])[]
+    | null;
   readonly available: readonly (readonly [name: string, isTrusted: boolean])[] | null;
   readonly schemas: readonly (readonly [name: string, owner: string, privileges: PrivilegeRows])[] | null;
   readonly objects:
@@ -178,7 +181,9 @@ export interface InsideRow {
 /** The contents of a database, from that row. */
 export function parseInsideRow({ extensions, available, schemas, ...rest }: InsideRow): ObservedInside {
   return {
-    extensions: new Map((extensions ?? []).map(([name, version, schema]) => [name, { version, schema }])),
+    extensions: new Map(
+      (extensions ?? []).map(([name, oid, version, schema]) => [name, { oid, version, schema }]),
+    ),
     available: new Map((available ?? []).map(([name, isTrusted]) => [name, { isTrusted }])),
     schemas: new Map(
       (schemas ?? []).map(([name, owner, rows]) => [name, { owner, privileges: parsePrivileges(rows) }]),
@@ -286,8 +291,9 @@ export function parseCatalogRow(row: CatalogRow): ObservedCatalog {
     });
   }
   const databases = new Map<string, ObservedDatabase>();
-  for (const [name, owner, encoding, locale, connectionLimit, privileges] of row.databases)
+  for (const [name, oid, owner, encoding, locale, connectionLimit, privileges] of row.databases)
     databases.set(name, {
+      oid,
       owner,
       encoding,
       locale,

@@ -120,6 +120,14 @@ describeLife(
       expect(nothing.stderr).toContain("There is no table nothing in schema reports.");
       expect(await life.ask(standby, "database", "drop", "shop")).toMatchObject({ exitCode: 0 });
       expect(await life.sql(primary, shop)).toBe("");
+
+      await life.sql(primary, "create database shop");
+      await life.until("the later database is reported", async () =>
+        (await life.ask(standby, "database", "show", "shop")).stdout.includes("is not dropped"),
+      );
+      expect(await life.sql(primary, shop)).not.toBe("");
+      expect(await life.ask(standby, "database", "drop", "shop")).toMatchObject({ exitCode: 0 });
+      expect(await life.sql(primary, shop)).toBe("");
     });
 
     part("are reported if they are impossible, and created once they are possible", async (life) => {

@@ -29,7 +29,10 @@ export const BLANK: ObservedRole = {
   databaseSettings: new Map(),
 };
 
+let lastOid = 16_384;
+
 export const NEW_DATABASE: ObservedDatabase = {
+  oid: lastOid,
   owner: "postgres",
   encoding: "UTF8",
   locale: "C.UTF-8",
@@ -124,7 +127,7 @@ function inDatabase(observed: ObservedCatalog, statement: OfDatabase): ObservedC
     const inside: ObservedInside = { ...NOTHING_INSIDE, available: AVAILABLE };
     return {
       ...observed,
-      databases: databases.set(name, { ...NEW_DATABASE, owner, encoding, locale, inside }),
+      databases: databases.set(name, { ...NEW_DATABASE, oid: ++lastOid, owner, encoding, locale, inside }),
     };
   }
   if (present === undefined) throw new Error(`there is no database ${name}`);
@@ -214,6 +217,7 @@ function inInside(
     case "create-extension":
       if (extensions.has(statement.extension)) throw new Error("it is there");
       extensions.set(statement.extension, {
+        oid: ++lastOid,
         version: statement.version ?? "1.0",
         schema: statement.schema ?? "public",
       });

@@ -1,10 +1,13 @@
-import { afterEach, expect, test } from "bun:test";
+import { afterEach, describe, expect, test } from "bun:test";
 import type { CatalogPort } from "../../../src/agent/ports.ts";
 import { CatalogLoop } from "../../../src/agent/roles/catalog-loop.ts";
 import { LoopDriver } from "../../../src/agent/side-loops.ts";
 import type { Clock } from "../../../src/base/clock.ts";
+import { accept } from "../../../src/cluster/applied.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { PostgresStatus } from "../../../src/cluster/observation.ts";
+import { beginPause } from "../../../src/cluster/replication/paused-subscriptions.ts";
+import { withDropsFollowed } from "../../../src/cluster/roles/apply-drops.ts";
 import type {
   CatalogFailure,
   CatalogStatement,
@@ -39,8 +42,8 @@ class Life {
   #wake: (() => void) | null = null;
   #version = 0;
 
-  constructor() {
-    this.fake.state = stateOf({ featureLevel: 4 });
+  constructor(featureLevel = 4) {
+    this.fake.state = stateOf({ featureLevel });
     const clock: Clock = {
       nowMs: () => this.#nowMs,
       wallMs: () => 5_000,
@@ -70,6 +73,7 @@ class Life {
     const consensus = this.fake.ports.consensus();
     if (consensus === null) throw new Error("the fixture has one");
     this.fake.onCommand = ({ change }) => {
+      if (change.kind === "note-drops") this.#propose(change);
       if (change.kind !== "note-declared") return;
       this.noted.push(change.revision);
       this.#propose(change);
@@ -125,8 +129,8 @@ class Life {
 
 let life: Life;
 
-async function begin(changes?: DeclaredChanges): Promise<void> {
-  life = new Life();
+async function begin(changes?: DeclaredChanges, featureLevel?: number): Promise<void> {
+  life = new Life(featureLevel);
   if (changes !== undefined) life.declare(changes);
   life.driver.start(life.fake.ports.consensus());
   await life.pass();
@@ -287,3 +291,86 @@ test.each([
   expect(life.asked).toEqual([]);
   expect(life.loop.status).toBeNull();
 });
+
+const CREATE_SHOP = { kind: "create-database", database: "shop" } as const;
+const DROP_SHOP = { databases: { shop: { isAbsent: true } } } as const;
+const KEPT = [{ name: "shop", state: "drift", reason: expect.stringContaining("is not dropped") }];
+
+describe.each([6, 7])("a declared drop, at feature level %d", (level) => {
+  async function dropShop(): Promise<void> {
+    await begin(undefined, level);
+    life.byHand(CREATE_SHOP);
+    life.declare(DROP_SHOP);
+    await life.pass();
+    expect(life.observed.databases.has("shop")).toBe(false);
+  }
+
+  test("leaves a later database, until somebody asks again", async () => {
+    await dropShop();
+    life.byHand(CREATE_SHOP);
+    await life.pass();
+    expect(life.loop.report.problems).toMatchObject(KEPT);
+    life.declare(DROP_SHOP);
+    await life.pass();
+    expect([life.observed.databases.has("shop"), life.loop.report.problems]).toEqual([false, []]);
+  });
+
+  test("leaves a database that has replaced its own between two looks, while it waited", async () => {
+    await begin(undefined, level);
+    life.byHand(CREATE_SHOP);
+    life.failures = { "drop-database": { isPassing: true, message: "in use" } };
+    life.declare(DROP_SHOP);
+    await life.pass();
+    life.byHand({ kind: "drop-database", database: "shop" });
+    life.byHand(CREATE_SHOP);
+    life.failures = {};
+    await life.pass();
+    expect(life.loop.report.problems).toMatchObject(KEPT);
+  });
+
+  test("leaves the database that a restore brings back", async () => {
+    await begin(undefined, level);
+    life.byHand(CREATE_SHOP);
+    const backup = life.observed;
+    life.declare(DROP_SHOP);
+    await life.pass();
+    await restore(backup);
+    expect(life.loop.report.problems).toMatchObject(KEPT);
+  });
+
+  test("leaves a later extension, also after its database is declared anew", async () => {
+    const create = { kind: "create-extension", inside: "shop", extension: "hstore" } as const;
+    await begin({ databases: { shop: { extensions: { hstore: {} } } } }, level);
+    life.declare({ databases: { shop: { extensions: { hstore: null } } } });
+    await life.pass();
+    expect(life.asked).toContain("drop-extension");
+    life.byHand({ ...create, schema: null, version: null });
+    life.declare({ databases: { shop: { connectionLimit: 5, extensions: { hstore: null } } } });
+    await life.pass();
+    expect(life.loop.report.problems).toMatchObject([{ what: "extension hstore", state: "drift" }]);
+  });
+});
+
+test("a role is dropped again if somebody creates it, but not after a restore", async () => {
+  await begin(undefined, 7);
+  const backup = life.observed;
+  life.declare({ roles: { readers: { isAbsent: true } } });
+  await life.pass();
+  life.byHand({ kind: "create-role", role: "readers", attributes: {} });
+  await life.pass();
+  expect(life.observed.roles.has("readers")).toBe(false);
+  await restore(backup);
+  expect(life.loop.report.problems).toMatchObject([{ name: "readers", state: "drift" }]);
+});
+
+async function restore(backup: ObservedCatalog): Promise<void> {
+  life.postgres = STANDBY;
+  await life.pass();
+  const { state } = life.fake;
+  if (state?.reign == null) throw new Error("the fixture has one");
+  const restorePause = beginPause(state.spec.declared, state.reign.epoch, 1);
+  life.fake.state = withDropsFollowed(state, accept({ ...state, restorePause })).state;
+  life.observed = backup;
+  life.postgres = PRIMARY;
+  await life.pass();
+}

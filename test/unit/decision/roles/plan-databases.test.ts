@@ -80,7 +80,7 @@ describe("a plan for databases", () => {
 
   test("creates schemas before extensions, and drops them after; a role gets exactly the declared privileges", () => {
     const schemas = new Map([["old", { owner: "app", privileges: new Map() }]]);
-    const extensions = new Map([["hstore", { version: "1.0", schema: "old" }]]);
+    const extensions = new Map([["hstore", { oid: 1, version: "1.0", schema: "old" }]]);
     const orders = { inside: { ...INSIDE, schemas, extensions } };
     const database: Wishes = {
       orders: {
