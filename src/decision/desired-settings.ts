@@ -67,8 +67,9 @@ export function followingSettings(view: MemberView, wantedId: MemberId): Managed
   const upstream = readsArchive ? null : withUsableSlot(view, upstreamOf(view.state, upstreamId));
   const settings = standbySettings(view, upstream, restoreCommand);
   const { logical } = settings;
-  if (logical === undefined || upstream === null || !maySlot(view, upstreamId)) return settings;
-  return { ...settings, logical: { ...logical, slotName: memberSlotOf(view.selfId) } };
+  if (logical === undefined || upstream === null) return settings;
+  const withSlot = { ...settings, logical: { ...logical, slotName: memberSlotOf(view.selfId) } };
+  return maySlot(view, upstreamId, withSlot) ? withSlot : settings;
 }
 
 /** A source's new primary may lack the slot, and PostgreSQL would then stream nothing. */
@@ -91,17 +92,14 @@ function isDoneStreaming(postgres: PostgresStatus): boolean {
  * Whether this standby streams through its slot: only from the primary, whose logical slots it copies, and only if it is sure to get WAL so.
  * Commits wait for this standby, and one that starts may need WAL before it shows whether it gets any.
  */
-function maySlot(
-  { state, selfId, observations, avoidsSlot, postgres }: MemberView,
-  upstreamId: MemberId,
-): boolean {
+function maySlot(view: MemberView, upstreamId: MemberId, withSlot: ManagedSettings): boolean {
+  const { state, selfId, observations, avoidsSlot, postgres } = view;
+  if (postgres.kind !== "standby" || upstreamId !== state.reign?.primaryId || avoidsSlot === true)
+    return false;
   const theirs = observations.get(upstreamId)?.status.logical;
-  return (
-    postgres.kind === "standby" &&
-    upstreamId === state.reign?.primaryId &&
-    avoidsSlot !== true &&
-    theirs?.membersWithSlot.includes(selfId) === true
-  );
+  if (theirs !== undefined) return theirs.membersWithSlot.includes(selfId);
+  // One of the two members has just started. A change of the slot would end a stream that works.
+  return postgres.walReceiver?.status === "streaming" && view.settingsHash === view.hashSettings(withSlot);
 }
 
 /** How late this standby replays. Null: at once, also as long as a commit may rest on it. */
