@@ -12,6 +12,7 @@ import { unreachable } from "../base/assert.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "./applied.ts";
 import { beginExpiry, endExpiry } from "./backup/apply-expiry.ts";
 import { beginHostOperation, beginJob, cancelHostOperation } from "./backup/apply-host-operations.ts";
+import { withProtectionsRecorded } from "./backup/protections.ts";
 import { withJobsRecorded } from "./backup/record-jobs.ts";
 import type { Change, Command } from "./command.ts";
 import { signOut, signOutAll } from "./console/apply-sessions.ts";
@@ -64,6 +65,7 @@ import { startMember, stopMember } from "./members/apply-stop.ts";
 import { beginWindowRestart, noteWindow } from "./members/apply-window.ts";
 import { recoverGroup } from "./members/recover-group.ts";
 import { noteDelivery, noteWarnings } from "./monitoring/apply-monitoring.ts";
+import { withoutUnconfirmed } from "./monitoring/apply-unconfirmed.ts";
 import { asRelease020 } from "./release-0-2-0/answers.ts";
 import { forgetSlots } from "./replication/apply-slots.ts";
 import {
@@ -137,7 +139,8 @@ function applySafely(state: ClusterState | null, command: Command): Applied {
 }
 
 function applyAudited(state: ClusterState | null, command: Command): Applied {
-  const applied = withDropsFollowed(state, revokedWithRoles(state, command, applyUnaudited(state, command)));
+  const changed = withDropsFollowed(state, revokedWithRoles(state, command, applyUnaudited(state, command)));
+  const applied = withProtectionsRecorded(state, command, changed);
   return withJobsRecorded(state, command, audited(state, command, versioned(state, command, applied)));
 }
 
@@ -208,6 +211,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "note-replay-freed": noteReplayFreed,
   "note-warnings": noteWarnings,
   "note-delivery": noteDelivery,
+  confirm: (state, _command, { subjects }) => accept(withoutUnconfirmed(state, subjects)),
   "request-break-glass": requestBreakGlass,
   "approve-break-glass": approveBreakGlass,
   "extend-break-glass": extendBreakGlass,

@@ -11,6 +11,7 @@ import type { CloneFrom, DataNote, Member, MemberAddresses, MemberTags, VotingCh
 import type { RestartStep, RestartStrategy } from "./members/restart.ts";
 import type { PendingRestart } from "./members/window.ts";
 import type { BegunWarning, WarningKey } from "./monitoring/open-warnings.ts";
+import type { Subject } from "./monitoring/unconfirmed.ts";
 import type { ConfigDrift } from "./observation.ts";
 import type { FreedReplay } from "./replication/freed-replay.ts";
 import type { DroppedSlot } from "./replication/replication-slots.ts";
@@ -134,6 +135,8 @@ export type Change =
     }
   /** The members of the clusters that this one was recovered from are to stop, whatever they object. */
   | { readonly kind: "confirm-recovery" }
+  /** An operator means what the warnings of these subjects report. */
+  | { readonly kind: "confirm"; readonly subjects: readonly Subject[] }
   /** Creates the PostgreSQL cluster: initdb on this member, clones on the others. */
   | {
       readonly kind: "initialize";

@@ -104,6 +104,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "recover-group", field: ["former"], level: 7 },
   { kind: "confirm-recovery", level: 7 },
   { kind: "note-drops", level: 7 },
+  { kind: "confirm", level: 7 },
   { kind: "finish-operation", field: ["keepsData"], level: 7 },
   { kind: "finish-operation", field: ["rehearsed", "isProven"], level: 7 },
   { kind: "change-spec", field: ["spec", "timing", "isPatient"], level: 7 },

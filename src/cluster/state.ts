@@ -16,6 +16,7 @@ import type { PlannedRestart, RestartStep } from "./members/restart.ts";
 import type { WindowRecord } from "./members/window.ts";
 import type { OpenWarning } from "./monitoring/open-warnings.ts";
 import type { Delivery } from "./monitoring/receivers.ts";
+import type { Unconfirmed } from "./monitoring/unconfirmed.ts";
 import type { RestorePause } from "./replication/paused-subscriptions.ts";
 import type { DroppedSlot, FormerSlot } from "./replication/replication-slots.ts";
 import type { BreakGlassGrant } from "./roles/break-glass.ts";
@@ -143,6 +144,8 @@ export interface ClusterState {
   readonly revocationCount?: number;
   /** Warnings that have begun and not ended, oldest first, up to a limit. Absent: there was none. */
   readonly openWarnings?: readonly OpenWarning[];
+  /** Facts that stay a warning until somebody confirms them. Absent: none, or before feature level 7. */
+  readonly unconfirmed?: readonly Unconfirmed[];
   /** How far each receiver of notifications has got, up to a limit. Absent: no host has named one. */
   readonly deliveries?: readonly Delivery[];
   /** The last backups and rehearsals, and their schedules' progress. Absent: there was none since feature level 6. */

@@ -13,13 +13,16 @@
  *
  * Every kind gets the check of its scope and of its input, its OpenAPI entry, and its types in the command line's client.
  */
+
 import type { Static, TObject, TProperties, TSchema } from "@sinclair/typebox";
+import { isRecord } from "../../base/records.ts";
 import type { Change } from "../../cluster/command.ts";
 import type { HostOperationKind } from "../../cluster/history/operation-kind.ts";
 import { operationById } from "../../cluster/history/operations.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Caller, Need } from "./access.ts";
+import { announceEnds } from "./announce-ends.ts";
 import type { BodyLimits } from "./body-limits.ts";
 import { changeSpec, type Prepared } from "./change-spec.ts";
 import { CONSISTENCY, readSnapshotWith } from "./consistency.ts";
@@ -260,7 +263,10 @@ export function acceptedOperation(
   return describeOperation(snapshot, begun);
 }
 
-/** Changes the spec. If `query` declares `dryRun`, a request with it is checked and answered, and commits nothing. */
+/**
+ * Changes the spec. If `query` declares `dryRun`, a request with it is checked and answered, and commits nothing. The answer names the
+ * protections that end.
+ */
 export function specChange<
   const R extends WriteRoute,
   A extends Answers,
@@ -294,16 +300,30 @@ export function specChange<
       const isDryRun =
         declared.query?.["dryRun"] !== undefined && Reflect.get(call.query, "dryRun") === "true";
       const memory = declared.memory?.(call) as Memory;
-      const changed = await changeSpec(
-        ports,
-        changeRequestFor(call, declared.repeatAs),
-        (snapshot) => declared.change(at(snapshot, call), memory),
-        { isDryRun, ifMatch: request.headers.get("if-match") },
-      );
+      let ends: readonly string[] = [];
+      const prepare = async (snapshot: ClusterSnapshot) => {
+        const prepared = await declared.change(at(snapshot, call), memory);
+        const spec = prepared.change?.kind === "change-spec" ? prepared.change.spec : snapshot.state.spec;
+        ends = announceEnds(snapshot.state, spec, isDryRun ? null : request);
+        return prepared;
+      };
+      const changed = await changeSpec(ports, changeRequestFor(call, declared.repeatAs), prepare, {
+        isDryRun,
+        ifMatch: request.headers.get("if-match"),
+      });
       reply.etag = etagOf(changed.snapshot.state);
-      return declared.show(at(changed.snapshot, call), changed.result);
+      return withNotices(await declared.show(at(changed.snapshot, call), changed.result), ends, reply);
     },
   };
+}
+
+/** Puts sentences before an answer's `notices`, or into a header if the answer has no such field. */
+function withNotices(answer: unknown, sentences: readonly string[], reply: Reply): unknown {
+  if (sentences.length === 0) return answer;
+  if (isRecord(answer) && Array.isArray(answer["notices"]))
+    return { ...answer, notices: [...sentences, ...answer["notices"]] };
+  reply.headers["x-notice"] = sentences.join(" ");
+  return answer;
 }
 
 /** Has a member's host do something that is no change of the cluster state. */

@@ -1,5 +1,6 @@
 import type { Log } from "../../base/log.ts";
 import { shortened } from "../../base/shortened.ts";
+import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
 import type { Decided } from "../../decision/refused.ts";
 import type { LossOfferDocument } from "../failover/failover-documents.ts";
 import type { ApiPorts, Refusal } from "./ports.ts";
@@ -18,6 +19,8 @@ export interface ProblemDocument {
   readonly errors?: readonly { readonly field: string; readonly message: string }[];
   /** The loss that a person could accept to get the refused failover; `GET /v1/explain` shows the same. */
   readonly lossOffer?: LossOfferDocument;
+  /** For `protection-ends`: the protections, as `POST /v1/confirmations` names them. */
+  readonly ends?: readonly Protection[];
   /** An earlier step of the request was carried out, and stays. */
   readonly isPartlyDone?: true;
 }
@@ -48,6 +51,7 @@ interface ProblemParts {
   readonly hint?: string | null;
   readonly errors?: ProblemDocument["errors"];
   readonly lossOffer?: LossOfferDocument;
+  readonly ends?: readonly Protection[];
   readonly isPartlyDone?: true;
   readonly headers?: Readonly<Record<string, string>>;
   /** The proven identity. Only for the audit trail, not for the client. */
@@ -67,7 +71,7 @@ export class ApiProblem extends Error {
   }
 
   toDocument(): ProblemDocument {
-    const { status, code, detail, hint, errors, lossOffer, isPartlyDone } = this.parts;
+    const { status, code, detail, hint, errors, lossOffer, ends, isPartlyDone } = this.parts;
     return {
       type: `urn:guacamole:problem:${code}`,
       title: TITLES[status] ?? "Problem",
@@ -84,6 +88,7 @@ export class ApiProblem extends Error {
             })),
           }),
       ...(lossOffer === undefined ? {} : { lossOffer }),
+      ...(ends === undefined ? {} : { ends }),
       ...(isPartlyDone === undefined ? {} : { isPartlyDone }),
     };
   }

@@ -1,6 +1,8 @@
 /** The major upgrade of PostgreSQL, and the way back. */
 
+import { endedProtections } from "../../cluster/backup/protections.ts";
 import { CODE_AUTHORS } from "../../cluster/major/calls.ts";
+import { specWithArchive } from "../../cluster/major/commit-upgrade.ts";
 import type { WayBack } from "../../cluster/major/major-upgrade.ts";
 import { TRY_PARAMETERS } from "../../cluster/parameters/calls.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
@@ -8,6 +10,7 @@ import { trialOf } from "../../cluster/parameters/server-settings.ts";
 import { type ClusterState, memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import { askHook } from "../failover/switchover-routes.ts";
+import { announceEnds, PROTECTION_WORDS } from "../http/announce-ends.ts";
 import { command, operation, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
@@ -51,12 +54,14 @@ export const majorRoutes = [
     description:
       "Every host checks first, while the cluster serves. Then writes pause while `pg_upgrade` runs and the standbys link their files. Until the new data is the cluster's, every failure goes back by itself. The hook `before-switchover` can refuse. Returns an operation, which can be cancelled until then.",
     body: UpgradeRequestSchema,
-    async change({ ports, snapshot, body }, operationId) {
+    async change({ ports, snapshot, state, body, request }, operationId) {
       const { plan, notes } = planUpgrade(snapshot, body);
+      const spec = specWithArchive(state, plan.archive ?? {});
+      const ends = announceEnds(state, spec, plan.goal === "upgrade" ? request : null);
       const primary = memberName(snapshot.state, plan.primaryId);
       if (plan.goal === "upgrade")
         await askHook(ports, snapshot, requireReign(snapshot, "to upgrade"), primary);
-      return { kind: "begin-upgrade", operationId, plan, notes };
+      return { kind: "begin-upgrade", operationId, plan, notes: [...ends, ...notes] };
     },
   }),
   command("POST /v1/postgres/major/finish", {
@@ -76,7 +81,7 @@ export const majorRoutes = [
     description:
       "The standby that was kept becomes primary, and all others are cloned from it. Commits wait for the first clone.",
     body: RollbackRequestSchema,
-    async change({ ports, snapshot, state, body }, operationId) {
+    async change({ ports, snapshot, state, body, request }, operationId) {
       const { wayBack } = state;
       if (wayBack == null) throw outcomeProblem({ ok: false, code: "no-way-back" });
       const kept = statusOf(snapshot, wayBack.memberId)?.postgres;
@@ -91,10 +96,11 @@ export const majorRoutes = [
           "'guacamole status' shows its state.",
         );
       await requireParametersFit(ports, state, wayBack);
+      announceEnds(state, specWithArchive(state, wayBack.archive), body.acceptLoss === true ? request : null);
       if (body.acceptLoss !== true)
         throw conflict(
           "loss-not-accepted",
-          `This would be lost: ${lossOf(wayBack)}. Nothing was changed.`,
+          `This would be lost: ${lossOf(state, wayBack)}. Nothing was changed.`,
           "'guacamole postgres rollback --accept-loss' accepts that.",
         );
       return { kind: "begin-rollback", operationId };
@@ -119,8 +125,11 @@ async function requireParametersFit(ports: ApiPorts, state: ClusterState, wayBac
   throw conflict("member-unsuitable", `${detail}: ${trial.why}. Nothing was changed.`, hint);
 }
 
-function lossOf({ sinceMs, to }: WayBack): string {
-  return `every commit since ${toInstant(sinceMs)}, when PostgreSQL ${to} took over, and the positions of logical slots and subscriptions`;
+function lossOf(state: ClusterState, { sinceMs, to, archive }: WayBack): string {
+  const ended = endedProtections(state, specWithArchive(state, archive)).map(
+    (each) => `, and ${PROTECTION_WORDS[each][0]}`,
+  );
+  return `every commit since ${toInstant(sinceMs)}, when PostgreSQL ${to} took over, and the positions of logical slots and subscriptions${ended.join("")}`;
 }
 
 function describeMajor(snapshot: ClusterSnapshot): MajorDocument {
@@ -144,7 +153,7 @@ function describeMajor(snapshot: ClusterSnapshot): MajorDocument {
             member: memberName(state, wayBack.memberId),
             major: wayBack.from,
             until: toInstant(wayBack.untilMs),
-            wouldLose: lossOf(wayBack),
+            wouldLose: lossOf(state, wayBack),
           },
   };
 }

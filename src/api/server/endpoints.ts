@@ -34,6 +34,7 @@ import { setupRoutes } from "../members/setup-routes.ts";
 import { stopRoutes } from "../members/stop-routes.ts";
 import { upgradeRoutes } from "../members/upgrade-routes.ts";
 import { windowRoutes } from "../members/window-routes.ts";
+import { confirmationRoutes } from "../monitoring/confirmation-routes.ts";
 import { metricsRoutes } from "../monitoring/metrics-routes.ts";
 import { notificationRoutes } from "../monitoring/notification-routes.ts";
 import { supportRoutes } from "../monitoring/support-routes.ts";
@@ -121,6 +122,7 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     policyRoutes,
     upgradeRoutes,
     formerRoutes,
+    confirmationRoutes,
     tokenRoutes(tokenUse),
     identityRoutes(gate),
     clientCertificateRoutes,

@@ -1,10 +1,12 @@
 /** The OpenAPI 3.0.3 document. Each entry follows from its endpoint's declaration. */
+
 import type { TSchema } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";
 import { t } from "elysia";
 import type { Need } from "../http/access.ts";
 import { type Endpoint, plain } from "../http/endpoint.ts";
 import { GROUPS } from "../http/groups.ts";
+import { KEEP_PROTECTIONS } from "../http/keep-protections.ts";
 import { OperationSchema } from "../http/operation-document.ts";
 import { Components } from "./openapi-schema.ts";
 import { ProblemSchema } from "./problem-schema.ts";
@@ -23,7 +25,12 @@ const SUMMARY_LENGTH_MAX = 100;
 
 const optionalText = (description: string) => t.Optional(t.String({ description }));
 const KEY = { "idempotency-key": optionalText("Repeating a request with the same key takes effect once") };
-const IF_MATCH = { "if-match": optionalText("The ETag of the version that you want to change") };
+const OF_SPEC = {
+  "if-match": optionalText("The ETag of the version that you want to change"),
+  [KEEP_PROTECTIONS]: optionalText(
+    "`true`: refuse a change that ends archiving, or another protection of the data",
+  ),
+};
 
 const answerHeader = (description: string) => ({ description, required: true, schema: { type: "string" } });
 const ETAG = { ETag: answerHeader("The version of the spec. Send it as If-Match to change only this one") };
@@ -99,7 +106,7 @@ function scopeSentence(scope: Need): string {
 }
 
 function parametersOf({ kind, takesKey, headers, params = {}, query = {} }: Endpoint, schemas: Components) {
-  const header = { ...(takesKey && KEY), ...(kind === "specChange" && IF_MATCH), ...headers };
+  const header = { ...(takesKey && KEY), ...(kind === "specChange" && OF_SPEC), ...headers };
   return Object.entries({ header, path: params, query }).flatMap(([place, fields]) => {
     const required: readonly string[] = t.Object(fields).required ?? [];
     return Object.entries<TSchema>(fields).map(([name, { description, examples, ...schema }]) => ({

@@ -15,6 +15,7 @@ export const ProblemSchema = t.Object(
     hint: t.Optional(t.String()),
     errors: t.Optional(t.Array(t.Object({ field: t.String(), message: t.String() }))),
     lossOffer: t.Optional(LossOfferSchema),
+    ends: t.Optional(t.Array(t.String(), { description: "The protections that the change would end" })),
     isPartlyDone: t.Optional(
       t.Boolean({ description: "An earlier step of the request was carried out, and stays" }),
     ),

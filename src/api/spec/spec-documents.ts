@@ -33,6 +33,9 @@ export const SpecHistorySchema = t.Object(
     next: orNull(
       t.Integer({ description: "Send it as ?before= for the next page. Null: this is the last one" }),
     ),
+    notices: t.Optional(
+      t.Array(t.String(), { description: "After a rollback: the protections that it has ended" }),
+    ),
   },
   { title: "SpecHistory" },
 );
@@ -79,7 +82,9 @@ export const SpecAppliedSchema = t.Object(
     }),
     isDryRun: t.Boolean(),
     changes: t.Array(SpecChangeSchema, { description: "Empty: nothing would change" }),
-    notices: t.Array(t.String(), { description: "Which effects of the change come later" }),
+    notices: t.Array(t.String(), {
+      description: "Which protections the change ends, and which of its effects come later",
+    }),
     tried: t.Array(t.Object({ member: t.String(), isGood: t.Boolean(), detail: t.String() }), {
       description:
         "The members whose PostgreSQL checked the rules for connections. Empty: the rules are the same",

@@ -169,6 +169,7 @@ export const specRoutes = [
         .slice(-1)
         .map((version) => describeVersion(state, version, hiddenFrom(caller))),
       next: null,
+      notices: [],
     }),
   }),
 ];

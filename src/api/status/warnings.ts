@@ -12,6 +12,7 @@ import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cl
 import { describeForeignTimeline } from "../backup/describe-archive.ts";
 import { describeDamagedPages } from "../backup/describe-damaged-pages.ts";
 import { describeJobTroubles } from "../backup/describe-jobs.ts";
+import { adviceOnBackups, describeMissingArchive } from "../backup/describe-protections.ts";
 import { describeUnreturnedWal } from "../backup/describe-restorable.ts";
 import { describeRetentionTroubles } from "../backup/describe-retention.ts";
 import { describeMissingKey } from "../backup/describe-state-keys.ts";
@@ -26,6 +27,7 @@ import { describeStop } from "../members/describe-member.ts";
 import { describeReleases } from "../members/describe-releases.ts";
 import { describeMissedWindow } from "../members/describe-window.ts";
 import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
+import { describeUnconfirmed } from "../monitoring/describe-unconfirmed.ts";
 import { describePoolerTroubles } from "../pooler/describe-pooler.ts";
 import { describePoolerRules } from "../pooler/describe-pooler-rules.ts";
 import { describeConsumers, LOST } from "../replication/describe-consumers.ts";
@@ -84,6 +86,8 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...withHeldHorizon(snapshot, [...describeIdleSlots(snapshot), ...describeDeclaredSlots(snapshot)]),
     ...describeKeptWal(snapshot),
     ...describeLostSlots(snapshot),
+    ...describeUnconfirmed(snapshot.state),
+    ...describeMissingArchive(snapshot),
     ...describeArchiveFailure(snapshot),
     ...describeArchiveConflicts(snapshot),
     ...describeForeignTimeline(snapshot),
@@ -130,7 +134,12 @@ export function describeLostMajority(snapshot: ClusterSnapshot): Warning[] {
 
 /** Not among the warnings: programs may wait until there are none. */
 export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
-  return [...adviceOnTls(snapshot.state), ...adviceOnConsumers(snapshot), ...adviceOnReadOnly(snapshot)];
+  return [
+    ...adviceOnTls(snapshot.state),
+    ...adviceOnConsumers(snapshot),
+    ...adviceOnReadOnly(snapshot),
+    ...adviceOnBackups(snapshot),
+  ];
 }
 
 function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"] {

@@ -1,6 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { createSecretKey, publicKeyOf } from "../../api/backup/sealed-state.ts";
 import { keyIdOf } from "../../cluster/backup/state-keys.ts";
+import { YES_TO_ENDS } from "../client/ask-of-ends.ts";
 import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -107,6 +108,7 @@ function removeCommand(ports: CliPorts) {
       "Removes a public key from the spec. The backups that exist do not change: the key still opens them.",
     )
     .argument("<id>", "the key's id, as 'guacamole backup key list' shows it")
+    .option(...YES_TO_ENDS)
     .addHelpText("after", "\nExample:\n  guacamole backup key remove 3f9c2a71be04")
     .action(async (id, options) => {
       const client = await openClient(ports, options);

@@ -1,5 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { stringify } from "yaml";
+import { askOfEnds } from "./ask-of-ends.ts";
 import { ApiClient } from "./client.ts";
 import { type ConnectionOptions, resolveConnection } from "./connection.ts";
 import type { CliPorts } from "./ports.ts";
@@ -11,6 +12,11 @@ export type OutputFormat = "table" | "json" | "yaml";
 /** The options of every `clientCommand`. */
 export interface ClientOptions extends ConnectionOptions {
   readonly output: OutputFormat;
+}
+
+/** The options of a client command with `withWait`. */
+export interface WaitOptions extends ClientOptions {
+  readonly wait: boolean;
 }
 
 /** Options that several commands have. */
@@ -63,9 +69,12 @@ export function clientCommand(name: string) {
 }
 
 /** @throws {CliError} if the options name no member. */
-export async function openClient(ports: CliPorts, options: ConnectionOptions): Promise<Client> {
+export async function openClient(
+  ports: CliPorts,
+  options: ConnectionOptions & { readonly yes?: true | undefined },
+): Promise<Client> {
   const transport = new ApiClient(await resolveConnection(ports, options), ports.onChange);
-  return new Client(transport, () => ports.newId(), ports.interrupted);
+  return new Client(transport, () => ports.newId(), ports.interrupted, askOfEnds(ports, options));
 }
 
 /** The whole action of a simple command: connects, asks, and prints the answer. */

@@ -1,4 +1,5 @@
 import { isAway, Patience } from "../../api/http/away.ts";
+import { KEEP_PROTECTIONS } from "../../api/http/keep-protections.ts";
 import type { ProblemDocument } from "../../api/http/problem.ts";
 import { jsonObjectIn, parseJson, TOO_DEEP, TooDeepError } from "../../base/nesting.ts";
 import { err, type Result } from "../../base/result.ts";
@@ -27,6 +28,8 @@ export interface WriteOptions {
   /** The reason, for the history and the audit trail. Absent: the connection's. */
   readonly reason?: string | undefined;
   readonly deadlineMs?: number | undefined;
+  /** See `KEEP_PROTECTIONS`. Members of earlier releases ignore it. */
+  readonly keepsProtections?: boolean;
 }
 
 /** Sends requests to the first endpoint that answers, each with a deadline. Commands use it through `Client`. */
@@ -77,6 +80,7 @@ export class ApiClient {
       headers: {
         ...(idempotencyKey === undefined ? {} : { "idempotency-key": idempotencyKey }),
         ...(ifMatch === undefined ? {} : { "if-match": ifMatch }),
+        ...(options.keepsProtections === true ? { [KEEP_PROTECTIONS]: "true" } : {}),
         ...(reason === undefined ? {} : { "x-reason": encodeURIComponent(reason) }),
       },
       isRepeatable: idempotencyKey !== undefined,

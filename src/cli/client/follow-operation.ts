@@ -1,11 +1,11 @@
 import { nameOfOperation, resultOfOperation } from "../../api/history/operation-words.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
-import { printResult } from "./client-command.ts";
+import { printResult, type WaitOptions } from "./client-command.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { renderOperation, renderOperationProgress } from "./render-operation.ts";
 import type { Client } from "./typed-client.ts";
-import { pause, type WaitOptions } from "./wait.ts";
+import { pause } from "./wait.ts";
 
 const POLL_MS = 250;
 /** Longer than an election or the restart of a member takes. */

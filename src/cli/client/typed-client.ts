@@ -5,11 +5,13 @@
  *
  * These are the types of this release. An answer of an older member may lack newer fields.
  */
+
 import type { EventDocument } from "../../api/history/event-documents.ts";
 import type { Contract } from "../../api/http/endpoint.ts";
 import type { Contracts } from "../../api/server/endpoints.ts";
 import { type AnyParts, type RequestParts, targetOf } from "../../api/server/typed-request.ts";
 import { parseJson } from "../../base/nesting.ts";
+import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ApiClient, WriteOptions } from "./client.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { readServerSentEvents } from "./server-sent-events.ts";
@@ -49,15 +51,23 @@ interface AnyRequest extends Write, AnyParts {
   readonly takesKey?: false;
 }
 
+/** Sends a write. If it would end a protection, the member refuses it first, and it is sent again after the answer. @throws {CliError} */
+export type AskOfEnds = (
+  send: (keepsProtections: boolean) => Promise<unknown>,
+  confirm: (subjects: Protection[]) => Promise<unknown>,
+) => Promise<unknown>;
+
 /** Each request throws `CliError` if no member answers it, or if it is refused. */
 export class Client {
   /** For downloads, which have no types. */
   readonly transport: ApiClient;
   readonly #newKey: () => string;
   readonly #interrupted: AbortSignal | undefined;
+  readonly #askOfEnds: AskOfEnds | undefined;
 
   /** @param interrupted after Ctrl-C no further write is sent, whichever wait it has ended. */
-  constructor(transport: ApiClient, newKey: () => string, interrupted?: AbortSignal) {
+  constructor(transport: ApiClient, newKey: () => string, interrupted?: AbortSignal, askOfEnds?: AskOfEnds) {
+    this.#askOfEnds = askOfEnds;
     this.#interrupted = interrupted;
     this.transport = transport;
     this.#newKey = newKey;
@@ -70,22 +80,28 @@ export class Client {
 
   post<P extends Path<"POST">>(path: P, ...request: Arguments<"POST", P>): Answer<"POST", P>;
   post(path: string, request: AnyRequest = {}): Promise<unknown> {
-    return this.transport.post(targetOf(path, request), request.body ?? {}, this.#optionsOf(request));
+    return this.#write(request, (options) =>
+      this.transport.post(targetOf(path, request), request.body ?? {}, options),
+    );
   }
 
   put<P extends Path<"PUT">>(path: P, ...request: Arguments<"PUT", P>): Answer<"PUT", P>;
   put(path: string, request: AnyRequest = {}): Promise<unknown> {
-    return this.transport.put(targetOf(path, request), request.body ?? {}, this.#optionsOf(request));
+    return this.#write(request, (options) =>
+      this.transport.put(targetOf(path, request), request.body ?? {}, options),
+    );
   }
 
   patch<P extends Path<"PATCH">>(path: P, ...request: Arguments<"PATCH", P>): Answer<"PATCH", P>;
   patch(path: string, request: AnyRequest = {}): Promise<unknown> {
-    return this.transport.patch(targetOf(path, request), request.body ?? {}, this.#optionsOf(request));
+    return this.#write(request, (options) =>
+      this.transport.patch(targetOf(path, request), request.body ?? {}, options),
+    );
   }
 
   delete<P extends Path<"DELETE">>(path: P, ...request: Arguments<"DELETE", P>): Answer<"DELETE", P>;
   delete(path: string, request: AnyRequest = {}): Promise<unknown> {
-    return this.transport.delete(targetOf(path, request), this.#optionsOf(request));
+    return this.#write(request, (options) => this.transport.delete(targetOf(path, request), options));
   }
 
   /** Opens the stream of the events after this id. */
@@ -95,6 +111,14 @@ export class Client {
       ...(after === null ? {} : { "last-event-id": String(after) }),
     };
     return eventsIn((await this.transport.stream("/v1/events", signal, headers)).body);
+  }
+
+  #write(request: AnyRequest, send: (options: WriteOptions) => Promise<unknown>): Promise<unknown> {
+    if (this.#askOfEnds === undefined) return send(this.#optionsOf(request));
+    return this.#askOfEnds(
+      (keepsProtections) => send({ ...this.#optionsOf(request), keepsProtections }),
+      (subjects) => this.post("/v1/confirmations", { body: { subjects }, reason: request.reason }),
+    );
   }
 
   #optionsOf({ takesKey, ifMatch, reason, deadlineMs }: AnyRequest): WriteOptions {

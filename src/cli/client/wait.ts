@@ -1,13 +1,7 @@
 import type { Command, OptionValues } from "@commander-js/extra-typings";
-import type { ClientOptions } from "./client-command.ts";
 import type { CliPorts } from "./ports.ts";
 
 const POLL_MS = 200;
-
-/** The options of a client command with `withWait`. */
-export interface WaitOptions extends ClientOptions {
-  readonly wait: boolean;
-}
 
 /** When most commands return with `--no-wait`. */
 export const COMMITTED = "the change is committed";

@@ -1,10 +1,10 @@
 import type { HbaDocument } from "../../api/hba/access-documents.ts";
-import { printResult } from "../client/client-command.ts";
+import { printResult, type WaitOptions } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import { type WaitOptions, waitUntil } from "../client/wait.ts";
+import { waitUntil } from "../client/wait.ts";
 
 /** A healthy member reloads its rules within a second. */
 const IN_FORCE_MS_MAX = 15_000;

@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { clientCommand, openClient } from "../client/client-command.ts";
+import { clientCommand, openClient, type WaitOptions } from "../client/client-command.ts";
 import { finishOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { type WaitOptions, withWait } from "../client/wait.ts";
+import { withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { strandedConsumers } from "../replication/warn-of-consumers.ts";
 import { windowCommand } from "./window-commands.ts";

@@ -1,6 +1,7 @@
 import { Argument, Command, Option } from "@commander-js/extra-typings";
 import type { ParametersChange, ParametersDocument } from "../../api/parameters/parameter-documents.ts";
 import type { Sent } from "../../api/server/typed-request.ts";
+import { YES_TO_ENDS } from "../client/ask-of-ends.ts";
 import {
   type ClientOptions,
   clientCommand,
@@ -70,6 +71,7 @@ function rollbackCommand(ports: CliPorts) {
     )
     .argument("<generation>", "the version to restore", numberFromOne)
     .option(...REASON)
+    .option(...YES_TO_ENDS)
     .addHelpText("after", '\nExample:\n  guacamole config rollback 11 --reason "INC-4711"')
     .action(async (generation, options) => {
       const client = await openClient(ports, options);
@@ -180,6 +182,7 @@ function resetCommand(ports: CliPorts) {
     .argument("<parameters...>", "names of parameters")
     .addOption(roleOption())
     .addOption(memberOption())
+    .option(...YES_TO_ENDS)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole config reset work_mem\n  guacamole config reset work_mem --member m2",

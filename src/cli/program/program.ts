@@ -23,6 +23,7 @@ import { formCommand, joinCommand } from "../members/setup-commands.ts";
 import { backupStateCommand, consensusCommand } from "../members/state-commands.ts";
 import { maintenanceCommand } from "../members/stop-commands.ts";
 import { upgradeCommand } from "../members/upgrade-commands.ts";
+import { confirmCommand } from "../monitoring/confirm-command.ts";
 import { monitoringCommand } from "../monitoring/monitoring-commands.ts";
 import { notifyCommand } from "../monitoring/notify-commands.ts";
 import { supportBundleCommand } from "../monitoring/support-bundle-command.ts";
@@ -128,6 +129,7 @@ export function createProgram(
     .addCommand(subscriptionCommand(ports))
     .addCommand(specCommand(ports))
     .addCommand(applyCommand(ports, finish))
+    .addCommand(confirmCommand(ports))
     .commandsGroup("Set up a cluster, upgrade it")
     .addCommand(doctorCommand(ports))
     .addCommand(runCommand(ports, finish))

@@ -2,6 +2,8 @@
 export interface Terminal {
   /** Stdout is a terminal. */
   readonly isInteractive: boolean;
+  /** Stdin is no terminal, so nobody can answer a question. */
+  readonly isInputPiped?: boolean;
   /** Stdout shows colors, and nobody has switched them off (`NO_COLOR`). */
   readonly hasColors: boolean;
   /** The terminal's width; null: no terminal, or unknown. Read again at each call. */
@@ -38,6 +40,9 @@ export function processTerminal(): Terminal {
   }
   return {
     isInteractive: process.stdout.isTTY === true && process.stderr.isTTY === true,
+    get isInputPiped() {
+      return process.stdin.isTTY !== true;
+    },
     hasColors:
       process.stdout.isTTY === true &&
       (process.env["NO_COLOR"] ?? "") === "" &&

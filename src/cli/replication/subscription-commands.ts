@@ -3,13 +3,12 @@ import type { SubscriptionDocument, SubscriptionRequest } from "../../api/replic
 import type { Sent } from "../../api/server/typed-request.ts";
 import { renderBytes } from "../../base/byte-size.ts";
 import { awaitDeclared, declaringCommand } from "../client/await-declared.ts";
-import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { clientCommand, openClient, printResult, type WaitOptions } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import type { WaitOptions } from "../client/wait.ts";
 import { awaitDropped, isAt, type Place, renderEntries } from "./replicated-entry.ts";
 
 const PATH = "/v1/replication/subscriptions";

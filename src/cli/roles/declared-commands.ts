@@ -1,11 +1,16 @@
 /** Shared by `guacamole role` and `guacamole database`: list, show, drop and forget, and the sending of changes. */
 
 import { awaitDeclared, type DeclaredDocument, declaringCommand } from "../client/await-declared.ts";
-import { askAndPrint, clientCommand, openClient, printResult } from "../client/client-command.ts";
+import {
+  askAndPrint,
+  clientCommand,
+  openClient,
+  printResult,
+  type WaitOptions,
+} from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
-import type { WaitOptions } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 
 interface Item extends DeclaredDocument {

@@ -8,10 +8,10 @@ import type {
 } from "../../api/spec/spec-documents.ts";
 import { renderLines, renderTable, withoutControls } from "../client/render-table.ts";
 
-export function renderHistory({ versions, generation, next }: SpecHistoryDocument): string {
+export function renderHistory({ versions, generation, next, notices = [] }: SpecHistoryDocument): string {
   if (versions.length === 0) return `Generation ${generation}; no earlier version is stored.\n`;
   const more = next === null ? "" : `\nFor older versions: --before ${next}\n`;
-  return `${versions.map(renderVersion).join("\n")}${more}`;
+  return `${versions.map(renderVersion).join("\n")}${more}${renderLines(notices)}`;
 }
 
 function renderVersion(version: SpecVersionDocument) {

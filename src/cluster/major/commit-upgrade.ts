@@ -14,6 +14,7 @@ import { ARCHIVE_COMMANDS } from "../parameters/parameter-rules.ts";
 import { changedLayers, type ParameterChanges } from "../parameters/parameters.ts";
 import { beginPause } from "../replication/paused-subscriptions.ts";
 import { declaredLogicalSlots } from "../roles/declared.ts";
+import type { ClusterSpec } from "../spec/spec.ts";
 import { isLeased, synchronousStandbysOf } from "../spec/spec.ts";
 import { type ClusterState, memberById, type Reign } from "../state.ts";
 import { formerArchivesAfter } from "./former-archives.ts";
@@ -165,15 +166,20 @@ function withSystem(
 
 /** The new data's WAL files have names that the old archive has already. */
 function withArchive(state: ClusterState, cluster: ParameterChanges): ClusterState {
-  const { spec, members, generation } = state;
+  const { spec, generation } = state;
   const present = spec.postgres?.parameters?.cluster ?? {};
   if (Object.entries(cluster).every(([name, value]) => value === (present[name] ?? null))) return state;
-  const ids = members.map(({ id }) => id);
-  const parameters = changedLayers(spec.postgres?.parameters ?? {}, { cluster }, ids);
   return {
     ...state,
     formerArchives: formerArchivesAfter(state, cluster),
     generation: (generation + 1) as Generation,
-    spec: { ...spec, postgres: { ...spec.postgres, parameters } },
+    spec: specWithArchive(state, cluster),
   };
+}
+
+/** The spec with the commands of another major's archive. */
+export function specWithArchive({ spec, members }: ClusterState, cluster: ParameterChanges): ClusterSpec {
+  const ids = members.map(({ id }) => id);
+  const parameters = changedLayers(spec.postgres?.parameters ?? {}, { cluster }, ids);
+  return { ...spec, postgres: { ...spec.postgres, parameters } };
 }

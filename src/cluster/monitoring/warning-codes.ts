@@ -221,6 +221,14 @@ export const STATUS_WARNINGS = {
     "The archive refuses WAL, or has taken none of the waiting files for two minutes. WAL fills the disk, and the latest commits are in no backup.",
     `${LOG} on the primary says why; \`guacamole config show archive_command\` shows the command.`,
   ),
+  "protection-ended": warning(
+    "A change has ended archiving, `restore_command`, a schedule, the retention or the keys for backups, and nobody has confirmed that.",
+    "`guacamole spec history` shows the change. Set the values again, or run `guacamole confirm SUBJECT` with the subject that `guacamole status` names.",
+  ),
+  "archive-missing": warning(
+    "There is a retention window or a rehearsal schedule, but WAL is not archived or cannot be fetched. No moment can be restored.",
+    "Set up the archive, or take both out with `guacamole backup set --keep off --rehearse off`.",
+  ),
   "archive-differs": critical(
     "The archive has other WAL under the names that this cluster writes, or refuses a timeline's history as if it had. A restore would go wrong there.",
     "If the archive belongs to this cluster alone, move the files that `guacamole status` names out of it. Otherwise give this cluster an archive of its own.",

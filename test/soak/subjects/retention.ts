@@ -52,6 +52,7 @@ export const subject = (): Subject => {
       const { world } = scene;
       const words = ["backup", "set", ...RETENTIONS[keep].words];
       if (world.shape.origin === "from-0.3.0") world.expectedWarnings.add("wal-dir-unset");
+      if (keep === "off") world.expectedWarnings.add("protection-ended");
       const { outcome } = await scene.operate(words);
       if (outcome === "refused") return;
       await scene.troubles;

@@ -41,6 +41,7 @@ export const subject = (): Subject => {
     async run(scene, { to }) {
       const words = ["backup", "set", ...SCHEDULES[paceOf(scene.world, to)]];
       scene.world.expectedWarnings.add("backup-key-missing");
+      if (to !== "short") scene.world.expectedWarnings.add("protection-ended");
       const { outcome } = await scene.operate(words);
       if (outcome === "refused") return;
       await scene.troubles;

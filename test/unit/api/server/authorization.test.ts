@@ -179,6 +179,7 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "get /v1/tokens": "admin",
   "post /v1/tokens": "admin",
   "post /v1/recover/confirm": "admin",
+  "post /v1/confirmations": "admin",
   "post /v1/upgrade/finish": "operator",
   "delete /v1/tokens/{id}": "admin",
   "get /v1/parameters": "viewer",

@@ -44,7 +44,9 @@ test("a lost majority is reported with the way out, and an election is not", () 
 test("of a cluster that does not require TLS let in clients without TLS, and status says how to change that", () => {
   const state = stateOf();
   const advice = (of: ClusterState) =>
-    describeAdvice({ state: of, observations: new Map() } as unknown as ClusterSnapshot);
+    describeAdvice({ state: of, observations: new Map() } as unknown as ClusterSnapshot).filter(({ text }) =>
+      text.includes("TLS"),
+    );
   // Not `toMatchObject`: it writes its matchers into the object, which all answers share.
   expect(advice(state).map(({ hint }) => hint)).toEqual([expect.stringContaining("hba change 3 hostssl")]);
   expect(advice({ ...state, requiresTls: true })).toEqual([]);

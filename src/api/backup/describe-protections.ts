@@ -1,0 +1,72 @@
+/** What `status` says of protections that have ended, or are missing. */
+import { hasProtection, withArchivingOff } from "../../cluster/backup/protections.ts";
+import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
+import { type ClusterSnapshot, seenPrimary, statusOf } from "../../decision/cluster-snapshot.ts";
+import { PROTECTION_WORDS, whilePrimary } from "../http/announce-ends.ts";
+import type { ClusterDocument } from "../status/cluster-documents.ts";
+import type { Warning } from "../status/warning.ts";
+import { checksOf } from "./describe-restorable.ts";
+
+/** The warning for a protection whose end nobody has confirmed. @param origin when and by whom. */
+export function describeEnded(protection: Protection, origin: string): Warning {
+  const [name, loss] = PROTECTION_WORDS[protection];
+  return {
+    code: "protection-ended",
+    text: `A change ${origin} ended ${name}: ${loss}.`,
+    hint: "'guacamole spec history' shows the change. Set the values again, or take it back with 'guacamole spec rollback GENERATION'.",
+  };
+}
+
+/** A retention window and a rehearsal both promise a restore, which needs the archive. No confirmation ends this warning. */
+export function describeMissingArchive(snapshot: ClusterSnapshot): Warning[] {
+  const { retention, rehearsal } = snapshot.state.spec.backups ?? {};
+  const needs = [
+    retention?.windowMs === undefined ? [] : "retention window",
+    rehearsal?.schedule === undefined ? [] : "rehearsal schedule",
+  ].flat();
+  const why = needs.length === 0 ? null : whyNoArchive(snapshot);
+  if (why === null) return [];
+  return [
+    {
+      code: "archive-missing",
+      text: `The ${needs.join(" and the ")} cannot work without an archive: ${why}.`,
+      hint: "docs/backup-and-restore.md says how to archive WAL. To do without, run 'guacamole backup set --keep off --rehearse off'.",
+    },
+  ];
+}
+
+/** Null: there is an archive, or that is not known. A site that follows archives nothing. */
+function whyNoArchive(snapshot: ClusterSnapshot): string | null {
+  const { state } = snapshot;
+  if (state.reign === null) return null;
+  const off = withArchivingOff(state);
+  if (off.length > 0) return `the spec turns archiving off${whilePrimary(state, off)}`;
+  const primary = seenPrimary(snapshot) === null ? null : statusOf(snapshot, state.reign.primaryId);
+  if (primary !== null && primary.archive === undefined) {
+    // A server that has just started archives before its member reports that.
+    if (!hasProtection(state, "archive")) return "the primary archives no WAL";
+    if (primary.pendingRestart?.includes("archive_mode")) return "archive_mode waits for a restart";
+  }
+  return hasProtection(state, "restore-command") ? null : "no restore_command fetches WAL";
+}
+
+/** Advice and no warning: another tool may make the backups, and programs wait until a new cluster has no warnings. */
+export function adviceOnBackups(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
+  const { reign, jobs, members } = snapshot.state;
+  const counts = checksOf(snapshot).map(({ backupCount }) => backupCount);
+  if (reign === null || counts.some((count) => count !== 0)) return [];
+  // Hosts list their backups only while WAL is archived, and their lists are some seconds older than the record.
+  const succeeded = jobs?.backup?.succeeded;
+  const areAllGone =
+    counts.length === members.filter(({ kind }) => kind === "data").length &&
+    snapshot.nowWallMs - (succeeded?.endedAtMs ?? 0) > LISTED_WITHIN_MS;
+  if (succeeded !== undefined && !areAllGone) return [];
+  return [
+    {
+      text: "guacamole knows of no backup of this cluster. It does not see those of other tools.",
+      hint: "Standbys do not bring back deleted data. docs/backup-and-restore.md says how to set up backups.",
+    },
+  ];
+}
+
+const LISTED_WITHIN_MS = 60_000;

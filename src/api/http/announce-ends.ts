@@ -1,0 +1,49 @@
+/** Says in words which protections a change of the spec ends. */
+import { endedProtections, endingArchivers } from "../../cluster/backup/protections.ts";
+import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { KEEP_PROTECTIONS } from "./keep-protections.ts";
+import { ApiProblem } from "./problem.ts";
+
+/** The name of each protection, and the consequence of its end. */
+export const PROTECTION_WORDS: Readonly<Record<Protection, readonly [name: string, loss: string]>> = {
+  archive: ["the archiving of WAL", "later commits cannot be restored from a backup"],
+  "restore-command": ["the fetching of WAL (restore_command)", "no backup can be restored or rehearsed"],
+  "backup-schedule": ["the schedule of backups", "backups are made only on request"],
+  "rehearsal-schedule": ["the schedule of rehearsals", "backups are tested only on request"],
+  retention: ["the retention", "old backups and WAL are no longer removed, and fill their storage"],
+  "backup-keys": [
+    "the saving of the cluster state (backups.publicKeys)",
+    "new backups lack the spec, the tokens and the CA",
+  ],
+};
+
+/**
+ * One sentence for each protection that this spec ends. Every route that leads to another spec calls this before it commits.
+ *
+ * @param request null: it is a dry run.
+ * @throws {ApiProblem} 409 `protection-ends` if the request has `KEEP_PROTECTIONS`.
+ */
+export function announceEnds(state: ClusterState, spec: ClusterSpec, request: Request | null): string[] {
+  const ends = endedProtections(state, spec);
+  const sentences = ends.map((protection) => {
+    const [name, loss] = PROTECTION_WORDS[protection];
+    const where = protection === "archive" ? whilePrimary(state, endingArchivers(state, spec)) : "";
+    return `This ENDS ${name}${where}: ${loss}.`;
+  });
+  if (ends.length === 0 || request?.headers.get(KEEP_PROTECTIONS) !== "true") return sentences;
+  throw new ApiProblem({
+    status: 409,
+    code: "protection-ends",
+    detail: sentences.join(" "),
+    hint: "Nothing was changed. If that is meant, send the request without the header X-Keep-Protections.",
+    ends,
+  });
+}
+
+/** Empty: these are all members with data. */
+export function whilePrimary({ members }: ClusterState, names: readonly string[]): string {
+  const isAll = names.length === members.filter(({ kind }) => kind === "data").length;
+  return isAll ? "" : ` while ${names.join(" or ")} is primary`;
+}

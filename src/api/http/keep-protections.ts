@@ -1,0 +1,2 @@
+/** A request header. With the value `true`, a change that would end a protection is refused, so that a client can ask its user first. */
+export const KEEP_PROTECTIONS = "x-keep-protections";

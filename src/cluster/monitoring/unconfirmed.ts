@@ -1,0 +1,23 @@
+/** Facts that stay a warning until an `admin` confirms them. They are in the cluster state, so they outlast restarts and failovers. */
+
+/** Their ends are recorded by `backup/protections.ts`. */
+export const PROTECTIONS = [
+  "archive",
+  "restore-command",
+  "backup-schedule",
+  "rehearsal-schedule",
+  "retention",
+  "backup-keys",
+] as const;
+export type Protection = (typeof PROTECTIONS)[number];
+
+/** The names that `guacamole confirm` takes. */
+export const SUBJECTS = [...PROTECTIONS] as const;
+export type Subject = (typeof SUBJECTS)[number];
+
+export interface Unconfirmed {
+  readonly subject: Subject;
+  /** Of the command that has caused it. */
+  readonly atMs: number;
+  readonly by: string;
+}
