@@ -10,6 +10,8 @@ export interface ArchiveFetch {
   readonly path: string;
   /** Further variables for the command. */
   readonly environment?: Readonly<Record<string, string>>;
+  /** The next files are asked for right afterwards, so the tool may fetch ahead. Absent: it handles this file alone. */
+  readonly isSequential?: true;
   /** That of the job. Absent: the command has a short deadline. */
   readonly signal?: AbortSignal;
 }
@@ -20,6 +22,22 @@ const STILL_MS = 60_000;
 const JOB_DEADLINE_MS = 10 * 60_000;
 /** Nobody can cancel a command outside a job, and its member soon asks anew. */
 const DEADLINE_MS = 60_000;
+
+/**
+ * pgBackRest and WAL-G take each file for the beginning of a replay, and fetch the next ones in the background. That is traffic for nothing,
+ * and an answer from their spool does not show that the repository has the file. pgBackRest's spool for archiving takes only
+ * files that wait for PostgreSQL's archiver.
+ *
+ * Variables count before the tools' files, and after options in the command: with `--archive-async` there, the queue is as short as it can be.
+ */
+function withoutSpool(command: string): Readonly<Record<string, string>> {
+  return {
+    // pgBackRest refuses that option without `archive-async`.
+    ...(command.includes("--spool-path") ? {} : { PGBACKREST_ARCHIVE_ASYNC: "n" }),
+    PGBACKREST_ARCHIVE_GET_QUEUE_MAX: "0",
+    WALG_DOWNLOAD_CONCURRENCY: "1",
+  };
+}
 
 /** How `restore_command` ended without a file. */
 export interface Miss {
@@ -38,11 +56,13 @@ export async function fetchFromArchive(fetch: ArchiveFetch): Promise<boolean> {
 export function runWalCommand(
   template: string,
   placeholders: RegExp,
-  { dataDirectory: directory, wal, path, environment: more, signal }: Omit<ArchiveFetch, "restoreCommand">,
+  run: Omit<ArchiveFetch, "restoreCommand">,
 ): Promise<ProgramResult> {
+  const { dataDirectory: directory, wal, path, environment: more, signal } = run;
   const values: Readonly<Record<string, string>> = { p: path, f: wal, r: wal, "%": "%" };
   const command = ["/bin/sh", "-c", template.replaceAll(placeholders, (_all, name) => values[name] ?? "")];
-  const environment = { ...serverEnvironment(process.env, directory), ...more };
+  const alone = run.isSequential === true ? {} : withoutSpool(template);
+  const environment = { ...serverEnvironment(process.env, directory), ...alone, ...more };
   const limit =
     signal === undefined
       ? { deadlineMs: DEADLINE_MS }

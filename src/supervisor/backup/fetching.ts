@@ -94,7 +94,14 @@ export class Fetching {
     const { name: wal, startLsn } = segment;
     const path = `pg_wal/${PLACE}/${wal}`;
     const file = join(dataDirectory, path);
-    const isFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path, signal });
+    const isFetched = await fetchFromArchive({
+      dataDirectory,
+      restoreCommand,
+      wal,
+      path,
+      signal,
+      isSequential: true,
+    });
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
     const form = { segmentBytes: control.walSegmentBytes, pageBytes: control.walPageBytes };
     const own = this.#ownOf(startLsn, form.segmentBytes);

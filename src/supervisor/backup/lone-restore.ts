@@ -159,9 +159,7 @@ function archiveBy(
   signal: AbortSignal,
 ): Archive {
   const [restoreCommand, file] = [withAbsolutePath(command, dataDirectory), join(dataDirectory, FETCHED)];
-  // A file in pgBackRest's spool does not show that its repository answers.
-  const environment = { PGBACKREST_ARCHIVE_ASYNC: "n" };
-  const asked = { dataDirectory, restoreCommand, path: FETCHED, environment, signal };
+  const asked = { dataDirectory, restoreCommand, path: FETCHED, signal };
   return {
     segmentBytes,
     async list() {

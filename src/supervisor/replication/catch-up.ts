@@ -202,7 +202,15 @@ async function fetchFile({ dataDirectory, backup, signal }: CatchUp, wal: string
   const restoreCommand = withAbsolutePath(backup.restoreCommand, dataDirectory);
   // pgBackRest reads the control file of the data directory that its configuration names, and a new member has none.
   const environment = { PGBACKREST_PG1_PATH: dataDirectory };
-  const isFetched = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path, signal, environment });
+  const isFetched = await fetchFromArchive({
+    dataDirectory,
+    restoreCommand,
+    wal,
+    path,
+    signal,
+    environment,
+    isSequential: true,
+  });
   signal.throwIfAborted();
   return isFetched && existsSync(file) ? file : null;
 }

@@ -12,7 +12,7 @@ import {
   unarchivedAmong,
   vouchedWal,
 } from "../../../src/postgres/backup/archive-status.ts";
-import { fetchFromArchive } from "../../../src/postgres/backup/fetch-from-archive.ts";
+import { type ArchiveFetch, fetchFromArchive } from "../../../src/postgres/backup/fetch-from-archive.ts";
 import { compareWalFiles } from "../../../src/postgres/wal/compare-wal.ts";
 
 const SEGMENT = 2 ** 20;
@@ -107,6 +107,17 @@ test("a file is fetched as PostgreSQL does it, and compared where anything was w
   expect(await isSame(segment("nothing").subarray(0, 8192))).toBe(false);
   const missing = { dataDirectory: directory, wal: name(1, 3), path: "there", restoreCommand: "cp %f %p" };
   expect(await fetchFromArchive(missing)).toBe(false);
+});
+
+test("a tool fetches ahead only for a caller that wants the next files too", async () => {
+  const restoreCommand = 'echo "$PGBACKREST_ARCHIVE_ASYNC,$WALG_DOWNLOAD_CONCURRENCY" > %p';
+  const seen = async (more: Partial<ArchiveFetch>) => {
+    await fetchFromArchive({ dataDirectory: directory, wal: "", path: "seen", restoreCommand, ...more });
+    return (await Bun.file(join(directory, "seen")).text()).trim();
+  };
+  expect(await seen({})).toBe("n,1");
+  expect(await seen({ isSequential: true })).toBe(",");
+  expect(await seen({ restoreCommand: `${restoreCommand} # --spool-path=/spool` })).toBe(",1");
 });
 
 test("what a lost primary archived beyond the fork closes no gap of the next timeline", () => {
