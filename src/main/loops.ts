@@ -95,6 +95,7 @@ export function declareLoops(
   const pooler = host === null ? null : new PoolerLoop({ ...self, supervisor, host, accessFor });
   const archive = new ArchiveLoop({
     ...self,
+    ask,
     supervisor,
     archiver: (deadlineMs) => probe.archiver(deadlineMs),
     backupTool,

@@ -20,6 +20,7 @@ import {
 } from "../cluster/host-calls.ts";
 import type { SupportFile, SupportFileName } from "../cluster/monitoring/support-files.ts";
 import { isOpen } from "../cluster/observation.ts";
+import { restoreCommandOf } from "../cluster/parameters/parameters.ts";
 import { judgeSource } from "../cluster/site/judge-source.ts";
 import { ask } from "../supervisor/socket/ask.ts";
 import type { MessageKind } from "../supervisor/socket/messages.ts";
@@ -57,6 +58,7 @@ type Handler<Request, Answer> = (
 
 /** A query ends this much before its call, so that its answer still arrives. */
 const WAY_BACK_MS = 1_000;
+const ARCHIVER_MS = 5_000;
 
 const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, AnswerOf<Method>> } = {
   backups: async (called, { isNew, ...operation }, deadlineMs) => {
@@ -90,6 +92,13 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     requirePostgres(retention).loop.report(isDryRun, tried),
   prepare: ({ local }, { what, point }, deadlineMs) =>
     requirePostgres(local).probe.prepare(what, deadlineMs - WAY_BACK_MS, point),
+  "offer-wal": async (called, request) => {
+    const archiveCommand = (await requirePostgres(called.local).probe.archiver(ARCHIVER_MS))?.command ?? "";
+    const restoreCommand = restoreCommandOf(called.consensus.state.spec);
+    if (archiveCommand === "" || restoreCommand === "") return "not-here";
+    return (await askSupervisor(called, { ...request, kind: "offer-wal", archiveCommand, restoreCommand }))
+      .offered;
+  },
   rehearsal: async (called, question) => {
     const { name: member, postgres } = called.config;
     const directory = postgres?.rehearsalDir ?? null;

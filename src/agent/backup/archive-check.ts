@@ -22,7 +22,9 @@ import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { memberName } from "../../cluster/state.ts";
 import {
+  type Ageing,
   afterCheck,
+  aged,
   type CheckStep,
   type CheckView,
   carriedOver,
@@ -36,11 +38,12 @@ import {
   timelineOfSegment,
   withMarks,
 } from "../../decision/backup/check-archive.ts";
+import { holdersOf, probesFor } from "../../decision/backup/decide-offer.ts";
 import { parseWalSegment, segmentName } from "../../postgres/wal/wal-segments.ts";
 import { type Askable, ask } from "../../supervisor/socket/ask.ts";
-import type { OwnMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
+import { OfferAgain, type OfferAgainOptions } from "./offer-again.ts";
 
 /** Keeps the record through a restart of all members. */
 export interface CheckedWalStore {
@@ -50,7 +53,7 @@ export interface CheckedWalStore {
 }
 
 /** What the check needs of its member. */
-export interface ArchiveCheckOptions extends OwnMember {
+export interface ArchiveCheckOptions extends OfferAgainOptions {
   readonly supervisor: Askable;
   /** The size of a WAL file. Null: nothing is archived. */
   readonly segmentBytes: () => number | null;
@@ -82,6 +85,9 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
   #checked = this.options.checkedStore.read();
   #stored = this.#checked;
   #looks = NO_LOOKS;
+  /** Null: the record is not this process's own work. */
+  #ageing: Ageing | null = null;
+  readonly #offers = new OfferAgain(this.options);
   /** Oldest first. Null: not known. */
   #backups: readonly Backup[] | null = this.options.backupTool === null ? [] : null;
   /** By the monotonic clock. These two are infinite while a request is open. */
@@ -134,7 +140,9 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     );
     for (const { status } of others) {
       const checked = status.archive?.check?.checked ?? null;
-      if (checked !== null && checked.count > (this.#checked?.count ?? 0)) this.#checked = checked;
+      if (checked === null || checked.count <= (this.#checked?.count ?? 0)) continue;
+      this.#checked = checked;
+      this.#ageing = null;
     }
     const ours = (this.#backups ?? []).filter((each) => isBackupOf(consensus.state, each));
     const sound = standingsOf(consensus.state, ours).flatMap((each) =>
@@ -144,12 +152,13 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
       place(each, history, segmentBytes),
     );
     const present = others.filter(({ isConnected, isPast }) => isConnected && isPast !== true);
+    const statuses = [own, ...present.map(({ status }) => status)];
     const isUnable = nowMs < this.#ableAtMs;
-    const checkerId = chooseChecker([own, ...present.map(({ status }) => status)]);
+    const checkerId = chooseChecker(statuses);
     const isChecker = checkerId === own.memberId && !isUnable && backups.length > 0;
     if (isChecker && isOutdated) return TURN_MS;
-    if (!isChecker) this.#looks = NO_LOOKS;
-    const verdict = isChecker ? this.#check(own, { history, segmentBytes, backups }, nowMs) : null;
+    if (!isChecker) [this.#looks, this.#ageing] = [NO_LOOKS, null];
+    const verdict = isChecker ? this.#check(own, statuses, { history, segmentBytes, backups }, nowMs) : null;
     const { stateKeys } = ours.find(({ endedAtMs }) => endedAtMs === backups.at(-1)?.endedAtMs) ?? {};
     const newest = ours.at(-1);
     this.#status = {
@@ -169,13 +178,23 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
   }
 
   /** Null: there is no command, or the record is of others and this process has not had an answer yet. */
-  #check(own: MemberStatus, known: Omit<CheckView, "checked" | "end">, nowMs: number): RestoreVerdict | null {
+  #check(
+    own: MemberStatus,
+    statuses: readonly MemberStatus[],
+    known: Omit<CheckView, "checked" | "end">,
+    nowMs: number,
+  ): RestoreVerdict | null {
     const { state, observations } = this.options.consensus;
     const primaryId = state.reign?.primaryId ?? own.memberId;
     const archive = (primaryId === own.memberId ? own : observations.get(primaryId)?.status)?.archive;
     const { end, latest } = endOfArchive(archive, known);
     const commandMark = commandMarkOf(state);
-    const carried = carriedOver(this.#checked, commandMark, known);
+    const { checked: carried, ageing } = aged(
+      carriedOver(this.#checked, commandMark, known),
+      this.#ageing,
+      nowMs,
+    );
+    this.#ageing = ageing;
     const view = { ...known, end, checked: withMarks({ ...known, end, checked: carried }, latest) };
     this.#note(view.checked);
     const restoreCommand = restoreCommandOf(state.spec);
@@ -184,7 +203,26 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     if (step !== null && nowMs >= this.#fetchAtMs)
       void this.driver.guard(this.#fetch(step, view, restoreCommand, memberName(state, own.memberId)));
     if (step?.why === "first" && this.#looks === NO_LOOKS) return null;
-    return verdictOf(view, archive?.fromWal ?? null);
+    const verdict = verdictOf(view, archive?.fromWal ?? null);
+    if (verdict.missing === null) return verdict;
+    // Until the backups are listed anew, the file may be one that has expired with its backup.
+    if (!this.#isListOld && Number.isFinite(this.#listAtMs))
+      void this.driver.guard(this.#offer(view, statuses));
+    return { ...verdict, missing: { ...verdict.missing, ...this.#offers.refusalOf(verdict.missing.wal) } };
+  }
+
+  /** The file counts only when it has come back here, too. */
+  async #offer(view: CheckView, statuses: readonly MemberStatus[]): Promise<void> {
+    if (view.checked.missing === null) return;
+    const { file, why } = view.checked.missing;
+    const probes = probesFor(file, view).map((lsn) => nameOf({ lsn }, view));
+    const request = { ancestors: view.history.ancestors, probes };
+    if (
+      !(await this.#offers.offer({ wal: nameOf(file, view), why }, holdersOf(file, view, statuses), request))
+    )
+      return;
+    this.#looks = { ...this.#looks, failedAtMs: null };
+    this.driver.wake();
   }
 
   async #fetch({ file, why }: CheckStep, view: CheckView, restoreCommand: string, member: string) {
@@ -238,6 +276,7 @@ export class ArchiveCheck extends LoopBase<ArchiveCheckOptions> implements SideL
     this.#listedMark = mark;
     if (expiry?.backups === null) this.#listedAfter = expiry.id;
     this.#listAtMs = clock.nowMs() + LIST_MS[tool.kind][this.#backups?.length ? "some" : "none"];
+    if (this.#checked?.missing != null) this.driver.wake();
   }
 
   #note(checked: CheckedWal): void {

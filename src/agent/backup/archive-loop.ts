@@ -4,7 +4,9 @@
  */
 
 import type { TimelineId } from "../../base/ids.ts";
+import { messageOf } from "../../base/message-of.ts";
 import {
+  type ArchiveAnswer,
   type ArchiverReport,
   type ArchiveStatus,
   type InheritedFile,
@@ -17,7 +19,6 @@ import { recordedAncestors } from "../../cluster/backup/histories.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import {
-  type ArchiveStep,
   type ArchiveTrial,
   type ArchiveView,
   afterStep,
@@ -26,16 +27,16 @@ import {
 import { decideUnarchived } from "../../decision/backup/decide-unarchived.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { MessageKind } from "../../supervisor/socket/messages.ts";
-import type { RequestOfKind, SupervisorRequest } from "../../supervisor/socket/protocol.ts";
-import type { OwnMember } from "../own-member.ts";
+import type { RequestOfKind } from "../../supervisor/socket/protocol.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import { ArchiveCheck, type CheckedWalStore } from "./archive-check.ts";
 import { ForeignTimelineWatch } from "./foreign-timeline-watch.ts";
+import type { OfferAgainOptions } from "./offer-again.ts";
 import { skippedHistories, TimelineGaps } from "./timeline-gaps.ts";
 
-export interface ArchiveLoopOptions extends OwnMember {
+export interface ArchiveLoopOptions extends OfferAgainOptions {
   readonly supervisor: SupervisorPort;
   /** Null: nothing is archived. */
   readonly archiver: (deadlineMs: number) => Promise<ArchiverReport | null>;
@@ -65,6 +66,8 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
   /** Null: nothing is archived. */
   #segmentBytes: number | null = null;
   #tablespaceMark = "";
+  /** `archive_command`. Empty: there is none. */
+  #command = "";
   /** Undefined: nothing is known yet. */
   #lastWal: string | null | undefined;
   /** As in `ArchiveStatus`. */
@@ -111,6 +114,7 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
     const before = this.#segmentBytes;
     this.#segmentBytes = archiver?.segmentBytes ?? null;
     this.#tablespaceMark = archiver?.tablespaceMark ?? "";
+    this.#command = archiver?.command ?? "";
     if (this.#segmentBytes !== before) this.check.driver.wake();
     if (archiver === null) {
       this.#forget();
@@ -138,10 +142,23 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
   #watchForeign(): ForeignTimelineWatch {
     return new ForeignTimelineWatch({
       ...this.options,
-      ask: async (wal, restoreCommand) =>
-        (await this.#ask({ kind: "ask-archive", wal, restoreCommand })).archived,
+      ask: (wal, restoreCommand) => this.#compare(wal, restoreCommand),
       countAsArchived: (wal) => this.#ask({ kind: "mark-wal", wal, as: "archived" }),
     });
+  }
+
+  /** What the archive has of a primary's file. A copy that was cut short makes most commands refuse the file, so it is replaced if that works. */
+  async #compare(wal: string, restoreCommand: string): Promise<ArchiveAnswer> {
+    const { archived, isCutShort } = await this.#ask({ kind: "ask-archive", wal, restoreCommand });
+    const [archiveCommand, lineage] = [this.#command, this.options.consensus.state.reign?.lineage];
+    if (isCutShort !== true || archiveCommand === "" || lineage == null) return archived;
+    try {
+      const request = { wal, archiveCommand, restoreCommand, ancestors: lineage.ancestors };
+      return (await this.#ask({ ...request, kind: "offer-wal" })).offered === "same" ? "same" : archived;
+    } catch (error) {
+      this.options.log.info("archive.offer-failed", { wal, error: messageOf(error) });
+      return archived;
+    }
   }
 
   #watchGaps(): TimelineGaps {
@@ -325,8 +342,9 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
       const { wal, what, why } = step;
       log.info("archive.inherited", { wal, what, why });
       this.#hasNewGap ||= step.leavesGap === true;
-      const answer = await this.#ask(requestOf(step, restoreCommand));
-      this.#trials.set(wal, afterStep(step, view, "archived" in answer ? answer.archived : undefined));
+      if (what !== "ask") await this.#ask({ kind: "mark-wal", wal, as: MARKS[what] });
+      const answer = what === "ask" ? await this.#compare(wal, restoreCommand ?? "") : undefined;
+      this.#trials.set(wal, afterStep(step, view, answer));
     }
     const others = [...this.#trials].filter(([, { asked }]) => asked?.answer === "other");
     return others.map(([wal]) => wal).slice(0, CONFLICTS_TOLD);
@@ -353,12 +371,4 @@ export class ArchiveLoop extends LoopBase<ArchiveLoopOptions> implements SideLoo
 }
 
 const SEGMENT = /^[0-9A-F]{24}$/;
-
-function requestOf(
-  { what, wal }: ArchiveStep,
-  restoreCommand: string | null,
-): SupervisorRequest<"ask-archive" | "mark-wal"> {
-  if (what === "ask") return { kind: "ask-archive", wal, restoreCommand: restoreCommand ?? "" };
-  const as = ({ offer: "offered", "put-aside": "kept", "count-as-archived": "archived" } as const)[what];
-  return { kind: "mark-wal", wal, as };
-}
+const MARKS = { offer: "offered", "put-aside": "kept", "count-as-archived": "archived" } as const;

@@ -57,9 +57,23 @@ export function describeUnreturnedWal(snapshot: ClusterSnapshot): ClusterDocumen
     {
       code: "archive-unreadable",
       text: `A backup needs ${missing.wal}, but restore_command does not return it on ${missing.member}: ${missing.why}.`,
-      hint: `Try restore_command with that file on ${missing.member}, as PostgreSQL's system user. If the file was removed on purpose or never archived, remove the backups from before it. If it is lost, make a new backup.`,
+      hint: wayOutOf(missing),
     },
   ];
+}
+
+function wayOutOf({ wal, member, refused }: NonNullable<RestoreVerdict["missing"]>): string {
+  if (refused === undefined)
+    return `Try restore_command with that file on ${member}, as PostgreSQL's system user. If the file was removed on purpose or never archived, remove the backups from before it. If it is lost, make a new backup.`;
+  const moved = `move ${wal} out of the archive. It is then archived again, as long as a member has it.`;
+  switch (refused.result) {
+    case "cut-short":
+      return `The archive has only the beginning of that file. ${refused.member} has all of it, but archive_command does not replace the short one: ${moved}`;
+    case "other":
+      return `The archive has other contents under that name than ${refused.member}, and nothing was overwritten. If the archive belongs to this cluster alone, ${moved}`;
+    case "refused":
+      return `${refused.member} has that file, but it does not come back after archive_command either. If that command has failed, PostgreSQL's log there says why. If a damaged file is in the way, ${moved}`;
+  }
 }
 
 const NOT_KNOWN = "No moment is known to be restorable";

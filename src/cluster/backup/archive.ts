@@ -89,6 +89,12 @@ export function laterWal(one: string | null, other: string | null): string | nul
 /** What the archive has under the name of a file: the same WAL, another, or nothing that it gives out. */
 export type ArchiveAnswer = "same" | "other" | "absent";
 
+/**
+ * How it ended when a member was to archive a file. `same`, `other`, `cut-short`: what the archive returns now. `refused`: still nothing.
+ * `away`: it returns no other file either, and `not-here`: the member lacks the file or a command, so nothing was tried.
+ */
+export type OfferResult = "same" | "other" | "cut-short" | "refused" | "away" | "not-here";
+
 /** What PostgreSQL archives by itself: WAL segments, the last one of a timeline that was left, and histories of timelines. */
 export const WAL_FILE = /^(?:[0-9A-F]{24}(?:\.partial)?|[0-9A-F]{8}\.history)$/;
 

@@ -1,5 +1,7 @@
+import type { Ancestor } from "../failover/timelines.ts";
 import { hostCall, nothing, trusted } from "../host-call.ts";
 import type { ArchiveSetting, PgBackRestCall } from "./archive-setting.ts";
+import type { OfferResult } from "./archive.ts";
 import type { BackupReport, Preparation, WalEnd } from "./backup.ts";
 import type { BackupType } from "./backup-tool.ts";
 import type { Retention } from "./backups-spec.ts";
@@ -61,6 +63,19 @@ export const PREPARE = hostCall({
   request: trusted<{ readonly what: Preparation; readonly point?: string }>,
   answer: trusted<WalEnd | null>,
   answerField: "written",
+});
+
+/** Has a member archive a file of the history with these ancestors again, if one of `probes` comes back from the archive on its host. */
+export const OFFER_WAL = hostCall({
+  method: "offer-wal",
+  deadlineMs: 320_000,
+  request: trusted<{
+    readonly wal: string;
+    readonly ancestors: readonly Ancestor[];
+    readonly probes: readonly string[];
+  }>,
+  answer: trusted<OfferResult>,
+  answerField: "offered",
 });
 
 /** Has a member restore a backup for a test, or report how that went. Null: it has made no rehearsal. */

@@ -24,6 +24,11 @@ export interface CheckedWal {
   readonly timeline: TimelineId;
   /** Segments that were returned, in their order. Ranges do not touch, and `to` is not part of one. */
   readonly ranges: readonly { readonly from: number; readonly to: number }[];
+  /**
+   * Segments from here on were returned only a moment after they were archived, perhaps from a cache that a power cut empties. Absent: the
+   * record is of a release before 0.5.0.
+   */
+  readonly youngFromLsn?: number;
   /** Timelines whose history files were returned. */
   readonly histories: readonly TimelineId[];
   /** The latest mark that the check has reached. */
@@ -49,6 +54,8 @@ export interface RestoreVerdict {
     readonly member: string;
     readonly why: string;
     readonly isGap?: true;
+    /** This member has the file, and could not put it into the archive. Absent: that is not known of any. */
+    readonly refused?: { readonly member: string; readonly result: "refused" | "cut-short" | "other" };
   } | null;
 }
 

@@ -51,6 +51,8 @@ export interface CheckStep {
 
 const AGAIN_MS = 60_000;
 const RETRY_MS = 10_000;
+/** Linux begins to write a file to its disk after 30 to 35 seconds, unless it is told otherwise. */
+const YOUNG_MS = 60_000;
 
 /** The member that checks: a standby before the primary, then the one with the newest backup. Null: none can. */
 export function chooseChecker(statuses: readonly MemberStatus[]): MemberId | null {
@@ -81,7 +83,7 @@ export function carriedOver(
   { history, segmentBytes }: Pick<CheckView, "history" | "segmentBytes">,
 ): CheckedWal {
   const { timeline, ancestors } = history;
-  const none = { ranges: [], histories: [], reached: null, goal: null, missing: null };
+  const none = { ranges: [], youngFromLsn: 0, histories: [], reached: null, goal: null, missing: null };
   const empty = { count: checked?.count ?? 0, commandMark, timeline, ...none };
   if (checked?.commandMark !== commandMark) return empty;
   if (checked.timeline === timeline) return checked;
@@ -93,9 +95,41 @@ export function carriedOver(
   return {
     ...empty,
     ranges: without(ranges, fork, Number.POSITIVE_INFINITY),
+    youngFromLsn: Math.min(fork, checked.youngFromLsn ?? fork),
     histories,
     reached: reached !== null && reached.lsn <= fork ? reached : null,
     missing: missing !== null && "lsn" in missing.file && missing.file.lsn >= fork ? null : missing,
+  };
+}
+
+/** Where the returned segments ended at a moment of this process. */
+export interface Ageing {
+  readonly lsn: number;
+  readonly sinceMs: number;
+}
+
+/**
+ * An `archive_command` that does not sync loses its last files in a power cut, and the check has seen them whole. So a member that takes up
+ * the work, as after a start or another one's loss, fetches the young ones once more. Segments age while one process watches them.
+ *
+ * @param ageing null: this process takes up the work.
+ */
+export function aged(
+  checked: CheckedWal,
+  ageing: Ageing | null,
+  nowMs: number,
+): { readonly checked: CheckedWal; readonly ageing: Ageing } {
+  const top = checked.ranges.at(-1)?.to ?? 0;
+  const { youngFromLsn = top } = checked;
+  if (ageing === null) {
+    const ranges = without(checked.ranges, youngFromLsn, Number.POSITIVE_INFINITY);
+    return { checked: { ...checked, ranges, youngFromLsn }, ageing: { lsn: youngFromLsn, sinceMs: nowMs } };
+  }
+  const isWaiting = ageing.lsn > youngFromLsn && ageing.lsn <= top;
+  if (isWaiting && nowMs - ageing.sinceMs < YOUNG_MS) return { checked, ageing };
+  return {
+    checked: isWaiting ? { ...checked, youngFromLsn: ageing.lsn } : checked,
+    ageing: { lsn: top, sinceMs: nowMs },
   };
 }
 

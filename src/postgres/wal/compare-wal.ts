@@ -1,4 +1,4 @@
-import { closeSync, openSync, readFileSync, readSync } from "node:fs";
+import { closeSync, fstatSync, openSync, readFileSync, readSync } from "node:fs";
 import { hasPageAt, parseWalSegment, type WalForm } from "./wal-segments.ts";
 
 /**
@@ -23,7 +23,29 @@ export function compareWalFiles(one: string, other: string, name: string, form: 
   }
 }
 
-function readPage(file: number, at: number, { pageBytes }: WalForm): Buffer {
+/** Whether `part` has nothing that `whole` lacks: a copy that ends early, or in zeros where a power cut has taken its last blocks. */
+export function isBeginningOf(part: string, whole: string): boolean {
+  const files = [openSync(part, "r"), openSync(whole, "r")] as const;
+  try {
+    const { size } = fstatSync(files[0]);
+    if (size > fstatSync(files[1]).size) return false;
+    let hasEnded = false;
+    for (let at = 0; at < size; at += CHUNK.pageBytes) {
+      const [bytes, right] = [readPage(files[0], at, CHUNK), readPage(files[1], at, CHUNK)];
+      if (!hasEnded && bytes.equals(right.subarray(0, bytes.length))) continue;
+      const rest = bytes.subarray(hasEnded ? 0 : bytes.findIndex((byte, index) => byte !== right[index]));
+      if (!rest.equals(Buffer.alloc(rest.length))) return false;
+      hasEnded = true;
+    }
+    return true;
+  } finally {
+    for (const file of files) closeSync(file);
+  }
+}
+
+const CHUNK = { pageBytes: 2 ** 16 };
+
+function readPage(file: number, at: number, { pageBytes }: Pick<WalForm, "pageBytes">): Buffer {
   const page = Buffer.alloc(pageBytes);
   return page.subarray(0, readSync(file, page, 0, pageBytes, at));
 }

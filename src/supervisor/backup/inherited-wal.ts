@@ -2,12 +2,10 @@
  * WAL that a new primary has from the one before it, and that may not be in the archive. PostgreSQL counts it as archived on a standby. So
  * the marks are taken away before a promotion: then no checkpoint removes these files, and the member has them archived.
  */
-import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { isSameJson } from "../../base/json-hash.ts";
 import type { Log } from "../../base/log.ts";
 import {
-  type ArchiveAnswer,
   type InheritedFile,
   laterWal,
   type NotedArchive,
@@ -25,17 +23,12 @@ import {
   unarchivedAmong,
   vouchedWal,
 } from "../../postgres/backup/archive-status.ts";
-import { whyNotSegment } from "../../postgres/backup/archived-wal.ts";
-import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { fillPlaceholder } from "../../postgres/backup/taken-timelines.ts";
-import { compareWalFiles } from "../../postgres/wal/compare-wal.ts";
-import { isPlaceholder, newestHistory, parseTimelineHistory } from "../../postgres/wal/timeline-history.ts";
-import { parseWalSegment, type WalForm } from "../../postgres/wal/wal-segments.ts";
 import { readJson } from "../json-file.ts";
 import type { LocalData } from "../local-data.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
-import { unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
+import { ArchiveFiles } from "./archive-files.ts";
 import { UnarchivedWal } from "./unarchived-wal.ts";
 
 export interface InheritedWalOptions {
@@ -44,15 +37,13 @@ export interface InheritedWalOptions {
   readonly log: Log;
 }
 
-type Fetch = Omit<SupervisorRequest<"ask-archive">, "kind">;
-
 /** Keeps what is known of the archive, and the WAL that it may lack. */
 export class InheritedWal {
   readonly #options: InheritedWalOptions;
   readonly #walDirectory: string;
   /** Null: the cluster has no archive. */
   #noted: NotedArchive | null;
-  #askCount = 0;
+  readonly archive: ArchiveFiles;
   readonly unarchived: UnarchivedWal;
 
   constructor(options: InheritedWalOptions) {
@@ -61,11 +52,8 @@ export class InheritedWal {
     const read = readJson(options.paths.archiveFile);
     // Not synced: with an older name, or none, some files are offered to the archive that it has.
     this.#noted = read.ok ? (read.value as NotedArchive | null) : { lastWal: null, fromWal: null };
-    this.unarchived = new UnarchivedWal({
-      ...options,
-      fromWal: () => this.fromWal,
-      ask: (wal, restoreCommand) => this.ask({ wal, restoreCommand }),
-    });
+    this.archive = new ArchiveFiles(options);
+    this.unarchived = new UnarchivedWal({ ...options, fromWal: () => this.fromWal, archive: this.archive });
   }
 
   /** As in `NotedArchive`. */
@@ -188,62 +176,6 @@ export class InheritedWal {
     if (as === "offered" && wal.endsWith(".history")) fillPlaceholder(join(this.#walDirectory, wal));
     setArchiveMark(this.#walDirectory, wal, marks[as]);
     syncArchiveMarks(this.#walDirectory);
-  }
-
-  /** Fetches a file from the archive, and compares it with the one here. */
-  ask(request: Fetch): Promise<ArchiveAnswer> {
-    const { wal } = request;
-    return this.#withFetched(request, (fetched, form) => {
-      if (fetched === null) return "absent";
-      const own = join(this.#walDirectory, wal);
-      // Histories are never removed, so this one is of a timeline that this server was never on.
-      if (wal.endsWith(".history") && !existsSync(own)) return "other";
-      // A primary that was passed over has come back. Recoveries read of its timeline in the history of the next one.
-      if (
-        isPlaceholder(fetched) &&
-        wal.endsWith(".history") &&
-        timelineOfWal(wal) < (newestHistory(this.#options.paths.dataDirectory) ?? 0)
-      )
-        return "same";
-      return compareWalFiles(own, fetched, wal, form) ? "same" : "other";
-    });
-  }
-
-  /** Fetches a file that need not be here any more. Null: it is that file of this cluster. */
-  check(request: SupervisorRequest<"check-wal">): Promise<string | null> {
-    const { wal, ancestors } = request;
-    return this.#withFetched(request, (fetched, form, systemIdentifier) => {
-      if (fetched === null) return "the command fails, or brings no file";
-      const segment = parseWalSegment(wal, form.segmentBytes);
-      if (segment !== null) return whyNotSegment(fetched, segment, systemIdentifier, null, form);
-      if (isPlaceholder(fetched) && ancestors.some(({ timeline }) => timeline === timelineOfWal(wal)))
-        return null;
-      const parents = ancestors.filter(({ timeline }) => timeline < timelineOfWal(wal));
-      const isSame = isSameJson(parseTimelineHistory(readFileSync(fetched, "utf8")), parents);
-      return isSame ? null : "it is not the history of this cluster's timeline";
-    });
-  }
-
-  /** The file is there only while `look` runs. Null in its place: the archive does not give it. */
-  async #withFetched<T>(
-    { wal, restoreCommand }: Fetch,
-    look: (fetched: string | null, form: WalForm, systemIdentifier: string) => T,
-  ): Promise<T> {
-    const { data, paths } = this.#options;
-    const control = await data.readControl();
-    if (control === null) throw unavailable("the control file cannot be read");
-    // PostgreSQL removes files of such names when it starts. Two questions may be open at once.
-    this.#askCount += 1;
-    const path = `pg_wal/xlogtemp.${process.pid}${String(this.#askCount).padStart(8, "0")}`;
-    const fetched = join(paths.dataDirectory, path);
-    try {
-      const { dataDirectory } = paths;
-      const isThere = await fetchFromArchive({ dataDirectory, restoreCommand, wal, path });
-      const form = { segmentBytes: control.walSegmentBytes, pageBytes: control.walPageBytes };
-      return look(isThere && existsSync(fetched) ? fetched : null, form, control.systemIdentifier);
-    } finally {
-      rmSync(fetched, { force: true });
-    }
   }
 
   async #history(): Promise<ArchivedHistory | null> {

@@ -11,7 +11,6 @@ import { messageOf } from "../../base/message-of.ts";
 import type { ArchiveAnswer, UnarchivedWal as Unarchived } from "../../cluster/backup/archive.ts";
 import { syncDirectory, writeDurably } from "../../disk/durable-file.ts";
 import { readArchiveMarks, setArchiveMark } from "../../postgres/backup/archive-status.ts";
-import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import { readJson } from "../json-file.ts";
 import type { LocalData } from "../local-data.ts";
@@ -19,14 +18,14 @@ import { separateWalOf } from "../replication/separate-wal.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
+import type { ArchiveFiles } from "./archive-files.ts";
 
 export interface UnarchivedWalOptions {
   readonly paths: StatePaths;
   readonly data: LocalData;
   /** As in `ArchiveStatus`, as it is known now. */
   readonly fromWal: () => string | null;
-  /** Compares a file in `pg_wal` with what the archive has. */
-  readonly ask: (wal: string, restoreCommand: string) => Promise<ArchiveAnswer>;
+  readonly archive: ArchiveFiles;
   readonly log: Log;
 }
 
@@ -77,28 +76,24 @@ export class UnarchivedWal {
     return { files, fromWal: from.ok && typeof from.value === "string" ? from.value : null };
   }
 
-  /** Nothing in the archive is overwritten: it is asked first. @returns what it has in the end. */
-  async archive({
-    wal,
-    archiveCommand,
-    restoreCommand,
-  }: SupervisorRequest<"archive-wal">): Promise<ArchiveAnswer> {
-    const { paths, ask, log } = this.#options;
-    const { dataDirectory } = paths;
-    const walDirectory = join(dataDirectory, "pg_wal");
+  /** @returns what the archive has in the end. @throws {RequestRefused} if it does not return the file, which then has to stay here. */
+  async archive(request: SupervisorRequest<"archive-wal">): Promise<ArchiveAnswer> {
+    const { paths, archive } = this.#options;
+    const { wal } = request;
+    const walDirectory = join(paths.dataDirectory, "pg_wal");
     // Tools for backups want it where PostgreSQL has it.
     const file = join(walDirectory, wal);
     const isLinked = !existsSync(file);
     if (isLinked) linkSync(join(this.#place(), wal), file);
     try {
-      const answer = await ask(wal, restoreCommand);
-      if (answer !== "absent") return answer;
-      setArchiveMark(walDirectory, wal, "ready");
-      const logFile = paths.postgresLogFile;
-      const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal, logFile });
-      if (failure !== null) throw new RequestRefused("program-failed", failure);
-      log.info("supervisor.wal.archived", { wal });
-      return "same";
+      const result = await archive.offer(request, `pg_wal/${wal}`, () =>
+        setArchiveMark(walDirectory, wal, "ready"),
+      );
+      if (result === "same" || result === "other") return result;
+      throw new RequestRefused(
+        "program-failed",
+        `the archive does not return ${wal} after archive_command (${paths.postgresLogFile} has what that said if it failed)`,
+      );
     } finally {
       if (isLinked) {
         rmSync(file, { force: true });

@@ -54,7 +54,7 @@ export async function archiveRest(job: UpgradeJob): Promise<readonly string[]> {
   const notes: string[] = [];
   for (const wal of waiting) {
     signal.throwIfAborted();
-    const answer = restoreCommand === undefined ? null : await inherited.ask({ wal, restoreCommand });
+    const answer = restoreCommand === undefined ? null : await inherited.archive.ask({ wal, restoreCommand });
     const failure =
       answer === "other"
         ? `the archive has ${wal} with other contents`

@@ -165,8 +165,12 @@ export const HANDLERS = {
     inherited.mark(request);
     postmaster.reload();
   },
-  "ask-archive": async ({ inherited }, request) => ({ archived: await inherited.ask(request) }),
-  "check-wal": async ({ inherited }, request) => ({ walProblem: await inherited.check(request) }),
+  "ask-archive": async ({ inherited }, request) => {
+    const answer = await inherited.archive.ask(request);
+    return answer === "cut-short" ? { archived: "other", isCutShort: true } : { archived: answer };
+  },
+  "offer-wal": async ({ inherited }, request) => ({ offered: await inherited.archive.offerAgain(request) }),
+  "check-wal": async ({ inherited }, request) => ({ walProblem: await inherited.archive.check(request) }),
   "list-unarchived-wal": async ({ inherited }) => ({ unarchivedWal: await inherited.unarchived.list() }),
   "archive-wal": async ({ inherited }, request) => ({
     archived: await inherited.unarchived.archive(request),

@@ -1,6 +1,11 @@
 /** Every message to the supervisor, by the `kind` of its line. `cluster/messages/message.ts` explains the form. */
 
-import type { ArchiveAnswer, InheritedFile, UnarchivedWal } from "../../cluster/backup/archive.ts";
+import type {
+  ArchiveAnswer,
+  InheritedFile,
+  OfferResult,
+  UnarchivedWal,
+} from "../../cluster/backup/archive.ts";
 import type { BackupReport } from "../../cluster/backup/backup.ts";
 import { BACKUP_TYPES } from "../../cluster/backup/backup-tool.ts";
 import type { StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
@@ -63,6 +68,8 @@ import {
 
 /** The archive, or the storage for backups, may be far away. */
 const ARCHIVE_MS = 130_000;
+/** Up to five such commands. */
+const OFFER_MS = 310_000;
 /** Remote storage is slow to list, and a large copy slow to remove. */
 const RESTORE_MS = 600_000;
 
@@ -92,7 +99,6 @@ const SOURCE_HOSTS = { hosts: listOf(upstream), wantsFacts: flag };
 const DRAIN = { server: pooledServer, withinMs: whole, pauseId: optional(text) };
 
 const ports = trusted<{ readonly sharedPorts: readonly number[] }>;
-const archived = trusted<{ readonly archived: ArchiveAnswer }>;
 const backups = trusted<{ readonly backups: BackupReport }>;
 const restore = trusted<{ readonly restore: RestoreReport | null }>;
 const rehearsal = trusted<{ readonly rehearsal: RehearsalReport | null }>;
@@ -263,11 +269,23 @@ export const MESSAGES = {
     request: { as: oneOf(["offered", "kept", "archived"]), wal: walFile },
     deadlineMs: 2_000,
   }),
-  /** Compares such a file with the archive's. */
+  /** Compares such a file with the archive's. `isCutShort`: the other file is only the beginning of this one. */
   "ask-archive": message({
     request: { wal: walFile, restoreCommand: text },
-    answer: archived,
+    answer: trusted<{ readonly archived: ArchiveAnswer; readonly isCutShort?: true }>,
     deadlineMs: ARCHIVE_MS,
+  }),
+  /** Archives a file of `pg_wal` again. One of `probes` must come back from the archive first. Absent: it has just answered on this host. */
+  "offer-wal": message({
+    request: {
+      wal: walFile,
+      archiveCommand: text,
+      restoreCommand: text,
+      ancestors,
+      probes: optional(listOf(walFile)),
+    },
+    answer: trusted<{ readonly offered: OfferResult }>,
+    deadlineMs: OFFER_MS,
   }),
   /** Fetches a file of the history with these ancestors. Null: it is that file of this cluster. A problem has nothing of the command or its output. */
   "check-wal": message({
@@ -289,8 +307,8 @@ export const MESSAGES = {
   /** Archives such a file, if the archive does not have it. */
   "archive-wal": message({
     request: { wal: walFile, archiveCommand: text, restoreCommand: text },
-    answer: archived,
-    deadlineMs: ARCHIVE_MS,
+    answer: trusted<{ readonly archived: ArchiveAnswer }>,
+    deadlineMs: OFFER_MS,
   }),
   /** Such a file is not needed any more. */
   "forget-wal": message({ request: { wal: walFile }, deadlineMs: 2_000 }),

@@ -12,6 +12,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  truncateSync,
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
@@ -127,30 +128,42 @@ describeLife(
       await untilRestorable(life);
     });
 
-    part("is not fetched again after all members have restarted", async (life) => {
+    part("gets again what a power cut has taken, although the check had seen it", async (life) => {
       const { members } = life.cluster;
-      const fetched = () => readFileSync(join(archiveOf(life), "fetched"), "utf8").split("\n");
-      // The first two are looked at again at once, and the later ones a minute apart.
-      const late = segmentsIn(archiveOf(life)).findLast((name) => fetched().includes(name));
+      await life.sql(await life.primary(), FILL);
       await untilArchived(life);
+      const names = segmentsIn(archiveOf(life)).slice(-2);
+      const fetched = () => readFileSync(join(archiveOf(life), "fetched"), "utf8").split("\n");
+      await life.until("they are checked", async () => names.every((name) => fetched().includes(name)));
       await untilRestorable(life);
-      const times = fetched().filter((name) => name === late).length;
-      expect(times).toBeGreaterThan(0);
+      const [gone = "", short = ""] = names.map((name) => join(archiveOf(life), name));
+      const contents = [gone, short].map((file) => readFileSync(file));
       for (const member of members) await life.cluster.killEverything(member);
+      rmSync(gone);
+      truncateSync(short, 10_000);
       for (const member of members) await life.cluster.start(member);
       await life.untilWhole();
+      // This command refuses the short file.
+      await life.seen("status names the way out", ({ warnings }) =>
+        warnings.some(({ hint }) =>
+          hint?.includes(`replace the short one: move ${names[1]} out of the archive`),
+        ),
+      );
+      rmSync(short);
       await untilArchived(life);
       await untilRestorable(life);
-      expect(fetched().filter((name) => name === late).length).toBe(times);
+      expect([gone, short].map((file, at) => contents[at]?.equals(readFileSync(file)))).toEqual([true, true]);
     });
 
-    part("is not said to be restorable while it has lost a file", async (life) => {
+    part("is not said to be restorable while it has other contents, and keeps them", async (life) => {
       const { startWal } = JSON.parse(readFileSync(`${backupOf(life)}.json`, "utf8")) as Backup;
       const file = join(archiveOf(life), startWal);
-      renameSync(file, `${file}.away`);
+      const right = readFileSync(file);
+      writeFileSync(file, "other contents");
       await untilUnknown(life, `restore_command does not return ${startWal} on m`);
       expect(await life.command("status")).toContain(`A backup needs ${startWal}, but restore_command`);
-      renameSync(`${file}.away`, file);
+      expect(readFileSync(file, "utf8")).toBe("other contents");
+      writeFileSync(file, right);
       await untilRestorable(life);
     });
 

@@ -9,10 +9,11 @@ import {
 } from "../../../src/api/backup/describe-restorable.ts";
 import { toInstant } from "../../../src/api/http/instant.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
-import type { ArchiveStatus } from "../../../src/cluster/backup/archive.ts";
+import type { ArchiveStatus, OfferResult } from "../../../src/cluster/backup/archive.ts";
 import type { Backup } from "../../../src/cluster/backup/backup.ts";
 import type { BackupTool } from "../../../src/cluster/backup/backup-tool.ts";
 import type { CheckedWal } from "../../../src/cluster/backup/checked-wal.ts";
+import type { Ask, RequestOf } from "../../../src/cluster/host-calls.ts";
 import type { Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState, FailoverRecord, Operation } from "../../../src/cluster/state.ts";
 import type { ClusterSnapshot } from "../../../src/decision/cluster-snapshot.ts";
@@ -52,6 +53,11 @@ class World {
   backups = [backupIn(2), backupIn(5)];
   readonly fetched: { member: string; wal: string }[] = [];
   readonly oldSupervisors = new Set<string>();
+  /** The files in each member's `pg_wal`. */
+  readonly held = new Map<string, readonly string[]>();
+  readonly offers: string[] = [];
+  /** What a member with the file achieves in an archive that answers. */
+  offerResult: OfferResult = "same";
   readonly #checks = new Map<string, ArchiveCheck>();
   readonly #stored = new Map<string, CheckedWal>();
   #nowMs = 0;
@@ -101,6 +107,8 @@ class World {
           return { ok: true, look, walProblem: isThere ? null : "absent" };
         }),
       },
+      ask: (async (memberId, _call, request) =>
+        this.#offer(memberId, request as RequestOf<"offer-wal">)) as Ask,
       segmentBytes: () => BYTES,
       tablespaceMark: () => this.tablespaceMark,
       backupTool: this.#tool,
@@ -115,6 +123,20 @@ class World {
     this.#checks.set(member, check);
   }
 
+  #offer(memberId: MemberId, request: RequestOf<"offer-wal">) {
+    const member = NAMES.find((name) => id(name) === memberId) ?? "";
+    if (this.oldSupervisors.has(member)) return { ok: false, error: "no member answers that" };
+    const isReached = request.probes.some((name) => this.files.has(name));
+    const value = !this.held.get(member)?.includes(request.wal)
+      ? "not-here"
+      : isReached
+        ? this.offerResult
+        : "away";
+    if (value === "same") this.files.add(request.wal);
+    this.offers.push(`${member} ${request.wal} ${value}`);
+    return { ok: true, value };
+  }
+
   end(member: string): void {
     this.#checks.delete(member);
     const last = this.observations.get(id(member));
@@ -126,7 +148,10 @@ class World {
       for (const [name, each] of this.#checks) {
         each.look();
         const archive = { ...this.archive, ...(each.status === null ? {} : { check: each.status }) };
-        const postgres = name === "m1" ? primary(1, []) : standby();
+        const postgres =
+          name === "m1"
+            ? { ...primary(1, []), timeline: timeline(1) }
+            : standby({ receivedLsn: lsn(7 * BYTES) });
         this.observations.set(id(name), observation(name, { postgres, more: { archive } }));
       }
       await new Promise(setImmediate);
@@ -237,6 +262,7 @@ test("a new backup is not asked for once more while members have not seen it", a
 
 test("another member, and one that has restarted, go on from the record", async () => {
   const world = await checkedWorld();
+  await world.after(130);
   world.fetched.length = 0;
   world.end("m2");
   expect((await world.after(0)).restorable).toBeNull();
@@ -245,6 +271,57 @@ test("another member, and one that has restarted, go on from the record", async 
   for (const name of NAMES) world.start(name);
   expect((await world.after(10)).restorable).toEqual(range(2, 7));
   expect(world.fetched.map((each) => each.wal)).toEqual([2, 3, 2, 3].map((number) => wal(1, number)));
+});
+
+test("a file that the archive has lost is archived again by the member that has it", async () => {
+  const world = await checkedWorld();
+  world.oldSupervisors.add("m1");
+  world.held.set("m3", [wal(1, 2)]);
+  world.files.delete(wal(1, 2));
+  expect((await world.after(60)).restorable).toEqual(range(2, 7));
+  expect(world.offers).toEqual([`m2 ${wal(1, 2)} not-here`, `m3 ${wal(1, 2)} same`]);
+});
+
+test("files that were seen just before a power cut are fetched again, and older ones are not", async () => {
+  const world = await checkedWorld();
+  await world.after(130);
+  const young = [7, 8, 9].map((number) => wal(1, number));
+  for (const [at, name] of young.entries()) world.take(name, 8 + at);
+  expect((await world.after(10)).restorable).toEqual(range(2, 10));
+  world.held.set("m1", young);
+  for (const name of young) world.files.delete(name);
+  world.fetched.length = 0;
+  world.observations.clear();
+  for (const name of NAMES) world.start(name);
+  expect((await world.after(25)).restorable).toEqual(range(2, 10));
+  expect(world.offers).toEqual(young.map((name) => `m1 ${name} same`));
+  expect(world.fetched.map((each) => each.wal)).not.toContain(wal(1, 6));
+});
+
+test("an archive that is away is tried once a minute, and gets nothing", async () => {
+  const world = await checkedWorld();
+  world.held.set("m1", [...world.files]);
+  world.files.clear();
+  await world.after(340);
+  expect(world.files.size).toBe(0);
+  expect(world.offers.filter((each) => each.startsWith("m1")).length).toBe(5);
+});
+
+test.each<[OfferResult, string]>([
+  ["cut-short", "archive_command does not replace the short one"],
+  ["other", "nothing was overwritten"],
+  ["refused", "does not come back after archive_command"],
+])("if the offer ends with %s, the warning names the file and the way out", async (result, words) => {
+  const world = await checkedWorld();
+  world.held.set("m1", [wal(1, 2)]);
+  world.files.delete(wal(1, 2));
+  world.offerResult = result;
+  await world.after(70);
+  const [{ hint = "" } = {}] = describeUnreturnedWal(world.snapshot);
+  expect(hint).toContain(words);
+  expect(hint).toContain(`move ${wal(1, 2)} out of the archive`);
+  world.offerResult = "same";
+  expect((await world.after(70)).restorable).toEqual(range(2, 7));
 });
 
 test("a member whose supervisor cannot check leaves it to the next", async () => {

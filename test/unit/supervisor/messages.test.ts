@@ -27,13 +27,21 @@ const KINDS = Object.keys(MESSAGES);
 const HANG_UP = { kind: "hang-up", what: "receiver" } as const;
 const FIRST_LOOK = { kind: "look", isPatient: true, wantsKinds: true } as const;
 const KEPT_WAL = [{ kind: "describe-wal-room" }, { kind: "keep-wal", megabytes: 1_024 }] as const;
+const OFFER = {
+  kind: "offer-wal",
+  wal: "00000002.history",
+  archiveCommand: "true",
+  restoreCommand: "true",
+  ancestors: [],
+  probes: ["000000020000000000000003"],
+} as const;
 const RECORDED = readRecording().exchanges.flatMap(({ asked }) => {
   const envelope = parseEnvelope(asked);
   return envelope.ok ? [envelope.value.request] : [];
 });
 const TRY_ARCHIVE = { kind: "try-archive", directory: "/backup/wal" } as const;
 /** A new kind of message needs a request here. */
-const SAMPLES: readonly SupervisorRequest[] = [...RECORDED, HANG_UP, FIRST_LOOK, TRY_ARCHIVE, ...KEPT_WAL];
+const SAMPLES: readonly SupervisorRequest[] = [...RECORDED, HANG_UP, FIRST_LOOK, TRY_ARCHIVE, OFFER, ...KEPT_WAL];
 
 describe("the declarations", () => {
   test.each(KINDS)("%s has a deadline, and arrives as it was sent", (kind) => {

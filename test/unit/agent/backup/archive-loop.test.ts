@@ -30,6 +30,7 @@ async function turns(known: { readonly lastWal?: string | null }, ...archivers: 
     status: () => observation("m1", { postgres: standby() }).status,
     supervisor: { request } as SupervisorPort,
     archiver: async () => archivers.shift() ?? null,
+    ask: async () => ({ ok: false, error: "nobody is asked" }),
     backupTool: null,
     checkedStore: { read: () => null, write: () => {} },
   });

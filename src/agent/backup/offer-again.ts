@@ -1,0 +1,57 @@
+/** Has a file that the check misses archived again, by one member after the other. The decisions are in `decision/backup/decide-offer.ts`. */
+import type { MemberId } from "../../base/ids.ts";
+import { OFFER_WAL } from "../../cluster/backup/calls.ts";
+import type { RestoreVerdict } from "../../cluster/backup/checked-wal.ts";
+import type { Ask, RequestOf } from "../../cluster/host-calls.ts";
+import { memberName } from "../../cluster/state.ts";
+import { type MissedFile, type OfferRound, saysMore, whyOffer } from "../../decision/backup/decide-offer.ts";
+import type { OwnMember } from "../own-member.ts";
+
+export interface OfferAgainOptions extends OwnMember {
+  readonly ask: Ask;
+}
+
+export class OfferAgain {
+  readonly #options: OfferAgainOptions;
+  #last: OfferRound | null = null;
+  #isOffering = false;
+
+  constructor(options: OfferAgainOptions) {
+    this.#options = options;
+  }
+
+  /** As in `RestoreVerdict`. */
+  refusalOf(wal: string): Pick<NonNullable<RestoreVerdict["missing"]>, "refused"> {
+    if (this.#last?.wal !== wal || this.#last.memberId === null) return {};
+    const { result, memberId } = this.#last;
+    if (result !== "refused" && result !== "cut-short" && result !== "other") return {};
+    return { refused: { member: memberName(this.#options.consensus.state, memberId), result } };
+  }
+
+  /** Begins a round if one is due. It takes as long as the archive hangs. @returns whether the archive has the file now. */
+  async offer(
+    { wal, why }: MissedFile,
+    holders: readonly MemberId[],
+    request: Omit<RequestOf<"offer-wal">, "wal">,
+  ): Promise<boolean> {
+    const { ask, clock, log } = this.#options;
+    const reason = this.#isOffering ? null : whyOffer({ wal, why }, this.#last, clock.nowMs());
+    if (reason === null || holders.length === 0) return false;
+    this.#isOffering = true;
+    let best: Pick<OfferRound, "result" | "memberId"> = { result: "not-here", memberId: null };
+    try {
+      for (const memberId of holders) {
+        const answer = await ask(memberId, OFFER_WAL, { ...request, wal });
+        // A member or a supervisor before 0.5.0 does not know the call.
+        if (!answer.ok) log.info("archive.offer-failed", { wal, memberId, error: answer.error });
+        else if (saysMore(answer.value, best.result)) best = { result: answer.value, memberId };
+        if (best.result === "same" || best.result === "other") break;
+      }
+    } finally {
+      this.#last = { wal, why, ...best, atMs: clock.nowMs() };
+      this.#isOffering = false;
+    }
+    log.info("archive.offered-again", { wal, why: reason, ...best });
+    return best.result === "same";
+  }
+}
