@@ -1,6 +1,7 @@
 /** Turns a request for an upgrade into its plan. */
 
 import type { UpgradePlan } from "../../cluster/major/major-upgrade.ts";
+import { keysInCommands } from "../../cluster/parameters/judge-commands.ts";
 import { namesOf, type Parameters } from "../../cluster/parameters/parameters.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
@@ -41,7 +42,7 @@ export function planUpgrade(
     ...(checksOf(snapshot).some(({ backupCount }) => (backupCount ?? 0) > 0) ? { hasBackups: true } : {}),
     ...(request.interrupt === true ? { interrupts: true } : {}),
   };
-  return { plan, notes: draft.value.notes };
+  return { plan, notes: [...draft.value.notes, ...keysInCommands(Object.entries(archive ?? {}))] };
 }
 
 /** Null: the commands stay. @throws {ApiProblem} 422 */

@@ -12,6 +12,7 @@ import {
   type ServerAnswer,
   settingNamed,
 } from "../../cluster/parameters/check-parameters.ts";
+import { keysInCommands } from "../../cluster/parameters/judge-commands.ts";
 import { needsAdmin } from "../../cluster/parameters/keep-archive.ts";
 import {
   changedLayers,
@@ -67,6 +68,7 @@ export async function validateParameters(
   const untried = setsValues ? await tryEverywhere(ports, state, after, servers) : [];
   const notices = [
     ...noticesOf(change, servers, state.spec.postgres?.drift === "report"),
+    ...keysInCommands(valuesIn(change)),
     ...unaskedNotices(state, answers),
     ...untried.map(
       ({ member, why }) =>

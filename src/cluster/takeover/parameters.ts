@@ -1,5 +1,6 @@
 /** The parameters of each server before and after a takeover. */
 
+import { keysInCommands } from "../parameters/judge-commands.ts";
 import { ownerOf, USED_BY_GUACAMOLE } from "../parameters/parameter-rules.ts";
 import {
   changedLayers,
@@ -59,6 +60,11 @@ export function planParameters(takeover: Takeover): PlanPart {
         : [
             "The settings go into the spec. From then on 'guacamole config set' changes them: the former files are not read, and ALTER SYSTEM of these settings is undone.",
           ]),
+      ...keysInCommands(
+        [adopted.cluster, ...Object.values(adopted.members ?? {})].flatMap((layer) =>
+          Object.entries(layer ?? {}),
+        ),
+      ),
       ...hosts.flatMap((host) => warningsOf(host, adopted)),
       ...standbyHosts(takeover).flatMap(({ member, facts: { server } }) =>
         server.ok

@@ -1,9 +1,10 @@
 import { messageOf } from "../../base/message-of.ts";
+import { err, ok, type Result } from "../../base/result.ts";
 import type { HostFinding } from "../../cli/members/host-finding.ts";
 import type { BackupTool, PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import { runBlocking, serverEnvironment } from "../../outside/program.ts";
 import { asSystemUser } from "../../outside/system-user.ts";
-import { backupsInInfo, infoCommand } from "../../postgres/backup/pgbackrest.ts";
+import { backupsInInfo, infoCommand, pgbackrestCommand } from "../../postgres/backup/pgbackrest.ts";
 import type { PostgresConfig } from "../config/config.ts";
 import { STORAGE_MS_MAX, whyNotWritable } from "./postgres.ts";
 
@@ -19,6 +20,7 @@ export function examineBackups(postgres: PostgresConfig): readonly HostFinding[]
     flaw === null
       ? { subject, state: "good", detail: describe(tool), hint: null }
       : { subject, state: "doubtful", detail: flaw, hint },
+    ...(tool.kind === "pgbackrest" && flaw === null ? examineOptions(tool, postgres) : []),
   ];
 }
 
@@ -28,17 +30,66 @@ function describe(tool: BackupTool): string {
     : `pgBackRest reads its stanza ${tool.stanza}`;
 }
 
-function whyNoInfo(tool: PgBackRest, { user, dataDir }: PostgresConfig): string | null {
-  const command = asSystemUser(user, infoCommand(tool));
-  if (!command.ok) return command.error;
+function whyNoInfo(tool: PgBackRest, postgres: PostgresConfig): string | null {
   try {
-    const environment = serverEnvironment(process.env, dataDir);
-    const ran = runBlocking(command.value, { environment, directory: "/", deadlineMs: STORAGE_MS_MAX });
-    if (!ran.ok)
-      return ran.error.hasTimedOut ? "pgBackRest's repository does not answer" : ran.error.stderr.trim();
-    backupsInInfo(tool, ran.value.stdout);
+    const info = outputOf(infoCommand(tool), postgres);
+    if (!info.ok) return info.error;
+    backupsInInfo(tool, info.value);
     return null;
   } catch (error) {
     return messageOf(error);
   }
+}
+
+/** Each of these alone makes pgBackRest's `expire` remove something. */
+const RETENTIONS = ["full", "diff", "archive"];
+/** What PostgreSQL keeps in its data directory, without its logs. */
+const DATA = /^(?:base|global|PG_VERSION|pg_(?!log\b)\w+)(?:\/|$)/;
+
+/** The options of pgBackRest's own configuration that cost data. */
+function examineOptions(tool: PgBackRest, postgres: PostgresConfig): readonly HostFinding[] {
+  const doubt = (detail: string, hint: string | null) =>
+    ({ subject: "backups", state: "doubtful", detail, hint }) as const;
+  const repository = `repo${tool.repository ?? 1}`;
+  const values = new Map<string, string>();
+  const retentions = ["backup", "expire"].flatMap((command) =>
+    RETENTIONS.map((kind) => [command, `repo-retention-${kind}`] as const),
+  );
+  for (const [command, option] of [["backup", "exclude"] as const, ...retentions]) {
+    // Its help says what is in force, from whichever file, section or variable.
+    const help = outputOf(pgbackrestCommand(tool, "help", command, option), postgres);
+    if (!help.ok) return [doubt(`pgBackRest's ${option} is not known: ${help.error}`, null)];
+    const value = currentIn(help.value, option === "exclude" ? null : repository);
+    if (value !== null) values.set(option.replace("repo", repository), value);
+  }
+  const excluded = (values.get("exclude")?.split(", ") ?? []).filter((path) => DATA.test(path));
+  const retention = [...values].flatMap(([option, value]) =>
+    option === "exclude" ? [] : `${option}=${value}`,
+  );
+  const lacking = doubt(
+    `pgBackRest's configuration excludes ${excluded.join(", ")}: backups succeed, and lack that data`,
+    "Take these lines 'exclude' out, and make a full backup.",
+  );
+  const expiring = doubt(
+    `pgBackRest's configuration has ${retention.join(", ")}: a 'pgbackrest backup' or 'expire' that somebody else runs removes backups and WAL that guacamole would keep`,
+    "Take that out, and set the cluster's retention with 'guacamole backup set'.",
+  );
+  return [...(excluded.length > 0 ? [lacking] : []), ...(retention.length > 0 ? [expiring] : [])];
+}
+
+/** The value in the help for one option. Newer releases have a line for each repository, and 2.45 shows only that of the first. */
+function currentIn(help: string, repository: string | null): string | null {
+  const [, plain = "", lines = ""] = /^current:(.*)((?:\n {2}.*)*)/m.exec(help) ?? [];
+  if (plain !== "") return repository === null || repository === "repo1" ? plain.trim() : null;
+  return new RegExp(`^ {2}${repository}: (.+)`, "m").exec(lines)?.[1] ?? null;
+}
+
+/** Runs pgBackRest as PostgreSQL's system user. */
+function outputOf(words: readonly string[], { user, dataDir }: PostgresConfig): Result<string, string> {
+  const command = asSystemUser(user, words);
+  if (!command.ok) return command;
+  const environment = serverEnvironment(process.env, dataDir);
+  const ran = runBlocking(command.value, { environment, directory: "/", deadlineMs: STORAGE_MS_MAX });
+  if (ran.ok) return ok(ran.value.stdout);
+  return err(ran.error.hasTimedOut ? "pgBackRest's repository does not answer" : ran.error.stderr.trim());
 }

@@ -12,6 +12,7 @@ import { loadMemberConfig, USUAL_CONFIG } from "../config/config-file.ts";
 import { formatHostPort } from "../config/host-port.ts";
 import { mayBeSidecar } from "../config/sidecar.ts";
 import { systemClock } from "../process/system-clock.ts";
+import { examineArchive } from "./archive.ts";
 import { examineBackups } from "./backups.ts";
 import { examineClock } from "./clock.ts";
 import { examineDisk } from "./disk.ts";
@@ -47,7 +48,7 @@ export async function examineHost(
       : [examineData(postgres, installation), await examineDisk("PostgreSQL's disk", postgres.dataDir)]),
     ...(postgres === null ? [] : await examineFormerWays(postgres)),
     await examineDisk("member's disk", dataDir),
-    ...(postgres === null ? [] : examineBackups(postgres)),
+    ...(postgres === null ? [] : [...examineBackups(postgres), ...examineArchive(postgres)]),
     ...examineFiles(config, systemClock.wallMs()),
     ...(await examinePorts(config)),
     ...(postgres === null || pooler === null

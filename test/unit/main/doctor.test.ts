@@ -75,6 +75,25 @@ describe("doctor on a host", () => {
     expect(readdirSync(root, { recursive: true })).toEqual(before);
   });
 
+  test("names the plain copy of WAL with its way out, and a key without showing it", async () => {
+    mkdirSync(join(root, "pg/data.guacamole"), { recursive: true });
+    const parameters = {
+      archive_mode: "on",
+      archive_command: "test ! -f /backup/wal/%f && cp %p /backup/wal/%f",
+      restore_command: "KEY=hush fetch %f %p",
+    };
+    writeFileSync(
+      join(root, "pg/data.guacamole/settings.json"),
+      JSON.stringify({ settings: { parameters } }),
+    );
+    const findings = (await examine()).filter(({ subject }) => subject === "archive");
+    expect(findings).toMatchObject([
+      { state: "doubtful", hint: expect.stringContaining("backup set --archive-dir /backup/wal") },
+      { state: "doubtful", detail: expect.stringContaining("restore_command seems to hold a key") },
+    ]);
+    expect(JSON.stringify(findings)).not.toContain("hush");
+  });
+
   test("has doubts about a major version that was never tested", async () => {
     writeFileSync(join(root, "bin/postgres"), "#!/bin/sh\necho 'postgres (PostgreSQL) 99.1'\n");
     expect(told(await examine(), "PostgreSQL")).toMatch(/^doubtful: 99\.1 in .* not with 99$/);

@@ -212,6 +212,15 @@ describe("PATCH /v1/parameters", () => {
     expect((await change(of, { cluster: { work_mem: null } })).status).toBe(200);
   });
 
+  test("warns of a key in a command of the archive, and sets it", async () => {
+    const answer = await change(world(), {
+      cluster: { archive_command: "AWS_SECRET_ACCESS_KEY=hush push %p" },
+    });
+    const { notices } = await read<ParametersDocument>(answer);
+    expect(notices.join()).toContain("archive_command seems to hold a key");
+    expect(notices.join()).not.toContain("hush");
+  });
+
   test("needs admin to set or remove parameters that run programs or load code; for the others operator", async () => {
     const of = world();
     expect((await change(of, { cluster: { work_mem: "1MB" } }, OPERATOR)).status).toBe(200);

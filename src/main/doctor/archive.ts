@@ -1,0 +1,67 @@
+/** The cluster's commands for the archive, as this host has them. They are judged by their text: a trial would leave files in the live archive. */
+import type { HostFinding } from "../../cli/members/host-finding.ts";
+import type { ManagedSettings } from "../../cluster/managed-settings.ts";
+import {
+  directoryOfPlainCopy,
+  judgeArchiveCommand,
+  keysInCommands,
+} from "../../cluster/parameters/judge-commands.ts";
+import { readJson } from "../../supervisor/json-file.ts";
+import { statePaths } from "../../supervisor/state-directory.ts";
+import type { PostgresConfig } from "../config/config.ts";
+
+const subject = "archive";
+const doubt = (detail: string, hint: string | null): HostFinding => ({
+  subject,
+  state: "doubtful",
+  detail,
+  hint,
+});
+
+export function examineArchive({ dataDir }: PostgresConfig): readonly HostFinding[] {
+  const kept = readJson(statePaths(dataDir).settingsFile);
+  if (!kept.ok) return [doubt(`it is not known how WAL is archived: ${kept.error}`, null)];
+  const { parameters = {} } = (kept.value as { readonly settings?: ManagedSettings } | null)?.settings ?? {};
+  const { archive_command: command = "", archive_mode: mode = "off" } = parameters;
+  const archives = command !== "" && !/^(off|false|no|0)$/i.test(mode);
+  return [
+    ...(archives ? examineCommand(command) : []),
+    ...keysInCommands(Object.entries(parameters)).map((sentence) => doubt(sentence, null)),
+  ];
+}
+
+function examineCommand(command: string): readonly HostFinding[] {
+  const { isDurable, keepsOthers } = judgeArchiveCommand(command);
+  if (isDurable === "yes" && keepsOthers === "yes")
+    return [
+      {
+        subject,
+        state: "good",
+        detail: "archive_command syncs each file, and overwrites no other contents",
+        hint: null,
+      },
+    ];
+  const directory = directoryOfPlainCopy(command);
+  const wayOut = `'guacamole backup set --archive-dir ${directory ?? "DIRECTORY"}' archives safely${directory === null ? "" : " to the same place"}.`;
+  const flaws = [
+    ...(isDurable === "no"
+      ? [
+          "archive_command copies without a sync and a rename: a power cut loses WAL that counts as archived, and a full disk leaves half a file",
+        ]
+      : []),
+    ...(keepsOthers === "no"
+      ? [
+          "archive_command seems to overwrite files: a second server with the same archive would replace WAL that backups need",
+        ]
+      : []),
+  ];
+  if (flaws.length > 0) return flaws.map((flaw) => doubt(flaw, wayOut));
+  return [
+    doubt(
+      "it is not known whether archive_command stores files durably, and refuses to overwrite other contents",
+      /\bwal-g\b/.test(command)
+        ? "WAL-G overwrites unless WALG_PREVENT_WAL_OVERWRITE=true is set."
+        : "Try it on a spare archive, with two files of one name. guacamole tries nothing on the live one.",
+    ),
+  ];
+}
