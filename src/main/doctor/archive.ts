@@ -1,5 +1,6 @@
 /** The cluster's commands for the archive, as this host has them. They are judged by their text: a trial would leave files in the live archive. */
 import type { HostFinding } from "../../cli/members/host-finding.ts";
+import { isArchiveModeOn } from "../../cluster/backup/archive-setting.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import {
   directoryOfPlainCopy,
@@ -22,8 +23,8 @@ export function examineArchive({ dataDir }: PostgresConfig): readonly HostFindin
   const kept = readJson(statePaths(dataDir).settingsFile);
   if (!kept.ok) return [doubt(`it is not known how WAL is archived: ${kept.error}`, null)];
   const { parameters = {} } = (kept.value as { readonly settings?: ManagedSettings } | null)?.settings ?? {};
-  const { archive_command: command = "", archive_mode: mode = "off" } = parameters;
-  const archives = command !== "" && !/^(off|false|no|0)$/i.test(mode);
+  const { archive_command: command = "" } = parameters;
+  const archives = command !== "" && isArchiveModeOn(parameters);
   return [
     ...(archives ? examineCommand(command) : []),
     ...keysInCommands(Object.entries(parameters)).map((sentence) => doubt(sentence, null)),

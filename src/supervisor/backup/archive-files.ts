@@ -5,7 +5,9 @@ import { join } from "node:path";
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Log } from "../../base/log.ts";
 import { type ArchiveAnswer, type OfferResult, timelineOfWal } from "../../cluster/backup/archive.ts";
+import { directoryCommands } from "../../cluster/backup/archive-setting.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import { directoryOfPlainCopy } from "../../cluster/parameters/judge-commands.ts";
 import { unlessMissing } from "../../disk/missing.ts";
 import { whyNotSegment } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
@@ -86,10 +88,14 @@ export class ArchiveFiles {
    * @param prepare runs before `archive_command`, if that runs.
    */
   async offer(request: Offer, path: string, prepare = () => {}): Promise<OfferResult> {
-    const { wal, archiveCommand } = request;
+    const { wal } = request;
     const { paths, log } = this.#options;
     const before = await this.ask(request, path);
     if (before === "same" || before === "other") return before;
+    // The plain copy refuses the torn file that it has left itself. Its text names the directory, so guacamole's own archiving can replace that.
+    const directory = before === "cut-short" ? directoryOfPlainCopy(request.archiveCommand) : null;
+    const archiveCommand =
+      directory === null ? request.archiveCommand : directoryCommands(directory).archive_command;
     prepare();
     const { dataDirectory, postgresLogFile: logFile } = paths;
     const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal, path, logFile });

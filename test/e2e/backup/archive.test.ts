@@ -167,6 +167,27 @@ describeLife(
       await untilRestorable(life);
     });
 
+    part("goes on by itself after the plain copy has left half a file", async (life) => {
+      const [archive, primary] = [archiveOf(life), await life.primary()];
+      const before = await life.sql(primary, "show archive_command");
+      await life.command("config", "set", "archive_command=false");
+      const wal = await life.sql(
+        primary,
+        "select pg_walfile_name(pg_create_restore_point('half')) from pg_switch_wal()",
+      );
+      await life.sql(primary, "select pg_switch_wal()");
+      const whole = readFileSync(join(primary.dataDirectory, "pg_wal", wal));
+      writeFileSync(join(archive, wal), whole.subarray(0, whole.length / 2));
+      chownSync(join(archive, wal), uid, gid);
+      await life.command("config", "set", `archive_command=test ! -f ${archive}/%f && cp %p ${archive}/%f`);
+      await life.until(
+        "it is whole",
+        async () => existsSync(join(archive, wal)) && whole.equals(readFileSync(join(archive, wal))),
+      );
+      await life.command("config", "set", `archive_command=${before}`);
+      await untilArchived(life);
+    });
+
     part("gives a standby the WAL that the primary has removed", async (life) => {
       const primary = await life.primary();
       const restoreCommand = `restore_command=cp ${archiveOf(life)}/%f %p`;

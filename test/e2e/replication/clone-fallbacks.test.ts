@@ -60,6 +60,9 @@ for (const tool of [OWN_BACKUPS, PGBACKREST])
       part("a WAL file is damaged, or missing", async (life) => {
         const [, second = ""] = await writeWal(life, 3);
         const file = fileOf(life, `${second}*`);
+        // Otherwise a member archives the file again.
+        const command = await life.sql(await life.primary(), "show archive_command");
+        await life.command("config", "set", `archive_command=test %f != ${second} && ${command}`);
         flipBit(file, 200);
         await expectFallback(life, /(its replay does not go on|the archive has a gap)/);
         rmSync(file);
