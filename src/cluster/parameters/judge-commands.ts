@@ -24,6 +24,7 @@ const LOOKS_FIRST =
 /** That of PostgreSQL's manual, and of ours until 0.4.0. */
 const PLAIN_COPY = /^test ! -f (\/[\w./-]+)\/%f && cp %p \1\/%f$/;
 
+/** Only known tools get a `yes`. A copy that looks careful is still `unknown`: the order of its steps is not judged. */
 export function judgeArchiveCommand(command: string): JudgedCommand {
   if (SAFE_TOOL.test(command)) return { isDurable: "yes", keepsOthers: "yes" };
   if (!COPIES.test(command) || STORES.test(command)) return { isDurable: "unknown", keepsOthers: "unknown" };

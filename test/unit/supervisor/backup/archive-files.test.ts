@@ -11,9 +11,9 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ArchiveFiles } from "../../../src/supervisor/backup/archive-files.ts";
-import type { LocalData } from "../../../src/supervisor/local-data.ts";
-import { statePaths } from "../../../src/supervisor/state-directory.ts";
+import { ArchiveFiles } from "../../../../src/supervisor/backup/archive-files.ts";
+import type { LocalData } from "../../../../src/supervisor/local-data.ts";
+import { statePaths } from "../../../../src/supervisor/state-directory.ts";
 
 const [SEGMENT, PAGE] = [2 ** 20, 8192];
 const [PROBE, WAL] = ["000000010000000000000004", "000000010000000000000005"];
