@@ -160,16 +160,16 @@ export const specRoutes = [
       const { generation } = call.params;
       const target = withPresentLogins(requireVersion(call.state, generation), call.state.spec);
       // Settings of an earlier version were accepted then, so unknown names are no typing errors.
-      const { change } = await validateSpec({ ...call, declaresSettings: true }, target);
-      return { change, reason: `back to generation ${generation}` };
+      const { change, notices } = await validateSpec({ ...call, declaresSettings: true }, target);
+      return { change, reason: `back to generation ${generation}`, result: notices };
     },
-    show: ({ state, caller }) => ({
+    show: ({ state, caller }, notices) => ({
       generation: state.generation,
       versions: requireChain(state)
         .slice(-1)
         .map((version) => describeVersion(state, version, hiddenFrom(caller))),
       next: null,
-      notices: [],
+      notices: notices ?? [],
     }),
   }),
 ];

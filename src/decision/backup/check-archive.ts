@@ -123,7 +123,12 @@ export function aged(
   const { youngFromLsn = top } = checked;
   if (ageing === null) {
     const ranges = without(checked.ranges, youngFromLsn, Number.POSITIVE_INFINITY);
-    return { checked: { ...checked, ranges, youngFromLsn }, ageing: { lsn: youngFromLsn, sinceMs: nowMs } };
+    // A history file is archived just before the first segment of its timeline, and costs next to nothing.
+    const histories = checked.histories.filter((each) => each !== checked.timeline);
+    return {
+      checked: { ...checked, ranges, histories, youngFromLsn },
+      ageing: { lsn: youngFromLsn, sinceMs: nowMs },
+    };
   }
   const isWaiting = ageing.lsn > youngFromLsn && ageing.lsn <= top;
   if (isWaiting && nowMs - ageing.sinceMs < YOUNG_MS) return { checked, ageing };
