@@ -34,7 +34,9 @@ export const SpecHistorySchema = t.Object(
       t.Integer({ description: "Send it as ?before= for the next page. Null: this is the last one" }),
     ),
     notices: t.Optional(
-      t.Array(t.String(), { description: "After a rollback: the protections that it has ended" }),
+      t.Array(t.String(), {
+        description: "After a rollback: ended protections, and what else to know of it",
+      }),
     ),
   },
   { title: "SpecHistory" },
