@@ -9,6 +9,7 @@ import { sourceQuestion } from "../agent/site/source-watch.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok } from "../base/result.ts";
 import { within } from "../base/within.ts";
+import { withArchiveIn } from "../cluster/backup/archive-setting.ts";
 import { toolFields } from "../cluster/backup/backup-tool.ts";
 import { trusted } from "../cluster/host-call.ts";
 import {
@@ -63,7 +64,7 @@ const ARCHIVER_MS = 5_000;
 const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, AnswerOf<Method>> } = {
   backups: async (called, { isNew, ...operation }, deadlineMs) => {
     const { config, local, consensus, clock, log } = called;
-    const tool = local?.backupTool ?? null;
+    const tool = withArchiveIn(local?.backupTool ?? null, consensus.state.spec);
     if (tool === null) {
       if (isNew)
         throw new Error(

@@ -11,6 +11,7 @@ import { TIMING_PROFILES } from "../../src/cluster/spec/spec.ts";
 import { systemClock } from "../../src/main/process/system-clock.ts";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
 import { remember } from "../support/runner/left-behind.ts";
+import { type ArchiveTimes, archiveTable, measureArchive } from "./archive-bench.ts";
 import { CleanUps } from "./clean-ups.ts";
 import { ConsensusBench } from "./consensus/consensus-bench.ts";
 import { CONSENSUS_PARTS, type ConsensusPart, DURATIONS, FULL, HOUR_MS, QUICK } from "./consensus/effort.ts";
@@ -23,7 +24,7 @@ import { type MajorReport, majorTable, measureMajor } from "./major/major-bench.
 import { say, testedPostgres, wholeNumber } from "./program.ts";
 import { minuteOf, publishTables, versionOf } from "./publish.ts";
 
-type Part = ConsensusPart | "idle" | "major";
+type Part = ConsensusPart | "idle" | "major" | "archive";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "consensus/latency-over-load.svg");
@@ -36,6 +37,7 @@ const HELP = `make bench ARGS="[what …] [options]"
 ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --full: ${full}`).join("\n")}
   idle                   memory and processor time of a host at rest, beside Patroni with etcd (as root): 2 min
   major                  the pause of a major upgrade, beside a bare pg_upgrade --link: 2 min; --full: 6 min
+  archive                guacamole wal archive, beside cp with and without a sync: 20 s; --full: 1 min
 
 Without a name: everything, quickly (about 7 min; --full: about 21 min).
 
@@ -95,6 +97,7 @@ async function main(parts: ReadonlySet<Part>): Promise<void> {
     if (consensusParts.size > 0) results["consensus"] = await runConsensus(consensusParts);
     if (parts.has("idle")) results["idle"] = await runIdle();
     if (parts.has("major")) results["major"] = await runMajor();
+    if (parts.has("archive")) results["archive"] = runArchive();
   } finally {
     if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(results, null, 2)}\n`);
   }
@@ -172,6 +175,16 @@ async function runMajor(): Promise<MajorReport> {
   return report;
 }
 
+function runArchive(): readonly ArchiveTimes[] {
+  const rounds = wholeNumber("--rounds", flags.rounds ?? (flags.full ? "100" : "30"));
+  const times = measureArchive(BINARY, directory, rounds);
+  const facts = `${versionOf(BINARY)}; ${place()}; measured ${minuteOf(Date.now())} UTC; medians of ${rounds} files, load of the machine ${loadNow().toFixed(1)}.`;
+  const tables = `${archiveTable(times)}\n\n${facts}`;
+  process.stdout.write(`\n${tables}\n`);
+  if (flags.publish) publishTables("archive", tables);
+  return times;
+}
+
 function publish(report: ConsensusReport): void {
   writeFileSync(PICTURE, drawLatencyOverLoad(report));
   writeFileSync(MEASURED, `${JSON.stringify(report, null, 2)}\n`);
@@ -183,7 +196,7 @@ function publish(report: ConsensusReport): void {
 }
 
 function chosenParts(names: readonly string[]): ReadonlySet<Part> {
-  const all: readonly Part[] = [...CONSENSUS_PARTS, "idle", "major"];
+  const all: readonly Part[] = [...CONSENSUS_PARTS, "idle", "major", "archive"];
   const groups: Readonly<Record<string, readonly Part[]>> = {
     consensus: CONSENSUS_PARTS,
   };

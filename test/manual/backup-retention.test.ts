@@ -10,10 +10,6 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("a backup within the window stays", async (story) => {
     await story.startCluster({ form: ["--require-tls"] });
     await setUpBackups(story);
-    for (const host of story.hosts) {
-      page.configure("wal-dir", host);
-      await page.inline("systemctl restart guacamole", host);
-    }
     await story.untilWhole();
     expect(await page.run("dry-run", story.host("m2"))).toContain("stays: it ended within the window");
     await page.run("keep", story.host("m1"));

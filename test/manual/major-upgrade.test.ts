@@ -56,8 +56,8 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
       );
     await succeed(
       m1,
-      `guacamole config set work_mem=64MB wal_level=logical archive_mode=on restore_command='cp /backup/wal/%f %p' \\
-        archive_command='test ! -f /backup/wal/%f && cp %p /backup/wal/%f' --restart &&
+      `guacamole config set work_mem=64MB wal_level=logical &&
+      guacamole backup set --archive-dir /backup/wal --restart &&
       guacamole switchover m1 &&
       guacamole database set orders &&
       guacamole slot add barman &&
@@ -71,15 +71,11 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await suitOlderMinor(story);
   });
 
-  part("the checks want the programs and an empty archive, and change nothing", async (story) => {
+  part("the checks want the programs, and change nothing", async (story) => {
     const { m1 } = threeOf(story);
     const { reign } = await story.now();
-    await page.run("archive", m1);
     expect(await page.run("dry-run", m1, { exitCode: 5 })).toContain("PostgreSQL 18 is not installed");
     for (const host of story.hosts) await host.installPostgres(18);
-    expect(await succeed(m1, "guacamole postgres upgrade --to 18 --dry-run", { exitCode: 5 })).toContain(
-      "--archive-command",
-    );
     expect(await page.run("dry-run", m1)).toContain("passed the checks");
     // Its WAL would lead a standby's copy into that standby's own tablespace.
     await story.sql(m1, "CREATE TABLESPACE late LOCATION '/srv/late'");
@@ -105,8 +101,8 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await untilArchivedIn(story, "/backup/wal");
     if ((await story.primary()) !== m1) await succeed(m1, "guacamole switchover m1");
     await untilAllStream(story);
-    expect(await page.run("dry-run", m1, { exitCode: 5 })).toContain("Name an empty place");
-    await succeed(m1, "rm /backup/wal-18/*");
+    const used = { exitCode: 5, fill: { "--to 18": "--to 18 --archive-dir /backup/wal/major-18" } };
+    expect(await page.run("dry-run", m1, used)).toContain("Name an empty place");
   });
 
   part("a subscription has to be given up, and all else stays without a clone", async (story) => {
@@ -141,7 +137,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   });
 
   part("WAL goes to the new archive, there is a backup, and the old data is gone", async (story) => {
-    await untilArchivedIn(story, "/backup/wal-18");
+    await untilArchivedIn(story, "/backup/wal/major-18.2");
     await story.until("a backup of the new major is listed", async () =>
       /\bfull {2}/.test(await story.host("m1").succeed("guacamole", "backup", "list")),
     );

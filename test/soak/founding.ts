@@ -1,10 +1,10 @@
 /** From empty hosts to a cluster of the drawn shape that is written to. */
-import { DATA_DIRECTORY, DISKS, type Host } from "./host.ts";
+import { DATA_DIRECTORY, DISKS, type Host, SHARED } from "./host.ts";
 import { addMember, prepareHost, TABLESPACES } from "./joining.ts";
 import { insist } from "./operator.ts";
 import { SecondSite } from "./second-site.ts";
 import { hasArchive, hasPoolers, type Shape } from "./shape.ts";
-import { archiveCommands, PGBACKREST } from "./storage.ts";
+import { archiveCommands, hasArchiveSetting, PGBACKREST } from "./storage.ts";
 import { beginSchedule } from "./subjects/schedule.ts";
 import type { World } from "./world.ts";
 import { LOGIN, tables } from "./writers.ts";
@@ -76,6 +76,7 @@ async function foundFirstSite(world: World): Promise<void> {
     await createStanza(world);
     if (settings.length > 0) {
       await insist(world, ["config", "set", ...settings.map((each) => each.join("="))]);
+      if (hasArchiveSetting(shape)) await insist(world, ["backup", "set", "--archive-dir", `${SHARED}/wal`]);
       await insist(world, ["restart", "--allow-stall"]);
     }
     await startApplication(world);

@@ -11,7 +11,7 @@ export const SHAPES = {
   members: ["three", "three", "four", "two-and-witness"],
   /** `from-…`: formed by that release; the first round replaces it. */
   origin: ["init", "init", "adopted", "init", "init", "adopted", "from-0.3.0", "from-0.4.0"],
-  /** `yes`: by `cp`, with backups of `pg_basebackup`. */
+  /** `yes`: into a directory, with backups of `pg_basebackup`. */
   archive: ["yes", "yes", "yes", "pgbackrest", "pgbackrest", "no"],
   logical: ["yes", "yes", "no"],
   tablespace: ["yes", "no"],

@@ -33,13 +33,20 @@ export function configureTool(world: World, host: Host): string {
   const directory = `backup-dir = "${SHARED}/base"`;
   // That release knows no `[backup]`.
   const isRelease = runHere(world.binary, "version").startsWith(`guacamole ${RELEASE_0_3_0.version}`);
-  return isRelease || world.shape.archive === "no"
+  return isRelease || world.shape.archive === "no" || hasArchiveSetting(world.shape)
     ? directory
     : `${directory}\n[backup]\nwal-dir = "${SHARED}/wal"`;
 }
 
-/** PostgreSQL's two parameters. */
-export function archiveCommands({ archive }: Shape): Readonly<Record<string, string>> {
+/** Clusters that were there before this release have the commands that their users wrote. */
+export function hasArchiveSetting({ archive, origin }: Shape): boolean {
+  return archive === "yes" && origin === "init";
+}
+
+/** PostgreSQL's two parameters, unless `backup set` writes them. */
+export function archiveCommands(shape: Shape): Readonly<Record<string, string>> {
+  if (hasArchiveSetting(shape)) return {};
+  const { archive } = shape;
   const [tool, file] = [PGBACKREST.join(" "), `${SHARED}/wal/%f`];
   if (archive === "pgbackrest")
     return { archive_command: `${tool} archive-push %p`, restore_command: `${tool} archive-get %f "%p"` };

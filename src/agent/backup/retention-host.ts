@@ -1,9 +1,8 @@
 /** A member's part in a removal: it passes the leader's questions on to its supervisor. */
 
-import { withArchiveOf } from "../../cluster/backup/archive-setting.ts";
+import { withArchiveIn } from "../../cluster/backup/archive-setting.ts";
 import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import type { HostStorage, RemovalStep, StepResult } from "../../cluster/backup/expiry.ts";
-import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { afterReading, type SteadyClock } from "../../decision/backup/steady-clock.ts";
 import { type Askable, ask } from "../../supervisor/socket/ask.ts";
 import type { OwnMember } from "../own-member.ts";
@@ -52,7 +51,7 @@ export class RetentionHost {
 
   #tool(): BackupTool | null {
     const { backupTool, consensus } = this.#options;
-    return withArchiveOf(backupTool, restoreCommandOf(consensus.state.spec));
+    return withArchiveIn(backupTool, consensus.state.spec);
   }
 
   #system(): { readonly systemIdentifier: string } {

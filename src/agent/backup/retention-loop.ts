@@ -155,7 +155,8 @@ function unsetWalDirectory({ state, stores, isComplete }: Survey): readonly Hind
   return [
     {
       why: "no host says in which directory the archive is",
-      remedy: "Set wal-dir under [backup] of guacamole.toml on each host, and restart guacamole there.",
+      remedy:
+        "Archive with 'guacamole backup set --archive-dir'. Or set wal-dir under [backup] of guacamole.toml on each host, and restart guacamole there.",
     },
   ];
 }

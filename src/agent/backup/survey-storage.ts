@@ -109,6 +109,6 @@ function doubtOf({ member, tool }: Store, error: string): Hindrance {
   const remedy =
     tool === "pgbackrest"
       ? `Run 'pgbackrest info' on ${member}, as PostgreSQL's system user.`
-      : `On ${member}, mount the archive, or correct wal-dir under [backup] of guacamole.toml: it must be where archive_command puts WAL.`;
+      : `On ${member}, mount the archive. With an archive_command of your own, correct wal-dir under [backup] of guacamole.toml: it must be where archive_command puts WAL.`;
   return { why: `the archive is not found on ${member} (${error})`, remedy };
 }

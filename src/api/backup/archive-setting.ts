@@ -89,8 +89,16 @@ export async function withArchiveSetting(
   if (sent === null)
     return result({ ...kept, ...cluster, ...(isArchiveModeOn(had) ? { archive_mode: "off" } : {}) });
   if (sent === undefined) {
-    if (present === null || !isReplaced || written.length > 0) return result({});
-    return result({ ...DEFAULTS, archive_mode: had["archive_mode"] ?? null, ...cluster, ...kept });
+    if (present === null || !isReplaced) return result({});
+    const defaults = written.length > 0 ? {} : DEFAULTS;
+    const library = written.includes("archive_library") ? { archive_command: null } : {};
+    return result({
+      ...defaults,
+      archive_mode: had["archive_mode"] ?? null,
+      ...kept,
+      ...library,
+      ...cluster,
+    });
   }
   const wanted = settingFrom(sent);
   const isOff = cluster["archive_mode"] !== undefined && !isArchiveModeOn(cluster);
@@ -98,12 +106,12 @@ export async function withArchiveSetting(
   const [other] = [...written, ...(isTurnedOff ? ["archive_mode"] : [])];
   if (other !== undefined)
     throw contradiction(FIELD, `it sets ${other}, which postgres.parameters sets too. Leave out one of them`);
-  const isSame = isSameJson(
-    present,
-    "stanza" in wanted ? wanted : { directory: withoutMajor(wanted.directory) },
-  );
-  if (isSame && !isReplaced) return result({});
-  const { commands, notices } = isSame ? { commands: kept, notices: [] } : await tried(call, target, wanted);
+  const inUse = present === null ? [] : [present, { directory: archiveDirectoryOf(spec) }];
+  const isSame = inUse.some((each) => isSameJson(each, wanted));
+  const { commands, notices } = isSame
+    ? { commands: (await renewed(call, wanted)) ?? kept, notices: [] }
+    : await tried(call, target, wanted);
+  if (isSame && !isReplaced) return result(commands);
   const library = cluster["archive_library"] ? { archive_library: null } : {};
   return result(
     { ...DEFAULTS, ...cluster, ...(isOff ? { archive_mode: "on" } : {}), ...library, ...commands },
@@ -136,10 +144,11 @@ function settingFrom({ directory, stanza }: NonNullable<Sent>): ArchiveSetting {
 
 /** The commands for a new setting, once the hosts have said that they can run them. */
 async function tried(
-  { ports, caller, snapshot, state }: SpecCall,
+  call: SpecCall,
   target: ClusterSpec,
   wanted: ArchiveSetting,
 ): Promise<{ readonly commands: ArchiveCommands; readonly notices: readonly string[] }> {
+  const { caller, state } = call;
   if (!mayDo(caller.scopes, "admin"))
     throw lacksScope(
       `Changing ${FIELD} needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
@@ -158,12 +167,7 @@ async function tried(
     "directory" in wanted && last !== null && withoutMajor(last) === wanted.directory
       ? { directory: last }
       : wanted;
-  const answers = await Promise.all(
-    stayingDataMembers(state).map(async ({ id, name }) => ({
-      name,
-      answer: isUnreachable(snapshot, id) ? null : await ports.ask(id, TRY_ARCHIVE, place),
-    })),
-  );
+  const answers = await askHosts(call, place);
   const problems = answers.flatMap(({ name, answer }) => {
     const problem = answer?.ok === false ? `it could not be tried (${answer.error})` : answer?.value.problem;
     return problem == null ? [] : [{ name, problem }];
@@ -177,13 +181,35 @@ async function tried(
   );
   if ("directory" in place) return { commands: directoryCommands(place.directory), notices };
   const calls = answers.flatMap(({ answer }) => (answer?.ok ? (answer.value.pgbackrest ?? []) : []));
-  const [call = PLAIN_PGBACKREST] = calls;
-  if (calls.every((each) => isSameJson(each, call)))
-    return { commands: stanzaCommands(place.stanza, call), notices };
+  const [first = PLAIN_PGBACKREST] = calls;
+  if (calls.every((each) => isSameJson(each, first)))
+    return { commands: stanzaCommands(place.stanza, first), notices };
   throw conflict(
     "archive-refused",
     "The hosts differ in program or config-file under [backup] of guacamole.toml, and all get the same commands. Nothing was changed.",
     "Use the same paths on every host; the files' contents may differ.",
+  );
+}
+
+/** The commands of the present stanza follow the hosts' files, once all of those agree. Null: they stay. */
+async function renewed(call: SpecCall, setting: ArchiveSetting): Promise<ArchiveCommands | null> {
+  if (!("stanza" in setting) || !mayDo(call.caller.scopes, "admin")) return null;
+  const calls = (await askHosts(call, setting)).map(({ answer }) =>
+    answer?.ok ? answer.value.pgbackrest : undefined,
+  );
+  const [first] = calls;
+  return first !== undefined && calls.every((each) => isSameJson(each, first))
+    ? stanzaCommands(setting.stanza, first)
+    : null;
+}
+
+/** An answer is null if that member cannot be reached. */
+function askHosts({ ports, snapshot, state }: SpecCall, setting: ArchiveSetting) {
+  return Promise.all(
+    stayingDataMembers(state).map(async ({ id, name }) => ({
+      name,
+      answer: isUnreachable(snapshot, id) ? null : await ports.ask(id, TRY_ARCHIVE, setting),
+    })),
   );
 }
 

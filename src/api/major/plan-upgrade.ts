@@ -1,11 +1,18 @@
 /** Turns a request for an upgrade into its plan. */
 
+import {
+  archiveDirectoryOf,
+  directoryCommands,
+  directoryOfMajor,
+} from "../../cluster/backup/archive-setting.ts";
+import { whyFormerArchive } from "../../cluster/major/former-archives.ts";
 import type { UpgradePlan } from "../../cluster/major/major-upgrade.ts";
 import { keysInCommands } from "../../cluster/parameters/judge-commands.ts";
 import { namesOf, type Parameters } from "../../cluster/parameters/parameters.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { draftUpgrade } from "../../decision/major/draft-upgrade.ts";
+import { archiveDirectoryFrom, requireWalCommand } from "../backup/archive-setting.ts";
 import { checksOf } from "../backup/describe-restorable.ts";
 import { conflict, invalidField, outcomeProblem } from "../http/problem.ts";
 import { namedMember, requireReign } from "../http/read-snapshot.ts";
@@ -45,12 +52,33 @@ export function planUpgrade(
   return { plan, notes: [...draft.value.notes, ...keysInCommands(Object.entries(archive ?? {}))] };
 }
 
+/** The new major's archive. Null: the request has commands, or the cluster archives in another way. @throws {ApiProblem} 409, 422 */
+function directoryIn(state: ClusterState, request: UpgradeRequest): string | null {
+  const { to, archiveDirectory, archiveCommand, restoreCommand } = request;
+  const hasCommands = (archiveCommand ?? restoreCommand) !== undefined;
+  if (archiveDirectory !== undefined) {
+    if (hasCommands)
+      throw invalidField("archiveDirectory", "cannot be given with archiveCommand or restoreCommand");
+    requireWalCommand(state);
+    return archiveDirectoryFrom("archiveDirectory", archiveDirectory);
+  }
+  const present = archiveDirectoryOf(state.spec);
+  if (hasCommands || present === null) return null;
+  for (let attempt = 1; ; attempt++) {
+    const directory = directoryOfMajor(present, to, attempt);
+    if (directory !== present && whyFormerArchive(state, directoryCommands(directory), true) === null)
+      return directory;
+  }
+}
+
 /** Null: the commands stay. @throws {ApiProblem} 422 */
-function archiveIn(
-  { spec }: ClusterState,
-  { archiveCommand, restoreCommand }: UpgradeRequest,
-): Parameters | null {
-  const { cluster = {}, ...others } = spec.postgres?.parameters ?? {};
+function archiveIn(state: ClusterState, request: UpgradeRequest): Parameters | null {
+  const { cluster = {}, ...others } = state.spec.postgres?.parameters ?? {};
+  const directory = directoryIn(state, request);
+  const {
+    archive_command: archiveCommand = request.archiveCommand,
+    restore_command: restoreCommand = request.restoreCommand,
+  } = directory === null ? {} : directoryCommands(directory);
   if (archiveCommand === undefined && restoreCommand === undefined) {
     // The hosts' checks see no command then.
     if (cluster["archive_command"] && /^(off|false|no|0)$/i.test(cluster["archive_mode"] ?? ""))

@@ -1,4 +1,5 @@
 import { type Static, t } from "elysia";
+import { archiveDirectorySchema } from "../backup/archive-setting.ts";
 import { closed, instant, memberName, ONE_LINE, orNull } from "../http/schema.ts";
 
 export const WAY_BACK_SECONDS = 600;
@@ -27,6 +28,11 @@ export const UpgradeRequestSchema = t.Object(
         description:
           "Members that take no part, and get a new copy afterwards. Needed for those that are absent, stopped or delayed",
       }),
+    ),
+    archiveDirectory: t.Optional(
+      archiveDirectorySchema(
+        "An empty directory for the new major's WAL. Default: with `backups.archive.directory`, a new one inside that",
+      ),
     ),
     archiveCommand: shell("`archive_command` for the new major, with an empty place. Not for pgBackRest"),
     restoreCommand: shell("`restore_command` that reads from there"),

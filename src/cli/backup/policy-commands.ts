@@ -73,7 +73,7 @@ export function setPolicyCommand(ports: CliPorts) {
         );
       const client = await openClient(ports, options);
       const { generation, spec } = await client.get("/v1/spec");
-      const present = spec.backups ?? {};
+      const { archive: _archive, ...present } = spec.backups ?? {};
       const backups = {
         ...changed(present, { timeZone, cloneFrom }),
         ...(archive === undefined ? {} : { archive }),
@@ -102,7 +102,9 @@ export function setPolicyCommand(ports: CliPorts) {
         (archive !== undefined || options.restart === true) &&
         (await settleParameters(ports, client, options, ["archive_mode", "archive_command"]));
       const pending = `Archiving ${archive === null ? "ends" : "begins"} when PostgreSQL has restarted: 'guacamole restart --pending-only'.`;
-      const shown = { ...(await readPolicy(client)), notices: isPending ? [...notices, pending] : notices };
+      // The server's notice of the restart may be over by now.
+      const left = notices.filter((notice) => !notice.startsWith("archive_mode:"));
+      const shown = { ...(await readPolicy(client)), notices: isPending ? [...left, pending] : left };
       printResult(ports, options.output, shown, renderPolicy);
     });
 }

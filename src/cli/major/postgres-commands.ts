@@ -79,6 +79,10 @@ function upgradeCommand(ports: CliPorts) {
       list,
     )
     .option(
+      "--archive-dir <directory>",
+      "an empty directory for the new major's WAL (default: after 'backup set --archive-dir', a new one inside that)",
+    )
+    .option(
       "--archive-command <command>",
       "archive_command for the new major, with an empty place (not for pgBackRest)",
     )
@@ -107,6 +111,7 @@ function upgradeCommand(ports: CliPorts) {
       );
       const body = {
         ...{ to, dryRun, rehearse, archiveCommand, restoreCommand, giveUpReplication, interrupt },
+        archiveDirectory: options.archiveDir,
         wayBackSeconds: options.wayBack,
         clone: clone === undefined ? undefined : [...clone],
       };

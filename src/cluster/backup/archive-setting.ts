@@ -17,9 +17,9 @@ export type PgBackRestCall = Pick<PgBackRest, "program" | "configFile">;
 export const PLAIN_PGBACKREST: PgBackRestCall = { program: "pgbackrest", configFile: null };
 
 /** What a major upgrade adds to the directory. The setting stays the same, so spec files do. */
-const OF_MAJOR = /\/postgresql-\d+(?:\.\d+)?$/;
+const OF_MAJOR = /\/major-\d+(?:\.\d+)?$/;
 const WORD = String.raw`(?:[\w./=-]+|(?:'[^']*'|\\')+)`;
-const FETCH = new RegExp(`^guacamole wal fetch (${WORD}) %f %p$`);
+const OWN = new RegExp(`^guacamole wal (?:archive %p (${WORD})|fetch (${WORD}) %f %p)$`);
 const GET = new RegExp(`^(${WORD})(?: --config=(${WORD}))? --stanza=([\\w.-]+) archive-get `);
 
 /** The supervisor has its own executable first in `PATH`, wherever that is on its host. */
@@ -58,21 +58,27 @@ export function archiveDirectoryOf({ postgres }: ClusterSpec): string | null {
   return directory !== null && hasCommands(cluster, directoryCommands(directory)) ? directory : null;
 }
 
-/** The directory that a `restore_command` of `directoryCommands` reads. Null: it is another command. */
-export function directoryInCommand(restoreCommand: string): string | null {
-  const [, word] = FETCH.exec(restoreCommand) ?? [];
+/** The directory in one of the two `directoryCommands`. Null: it is another command. */
+export function directoryInCommand(command: string): string | null {
+  const [, written, read] = OWN.exec(command) ?? [];
+  const word = written ?? read;
   return word?.match(/^'?\//) ? unquoted(word) : null;
 }
 
-/** The host's tool, with the archive that this command reads. `wal-dir` of the host's file is for other commands. */
-export function withArchiveOf<Tool extends BackupTool | null>(tool: Tool, restoreCommand: string): Tool {
-  const walDirectory = directoryInCommand(restoreCommand);
+/** The host's tool, with the archive that this command writes or reads. `wal-dir` of the host's file is for other commands. */
+export function withArchiveOf<Tool extends BackupTool | null>(tool: Tool, command: string): Tool {
+  const walDirectory = directoryInCommand(command);
   return tool?.kind === "pg_basebackup" && walDirectory !== null ? { ...tool, walDirectory } : tool;
+}
+
+/** `withArchiveOf` the cluster's `archive_command`. A `restore_command` may read several places. */
+export function withArchiveIn(tool: BackupTool | null, { postgres }: ClusterSpec): BackupTool | null {
+  return withArchiveOf(tool, postgres?.parameters?.cluster?.["archive_command"] ?? "");
 }
 
 /** The archive of a new major, inside that of the setting. @param attempt from 1: an upgrade that was rolled back has filled the one before. */
 export function directoryOfMajor(present: string, major: number, attempt: number): string {
-  return `${withoutMajor(present)}/postgresql-${major}${attempt === 1 ? "" : `.${attempt}`}`;
+  return `${withoutMajor(present)}/major-${major}${attempt === 1 ? "" : `.${attempt}`}`;
 }
 
 /** The directory of the setting. */

@@ -20,9 +20,9 @@ export function objectionsTo(plan: UpgradePlan, surveyed: Surveyed): readonly st
 
 function* aboutArchive({ archive, to }: UpgradePlan, facts: UpgradeFacts) {
   if (facts.archive === "fixed")
-    yield "WAL is archived by archive_library or by a command of ALTER SYSTEM, which an upgrade cannot point at a new archive. Archive with 'guacamole config set archive_command=…' first";
+    yield "WAL is archived by archive_library or by a command of ALTER SYSTEM, which an upgrade cannot point at a new archive. Archive with 'guacamole backup set --archive-dir' or 'guacamole config set archive_command=…' first";
   if (facts.archive === "command" && archive === undefined)
-    yield `the WAL files of PostgreSQL ${to} have names that the archive has already. Make an empty place for them, and name it with --archive-command and --restore-command`;
+    yield `the WAL files of PostgreSQL ${to} have names that the archive has already. Make an empty place for them, and name it with --archive-dir, or with --archive-command and --restore-command`;
 }
 
 function* aboutReplication(plan: UpgradePlan, surveyed: Surveyed) {

@@ -267,7 +267,7 @@ export const STATUS_WARNINGS = {
   ),
   "wal-dir-unset": warning(
     "A retention is set, but no host says in which directory the archive is, so old WAL is never removed.",
-    "Set `wal-dir` under `[backup]` of `guacamole.toml` on each host, and restart guacamole there.",
+    "Archive with `guacamole backup set --archive-dir`. Or set `wal-dir` under `[backup]` of `guacamole.toml` on each host, and restart guacamole there.",
   ),
   "restored-by-hand": warning(
     "Somebody has put other data into a member's data directory. It stays stopped.",

@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Released } from "../../cli/takeover/released.ts";
+import { directoryInCommand } from "../../cluster/backup/archive-setting.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import { isRetentionSlot } from "../../cluster/replication/retention-slots.ts";
 import { pathWord } from "../../cluster/takeover/former-starts.ts";
@@ -139,7 +140,7 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
   keepFormer(usual.configFile);
   if (former.debian === null) writeDataFile(usual.configFile, text, usual.configFile);
   const debian = former.debian === null ? null : giveToDebian(paths, former.debian, text);
-  const notes = [...(debian?.notes ?? []), ...liftGuards(paths, former.others)];
+  const notes = [...(debian?.notes ?? []), ...liftGuards(paths, former.others), ...aboutArchive(settings)];
   rmSync(guardPointerOf(dataDirectory), { force: true });
   dropRetentionSlots(dataDirectory);
   unmarkDataDirectory(dataDirectory);
@@ -157,6 +158,14 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
     notes,
     keptIn,
   });
+}
+
+function aboutArchive({ parameters = {} }: ManagedSettings): readonly string[] {
+  return directoryInCommand(parameters["archive_command"] ?? "") === null
+    ? []
+    : [
+        "Its archive_command is 'guacamole wal archive': keep guacamole in PostgreSQL's PATH, or set another command.",
+      ];
 }
 
 /** Nobody would move them on. PostgreSQL is stopped, and at its start removes the slots whose directories end in `.tmp`. */

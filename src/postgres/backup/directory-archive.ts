@@ -26,10 +26,10 @@ import { unlessMissingSync } from "../../disk/missing.ts";
 /** Files are written here first. It is a directory of its own, so that leftovers are found without a list of the whole archive. */
 const INCOMING = ".incoming";
 /** The ending of a copy that another program has left incomplete. */
-export const INCOMPLETE = ".incomplete";
+const INCOMPLETE = ".incomplete";
 /** A copy that has not grown for this long is removed. If its writer lives, that one fails, and PostgreSQL tries again. */
 const ABANDONED_MS = 60_000;
-const CHUNK_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 256 * 1024;
 /** As `link` fails on file systems without hard links, such as FAT, SMB and object stores. */
 const NO_LINKS = ["EPERM", "ENOSYS", "ENOTSUP", "EOPNOTSUPP", "EMLINK", "EXDEV", "EACCES"];
 
@@ -67,7 +67,7 @@ export function fetchFile(directory: string, name: string, target: string): bool
   try {
     const copy = openSync(target, "w", modeOf(source));
     try {
-      copyAll(source, copy);
+      copyAll(source, copy, { isSparse: false });
     } catch (error) {
       rmSync(target, { force: true });
       throw error;
@@ -112,7 +112,7 @@ function bringIn(file: string, directory: string, target: string): string | null
       try {
         // First, since they may have taken the room.
         removeAbandoned(incoming, own);
-        copyAll(source, copy);
+        copyAll(source, copy, { isSparse: true });
         fsyncSync(copy);
       } finally {
         closeSync(copy);
@@ -189,10 +189,17 @@ function readAt(file: number, chunk: Buffer, position: number, length: number): 
   return chunk.subarray(0, length);
 }
 
-function copyAll(source: number, copy: number): void {
-  const chunk = Buffer.allocUnsafe(CHUNK_BYTES);
-  for (let count = readSync(source, chunk); count > 0; count = readSync(source, chunk))
-    for (let done = 0; done < count; ) done += writeSync(copy, chunk, done, count - done);
+/** A segment that `archive_timeout` has closed is mostly zeros. They take no room in a sparse copy. */
+function copyAll(source: number, copy: number, { isSparse }: { readonly isSparse: boolean }): void {
+  const { size } = fstatSync(source);
+  const [chunk, zeros] = [Buffer.allocUnsafe(CHUNK_BYTES), Buffer.alloc(CHUNK_BYTES)];
+  for (let at = 0; at < size; at += CHUNK_BYTES) {
+    const bytes = readAt(source, chunk, at, Math.min(CHUNK_BYTES, size - at));
+    // The last byte gives the copy its length.
+    const holeBytes = at + CHUNK_BYTES < size ? CHUNK_BYTES : CHUNK_BYTES - 1;
+    for (let done = isSparse && bytes.equals(zeros) ? holeBytes : 0; done < bytes.length; )
+      done += writeSync(copy, bytes, done, bytes.length - done, at + done);
+  }
 }
 
 /** As `cp` makes it, so that a group that may read the data may read the archive. */

@@ -82,6 +82,10 @@ async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupR
   if (!failed.acceptsShorter) return null;
   if (!resultIn(log).hasReachedTarget)
     return target?.kind === "latest" ? null : { ...failed, target: { kind: "latest", value: "" } };
+  // `guacamole wal fetch` fails a recovery if it cannot read the archive. Here that may be the end.
+  const ending = " || exit 1";
+  if (/FATAL: {2}could not restore file .* exit code/.test(log) && restoreCommand?.endsWith(ending) === false)
+    return { ...failed, restoreCommand: `(${restoreCommand}\n)${ending}` };
   const wrong = wrongSizeIn(log);
   if (wrong === null || restoreCommand === null) return null;
   // Filled with zeros, the file is replayed up to its last whole record.

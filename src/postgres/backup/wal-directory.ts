@@ -17,8 +17,8 @@ const UNPACKERS: Readonly<Record<string, string>> = {
   ".xz": "xz",
   ".bz2": "bzip2",
 };
-/** Segments, whole or partial, and the notes of backups. History files are small, and every recovery reads them. */
-const NAME = /^[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?(?:\.(?:gz|zst|lz4|xz|bz2))?$/;
+/** Segments, whole or partial, the notes of backups, and what `guacamole wal archive` has set aside. History files are small, and every recovery reads them. */
+const NAME = /^[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?(?:\.(?:gz|zst|lz4|xz|bz2|incomplete))?$/;
 const SEGMENT_CHARACTERS = 24;
 /** In XLogLongPageHeaderData, with which a segment begins. */
 const SYSTEM_AT = 24;
@@ -55,7 +55,7 @@ export class WalDirectory {
 
   async *#old({ before, timeline, evidence }: WalCut): AsyncGenerator<string> {
     const names = (await readdir(this.#path)).filter((name) => NAME.test(name)).sort();
-    const isNote = (name: string) => name.includes(".backup");
+    const isNote = (name: string) => /\.(?:backup|incomplete)/.test(name);
     const shown = names.find((name) => name.startsWith(evidence) && !isNote(name));
     if (shown === undefined)
       throw new Error(`${this.#path} does not have ${evidence}, which restore_command has returned`);

@@ -1,8 +1,9 @@
 /** Whether this host can archive the new major's WAL, apart from the old one's. */
 
 import { randomBytes } from "node:crypto";
-import { mkdir, rm, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { chmod, mkdir, rm, stat, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { directoryInCommand, withoutMajor } from "../../cluster/backup/archive-setting.ts";
 import type { UpgradeFacts } from "../../cluster/major/major-upgrade.ts";
 import { runProgram } from "../../outside/program.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
@@ -40,19 +41,27 @@ export async function checkArchive(
       : [
           `guacamole.toml does not name pgBackRest under [backup], so no WAL of PostgreSQL ${to} is archived until you run 'pgbackrest stanza-upgrade'`,
         ];
+  const directory = directoryInCommand(restoreCommand);
+  if (directory !== null && directory !== withoutMajor(directory)) await makeInside(directory);
   for (const wal of [FIRST_HISTORY, lastArchived])
     if (wal !== null && (await isReturned(job, restoreCommand, wal)))
       throw new Error(`the new archive has ${wal} already. Name an empty place`);
   await requireArchiving(job, archiveCommand, restoreCommand);
-  const walDirectory = tool?.kind === "pg_basebackup" ? tool.walDirectory : null;
+  const walDirectory = directory === null && tool?.kind === "pg_basebackup" ? tool.walDirectory : null;
   return [
-    "each host has put a small test file into the new archive",
+    `each host has put a small test file into the new archive${directory === null ? "" : `, ${directory}`}`,
     ...(walDirectory === null
       ? []
       : [
           `wal-dir under [backup] of guacamole.toml names ${walDirectory}. When the way back has ended, name the new archive there: until then the retention removes nothing`,
         ]),
   ];
+}
+
+/** With the rights of the present archive, which is never made: its disk may not be mounted. Other hosts do the same. */
+async function makeInside(directory: string): Promise<void> {
+  const { mode } = await stat(dirname(directory));
+  if ((await mkdir(directory, { recursive: true })) !== undefined) await chmod(directory, mode);
 }
 
 async function isReturned({ paths, signal }: UpgradeJob, restoreCommand: string, wal: string) {

@@ -62,6 +62,30 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     await life.command("config", "set", right);
   });
 
+  part(
+    "do not take an archive that cannot be read for its end, unless that is accepted (R2)",
+    async (life) => {
+      const primary = await life.primary();
+      await life.command("config", "set", "restore_command=guacamole wal fetch /not-mounted %f %p");
+      const { exitCode, stderr } = await life.ask(primary, "restore", "begin", "--latest", "--yes");
+      expect({ exitCode, stderr }).toEqual({
+        exitCode: 5,
+        stderr: expect.stringContaining("could not restore file"),
+      });
+      const shorter = await life.ask(
+        primary,
+        "restore",
+        "begin",
+        "--latest",
+        "--accept-shorter",
+        "--only-recover",
+      );
+      expect(shorter).toMatchObject({ exitCode: 0, stderr: expect.stringContaining("Data may be missing") });
+      await untilEnded(life);
+      await life.command("backup", "set", "--archive-dir", archiveOf(life));
+    },
+  );
+
   part("do not take the archive's end for the latest while the primary has more (R2)", async (life) => {
     const primary = await life.primary();
     const archive = archiveOf(life);

@@ -5,7 +5,13 @@ import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import type { ExpiryDocument } from "../../../src/api/backup/expiry-routes.ts";
 import { positionInName } from "../../../src/base/wal-names.ts";
-import { archiveOf, makeOwned, OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import {
+  archiveByCp,
+  archiveOf,
+  makeOwned,
+  OWN_BACKUPS,
+  PGBACKREST,
+} from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 
 const ROWS = "select string_agg(entry::text, ',' order by entry) from ledger";
@@ -89,7 +95,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
     (part) => {
       part("removes nothing before it is set, nor within its window", async (life) => {
         await life.bringUp();
-        await tool.setUp(life);
+        await (isOwn ? archiveByCp(life) : tool.setUp(life));
         await life.command("config", "set", "archive_timeout=3s");
         expect(await life.sql(await life.primary(), "create table ledger (entry int)")).toBe("");
         await backUp(life);

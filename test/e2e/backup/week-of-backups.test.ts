@@ -1,6 +1,6 @@
 /** A week of a schedule in compressed time, with the leader killed at a due time, leaves the backups that the retention wants (M1, M4). */
 import { expect } from "bun:test";
-import { appendFileSync, readdirSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
@@ -56,12 +56,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
 
   describeLife(
     `a week of backups, with ${tool.name}`,
-    () => {
-      const cluster = tool.makeCluster();
-      for (const { configPath } of isOwn ? cluster.members : [])
-        appendFileSync(configPath, `\n[backup]\nwal-dir = "${join(cluster.root, "archive")}"\n`);
-      return cluster;
-    },
+    tool.makeCluster,
     (part) => {
       part("begins with a backup at once, and goes on each day", async (life) => {
         await life.bringUp();

@@ -13,9 +13,9 @@ import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import {
   addPgBackRest,
+  archiveByCp,
   archiveOf,
   makeOwned,
-  OWN_BACKUPS,
   PGBACKREST,
 } from "../../support/backup/backup-tools.ts";
 import { LATER_PGBACKREST } from "../../support/backup/later-pgbackrest.ts";
@@ -115,7 +115,7 @@ describeStory(
   },
   (part) => {
     part("an archive that would mix, or that does not work, is refused", async (life) => {
-      await bringUp(life, OWN_BACKUPS.setUp);
+      await bringUp(life, archiveByCp);
       const refusal = async (...options: readonly string[]) => {
         const { exitCode, stderr } = await life.upgrade(...options);
         expect(exitCode).not.toBe(0);
@@ -159,7 +159,7 @@ describeStory(
 
     part("the new major is restored, and its retention leaves the other backups", async (life) => {
       const place = makeOwned(`${archiveOf(life)}-newer`);
-      expect(await life.upgrade("--way-back", "0s", ...commandsOf(place))).toMatchObject({ exitCode: 0 });
+      expect(await life.upgrade("--way-back", "0s", "--archive-dir", place)).toMatchObject({ exitCode: 0 });
       await life.untilWhole();
       await expectBackups(life, [false, false, false, true]);
       await restore(life);

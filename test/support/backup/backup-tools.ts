@@ -33,9 +33,11 @@ export const OWN_BACKUPS: BackupTool = {
       );
     return cluster;
   },
-  setUp(life) {
-    const archive = makeOwned(archiveOf(life));
-    return archiveBy(life, `test ! -f ${archive}/%f && cp %p ${archive}/%f`, `cp ${archive}/%f %p`);
+  async setUp(life) {
+    // Tests count WAL files, so none is closed by the clock.
+    await life.command("config", "set", "archive_timeout=0");
+    await life.command("backup", "set", "--archive-dir", makeOwned(archiveOf(life)), "--restart");
+    await life.untilWhole();
   },
   async backUp(life) {
     await life.command("backup", "create");
@@ -95,6 +97,12 @@ async function archiveBy(life: ClusterLife, archiveCommand: string, restoreComma
   const commands = [`archive_command=${archiveCommand}`, `restore_command=${restoreCommand}`];
   await life.command("config", "set", "archive_mode=on", ...commands, "--restart");
   await life.untilWhole();
+}
+
+/** In place of `OWN_BACKUPS.setUp`: commands that a user wrote. */
+export function archiveByCp(life: ClusterLife): Promise<void> {
+  const archive = makeOwned(archiveOf(life));
+  return archiveBy(life, `test ! -f ${archive}/%f && cp %p ${archive}/%f`, `cp ${archive}/%f %p`);
 }
 
 export function makeOwned(directory: string): string {

@@ -7,6 +7,7 @@ existingSecret: ""
 members: 3
 
 # The cluster's settings, as `guacamole spec export` prints them. They are applied once for each change.
+# WAL is archived with `backups: {archive: {directory: /backup/wal}}`, or with `stanza` for pgBackRest.
 spec: {}
 
 # Only for a lost majority: stops ALL pods, and makes a pod NAME-N-recover with the volume of each pod that is listed here.

@@ -1,6 +1,11 @@
 /** What is refused before any host checks, and who keeps the way back. */
+
 import { expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
+import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
+import { planUpgrade } from "../../../../src/api/major/plan-upgrade.ts";
+import { hashJson } from "../../../../src/base/json-hash.ts";
+import { directoryCommands } from "../../../../src/cluster/backup/archive-setting.ts";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
@@ -82,6 +87,23 @@ test("the new archive needs both commands, and another place", async () => {
   expect(
     await refusalOf(fake, { to: 18, archiveCommand, restoreCommand: cluster.restore_command }),
   ).toContain("another place");
+});
+
+test.each([
+  [{}, [], "/wal/major-18"],
+  [{}, ["/wal/major-18"], "/wal/major-18.2"],
+  [{ archiveDirectory: "/other/" }, [], "/other"],
+])("with %j after %j, an archive in a directory goes on in %s", (asked, former, directory) => {
+  const cluster = directoryCommands("/wal/major-16");
+  const formerArchives = former.map((each) => hashJson(directoryCommands(each).archive_command));
+  const fake = on16({
+    spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } },
+    formerArchives,
+    featureLevel: 7,
+  });
+  expect(planUpgrade(readSnapshot(fake.ports), { to: 18, ...asked }).plan.archive).toEqual(
+    directoryCommands(directory),
+  );
 });
 
 test("without a way back there is nothing to finish or to roll back", async () => {

@@ -1,0 +1,150 @@
+/** `guacamole wal`, on real files. */
+import { afterEach, beforeEach, describe, expect, mock, spyOn, test } from "bun:test";
+import { randomBytes } from "node:crypto";
+import * as fs from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { runsWal, runWal } from "../../../src/main/backup/wal-command.ts";
+
+const NAME = "000000010000000000000007";
+const MB = 1024 * 1024;
+/** As after a switch. */
+const WAL = Buffer.concat([randomBytes(MB + 100), Buffer.alloc(MB - 100)]);
+const { writeSync, fsyncSync } = fs;
+const start = process.cwd();
+
+let root = "";
+let said = "";
+const at = (...names: string[]) => join(root, ...names);
+const archived = (name = NAME) => fs.readFileSync(at("wal", name));
+const listed = () => fs.readdirSync(at("wal"), { recursive: true }).filter((name) => name !== ".incoming");
+const archive = (name = NAME) => runWal(["wal", "archive", at(name), at("wal")]);
+const fetchTo = (target: string) => runWal(["wal", "fetch", at("wal"), NAME, at(target)]);
+const failing = (code: string) => () => {
+  throw Object.assign(new Error(code), { code });
+};
+
+/** Keeps the messages, and gives all other writes to `write`. */
+function watchWrites(write: typeof writeSync): void {
+  spyOn(fs, "writeSync").mockImplementation(((...args: Parameters<typeof writeSync>) => {
+    if (args[0] !== 2) return write(...args);
+    said += String(args[1]);
+    return 0;
+  }) as typeof writeSync);
+}
+
+beforeEach(() => {
+  root = fs.mkdtempSync(join(tmpdir(), "guacamole-wal-"));
+  fs.mkdirSync(at("wal"));
+  fs.writeFileSync(at(NAME), WAL);
+  said = "";
+  watchWrites(writeSync);
+});
+
+afterEach(() => {
+  mock.restore();
+  process.chdir(start);
+  fs.rmSync(root, { recursive: true });
+});
+
+describe.each(["with", "without"])("archiving %s hard links", (links) => {
+  beforeEach(() => {
+    if (links === "without") spyOn(fs, "linkSync").mockImplementation(failing("EPERM"));
+  });
+
+  test("syncs the file before it has its name, and again with the directory when it is repeated", () => {
+    const synced: string[] = [];
+    spyOn(fs, "fsyncSync").mockImplementation((file) => {
+      const path = fs.readlinkSync(`/proc/self/fd/${file}`).replace(/^.*\/wal\b|-[\w-]+$/g, "");
+      synced.push(`${path} ${listed().includes(NAME)}`);
+      fsyncSync(file);
+    });
+    expect([archive(), archive(), listed(), archived().equals(WAL)]).toEqual([0, 0, [NAME], true]);
+    const named = [`/${NAME} true`, " true"];
+    expect(synced).toEqual([`/.incoming/${NAME} false`, ...named, ...named]);
+  });
+
+  test.each([
+    ["differs", Buffer.concat([WAL.subarray(0, MB), randomBytes(MB)])],
+    ["is shorter, and differs", randomBytes(100)],
+    ["is longer", Buffer.concat([WAL, Buffer.alloc(1)])],
+    ["goes on after zeros", Buffer.concat([Buffer.alloc(MB), WAL.subarray(MB)])],
+  ])("keeps a file that %s", (_name, other) => {
+    fs.writeFileSync(at("wal", NAME), other);
+    expect([archive(), listed(), archived().equals(other)]).toEqual([1, [NAME], true]);
+    expect(said).toContain("other contents");
+  });
+
+  test.each([
+    ["is empty", Buffer.alloc(0)],
+    ["is cut short", WAL.subarray(0, 917_504)],
+    ["ends in zeros", Buffer.concat([WAL.subarray(0, 8_192), Buffer.alloc(WAL.length - 8_192)])],
+  ])("replaces a file that %s", (_name, torn) => {
+    fs.writeFileSync(at("wal", NAME), torn);
+    expect([archive(), archived().equals(WAL)]).toEqual([0, true]);
+    if (torn.length === 0) expect(listed()).toEqual([NAME]);
+    else expect(archived(`${NAME}.incomplete`).equals(torn)).toBe(true);
+  });
+
+  test("keeps the file of a server that was faster", () => {
+    spyOn(fs, "fsyncSync").mockImplementation(() => fs.writeFileSync(at("wal", NAME), "other"));
+    expect([archive(), listed(), String(archived())]).toEqual([1, [NAME], "other"]);
+  });
+
+  test("leaves nothing on a full disk, and goes on when there is room", () => {
+    watchWrites(failing("ENOSPC"));
+    expect([archive(), listed()]).toEqual([1, []]);
+    watchWrites(writeSync);
+    expect(archive()).toBe(0);
+  });
+});
+
+test("a history with fewer lines is another server's", () => {
+  const line = "1\t0/3000000\tno recovery target specified\n";
+  fs.writeFileSync(at("00000003.history"), `${line}2\t0/4000000\tno recovery target specified\n`);
+  fs.writeFileSync(at("wal", "00000003.history"), line);
+  expect(archive("00000003.history")).toBe(1);
+});
+
+test("without hard links another writer of the file is waited for, until its copy is abandoned", () => {
+  spyOn(fs, "linkSync").mockImplementation(failing("EPERM"));
+  const rival = at("wal", ".incoming", `${NAME}-1`);
+  fs.mkdirSync(at("wal", ".incoming"));
+  fs.writeFileSync(rival, "half");
+  expect(archive()).toBe(1);
+  fs.utimesSync(rival, 0, 0);
+  expect([archive(), listed()]).toEqual([0, [NAME]]);
+});
+
+test("a directory that is missing is not made, and is not the end of the archive", () => {
+  expect(fetchTo("copy")).toBe(1);
+  fs.rmdirSync(at("wal"));
+  expect([archive(), fetchTo("copy"), fs.existsSync(at("wal"))]).toEqual([1, 200, false]);
+  expect(said).toContain("Is its disk mounted?");
+});
+
+test("an empty directory of another user is a mount point without its disk", () => {
+  spyOn(fs, "accessSync").mockImplementation(failing("EACCES"));
+  expect(fetchTo("copy")).toBe(200);
+  fs.writeFileSync(at("wal", "00000002.history"), "");
+  expect(fetchTo("copy")).toBe(1);
+});
+
+test("a standby is not stopped by an archive that is away", () => {
+  fs.rmdirSync(at("wal"));
+  process.chdir(root);
+  expect(fetchTo("RECOVERYXLOG")).toBe(200);
+  fs.writeFileSync("standby.signal", "");
+  expect([fetchTo("RECOVERYXLOG"), fetchTo("copy")]).toEqual([1, 200]);
+});
+
+test("a fetch returns the whole file, or leaves none", () => {
+  expect([archive(), fetchTo("copy"), fs.readFileSync(at("copy")).equals(WAL)]).toEqual([0, 0, true]);
+  watchWrites(failing("ENOSPC"));
+  expect([fetchTo("copy"), fs.existsSync(at("copy"))]).toEqual([200, false]);
+});
+
+test("a wrong command line ends no recovery, and help is left to the other commands", () => {
+  expect([runWal(["wal", "fetch", at("wal")]), runWal(["wal", "archive"])]).toEqual([200, 1]);
+  expect([["wal", "fetch"], ["wal", "fetch", "--help"], ["wal"]].map(runsWal)).toEqual([true, false, false]);
+});
