@@ -10,7 +10,7 @@
 
 import { unreachable } from "../base/assert.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "./applied.ts";
-import { beginExpiry, endExpiry } from "./backup/apply-expiry.ts";
+import { beginExpiry, endExpiry, endRetentionGrace } from "./backup/apply-expiry.ts";
 import { beginHostOperation, beginJob, cancelHostOperation } from "./backup/apply-host-operations.ts";
 import { withProtectionsRecorded } from "./backup/protections.ts";
 import { withJobsRecorded } from "./backup/record-jobs.ts";
@@ -235,6 +235,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "begin-host-operation": beginHostOperation,
   "begin-expiry": beginExpiry,
   "end-expiry": endExpiry,
+  "end-retention-grace": endRetentionGrace,
   "cancel-host-operation": cancelHostOperation,
   "begin-job": beginJob,
   follow,

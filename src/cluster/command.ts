@@ -427,6 +427,8 @@ export type Change =
       readonly generation: Generation;
       readonly epoch: Epoch;
     }
+  /** An operator has asked for a removal, so the backups from before a shorter retention need not wait. */
+  | { readonly kind: "end-retention-grace" }
   /** What a new list shows to be gone. `walBefore` null: no WAL is. */
   | {
       readonly kind: "end-expiry";

@@ -107,6 +107,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "confirm", level: 7 },
   { kind: "finish-operation", field: ["keepsData"], level: 7 },
   { kind: "finish-operation", field: ["rehearsed", "isProven"], level: 7 },
+  { kind: "end-retention-grace", level: 7 },
   { kind: "change-spec", field: ["spec", "timing", "isPatient"], level: 7 },
 ];
 

@@ -106,6 +106,8 @@ export interface ClusterState {
   readonly replacedHistories?: readonly ReplacedHistory[];
   /** The last removal of old backups and WAL. Absent: there was none. */
   readonly expiry?: Expiry;
+  /** When the retention was last set or shortened. Absent: a removal was asked for since, or it was before feature level 7. */
+  readonly retentionShortenedAtMs?: number;
   /** Subscriptions that wait for an operator after a restore. Absent: there was no restore since feature level 6. */
   readonly restorePause?: RestorePause;
   /** Logical slots that were declared when commits were last lost: none is made again. Absent: none since feature level 6. */

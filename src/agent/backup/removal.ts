@@ -31,6 +31,12 @@ export class Removal {
     this.#options = options;
   }
 
+  /** For a removal that an operator has asked for. @throws {Error} if the log does not take it. */
+  async endGrace(): Promise<void> {
+    if (this.#options.consensus.state.retentionShortenedAtMs === undefined) return;
+    if (!(await this.#commit({ kind: "end-retention-grace" }))) throw new Error("it cannot write to the log");
+  }
+
   /** It may leave the removal open in the log, for `end`. */
   async run(planned: Survey): Promise<void> {
     const { generation, reign } = planned.state;

@@ -18,10 +18,12 @@ const BARRIER_MS = 5_000;
 /** Its methods throw an error that says why there is no answer. */
 export class RetentionHost {
   readonly #options: RetentionHostOptions;
+  readonly #startedAtMs: number;
   #steady: SteadyClock;
 
   constructor(options: RetentionHostOptions) {
     this.#options = options;
+    this.#startedAtMs = options.clock.nowMs();
     this.#steady = { offsetMs: options.clock.wallMs() - options.clock.nowMs(), ahead: null };
   }
 
@@ -33,7 +35,7 @@ export class RetentionHost {
     const { windowMs = Number.POSITIVE_INFINITY } = consensus.state.spec.backups?.retention ?? {};
     const nowMs = clock.nowMs();
     this.#steady = afterReading(this.#steady, nowMs, clock.wallMs(), windowMs);
-    return { ...storage, steadyMs: nowMs + this.#steady.offsetMs };
+    return { ...storage, steadyMs: nowMs + this.#steady.offsetMs, watchedMs: nowMs - this.#startedAtMs };
   }
 
   /** @param expiryId of the removal in the log. A step that arrives after its end is not taken. */

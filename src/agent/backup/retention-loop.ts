@@ -47,6 +47,7 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
     const { consensus, clock } = this.options;
     if (!this.#isActive(tried)) throw new Error("it does not lead, or knows no retention");
     if (!isDryRun) {
+      await new Removal(this.options).endGrace();
       const answered = new AbortController();
       // A round that runs already may have looked before what the caller has done.
       const fresh = Promise.resolve(this.#round).then(() => this.#once());

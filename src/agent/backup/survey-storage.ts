@@ -62,6 +62,7 @@ export async function surveyStorage(
   const view = {
     state,
     retention: tried ?? state.spec.backups?.retention ?? KEEP_ALL,
+    shortenedAtMs: tried === undefined ? state.retentionShortenedAtMs : undefined,
     hosts,
     checked,
     nowMs,

@@ -56,7 +56,7 @@ export const expiryRoutes = [
     group: "backups",
     summary: "Remove now what the retention lets go",
     description:
-      "The leader does the same by itself. The answer shows what is left. After 20 seconds it comes with `isRunning`, and the removal goes on.",
+      "The leader does the same by itself, but waits a day after the retention was set or shortened. The answer shows what is left. After 20 seconds it comes with `isRunning`, and the removal goes on.",
     body: EmptyRequestSchema,
     answers: { 200: ExpirySchema },
     takesKey: false,

@@ -19,6 +19,17 @@ export function tryRetention(client: Client, query: NonNullable<BackupPolicy["re
   return client.get("/v1/backups/expiry", { query, deadlineMs: DEADLINE_MS });
 }
 
+/** Has the leader remove what a new retention lets go, without the day of grace. @returns a notice if that is not known to have begun. */
+export async function expireAtOnce(client: Client): Promise<readonly string[]> {
+  try {
+    await client.post("/v1/backups/expiry", { takesKey: false, deadlineMs: DEADLINE_MS });
+    return [];
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    return [`The removal may wait for a day, or for 'guacamole backup expire': ${error.message}`];
+  }
+}
+
 /** Those that go as soon as nothing holds them back. */
 export function heldBackups({ backups }: ExpiryDocument): ExpiryDocument["backups"] {
   return backups.filter(({ stays }) => [...AWAITED, "standby"].includes(stays?.reason));
@@ -29,7 +40,7 @@ export function expireCommand(ports: CliPorts) {
   return clientCommand("expire")
     .summary("remove old backups and WAL now, or show what would go")
     .description(
-      "Removes the backups and the WAL that the retention does not need, and shows why the others stay. guacamole does the same by itself.",
+      "Removes the backups and the WAL that the retention does not need, and shows why the others stay. guacamole does the same by itself, but waits a day after a spec has set or shortened the retention.",
     )
     .option("--dry-run", "remove nothing")
     .addHelpText("after", "\nExamples:\n  guacamole backup expire --dry-run\n  guacamole backup expire")

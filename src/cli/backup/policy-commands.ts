@@ -10,7 +10,7 @@ import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { RESTART, settleParameters, warnOfRestart } from "../parameters/config-commands.ts";
-import { heldBackups, renderExpiry, tryRetention } from "./expire-command.ts";
+import { expireAtOnce, heldBackups, renderExpiry, tryRetention } from "./expire-command.ts";
 import { renderJob } from "./render-jobs.ts";
 
 /** Takes a setting out. */
@@ -97,7 +97,8 @@ export function setPolicyCommand(ports: CliPorts) {
       const loss = expiry === null ? "" : describeLoss(expiry);
       if (loss !== "") await warnFirst(ports, options, "The retention changes.", loss);
       if (options.restart === true) await warnOfRestart(ports, options);
-      const { notices } = await put(undefined);
+      const changes = await put(undefined);
+      const notices = [...changes.notices, ...(isNew ? await expireAtOnce(client) : [])];
       const isPending =
         (archive !== undefined || options.restart === true) &&
         (await settleParameters(ports, client, options, ["archive_mode", "archive_command"]));

@@ -4,6 +4,24 @@ import type { ClusterEvent, Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
 import { readingOperation } from "./expiry.ts";
 
+/** Notes when a command has made the retention let more go, whichever kind it is of. */
+export function withShorteningNoted(before: ClusterState, after: ClusterState, atMs: number): ClusterState {
+  const [old, next] = [before.spec.backups?.retention, after.spec.backups?.retention];
+  if (after.featureLevel < 7 || next === undefined) return after;
+  const isRehearsed = ({ spec }: ClusterState) => spec.backups?.rehearsal?.schedule !== undefined;
+  const isShorter =
+    old === undefined ||
+    (next.windowMs ?? 0) < (old.windowMs ?? 0) ||
+    (next.fullBackups ?? 1) < (old.fullBackups ?? 1) ||
+    (isRehearsed(before) && !isRehearsed(after));
+  return isShorter ? { ...after, retentionShortenedAtMs: atMs } : after;
+}
+
+/** From now on the backups from before a shorter retention go like any others. */
+export function endRetentionGrace({ retentionShortenedAtMs, ...state }: ClusterState): Applied {
+  return accept(state);
+}
+
 /** Refused if what the decision rests on has changed. */
 export function beginExpiry(
   state: ClusterState,

@@ -44,6 +44,8 @@ export interface BackupPlace {
 export interface HostStorage extends StorageReport {
   /** Its wall clock without recent jumps ahead (`decision/backup/steady-clock.ts`). */
   readonly steadyMs: number;
+  /** For how long it has watched that clock. Absent: release 0.4.0 does not say. */
+  readonly watchedMs?: number;
 }
 
 /** Which WAL goes. */

@@ -3,6 +3,7 @@ import { isSameJson } from "../../base/json-hash.ts";
 import type { Applied } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { type ClusterState, memberName, type Operation } from "../state.ts";
+import { withShorteningNoted } from "./apply-expiry.ts";
 import { schedulesOf } from "./backups-spec.ts";
 import { isOpen, withRehearsed } from "./faults.ts";
 import { JOBS, type Job, type JobRecord } from "./job-records.ts";
@@ -16,17 +17,20 @@ export function withJobRecord(state: ClusterState, job: Job, record: JobRecord):
 export function withJobsRecorded(before: ClusterState | null, command: Command, applied: Applied): Applied {
   const { state } = applied;
   if (before === null || state === null || state === before || state.featureLevel < 6) return applied;
-  const recorded = JOBS.reduce((at, job) => {
-    const present = at.jobs?.[job] ?? {};
-    const ended = endedBetween(before, state, job).reduce(
-      (record, each) => withResult(state, withFinding(record, each, command), each),
-      present,
-    );
-    const scheduled = withSince(ended, before, state, job, command.atMs);
-    const outdated = job === "backup" ? withOutdated(scheduled, before, state) : scheduled;
-    const record = isOtherMajor(before, state) ? withoutSuccess(outdated, command.atMs) : outdated;
-    return record === present ? at : withJobRecord(at, job, record);
-  }, state);
+  const recorded = JOBS.reduce(
+    (at, job) => {
+      const present = at.jobs?.[job] ?? {};
+      const ended = endedBetween(before, state, job).reduce(
+        (record, each) => withResult(state, withFinding(record, each, command), each),
+        present,
+      );
+      const scheduled = withSince(ended, before, state, job, command.atMs);
+      const outdated = job === "backup" ? withOutdated(scheduled, before, state) : scheduled;
+      const record = isOtherMajor(before, state) ? withoutSuccess(outdated, command.atMs) : outdated;
+      return record === present ? at : withJobRecord(at, job, record);
+    },
+    withShorteningNoted(before, state, command.atMs),
+  );
   return recorded === state ? applied : { ...applied, state: recorded };
 }
 

@@ -35,6 +35,7 @@ const CONSEQUENCES: ReadonlySet<string> = new Set([
   "failoverCount",
   "switchoverCount",
   "windows",
+  "retentionShortenedAtMs",
   "signedOut",
 ]);
 /** Adds the entry for a change that came through the API. Refused changes leave none. */

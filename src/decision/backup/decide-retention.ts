@@ -20,10 +20,13 @@ import { delayOf } from "../../cluster/replication/delays.ts";
 import { type ClusterState, type Lineage, memberName } from "../../cluster/state.ts";
 import { carriedOver, oldestRestorable, place, timelineOfSegment } from "./check-archive.ts";
 import { isFull, neededBackups } from "./needed-backups.ts";
+import { withoutUnseenJump } from "./steady-clock.ts";
 
 export interface RetentionView {
   readonly state: ClusterState;
   readonly retention: Retention;
+  /** As `retentionShortenedAtMs` of the state. Absent also for a retention that is only tried. */
+  readonly shortenedAtMs?: number | undefined;
   /** Every member with data. */
   readonly hosts: readonly HostView[];
   /** The newest record of the archive's check. Null: there is none. */
@@ -59,6 +62,8 @@ export interface RetentionDecision {
 
 /** The names of one removal are an entry of the log. It ends with the set that reaches this number. */
 const NAMES_MAX = 200;
+/** A retention may be shorter by mistake, and a removal cannot be undone. */
+const GRACE_MS = 24 * 3_600_000;
 
 const WHY: Readonly<Record<KeepReason, string>> = {
   window: "it ended within the window",
@@ -165,13 +170,20 @@ function keepNeeded(view: RetentionView, known: Known, keeping: Keeping): WalCut
     ours.filter(({ name }) => proven.reasons.has(name)),
     flaw ?? { why: WHY.unproven, remedy: NEW_BACKUP },
   );
-  const steadyMs = Math.min(nowMs, ...answers.map((each) => each.steadyMs));
+  const steadyMs = steadyTime(view, known);
   const steady = neededBackups({ ...base, isSound, nowMs: steadyMs });
   keeping.hold(
     "clock",
     ours.filter(({ name }) => steady.reasons.has(name)),
     CLOCK,
   );
+  // `backup expire` does not fail for this reason, which may last until next week's rehearsal.
+  keeping.hold("newest", lastPassedSet(state, ours), LAST_PASSED);
+  const { shortenedAtMs = Number.NEGATIVE_INFINITY } = view;
+  if (nowMs < shortenedAtMs + GRACE_MS) {
+    const earlier = setsOf(ours).filter((set) => set.some(({ startedAtMs }) => startedAtMs <= shortenedAtMs));
+    keeping.hold("held", earlier.flat(), GRACE);
+  }
 
   const startOf = ({ startWal }: Backup) => parseWalSegment(startWal, segmentBytes)?.startLsn ?? 0;
   const firstKept = () => keeping.kept.reduce((lsn, each) => Math.min(lsn, startOf(each)), Infinity);
@@ -210,6 +222,33 @@ function keepNeeded(view: RetentionView, known: Known, keeping: Keeping): WalCut
   return lsn === 0 ? null : { before: nameAt(lsn), timeline: history.timeline, evidence };
 }
 
+/** The last backup that has passed a rehearsal, with its set. Empty: no further rehearsal is scheduled that could take its place. */
+function lastPassedSet({ spec, jobs }: ClusterState, ours: readonly Backup[]): readonly Backup[] {
+  if (spec.backups?.rehearsal?.schedule === undefined) return [];
+  const hasPassed = ({ endedAtMs }: Backup) => endedAtMs === jobs?.rehearsal?.passedAtMs;
+  return setsOf(ours).find((set) => set.some(hasPassed)) ?? [];
+}
+
+/** The time without the jumps ahead that any host has seen, or that all may have missed. */
+function steadyTime({ retention: { windowMs = 0 }, nowMs }: RetentionView, { ours, answers }: Known): number {
+  const watchedMs = Math.max(...answers.map((each) => each.watchedMs ?? Number.POSITIVE_INFINITY));
+  const endsMs = ours.map(({ endedAtMs }) => endedAtMs);
+  return Math.min(
+    withoutUnseenJump(nowMs, endsMs, watchedMs, windowMs),
+    ...answers.map((each) => each.steadyMs),
+  );
+}
+
+const LAST_PASSED: Hindrance = {
+  why: "no newer backup has passed a rehearsal",
+  remedy:
+    "It goes when one has. Run 'guacamole backup rehearse', schedule rehearsals more often, or keep backups longer.",
+};
+const GRACE: Hindrance = {
+  why: "the retention was set or shortened less than a day ago",
+  remedy:
+    "They go after that day, or now with 'guacamole backup expire'. To keep them, make the retention longer.",
+};
 const NEW_BACKUP = "'guacamole backup create' makes a new one.";
 const NO_PRIMARY: Hindrance = {
   why: "no primary's history is known",
@@ -218,7 +257,7 @@ const NO_PRIMARY: Hindrance = {
 const CLOCK: Hindrance = {
   why: WHY.clock,
   remedy:
-    "Compare 'date' on the hosts. If a clock was corrected and is right now, restart guacamole on that host.",
+    "Compare 'date' on the hosts. If a clock was corrected and is right now, restart guacamole on that host. A jump counts after one window, and so does a longer pause of all hosts.",
 };
 
 /** Why backups cannot take the place of older ones, by name. */

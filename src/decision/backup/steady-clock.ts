@@ -26,3 +26,21 @@ export function afterReading(
   const ahead = isFurther ? { offsetMs, sinceMs: nowMs } : (clock.ahead as NonNullable<SteadyClock["ahead"]>);
   return nowMs - ahead.sinceMs >= windowMs ? { offsetMs, ahead: null } : { offsetMs: clock.offsetMs, ahead };
 }
+
+/**
+ * Nobody sees a jump from before all hosts started. If more than a window lies between the last backup and that start, this is taken for a
+ * jump, and counts once it has lasted as long as the window. After a real pause, old backups then go at their usual pace.
+ *
+ * @param endsMs of the backups, oldest first.
+ * @param watchedMs the longest time for which a host has watched its clock.
+ */
+export function withoutUnseenJump(
+  nowMs: number,
+  endsMs: readonly number[],
+  watchedMs: number,
+  windowMs: number,
+): number {
+  const startMs = nowMs - watchedMs;
+  const lastMs = endsMs.findLast((endMs) => endMs <= startMs) ?? startMs;
+  return watchedMs < windowMs && startMs - lastMs > windowMs ? lastMs + watchedMs : nowMs;
+}

@@ -234,6 +234,41 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
         );
         expect(await life.command("events")).not.toContain("restore_command does not return");
       });
+
+      part("keeps the last backup that has passed, until a newer one has", async (life) => {
+        await life.command("backup", "set", "--rehearse", "0 0 29 2 *");
+        await life.command("backup", "rehearse");
+        const [passed = "", before] = [names.at(-1), firstWal(life)];
+        await backUp(life);
+        await backUp(life);
+        const newest = names.at(-1) ?? "";
+        await life.until(
+          "the one between is gone",
+          async () => (await listed(life)).join() === `${passed},${newest}`,
+        );
+        await life.until("the removal has ended", async () => !(await plan(life)).isRunning);
+        expect(await life.command("backup", "expire")).toContain("no newer backup has passed a rehearsal");
+        expect(firstWal(life)).toBe(before);
+        await life.command("backup", "rehearse", "--backup", passed);
+        await life.command("backup", "rehearse");
+        await untilOnly(life, [newest]);
+      });
+
+      part("that a file has shortened waits for 'backup expire'", async (life) => {
+        await retain(life, { fullBackups: 2 });
+        await backUp(life);
+        const file = join(life.cluster.root, "shorter.yaml");
+        writeFileSync(file, "backups:\n  retention: {window: 1s}\n");
+        await life.command("apply", "-f", file, "--yes");
+        await life.until(
+          "only the day of grace keeps the older backup",
+          async () =>
+            (await plan(life)).backups[0]?.stays?.why.includes("shortened less than a day ago") === true,
+        );
+        expect(await listed(life)).toEqual(names);
+        await life.command("backup", "expire");
+        await untilOnly(life, names.slice(-1));
+      });
     },
     tool.refusal,
   );

@@ -70,8 +70,13 @@ export const subject = (): Subject => {
       if (kept.length > 1 && kept.at(-1) === "one" && !isHeld) {
         await insist(world, ["backup", "create"]);
         await world.comesTrue("a retention removes what it does not need", async () => {
+          // A trouble may have kept `backup set` from ending the day of grace.
+          const { told } = await guacamole(world, ["backup", "expire"]);
           const left = storedBackups(world);
-          return fullIn(left) <= 1 ? null : `the storage has ${left.map(({ name }) => name).join(", ")}`;
+          const passed = Number(told.includes("no newer backup has passed a rehearsal"));
+          return fullIn(left) <= 1 + passed
+            ? null
+            : `the storage has ${left.map(({ name }) => name).join(", ")}`;
         });
       }
       const left = storedBackups(world);

@@ -7,6 +7,7 @@ import { granted } from "../../../src/api/http/problem.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import { isBackupOf } from "../../../src/cluster/backup/backup.ts";
+import type { Retention } from "../../../src/cluster/backup/backups-spec.ts";
 import type { HostStorage, RemovalStep } from "../../../src/cluster/backup/expiry.ts";
 import type { Change, ClusterEvent, Command } from "../../../src/cluster/command.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
@@ -78,11 +79,23 @@ class World implements AsyncDisposable {
   }
 
   commit(change: Change) {
-    const { state, events, outcome } = apply(this.state, { id: "", atMs: 0, by: "leader", change });
+    const { state, events, outcome } = apply(this.state, {
+      id: "",
+      atMs: this.clock.wallMs(),
+      by: "leader",
+      change,
+    });
     this.state = state ?? this.state;
     this.events.push(...events);
     for (const listener of this.#listeners) listener();
     return outcome;
+  }
+
+  retain(retention: Retention): void {
+    const { spec, generation } = this.state;
+    expect(
+      this.commit({ kind: "change-spec", spec: { ...spec, backups: { retention } }, generation }).ok,
+    ).toBe(true);
   }
 
   get names(): string {
@@ -207,4 +220,41 @@ test("without wal-dir backups go, and the WAL that stays is a warning", async ()
   world.removesWal = false;
   await world.run();
   expect([world.recorded, world.codes]).toEqual([[["day-1", null]], ["wal-dir-unset"]]);
+});
+
+function shortened(featureLevel = 7): World {
+  const world = new World();
+  world.state = stateWith({ fullBackups: 3 }, { featureLevel });
+  world.retain({ fullBackups: 1 });
+  return world;
+}
+
+test("a shorter retention is a warning first, and removes after a day", async () => {
+  await using world = shortened();
+  await world.run(23 * HOUR);
+  expect([world.names, world.codes]).toEqual(["day-1,day-2,day-3", ["expiry-held"]]);
+  await world.run(2 * HOUR);
+  expect([world.names, world.codes]).toEqual(["day-3", []]);
+});
+
+test("a request ends that day also if its removal has to wait, and a dry run does not", async () => {
+  await using world = shortened();
+  const staying = async (tried?: Retention) =>
+    (await world.loop.report(true, tried)).backups.filter(({ stays }) => stays !== null).length;
+  expect([await staying({ fullBackups: 1 }), await staying()]).toEqual([1, 3]);
+  world.work = "clone";
+  await world.loop.report(false);
+  world.work = null;
+  await world.run();
+  expect(world.names).toBe("day-3");
+});
+
+test("a longer retention begins no such day, and nothing does below feature level 7", async () => {
+  await using world = shortened(6);
+  expect(world.state.retentionShortenedAtMs).toBeUndefined();
+  world.state = { ...world.state, featureLevel: 7 };
+  world.retain({ fullBackups: 2, windowMs: DAY });
+  expect(world.state.retentionShortenedAtMs).toBeUndefined();
+  world.retain({ fullBackups: 9 });
+  expect(world.state.retentionShortenedAtMs).toBe(world.clock.wallMs());
 });

@@ -5,6 +5,7 @@ import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
+let removals = 0;
 const atLevel = (featureLevel: number) => {
   member.fake.state = { ...(member.fake.state as ClusterState), featureLevel };
 };
@@ -12,7 +13,9 @@ beforeEach(async () => {
   member = await startFakeMember();
   applyCommands(member.fake);
   atLevel(6);
-  member.fake.hosts.expire = (_leader, { retention }) => {
+  removals = 0;
+  member.fake.hosts.expire = (_leader, { retention, isDryRun }) => {
+    removals += Number(!isDryRun);
     const stays = (day: number) =>
       day > 3 - (retention?.fullBackups ?? 3) ? ({ reason: "count", why: "it is new" } as const) : null;
     const backups = [1, 2, 3].map((day) => ({
@@ -95,4 +98,12 @@ test("nothing is set before every member knows schedules", async () => {
   atLevel(5);
   expect((await set("--full", "@daily")).err).toContain("Upgrade every member");
   expect(stored()).toBeUndefined();
+});
+
+test("a retention whose loss was shown is carried out at once, and no other setting asks for a removal", async () => {
+  await set("--keep-full", "1", "--dry-run");
+  expect(removals).toBe(0);
+  await set("--keep-full", "1");
+  await set("--full", "@daily");
+  expect(removals).toBe(1);
 });

@@ -4,7 +4,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { nextDue } from "../../../../src/base/schedule.ts";
 import { positionInName } from "../../../../src/base/wal-names.ts";
 import type { Backup } from "../../../../src/cluster/backup/backup.ts";
-import type { Retention } from "../../../../src/cluster/backup/backups-spec.ts";
+import type { RehearsalSpec, Retention } from "../../../../src/cluster/backup/backups-spec.ts";
 import type { HostStorage } from "../../../../src/cluster/backup/expiry.ts";
 import { chooseBackup, expectationOf } from "../../../../src/cluster/backup/restore-plan.ts";
 import type { Lineage, Operation, ReplacedHistory } from "../../../../src/cluster/state.ts";
@@ -116,6 +116,56 @@ describe("what stays", () => {
     const rehearsal = rehearsed(story);
     const view = daily({ fullBackups: 1 });
     expect(reasons({ ...view, state: { ...view.state, jobs: { rehearsal } } })).toBe(expected);
+  });
+
+  describe("the last backup that has passed a rehearsal", () => {
+    function withRehearsals(
+      story: string,
+      view: RetentionView,
+      rehearsal: RehearsalSpec = { schedule: "@weekly" },
+    ): RetentionView {
+      const spec = { ...view.state.spec, backups: { ...view.state.spec.backups, rehearsal } };
+      return { ...view, state: { ...view.state, spec, jobs: { rehearsal: rehearsed(story) } } };
+    }
+
+    test("with its WAL, while rehearsals are scheduled and no newer one has passed", () => {
+      const view = withRehearsals("1", daily());
+      expect([reasons(view), cutOf(view)]).toEqual(["newest goes cover window window", walAt(DAY - MINUTE)]);
+      expect(decideRetention(view).holds).toMatchObject([
+        { why: "no newer backup has passed a rehearsal", kept: "day-1" },
+      ]);
+      for (const other of [withRehearsals("1, 4", daily()), withRehearsals("1", daily(), {})])
+        expect(decideRetention(other)).toEqual(decideRetention(daily()));
+    });
+
+    test("with its set of pgBackRest", () => {
+      const backups = changed(1, { type: "incremental", prior: "day-1" });
+      const view = withRehearsals("2", viewOf(stateWith({ fullBackups: 1 }), backups, NOW, "pgbackrest"));
+      expect([reasons(view), cutOf(view)]).toEqual(["newest newest goes goes count", walAt(DAY - MINUTE)]);
+    });
+  });
+
+  test("for a day, the backups from before a shorter retention, and their WAL", () => {
+    const view = { ...daily({ fullBackups: 1 }), shortenedAtMs: 4.5 * DAY };
+    expect([reasons(view), cutOf(view)]).toEqual(["held held held held count", walAt(DAY - MINUTE)]);
+    const later = {
+      ...daily({ fullBackups: 1 }, [...DAILY, backupAt(NOW - MINUTE)]),
+      shortenedAtMs: 4.5 * DAY,
+    };
+    expect(reasons(later)).toBe("held held held held goes count");
+    expect(reasons({ ...view, nowMs: 5.5 * DAY })).toBe("goes goes goes goes count");
+  });
+
+  test("the window, if all hosts have started with a clock that is a year ahead", () => {
+    const started = (watchedMs: number, atMs = 370 * DAY) => {
+      const view = viewOf(stateWith(TWO_DAYS), [...DAILY, backupAt(atMs + MINUTE)], atMs + watchedMs);
+      const storage = ok({ ...storageOf([...DAILY, backupAt(atMs + MINUTE)], view.nowMs), watchedMs });
+      return { ...view, hosts: view.hosts.map((host) => ({ ...host, storage })) };
+    };
+    expect(reasons(started(HOUR))).toBe("goes goes clock clock cover window");
+    expect(reasons(withM3(started(HOUR), { watchedMs: 9 * DAY }))).toBe("goes goes goes goes cover window");
+    expect(reasons(started(2 * DAY))).toBe("goes goes goes goes cover window");
+    expect(reasons(started(HOUR, 6 * DAY))).toBe("goes goes goes cover window window");
   });
 
   test("everything, while one host lacks the mount that another has", () => {
