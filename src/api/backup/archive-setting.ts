@@ -9,6 +9,7 @@ import {
   archiveDirectoryOf,
   archiveSettingOf,
   directoryCommands,
+  directoryInCommand,
   isArchiveModeOn,
   PLAIN_PGBACKREST,
   stanzaCommands,
@@ -161,8 +162,9 @@ async function tried(
       FIELD,
       `${overriding} is set for a role or a member, and would override it. Reset that first`,
     );
-  // Archiving that was turned off goes on in the directory of the present major.
-  const last = archiveDirectoryOf(state.spec);
+  // Archiving that was turned off, or changed in part, goes on in the directory of the present major.
+  const had = state.spec.postgres?.parameters?.cluster ?? {};
+  const [last = null] = ARCHIVE_COMMANDS.flatMap((name) => directoryInCommand(had[name] ?? "") ?? []);
   const place =
     "directory" in wanted && last !== null && withoutMajor(last) === wanted.directory
       ? { directory: last }

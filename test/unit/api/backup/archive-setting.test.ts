@@ -75,6 +75,12 @@ test.each<[string, Parameters, object, Parameters | "unchanged"]>([
     archiving({ directory: "/wal" }),
     "unchanged",
   ],
+  [
+    "returns to the directory of a new major",
+    { ...directoryCommands("/wal/major-18"), restore_command: "false" },
+    archiving({ directory: "/wal" }),
+    { ...DEFAULTS, ...directoryCommands("/wal/major-18") },
+  ],
 ])("the setting %s", async (_name, before, body, after) => {
   expect(await applied(having(before), body)).toEqual(after);
 });
