@@ -362,6 +362,8 @@ async function complete(
 ): Promise<Seen> {
   if (look.kind === "standby" && supervisor.postmaster?.isPromoted === true)
     return { postgres: { ...look, isPromoting: true }, supervisor };
+  if (look.kind === "standby" && look.late?.lacksWal === "still" && supervisor.awaitsMoment !== true)
+    return { postgres: { ...look, late: { ...look.late, lacksWal: "no-more" } }, supervisor };
   if (look.kind === "standby" && supervisor.walFromLsn !== undefined)
     return { postgres: { ...look, walFromLsn: supervisor.walFromLsn }, supervisor };
   if (look.kind !== "primary") return { postgres: look, supervisor };

@@ -30,6 +30,16 @@ export interface LateReplay {
   readonly restoreCommand?: string;
   /** Replay ends at this time, and the server stays there. Absent: it goes on. */
   readonly untilMs?: number;
+  /**
+   * With `untilMs`: the supervisor reads the WAL first, and stops before what open transactions have locked or dropped. It is no part of the
+   * settings' hash, and supervisors before 0.5.0 ignore it.
+   */
+  readonly ahead?: {
+    /** The cluster's, also while the server's own is one that fails. */
+    readonly restoreCommand: string;
+    /** The operator has moved on from a stop before this transaction. */
+    readonly passesXid?: number;
+  };
 }
 
 /** Has PostgreSQL copy logical replication slots to standbys (`logical-slots.ts`). */

@@ -19,6 +19,7 @@ import type { StandbyLimit } from "./parameters/parameter-rules.ts";
 import type { PoolerStatus } from "./pooler/pooler.ts";
 import type { CopyTrouble } from "./replication/copies.ts";
 import type { KeptWalReport } from "./replication/kept-wal.ts";
+import type { LateStatus } from "./replication/late-status.ts";
 import type { LogicalStatus } from "./replication/logical-slots.ts";
 import type { SubscriptionPlace } from "./replication/paused-subscriptions.ts";
 import type { SlotsStatus } from "./replication/replication-slots.ts";
@@ -468,23 +469,6 @@ export interface StandbyStatus {
   readonly whyShut?: string;
   /** With `whyShut`: it has refused nothing, and has only not answered. */
   readonly isMute?: true;
-}
-
-export interface LateStatus {
-  /** Replay ends at this time. Null: it goes on. */
-  readonly untilMs: number | null;
-  /** When the last commit was made that it has replayed. Null: it has replayed none since its start. */
-  readonly replayedAtMs: number | null;
-  /** It has read a commit, and waits until that is old enough. Absent: it does not. */
-  readonly isWaiting?: true;
-  /** It runs with the longest delay. Absent: it does not. */
-  readonly isHalted?: true;
-  /** It is paused, and a transaction that is open there has locked a table against readers. Absent: it is not so. */
-  readonly hasLocks?: true;
-  /** The newest timeline whose history it has. Absent in release 0.3.0, like `upMs`. */
-  readonly knownTimeline?: TimelineId;
-  /** How long the server has been running. */
-  readonly upMs?: number;
 }
 
 export interface WalReceiver {

@@ -2,6 +2,7 @@ import { REPLICATION_ROLE } from "../cluster/hba/hba-own.ts";
 import { DELAY_MS_MAX } from "../cluster/replication/delays.ts";
 import { BREAK_GLASS_PREFIX } from "../cluster/roles/break-glass.ts";
 import { OWN_NAME } from "./own-session.ts";
+import { STOP_SETTING } from "./replication/stop-setting.ts";
 
 /** More are not told: one is enough to look. */
 const UNGUARDED_MAX = 10;
@@ -75,9 +76,11 @@ const lookQuery = (walNames: string): string => `
       FROM pg_replication_slots slot WHERE slot_type = 'logical' AND NOT temporary
     ) END AS has_slot_copy,
     CASE WHEN is_standby
-        AND (current_setting('recovery_min_apply_delay') <> '0' OR current_setting('recovery_target_time') <> '')
+        AND (current_setting('recovery_min_apply_delay') <> '0'
+          OR current_setting('recovery_target_time') <> '' OR current_setting('recovery_target_lsn') <> '')
       THEN json_build_object(
         'until', current_setting('recovery_target_time'),
+        'stop', CASE WHEN current_setting('recovery_target_lsn') <> '' THEN current_setting('${STOP_SETTING}', true) END,
         'replayed', extract(epoch FROM pg_last_xact_replay_timestamp()),
         'waiting', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'RecoveryApplyDelay'),
         'halted', current_setting('recovery_min_apply_delay') = '${DELAY_MS_MAX}ms',
@@ -284,6 +287,7 @@ export interface ProbeRow {
 /** As in `LateStatus`. */
 export interface LateRow {
   readonly until: string;
+  readonly stop: string | null;
   /** In seconds since 1970. */
   readonly replayed: number | null;
   readonly waiting: boolean;

@@ -1,13 +1,10 @@
 import type { TimelineId } from "../base/ids.ts";
 import { LSN_ZERO, type Lsn, parseLsn } from "../base/lsn.ts";
-import {
-  type LateStatus,
-  REPLAYING_OWN_WAL,
-  type WalReceiver,
-  type WalSender,
-} from "../cluster/observation.ts";
+import { REPLAYING_OWN_WAL, type WalReceiver, type WalSender } from "../cluster/observation.ts";
 import type { OutsideLook, ProbedServer } from "../cluster/probed-server.ts";
+import type { LateStatus } from "../cluster/replication/late-status.ts";
 import type { LateRow, ProbeRow, StandbyRow } from "./probe-query.ts";
+import { stopIn } from "./replication/stop-setting.ts";
 
 /** Reads a row of the status query. @throws {Error} for an invalid LSN. */
 export function parseProbeRow(row: ProbeRow): ProbedServer {
@@ -94,9 +91,9 @@ function walSender(row: StandbyRow): WalSender {
   };
 }
 
-function lateStatus({ until, replayed, waiting, halted, locks, timeline, up }: LateRow): LateStatus {
+function lateStatus({ until, stop, replayed, waiting, halted, locks, timeline, up }: LateRow): LateStatus {
   return {
-    untilMs: until === "" ? null : Date.parse(until),
+    ...(stop === null ? { untilMs: until === "" ? null : Date.parse(until) } : stopIn(stop)),
     replayedAtMs: replayed === null ? null : Math.round(replayed * 1_000),
     ...(waiting ? { isWaiting: true } : {}),
     ...(halted ? { isHalted: true } : {}),

@@ -40,6 +40,7 @@ import { LogRotation } from "./process/log-rotation.ts";
 import { processState } from "./process/process-table.ts";
 import type { Programs } from "./programs.ts";
 import { Cloning } from "./replication/cloning.ts";
+import { ReplayStops } from "./replication/replay-stop.ts";
 import { Rewinding } from "./replication/rewinding.ts";
 import { StandbyFiles } from "./replication/standby-files.ts";
 import { type Look, WalReach } from "./replication/wal-reach.ts";
@@ -102,6 +103,7 @@ export class Supervisor {
   readonly #restarting: Restarting;
   readonly #promotion: PromotionMark;
   readonly #starting: Starting;
+  readonly #replayStops: ReplayStops;
   #configuring: Promise<void> = Promise.resolve();
   #lastExit: SupervisorReport["lastExit"] = null;
   readonly #handlers: Handlers = {
@@ -185,6 +187,7 @@ export class Supervisor {
       log,
     };
     this.#starting = new Starting(parts);
+    this.#replayStops = new ReplayStops(parts);
     this.#existing = new ExistingData(parts);
     const cloning = new Cloning(parts, () => this.#restoring.noteReplaced());
     const rewinding = new Rewinding(parts);
@@ -284,6 +287,7 @@ export class Supervisor {
     this.#leases.stopTicking();
     this.#breakGlass.stopTicking();
     this.#task.stopAll();
+    this.#replayStops.end();
     await Promise.all([this.#jobs.close(this.#task.idle()), this.pooler.close(), this.#spare.close()]);
     await this.#logs.stop();
     this.#postmaster.release();
@@ -458,10 +462,11 @@ export class Supervisor {
     await this.#access.recheck();
     if (!this.#data.isRunning) await this.#inherited.beforeStart();
     if (!this.#data.isRunning && dropsLogicalSlots) removeLogicalSlots(this.#paths.dataDirectory);
+    const stop = await this.#replayStops.startArguments();
     this.#configuration.apply();
     const needed = neededLimits((await this.#data.readControl())?.limits);
     await this.#data.completeWal();
-    const commandOf = () => startCommand(this.#answering, needed);
+    const commandOf = async () => [...(await startCommand(this.#answering, needed)), ...stop];
     this.#task.begin("start", "starting");
     await this.#task.run(null, async () => {
       const isWanted = () => this.#task.stopCount === stopCountWhenAsked;
@@ -536,6 +541,7 @@ export class Supervisor {
     return {
       ...data,
       ...standby,
+      ...(this.#replayStops.isWaiting ? { awaitsMoment: true } : {}),
       supervisor: { pid: process.pid, release: this.#options.release },
       clonesFromBackups: true,
       knowsSites: true,

@@ -54,6 +54,20 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     expect(await histories()).toBe(before);
   });
 
+  part("one dropped database comes back, and the cluster keeps all else", async (story) => {
+    await makeM1Primary(story);
+    const [m1, m3] = [story.host("m1"), story.host("m3")];
+    await story.sql(m1, "CREATE DATABASE shop");
+    await story.sql(m1, "CREATE TABLE items AS SELECT generate_series(1, 100)", "shop");
+    const moment = await story.sql(m1, "SELECT clock_timestamp() AT TIME ZONE 'UTC' FROM pg_sleep(0.01)");
+    await story.sql(m1, "DROP DATABASE shop");
+    await page.run("one-database", m3, { fill: { [MOMENT]: moment } });
+    const dump = await m3.succeed("cat", "/var/lib/postgresql/shop.sql");
+    expect(dump).toContain("CREATE DATABASE shop");
+    expect(dump).toContain("\n100\n");
+    expect(await m3.succeed("ls", "/var/lib/postgresql/15")).not.toContain("orders.restored");
+  });
+
   part("the cluster goes back to a moment, and the data from before is removed", async (story) => {
     await makeM1Primary(story);
     await customersOf(story).fillTo(300);

@@ -15,7 +15,7 @@ export function replayCommand(ports: CliPorts) {
     .option("--continue", "replay on")
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole member replay m4 --until '2027-01-31 14:03'\n  guacamole member replay m4 --continue\n\nIt can only move forward, to moments that the archive has. Choose one some seconds before the mistake: during a DROP the table is locked.",
+      "\nExamples:\n  guacamole member replay m4 --until '2027-01-31 14:03'\n  guacamole member replay m4 --continue\n\nIt can only move forward, to moments that the archive has. It stops before anything that an open transaction locks or drops: 'guacamole status' says where.",
     )
     .action(async (name, options) => {
       const isHeld = options.until !== undefined;

@@ -34,7 +34,14 @@ export const managedSettings: Reader<ManagedSettings> = object({
   admitsPoolers: flag,
   admitsLink: flag,
   access: optional(accessLines),
-  late: optional(object({ ms: duration, restoreCommand: optional(text), untilMs: optional(duration) })),
+  late: optional(
+    object({
+      ms: duration,
+      restoreCommand: optional(text),
+      untilMs: optional(duration),
+      ahead: optional(object({ restoreCommand: text, passesXid: optional(whole) })),
+    }),
+  ),
   logical: optional(object({ slotName: nullable(slot), awaitedSlots: listOf(slot) })),
 });
 

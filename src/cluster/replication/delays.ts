@@ -2,11 +2,12 @@
  * Standbys that replay WAL late, so that what somebody deletes by mistake is still there (`roadmap/0017-upstreams.md`). They never
  * acknowledge a commit, and are never promoted.
  */
+
 import type { Member } from "../member.ts";
-import type { LateStatus } from "../observation.ts";
 import { restoreCommandOf } from "../parameters/parameters.ts";
 import type { ClusterSpec, Delay } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
+import type { LateStatus } from "./late-status.ts";
 
 /** The configured delay of a member. Null: it replays at once. */
 export function delayOf({ replication }: Pick<ClusterSpec, "replication">, name: string): Delay | null {

@@ -3,6 +3,7 @@ import { formatDuration } from "../../base/duration.ts";
 import type { TimelineId } from "../../base/ids.ts";
 import type { LateReplay } from "../../cluster/managed-settings.ts";
 import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts";
+import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { DELAY_MS_MAX, hasPassed } from "../../cluster/replication/delays.ts";
 import type { Delay } from "../../cluster/spec/spec.ts";
 import { restartStepOf } from "../../cluster/state.ts";
@@ -62,7 +63,9 @@ function endsBeforeReign({ state }: MemberView, { untilMs }: Delay): boolean {
 
 function isAtTarget(postgres: PostgresStatus, { untilMs }: Delay): boolean {
   if (postgres.kind !== "standby" || untilMs === undefined) return false;
-  return postgres.isPaused === true && postgres.late?.untilMs === untilMs;
+  return (
+    postgres.isPaused === true && postgres.late?.untilMs === untilMs && postgres.late.lacksWal !== "no-more"
+  );
 }
 
 /** A `restore_command` that finds nothing. Unlike none at all, it lets the supervisor record the epoch. */
@@ -88,8 +91,15 @@ export function lateReplay(view: MemberView, delay: DelayInForce, restoreCommand
     // With the longest delay it replays no further commit, and a reload ends that.
     ms: isHalted ? DELAY_MS_MAX : ms,
     ...(restoreCommand === "" ? {} : { restoreCommand: command }),
-    ...(hasTarget ? { untilMs } : {}),
+    ...(hasTarget ? { untilMs, ahead: aheadOf(view, untilMs) } : {}),
   };
+}
+
+/** A later moment passes the transaction before which status has shown the standby to stay. Otherwise nothing would. */
+function aheadOf({ state, postgres }: MemberView, untilMs: number): NonNullable<LateReplay["ahead"]> {
+  const late = postgres.kind === "standby" && postgres.isPaused === true ? postgres.late : undefined;
+  const passesXid = untilMs > (late?.untilMs ?? Infinity) ? late?.shortOfXid : undefined;
+  return { restoreCommand: restoreCommandOf(state.spec), ...(passesXid === undefined ? {} : { passesXid }) };
 }
 
 /** PostgreSQL does not start with a target that it has passed, and only a server that runs shows how far it is. */
@@ -119,8 +129,14 @@ export function decideDelayed(
     return told(isBeginning ? "its delay begins with the next commit" : `${formatDuration(ms)} late`);
   if (late === undefined || hasPassed(late, untilMs))
     return told("it is past the chosen moment, and cannot go back: it stays where it is");
-  if (present !== untilMs) return "restart";
+  if (present !== untilMs || late.lacksWal === "no-more") return "restart";
+  if (late.lacksWal === "still") return told("waits until the archive has the chosen moment");
   if (isPaused !== true) return told("replays up to the chosen moment");
   const locked = late.hasLocks === true ? "; an open transaction locks a table, which cannot be read" : "";
-  return told(`stays at the chosen moment${locked}`);
+  if (late.shortOfXid === undefined) return told(`stays at the chosen moment${locked}`);
+  const early =
+    late.replayedAtMs === null ? "" : ` ${formatDuration(Math.max(1, untilMs - late.replayedAtMs))}`;
+  return told(
+    `stays${early} before the chosen moment, where a transaction that is still open then begins to lock or drop something; a later moment passes that${locked}`,
+  );
 }

@@ -170,8 +170,13 @@ export async function checkContents(
   const relations = await checkRelations(copy, databases);
   await admitReader(copy, databases, reader);
   if ("passed" in relations) for (const database of databases) await compareCounts(copy, database, reader);
-  if (checks.length === 0) return [relations];
-  return [relations, await checkQueries(copy, databases, checks, reader)];
+  const invalid = await requireSql(copy, databases[0] ?? "", HALF_DROPPED);
+  const findings = [
+    relations,
+    ...invalid.map((name) => ({ skipped: `database ${name} (it is half dropped)` })),
+  ];
+  if (checks.length === 0) return findings;
+  return [...findings, await checkQueries(copy, databases, checks, reader)];
 }
 
 function failure(isFault: boolean, message: string): Error {
@@ -237,6 +242,7 @@ async function requireSql(copy: CheckedCopy, database: string, script: string): 
 
 /** -2 marks a database that is half dropped. */
 const DATABASES = "SELECT to_json(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
+const HALF_DROPPED = "SELECT to_json(datname) FROM pg_database WHERE datconnlimit = -2";
 
 /** They hold their locks for ever. */
 const END_PREPARED = `

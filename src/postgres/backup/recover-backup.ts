@@ -6,6 +6,7 @@
 import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
+import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import type { RestoreTarget } from "../../cluster/backup/restore.ts";
 import { controlOf } from "../control-data.ts";
 import { cleanAutoConf } from "../parameters/auto-conf.ts";
@@ -14,6 +15,7 @@ import { pauseInCopy } from "../replication/pause-subscriptions.ts";
 import { ScratchServer, type ScratchServerOptions, type ScratchSettings } from "../scratch-server.ts";
 import { LOG_LINE_PREFIX, resultIn, wrongSizeIn } from "./recovery-log.ts";
 import { withPath } from "./shell-path.ts";
+import { type Unusable, unusableIn } from "./unusable-objects.ts";
 
 export interface BackupRecovery {
   readonly binDirectory: string;
@@ -32,6 +34,8 @@ export interface BackupRecovery {
   readonly mayLinkTablespaces: boolean;
   /** Null: as `postgresql.auto.conf` of the backup says. */
   readonly target: RestoreTarget | null;
+  /** Recovery ends before this record, in place of the target. */
+  readonly stopLsn?: Lsn | undefined;
   /** `recovery_target_timeline`, where there is a target. */
   readonly timeline: string;
   /** If the WAL ends before the target, recovery ends there too. */
@@ -55,19 +59,19 @@ export function recoveryLogOf(workDirectory: string): string {
 /** `recovery-log.ts` reads from the log how far it got, or why it failed. @throws {Error} if it is cancelled, or its subscriptions cannot be paused. */
 export async function recoverBackup(
   recovery: BackupRecovery,
-): Promise<{ readonly isRecovered: boolean; readonly log: string }> {
+): Promise<{ readonly isRecovered: boolean; readonly log: string; readonly unusable: readonly Unusable[] }> {
   const logFile = recoveryLogOf(recovery.workDirectory);
   rmSync(logFile, { force: true });
   let log = "";
   // Each further server continues from the last restartpoint.
   for (let attempt: BackupRecovery | null = recovery; attempt !== null; ) {
-    const isRecovered = await runServer(attempt);
+    const unusable = await runServer(attempt);
     const before = log.length;
     log = readFileSync(logFile, "utf8");
-    if (isRecovered) return { isRecovered, log };
+    if (unusable !== null) return { isRecovered: true, log, unusable };
     attempt = await nextAttempt(attempt, log.slice(before));
   }
-  return { isRecovered: false, log };
+  return { isRecovered: false, log, unusable: [] };
 }
 
 /** What gets past the failure in this log. Null: nothing does. */
@@ -81,7 +85,9 @@ async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupR
   }
   if (!failed.acceptsShorter) return null;
   if (!resultIn(log).hasReachedTarget)
-    return target?.kind === "latest" ? null : { ...failed, target: { kind: "latest", value: "" } };
+    return target?.kind === "latest"
+      ? null
+      : { ...failed, stopLsn: undefined, target: { kind: "latest", value: "" } };
   // `guacamole wal fetch` fails a recovery if it cannot read the archive. Here that may be the end.
   const ending = " || exit 1";
   if (/FATAL: {2}could not restore file .* exit code/.test(log) && restoreCommand?.endsWith(ending) === false)
@@ -93,8 +99,8 @@ async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupR
   return restoreCommand.endsWith(fill) ? null : { ...failed, restoreCommand: `(${restoreCommand}\n)${fill}` };
 }
 
-/** @returns whether it was promoted, and has stopped cleanly. */
-async function runServer(recovery: BackupRecovery): Promise<boolean> {
+/** @returns null unless it was promoted, and has stopped cleanly. */
+async function runServer(recovery: BackupRecovery): Promise<readonly Unusable[] | null> {
   const { dataDirectory, workDirectory, clock, signal } = recovery;
   for (const name of LEFT_OVER) rmSync(join(dataDirectory, name), { force: true });
   const recoverySignal = join(dataDirectory, "recovery.signal");
@@ -110,10 +116,10 @@ async function runServer(recovery: BackupRecovery): Promise<boolean> {
     const isPromoted = await server.untilReady(clock, () => !existsSync(recoverySignal));
     const isClean = isPromoted && (await server.stop("fast"));
     if (signal.aborted) throw new Error("it was cancelled");
-    if (!isClean) return false;
+    if (!isClean) return null;
     const paused = await pauseInCopy(server);
     if (!paused.ok) throw new Error(paused.error);
-    return true;
+    return await unusableIn(server);
   } finally {
     if (existsSync(links)) chmodSync(links, 0o700);
   }
@@ -140,7 +146,8 @@ export function startSealed(
 export function recoverySettings({
   target,
   timeline,
-}: Pick<BackupRecovery, "target" | "timeline">): ScratchSettings {
+  stopLsn,
+}: Pick<BackupRecovery, "target" | "timeline" | "stopLsn">): ScratchSettings {
   return {
     hot_standby: "off",
     log_line_prefix: LOG_LINE_PREFIX,
@@ -151,7 +158,12 @@ export function recoverySettings({
     recovery_target_action: "promote",
     // Nothing is archived here, and a checkpoint would remove the new timeline's first segment before a member has archived it.
     wal_keep_size: "128MB",
-    ...(target === null ? {} : targetSettings(target, timeline)),
+    ...(stopLsn === undefined
+      ? target !== null && targetSettings(target, timeline)
+      : {
+          ...targetSettings({ kind: "lsn", value: formatLsn(stopLsn) }, timeline),
+          recovery_target_inclusive: "off",
+        }),
   };
 }
 

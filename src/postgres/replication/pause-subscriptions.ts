@@ -17,7 +17,7 @@ export const PAUSE = [
 ].join("; ");
 
 /** Whatever the cluster's configuration says. */
-const ALONE = {
+export const ALONE = {
   synchronous_commit: "local",
   default_transaction_read_only: "off",
   search_path: "pg_catalog",

@@ -21,15 +21,18 @@ export interface History {
   readonly ancestors: readonly Ancestor[];
 }
 
+/** A directory of WAL, or a function that brings a file and says where it is. Null: there is none. */
+type WalFiles = string | ((name: string) => Promise<string | null>);
+
 export class RecoveryPages {
   readonly form: WalForm;
-  readonly #directory: string;
+  readonly #files: WalFiles;
   readonly #history: History;
   #segment: { readonly lsn: number; readonly file: FileHandle | null } | null = null;
   #window: { readonly lsn: number; readonly bytes: ArrayBuffer; readonly length: number } | null = null;
 
-  constructor(walDirectory: string, history: History, form: WalForm) {
-    this.#directory = walDirectory;
+  constructor(files: WalFiles, history: History, form: WalForm) {
+    this.#files = files;
     this.#history = history;
     this.form = form;
   }
@@ -76,10 +79,12 @@ export class RecoveryPages {
     const begun = [...ancestors.map((each) => each.timeline), timeline].filter(
       (_, index) => (ancestors[index - 1]?.endLsn ?? 0) < startLsn + segmentBytes,
     );
-    for (const each of begun.toReversed()) {
-      const file = await unlessMissing(
-        open(join(this.#directory, segmentName(each, startLsn, segmentBytes))),
-      );
+    const files = this.#files;
+    // An archive may get the newest one later, and its parent's goes on beyond the fork.
+    for (const each of typeof files === "string" ? begun.toReversed() : begun.slice(-1)) {
+      const name = segmentName(each, startLsn, segmentBytes);
+      const path = typeof files === "string" ? join(files, name) : await files(name);
+      const file = path === null ? null : await unlessMissing(open(path));
       if (file !== null) return file;
     }
     return null;

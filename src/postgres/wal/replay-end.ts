@@ -31,33 +31,57 @@ const CHECKSUM_AT = 20;
  * @returns null if the files have no whole record there.
  */
 export async function endOfReplay(pages: RecoveryPages, redoLsn: Lsn, knownLsn: Lsn): Promise<Lsn | null> {
-  const { pageBytes, segmentBytes } = pages.form;
+  const { pageBytes } = pages.form;
   // The record at `knownLsn` may be torn, and a switch of segments leaves pages without any.
   for (let pageLsn = knownLsn - 1 - ((knownLsn - 1) % pageBytes); pageLsn > redoLsn; pageLsn -= pageBytes) {
     const page = await pages.at(pageLsn);
     if (page === null) continue;
-    const continued = flagsOf(page) & CONTINUES ? page.getUint32(CONTINUED_BYTES_AT, IS_LITTLE) : 0;
-    const offset = pageLsn % segmentBytes;
-    const start = pageLsn - offset + afterPageHeader(offset, pages.form) + aligned(continued);
-    const end = start < Math.min(knownLsn, pageLsn + pageBytes) ? await endOfChain(pages, start) : null;
+    const start = afterContinued(page, pageLsn, pages);
+    const end = start < Math.min(knownLsn, pageLsn + pageBytes) ? await readChain(pages, start) : null;
     if (end !== null) return end;
   }
-  return endOfChain(pages, redoLsn);
+  return readChain(pages, redoLsn);
 }
 
-async function endOfChain(pages: RecoveryPages, from: number): Promise<Lsn | null> {
-  let last: Whole | null = null;
+/** Where the first record begins, from the start of this page on. Null: the WAL ends before. */
+export async function firstRecordFrom(pages: RecoveryPages, fromLsn: number): Promise<Lsn | null> {
+  for (let pageLsn = fromLsn; ; pageLsn += pages.form.pageBytes) {
+    const page = await pages.at(pageLsn);
+    if (page === null) return null;
+    const start = afterContinued(page, pageLsn, pages);
+    if (start < pageLsn + pages.form.pageBytes) return start as Lsn;
+  }
+}
+
+/** Beyond the page, if a record of an earlier one fills it. */
+function afterContinued(page: DataView, pageLsn: number, { form }: RecoveryPages): number {
+  const continued = flagsOf(page) & CONTINUES ? page.getUint32(CONTINUED_BYTES_AT, IS_LITTLE) : 0;
+  const offset = pageLsn % form.segmentBytes;
+  return pageLsn - offset + afterPageHeader(offset, form) + aligned(continued);
+}
+
+/** @param goesOn gets each whole record. @returns the end of the last one. Null: there is none. */
+export async function readChain(
+  pages: RecoveryPages,
+  from: number,
+  goesOn: (record: WalRecord) => boolean = () => true,
+): Promise<Lsn | null> {
+  let last: WalRecord | null = null;
   let next = from;
   for (;;) {
     const record = await readRecord(pages, next, last);
     if (record === null) return (last?.end ?? null) as Lsn | null;
+    if (typeof record !== "number" && !goesOn(record)) return record.end as Lsn;
     if (typeof record !== "number") last = record;
     next = typeof record === "number" ? record : record.end;
   }
 }
 
-interface Whole {
-  readonly start: number;
+export interface WalRecord {
+  readonly header: Buffer;
+  /** All its bytes, page by page. */
+  readonly parts: readonly Uint8Array[];
+  readonly start: Lsn;
   /** Where the next record may begin. PostgreSQL reports this as replayed. */
   readonly end: number;
 }
@@ -66,8 +90,8 @@ interface Whole {
 async function readRecord(
   pages: RecoveryPages,
   lsn: number,
-  before: Whole | null,
-): Promise<Whole | number | null> {
+  before: WalRecord | null,
+): Promise<WalRecord | number | null> {
   const { pageBytes, segmentBytes } = pages.form;
   const pastHeader = (at: number) =>
     at - (at % segmentBytes) + afterPageHeader(at % segmentBytes, pages.form);
@@ -77,11 +101,14 @@ async function readRecord(
   const length = page.getUint32(start % pageBytes, IS_LITTLE);
   if (length < RECORD_HEADER_BYTES) return null;
   const header = Buffer.alloc(RECORD_HEADER_BYTES);
+  const parts: Uint8Array[] = [];
   let [at, done, checksum] = [start, 0, 0];
   for (;;) {
     const [offset, count] = [at % pageBytes, Math.min(length - done, pageBytes - (at % pageBytes))];
     const ofHeader = Math.max(0, Math.min(count, RECORD_HEADER_BYTES - done));
-    if (ofHeader > 0) header.set(new Uint8Array(page.buffer, page.byteOffset + offset, ofHeader), done);
+    const part = new Uint8Array(page.buffer, page.byteOffset + offset, count);
+    parts.push(part);
+    if (ofHeader > 0) header.set(part.subarray(0, ofHeader), done);
     checksum = crc32c(page, offset + ofHeader, offset + count, checksum);
     [at, done] = [at + count, done + count];
     if (done === length) break;
@@ -92,10 +119,15 @@ async function readRecord(
   }
   if (!isSound(header, checksum, before)) return null;
   const isSwitch = kindOf(header) === XLOG_SWITCH;
-  return { start, end: isSwitch ? Math.ceil(at / segmentBytes) * segmentBytes : aligned(at) };
+  return {
+    header,
+    parts,
+    start: start as Lsn,
+    end: isSwitch ? Math.ceil(at / segmentBytes) * segmentBytes : aligned(at),
+  };
 }
 
-function isSound(header: Buffer, ofData: number, before: Whole | null): boolean {
+function isSound(header: Buffer, ofData: number, before: WalRecord | null): boolean {
   const view = new DataView(header.buffer, header.byteOffset, header.length);
   const isLinked = before === null || previousOf(header) === before.start;
   return isLinked && crc32c(view, 0, CHECKSUM_AT, ofData) === view.getUint32(CHECKSUM_AT, IS_LITTLE);

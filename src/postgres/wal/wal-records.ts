@@ -12,8 +12,8 @@ export const CONTINUED_BYTES_AT = 16;
 export const RECORD_HEADER_BYTES = 24;
 const PREVIOUS_AT = 8;
 /** Of XLogRecord: kind and resource manager. */
-const INFO_AT = 16;
-const MANAGER_AT = 17;
+export const INFO_AT = 16;
+export const MANAGER_AT = 17;
 export const XLOG_SWITCH = 0x40;
 /** Both kinds of checkpoint (`XLOG_CHECKPOINT_SHUTDOWN`, `XLOG_CHECKPOINT_ONLINE`). */
 const CHECKPOINTS: readonly (number | null)[] = [0x00, 0x10];

@@ -126,6 +126,7 @@ async function recover(run: RehearsalRun, request: RehearsalRequest, control: Co
     target: { kind: "name", value: point.name },
     restoreCommand: `${NO_SPOOL}${restoreCommand}`,
     isArchiveAlone: true,
+    bearsDrops: true,
   } as const;
   const { reached } = await recoverCopy(run, how, run.signal).catch(async (error: unknown) => {
     throw await failureOfRecovery(run, request, control.walSegmentBytes, messageOf(error));

@@ -24,12 +24,15 @@ import {
   wrongSizeIn,
 } from "../../postgres/backup/recovery-log.ts";
 import { bridgeTimelines, holdTimelines, releaseTimelines } from "../../postgres/backup/taken-timelines.ts";
+import { describeUnusable } from "../../postgres/backup/unusable-objects.ts";
 import { type ControlData, controlOf, readCheckpointTime } from "../../postgres/control-data.ts";
+import { majorOfData } from "../../postgres/data-directory.ts";
 import { valueInAutoConf } from "../../postgres/parameters/auto-conf.ts";
 import { isPlaceholder, newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { segmentName } from "../../postgres/wal/wal-segments.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { CommandFailed, type CopyOptions, requireOfCluster } from "./restore-copy.ts";
+import { stopFor, whyHalfDropped } from "./restore-stop.ts";
 import { removeStateFiles } from "./state-file.ts";
 
 /** How a backup is recovered, and what is to come of it. */
@@ -37,10 +40,12 @@ export type HowToRecover = Pick<BackupRecovery, "target" | "restoreCommand"> &
   RestoreExpectation & {
     /** Nothing of the member's data makes up for what the archive lacks. */
     readonly isArchiveAlone?: true;
+    /** Nobody has chosen the target, so it may lie within a DROP. */
+    readonly bearsDrops?: true;
   };
 
 export interface RecoveredCopy {
-  /** Where recovery ended, in PostgreSQL's words. */
+  /** Where recovery ended, in PostgreSQL's words, and what cannot be used there. */
   readonly reached: string;
   /** What it did not reach, which the operator has accepted. Null: nothing. */
   readonly missing: string | null;
@@ -83,7 +88,18 @@ export async function recoverCopy(
     if (command) await bridgeGaps(restoreDirectory, backup.timeline, command, signal);
   }
   const timeline = prepareTimelines(paths, how, backup);
-  const { isRecovered, log } = await recoverBackup({
+  // Progress is read from it, and that of an earlier recovery would show while the WAL is read ahead.
+  rmSync(recoveryLogOf(stateDirectory), { force: true });
+  const archive = {
+    ...{ dataDirectory: restoreDirectory, control: backup, history: how.history, signal },
+    major: majorOfData(restoreDirectory) ?? installation.major,
+    restoreCommand: withAbsolutePath(how.restoreCommand ?? "false", restoreDirectory),
+  };
+  const stop =
+    how.target?.kind === "time" && how.atMs !== undefined
+      ? await stopFor(archive, how.target.value, how.atMs)
+      : null;
+  const { isRecovered, log, unusable } = await recoverBackup({
     binDirectory,
     dataDirectory: restoreDirectory,
     workDirectory: stateDirectory,
@@ -93,6 +109,7 @@ export async function recoverCopy(
     isBesideData,
     mayLinkTablespaces,
     target: how.target,
+    stopLsn: stop?.lsn,
     timeline,
     acceptsShorter: how.acceptsShorter === true,
     restoreCommand: how.restoreCommand,
@@ -115,6 +132,7 @@ export async function recoverCopy(
   releaseTimelines(restoreDirectory, backup.timeline);
   const result = {
     ...logged,
+    nextCommitMs: stop?.nextCommitMs ?? logged.nextCommitMs,
     backupWal: segmentName(backup.checkpointTimeline, backup.redoLsn, backup.walSegmentBytes),
     backupTimeline: backup.timeline,
     backupAtMs,
@@ -122,10 +140,17 @@ export async function recoverCopy(
       ? readAncestors(restoreDirectory, newestHistory(restoreDirectory) ?? backup.timeline)
       : [],
   };
-  const [reached, wrong] = [reachedIn(log), whyWrong(how, result)];
+  const reached = [reachedIn(log), ...unusable.map(describeUnusable)].join("; ");
+  const wrong = whyWrong(how, result);
   const isAtTarget = logged.hasReachedTarget && how.target?.kind !== "latest";
   const missing = [isAtTarget ? null : cut, whyShort(how, result)].filter(Boolean).join("; ") || null;
   if (wrong !== null) throw fail(wrong);
+  const endLsn = result.ancestors.at(-1)?.endLsn;
+  const mustBeWhole =
+    isAtTarget && how.target !== null && how.acceptsShorter !== true && how.bearsDrops !== true;
+  const halfDropped =
+    mustBeWhole && endLsn !== undefined ? await whyHalfDropped(archive, unusable, endLsn) : null;
+  if (halfDropped !== null) throw new Error(halfDropped);
   if (missing === null || how.acceptsShorter === true) return { reached, missing };
   const wayOut =
     how.target === null

@@ -99,6 +99,8 @@ export interface SupervisorReport {
   readonly wholeLsn?: Lsn;
   /** Of a running standby, with `isStarting` and without `endFrom`. Absent: not known, or a release before 0.5.0. */
   readonly replay?: Replay;
+  /** The archive ends before the moment of this delayed standby, and is asked again. Absent: it is not so. */
+  readonly awaitsMoment?: true;
   /** Where a running standby's recovery would end, by its WAL files. Absent: not asked for, not known yet, or such a release. */
   readonly walEnd?: Position;
   /** Of a standby: the disk with its WAL has no room for another segment. Absent: it has, or that is not known. */

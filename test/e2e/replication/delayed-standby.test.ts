@@ -126,7 +126,6 @@ describeLife(
       await life.sql(primary, "select pg_sleep(0.01)");
       const moment = await life.sql(primary, now);
       await life.sql(primary, "select pg_sleep(0.01)");
-      await life.sql(primary, "create table in_between ()");
       const dropped = await life.sql(primary, `drop table orders; select pg_sleep(0.01); ${now}`);
       duringDrop = dropped.split("\n").at(-1) ?? "";
       await life.sql(primary, "select pg_switch_wal()");
@@ -164,13 +163,13 @@ describeLife(
       expect(rebuilds(life)).toBe(before);
     });
 
-    part("says so if the table is locked at the chosen moment", async (life) => {
+    part("still shows the table at a moment within its DROP", async (life) => {
       await life.sql(await life.primary(), "select pg_switch_wal()");
       await life.command("member", "replay", late.name, "--until", duringDrop);
-      await untilItSays(
-        life,
-        "stays at the chosen moment; an open transaction locks a table, which cannot be read",
-      );
+      const stop = "select current_setting('guacamole.replay_stop', true), pg_is_wal_replay_paused()";
+      const isThere = new RegExp(`^(at|short),${Date.parse(`${duringDrop}Z`)},\\d+\\|t$`);
+      await life.until("it has moved on", async () => isThere.test(await life.sql(late, stop)));
+      expect(await life.sql(late, "select count(*) from orders")).toBe("1000");
     });
 
     part("follows the primary again when its delay ends", async (life) => {

@@ -44,10 +44,9 @@ export class ExampleTable {
     await this.#write(`INSERT INTO ${this.#table} SELECT generate_series(1, ${rows}) ON CONFLICT DO NOTHING`);
   }
 
-  /** @returns a moment before, in UTC without a zone. A commit that locks nothing lies between, as the manual asks. */
+  /** @returns a moment before, in UTC without a zone. */
   async drop(): Promise<string> {
     const moment = await this.#write("SELECT clock_timestamp() AT TIME ZONE 'UTC' FROM pg_sleep(0.01)");
-    await this.#write("SELECT pg_logical_emit_message(true, '', '') FROM pg_sleep(0.01)");
     await this.#write(`DROP TABLE ${this.#table}`);
     return moment;
   }

@@ -45,6 +45,8 @@ const EARLIER_RELEASES = `release (?!${RELEASES.at(-1)?.version})`;
 const OTHER_UPGRADES = `${EARLIER_RELEASES}.*quorum|release (?!${FIRST_RELEASE.version}).*under a lease`;
 /** Each kind of job bears these in the same way. `make test` tries a backup, and the part `majors` all of them. */
 const MORE_JOB_TROUBLES = "the job '(?!backup').*(on a full disk|after whichever record)";
+/** A minute of restores and restarts. The part `majors` has them, with each major. */
+const BEFORE_DROPS = "before a DROP, ";
 const SURFACE = "test/e2e/surface.test.ts";
 const DEMO = "test/e2e/demo.test.ts";
 const POOLED_DEMO = "with PgBouncer no client";
@@ -120,7 +122,11 @@ const TELLING_LIVES: readonly TestRun[] = [
 /** Short runs come last, where the other lane can take them over. */
 export const TEST: Lanes = [
   [
-    { path: "test/postgres", only: allBut(MORE_JOB_TROUBLES), environment: { ...NEWEST, MANY_ROLES: "200" } },
+    {
+      path: "test/postgres",
+      only: allBut(`${MORE_JOB_TROUBLES}|${BEFORE_DROPS}`),
+      environment: { ...NEWEST, MANY_ROLES: "200" },
+    },
     ...TELLING_LIVES.map((run) => ({ ...run, environment: NEWEST })),
     ...e2e("planned-changes").map((run) => ({ ...run, environment: { SWITCHOVERS: "3" } })),
   ],
@@ -228,7 +234,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["existing-database", "existing-standbys", "takeover-completion"],
   ),
   majors: [
-    [{ path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "between" } }],
+    [
+      { path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "between" } },
+      { path: "test/postgres/backup/before-drops.test.ts", environment: NEWEST },
+    ],
     [
       { path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "oldest" } },
       { path: "test/e2e/failover/failover.test.ts", environment: { GUACAMOLE_TEST_MAJORS: "others" } },

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import type { LateStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import type { PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { DELAY_MS_MAX } from "../../../../src/cluster/replication/delays.ts";
+import type { LateStatus } from "../../../../src/cluster/replication/late-status.ts";
 import { DEFAULT_SPEC, type Delay } from "../../../../src/cluster/spec/spec.ts";
 import {
   delayInForce,
@@ -68,6 +69,7 @@ function view(
 }
 
 const replayOf = (seen: MemberView) => followingSettings(seen, id("m1")).late;
+const AHEAD = { restoreCommand: FETCH };
 const HALTED = { ms: DELAY_MS_MAX, restoreCommand: "exit 1" };
 
 function told(postgres: StandbyStatus, delay: Delay | null): string | null {
@@ -92,6 +94,19 @@ test.each<readonly [string, StandbyStatus, Delay | null, string | null]>([
     UNTIL,
     "stays at the chosen moment; an open transaction locks a table, which cannot be read",
   ],
+  [
+    "is short of it, before a lock",
+    late({ ...THERE, replayedAtMs: 301, shortOfXid: 7 }, { isPaused: true }),
+    UNTIL,
+    "stays 200ms before the chosen moment, where a transaction that is still open then begins to lock or drop something; a later moment passes that",
+  ],
+  [
+    "lacks its WAL",
+    late({ untilMs: 501, lacksWal: "still" }),
+    UNTIL,
+    "waits until the archive has the chosen moment",
+  ],
+  ["has got that WAL", late({ untilMs: 501, lacksWal: "no-more" }, { isPaused: true }), UNTIL, "restart"],
   ["replays on", late(THERE), LATE, "restart"],
   ["ends its delay there", late(THERE), null, "restart"],
   ["is past the moment", late({ replayedAtMs: 501 }), UNTIL, PAST],
@@ -111,7 +126,7 @@ test("a standby that becomes delayed streams until it has a commit to wait at", 
 
 describe("a chosen moment", () => {
   test("is left out after a failed start, and then no commit is replayed", () => {
-    expect(replayOf(view(stopped(2), UNTIL))).toEqual({ ...UNTIL, restoreCommand: FETCH });
+    expect(replayOf(view(stopped(2), UNTIL))).toEqual({ ...UNTIL, restoreCommand: FETCH, ahead: AHEAD });
     const halted = { ms: DELAY_MS_MAX, restoreCommand: FETCH };
     expect(replayOf(view(stopped(2), UNTIL, { failedStarts: 1 }))).toEqual(halted);
     expect(replayOf(view(late({ replayedAtMs: 600 }), UNTIL))).toEqual(halted);
@@ -122,6 +137,25 @@ describe("a chosen moment", () => {
     expect(replayOf(view(there, UNTIL))?.restoreCommand).toEndWith("exit 255");
     expect(replayOf(view(there, LATE))?.restoreCommand).toBe(FETCH);
     expect(replayOf(view(there, { ...UNTIL, untilMs: 900 }))?.restoreCommand).toBe(FETCH);
+    const waiting = (lacksWal: "still" | "no-more") =>
+      replayOf(view(late({ untilMs: 501, lacksWal }, { isPaused: true }), UNTIL));
+    expect(waiting("still")).toMatchObject({
+      restoreCommand: expect.stringMatching(/exit 255$/),
+      ahead: AHEAD,
+    });
+    expect(waiting("no-more")?.restoreCommand).toBe(FETCH);
+  });
+
+  test("lets a later one pass a transaction only when the standby has stayed before that", () => {
+    const short = { untilMs: 501, shortOfXid: 7 };
+    const passed = (postgres: StandbyStatus, untilMs: number) =>
+      replayOf(view(postgres, { ...UNTIL, untilMs }))?.ahead?.passesXid;
+    expect([400, 501, 502].map((untilMs) => passed(late(short, { isPaused: true }), untilMs))).toEqual([
+      undefined,
+      undefined,
+      7,
+    ]);
+    expect(passed(late(short), 502)).toBeUndefined();
   });
 });
 
@@ -161,7 +195,11 @@ describe("a delayed standby whose timeline was left", () => {
 
   test("goes to a moment before the failover without waiting, and is left alone there", () => {
     const before = { ms: HOUR_MS, untilMs: FAILOVER_AT_MS - 1 };
-    expect(replayOf(view(stopped(1), before, {}, 1))).toEqual({ ...before, restoreCommand: FETCH });
+    expect(replayOf(view(stopped(1), before, {}, 1))).toEqual({
+      ...before,
+      restoreCommand: FETCH,
+      ahead: AHEAD,
+    });
     expect(stepOf(view(behind({ untilMs: before.untilMs }, { isPaused: true }), before))).toBeNull();
   });
 });

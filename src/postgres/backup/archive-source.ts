@@ -1,0 +1,84 @@
+/** The WAL that a recovery of a data directory would get: from the archive, or else from its `pg_wal`. */
+import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { TimelineId } from "../../base/ids.ts";
+import { historyFileName } from "../../cluster/backup/archive.ts";
+import { isOnHistory } from "../../cluster/backup/histories.ts";
+import { type ControlData, formOf } from "../control-data.ts";
+import type { WalSource } from "../wal/read-ahead.ts";
+import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
+import { parseTimelineHistory } from "../wal/timeline-history.ts";
+import { fetchFromArchive } from "./fetch-from-archive.ts";
+
+export interface ArchiveReading {
+  readonly dataDirectory: string;
+  readonly control: ControlData;
+  readonly major: number;
+  readonly restoreCommand: string;
+  /** Absent: the newest that continues the data. */
+  readonly history?: History | undefined;
+  readonly signal: AbortSignal;
+}
+
+/** PostgreSQL leaves directories in `pg_wal` alone. */
+const FETCHED = "pg_wal/guacamole-ahead";
+/** A search comes back to the files that it has had last. */
+const KEPT_MAX = 6;
+/** pgBackRest would fetch the files that follow each one, too. */
+const ONE_FILE = { PGBACKREST_ARCHIVE_ASYNC: "n" };
+
+/** To `read` a file that `restore_command` does not return is the end of the WAL, as to PostgreSQL. */
+export async function withArchive<T>(
+  reading: ArchiveReading,
+  read: (source: WalSource) => Promise<T>,
+): Promise<T> {
+  const { dataDirectory, control, major } = reading;
+  const directory = join(dataDirectory, FETCHED);
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { mode: 0o700 });
+  let pages: RecoveryPages | null = null;
+  try {
+    const bring = bringer(reading);
+    pages = new RecoveryPages(bring, await historyOf(reading, bring), formOf(control));
+    return await read({ pages, major, redoLsn: control.redoLsn });
+  } finally {
+    await pages?.close();
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+type Bring = (wal: string) => Promise<string | null>;
+
+function bringer({ dataDirectory, restoreCommand, signal }: ArchiveReading): Bring {
+  const kept: string[] = [];
+  return async (wal) => {
+    const path = `${FETCHED}/${wal}`;
+    const [fetched, own] = [join(dataDirectory, path), join(dataDirectory, "pg_wal", wal)];
+    if (!kept.includes(fetched)) {
+      const fetch = { dataDirectory, restoreCommand, wal, path, environment: ONE_FILE, signal };
+      if (await fetchFromArchive(fetch)) kept.push(fetched);
+      else rmSync(fetched, { force: true });
+      for (const old of kept.splice(0, kept.length - KEPT_MAX)) rmSync(old, { force: true });
+    }
+    signal.throwIfAborted();
+    return [fetched, own].find((file) => existsSync(file)) ?? null;
+  };
+}
+
+/** It counts up through the history files, as PostgreSQL does. */
+async function historyOf({ control, history: wanted }: ArchiveReading, bring: Bring): Promise<History> {
+  if (wanted !== undefined && wanted.ancestors.length > 0) return wanted;
+  const position = { timeline: control.checkpointTimeline, lsn: control.checkpointLsn };
+  let newest: History = { timeline: position.timeline, ancestors: [] };
+  for (let number = position.timeline + 1; number <= (wanted?.timeline ?? Infinity); number += 1) {
+    const timeline = number as TimelineId;
+    const file = await bring(historyFileName(timeline));
+    if (file === null && wanted === undefined) break;
+    const history = {
+      timeline,
+      ancestors: parseTimelineHistory(file === null ? "" : readFileSync(file, "utf8")),
+    };
+    if (history.ancestors.length > 0 && isOnHistory(position, history)) newest = history;
+  }
+  return newest;
+}
