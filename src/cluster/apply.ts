@@ -12,6 +12,7 @@ import { unreachable } from "../base/assert.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "./applied.ts";
 import { beginExpiry, endExpiry, endRetentionGrace } from "./backup/apply-expiry.ts";
 import { beginHostOperation, beginJob, cancelHostOperation } from "./backup/apply-host-operations.ts";
+import { unlessLiveInDrill } from "./backup/drill.ts";
 import { withProtectionsRecorded } from "./backup/protections.ts";
 import { withJobsRecorded } from "./backup/record-jobs.ts";
 import type { Change, Command } from "./command.ts";
@@ -153,7 +154,7 @@ function applyUnaudited(state: ClusterState | null, command: Command): Applied {
   if (!Object.hasOwn(HANDLERS, change.kind)) return unreachable(change as never);
   // The table pairs each kind with its own change.
   const handle = HANDLERS[change.kind] as Handler<FormedKind>;
-  return handle(state, command, change);
+  return unlessLiveInDrill(state, handle(state, command, change));
 }
 
 type FormedKind = Exclude<Change["kind"], "form">;

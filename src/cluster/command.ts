@@ -132,6 +132,8 @@ export type Change =
       readonly newcomer?: { readonly member: Member; readonly history: Lineage };
       /** The cluster that is left is remembered (`cluster/members/former-clusters.ts`). Absent before feature level 7. */
       readonly former?: { readonly logIndex?: LogIndex; readonly isConfirmed?: true };
+      /** With `newcomer`: the new cluster is a drill (`cluster/backup/drill.ts`). */
+      readonly isDrill?: true;
     }
   /** The members of the clusters that this one was recovered from are to stop, whatever they object. */
   | { readonly kind: "confirm-recovery" }
@@ -483,6 +485,7 @@ export type RefusalCode =
   | "site-linked"
   | "link-unknown"
   | "site-ceded"
+  | "drill"
   | "site-mirrored"
   | "way-back-open"
   | "no-way-back"

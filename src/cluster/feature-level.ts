@@ -102,6 +102,7 @@ const ADDITIONS: readonly Addition[] = [
   ...[...SITE_CHANGES, ...UPGRADE_CHANGES].map((kind) => ({ kind, level: 6 })),
   { kind: "begin-switchover", field: ["isOutside"], level: 7 },
   { kind: "recover-group", field: ["former"], level: 7 },
+  { kind: "recover-group", field: ["isDrill"], level: 7 },
   { kind: "confirm-recovery", level: 7 },
   { kind: "note-drops", level: 7 },
   { kind: "confirm", level: 7 },

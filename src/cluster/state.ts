@@ -62,6 +62,8 @@ export interface ClusterState {
   readonly removed?: readonly RemovedMember[];
   /** The clusters that this one was recovered from, oldest first. Absent: none, or before feature level 7. */
   readonly formerClusters?: readonly FormerCluster[];
+  /** It came from a backup as a drill (`backup/drill.ts`), and stays one. Absent: it did not. */
+  readonly isDrill?: true;
   readonly tokens: readonly ApiToken[];
   readonly joinTokens: readonly JoinToken[];
   /** Sessions of the console that were signed out, up to a limit. Absent: there was none. */

@@ -101,12 +101,18 @@ export async function startControlPlane(
     postgres === null ? null : linkSupervisor(options, postgres, supervisorStart(options, postgres));
   const consensus = await openConsensus(options, dependencies);
   try {
-    return await startLoops(options, dependencies, consensus, supervisor);
+    const config = consensus.state.isDrill === true ? hostOfDrill(options.config) : options.config;
+    return await startLoops({ ...options, config }, dependencies, consensus, supervisor);
   } catch (error) {
     supervisor?.close();
     await consensus.close();
     throw error;
   }
+}
+
+/** Its file is often a copy of a living host's, whose hooks move addresses, whose receivers wake people, and whose tool writes to the storage. */
+function hostOfDrill({ postgres, ...config }: MemberConfig): MemberConfig {
+  return { ...config, hooks: null, notify: null, postgres: postgres && { ...postgres, backupTool: null } };
 }
 
 /** No loop is started before the last step that can fail. */

@@ -185,7 +185,9 @@ export class Configuration {
   fallBack(): boolean {
     const parameters = this.#readStarted();
     if (parameters === null || JSON.stringify(parameters) === this.wantedParameters) return false;
-    this.#instead = { parameters };
+    // No start fails for want of archiving, and a drill must not get back what this host ran with before.
+    const isOff = this.effective?.parameters?.["archive_mode"] === "off";
+    this.#instead = { parameters: isOff ? { ...parameters, archive_mode: "off" } : parameters };
     this.apply();
     return true;
   }

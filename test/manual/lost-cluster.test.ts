@@ -1,6 +1,6 @@
 /** docs/lost-cluster.md with pgBackRest, from the README's cluster. The table lies in a tablespace. */
 import { expect } from "bun:test";
-import { appendFileSync } from "node:fs";
+import { appendFileSync, readdirSync, rmSync } from "node:fs";
 import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
 import { archiveNow, ExampleTable, TABLESPACE, writersOf } from "./runner/example-data.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
@@ -10,6 +10,16 @@ const page = new Page("docs/lost-cluster.md");
 const PGBACKREST_CONF =
   "[global]\nrepo1-path=/backup/pgbackrest\n[orders]\npg1-path=/var/lib/postgresql/15/orders\n";
 const customersOf = (story: ManualHosts) => new ExampleTable(story, "orders", "customers");
+
+async function loseAll({ hosts }: ManualHosts): Promise<void> {
+  await Promise.all(hosts.map((host) => host.cutPower()));
+  for (const { root } of hosts) {
+    const tablespaces = readdirSync(`${root}${TABLESPACE}`).map((name) => `${TABLESPACE}/${name}`);
+    for (const place of ["/var/lib/guacamole", "/var/lib/postgresql/15", ...tablespaces])
+      rmSync(`${root}${place}`, { recursive: true, force: true });
+  }
+  await Promise.all(hosts.map((host) => host.boot()));
+}
 
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   let id = "";
@@ -34,17 +44,24 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     expect(await page.inline("guacamole backup list", story.host("m1"))).toContain(` ${id} `);
   });
 
-  part("all hosts are lost, and the table comes back with the rows after the backup", async (story) => {
+  part("a drill has the table, and no archive", async (story) => {
     await customersOf(story).fillTo(200);
     await archiveNow(story);
-    await Promise.all(story.hosts.map((host) => host.cutPower()));
-    for (const { root } of story.hosts)
-      await Bun.$`rm -r ${root}/var/lib/guacamole ${root}/var/lib/postgresql/15 ${root}${TABLESPACE}/*`;
-    await Promise.all(story.hosts.map((host) => host.boot()));
+    await loseAll(story);
+    const m1 = story.host("m1");
+    await page.run("drill", m1);
+    expect(await page.inline("guacamole status", m1)).toContain("DRILL");
+    const rows = "select count(*), current_setting('archive_mode') from customers";
+    expect(await succeed(m1, `sudo -u postgres psql -Atc "${rows}" orders`)).toContain("200|off");
+  });
+
+  part("all hosts are lost, and the table comes back with the rows after the backup", async (story) => {
+    await loseAll(story);
     const said = await page.run("recover", story.host("m1"));
     const joins = said.match(/GUACAMOLE_JOIN_TOKEN=\S+ guacamole join \S+/g) ?? [];
     for (const [at, name] of ["m2", "m3"].entries()) await succeed(story.host(name), joins[at] ?? "false");
     await story.seen("all have joined", ({ members }) => members.length === 3);
+    await page.inline("guacamole confirm recovered-tokens recovered-retention", story.host("m1"));
     await story.untilWhole();
     await customersOf(story).untilRows(200);
     expect(await writersOf(story)).toEqual(["m1"]);

@@ -79,12 +79,12 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
     return hasTask && leads(this.options) && !this.#isStopped;
   }
 
-  /** Changes with the settings, with the primary, and at the end of each operation. */
+  /** Changes with the settings, with the primary, with a confirmation, and at the end of each operation. */
   wakesOn(): string {
     if (!this.#isActive()) return "";
-    const { generation, reign, operations } = this.options.consensus.state;
+    const { generation, reign, operations, unconfirmed } = this.options.consensus.state;
     const running = operations.filter(({ status }) => status === "running").map(({ id }) => id);
-    return `${generation} ${reign?.lineage?.timeline} ${operations.at(-1)?.id} ${running}`;
+    return `${generation} ${reign?.lineage?.timeline} ${operations.at(-1)?.id} ${running} ${unconfirmed?.length}`;
   }
 
   async turn(): Promise<Pause> {

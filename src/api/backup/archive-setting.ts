@@ -23,7 +23,7 @@ import { type ClusterSpec, postgresWithoutDefaults } from "../../cluster/spec/sp
 import { isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { stayingDataMembers } from "../../decision/cluster-view.ts";
 import { mayDo, scopesText } from "../http/access.ts";
-import { conflict, lacksScope } from "../http/problem.ts";
+import { conflict, lacksScope, outcomeProblem } from "../http/problem.ts";
 import { closed, ONE_LINE, orNull } from "../http/schema.ts";
 import { contradiction, type SpecCall, withSections } from "../spec/section.ts";
 
@@ -155,6 +155,8 @@ async function tried(
       `Changing ${FIELD} needs a token of scope 'admin'; this one has ${scopesText(caller)}. Nothing was changed.`,
     );
   requireWalCommand(state);
+  // The hosts would write there.
+  if (state.isDrill === true) throw outcomeProblem({ ok: false, code: "drill" });
   const { cluster: _cluster, ...others } = target.postgres?.parameters ?? {};
   const overriding = namesOf(others).find((name) => [...ARCHIVERS, "archive_mode"].includes(name));
   if (overriding !== undefined)

@@ -5,7 +5,7 @@ import { listBackups } from "../../dispatch/plan-rehearsal.ts";
 import { onHost, read } from "../http/endpoint.ts";
 import { toInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
-import { granted } from "../http/problem.ts";
+import { conflict, granted } from "../http/problem.ts";
 import { dispatcherOf, namedMember, readSnapshot } from "../http/read-snapshot.ts";
 import {
   BackupRequestSchema,
@@ -55,6 +55,13 @@ export const backupRoutes = [
 
 async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
   const snapshot = readSnapshot(ports);
+  // An empty list would say that the storage is.
+  if (snapshot.state.isDrill === true)
+    throw conflict(
+      "drill",
+      "This cluster is a drill, and does not look at the backups.",
+      "Ask the living cluster.",
+    );
   const answers = (await listBackups(ports, dataMembers(snapshot.state))).map(
     ({ member: { name }, answer }) =>
       answer.ok ? { name, report: answer.value, error: null } : { name, report: null, error: answer.error },

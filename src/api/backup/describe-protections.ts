@@ -52,9 +52,9 @@ function whyNoArchive(snapshot: ClusterSnapshot): string | null {
 
 /** Advice and no warning: another tool may make the backups, and programs wait until a new cluster has no warnings. */
 export function adviceOnBackups(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
-  const { reign, jobs, members } = snapshot.state;
+  const { reign, jobs, members, isDrill } = snapshot.state;
   const counts = checksOf(snapshot).map(({ backupCount }) => backupCount);
-  if (reign === null || counts.some((count) => count !== 0)) return [];
+  if (reign === null || isDrill === true || counts.some((count) => count !== 0)) return [];
   // Hosts list their backups only while WAL is archived, and their lists are some seconds older than the record.
   const succeeded = jobs?.backup?.succeeded;
   const areAllGone =

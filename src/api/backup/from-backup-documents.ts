@@ -20,6 +20,10 @@ export const FromBackupRequestSchema = t.Object(
       t.Integer({ minimum: 1, maximum: 2 ** 32 - 1, description: "Default: the newest of the archive" }),
     ),
     restoreCommand: t.Optional(line("For this recovery, in place of the spec's `restore_command`")),
+    archiveDirectory: t.Optional(line("For this recovery, the archive is read from this directory")),
+    drill: t.Optional(
+      t.Literal(true, { description: "The new cluster leaves the old one and its storage alone, for good" }),
+    ),
     acceptShorter: t.Optional(t.Literal(true, { description: "Also if WAL is seen to be missing" })),
     confirm: t.Optional(
       t.Literal(true, {
@@ -50,6 +54,7 @@ const NewClusterSchema = t.Object({
   notes: t.Array(t.String(), { description: "What cannot be known, and what is left to do" }),
   formerMembers: t.Array(t.String()),
   joinsByItself: t.Boolean({ description: 'This host has `init = "auto"`' }),
+  isDrill: t.Optional(t.Literal(true)),
 });
 
 export const FromBackupSchema = t.Object(
@@ -61,6 +66,9 @@ export const FromBackupSchema = t.Object(
         hint: orNull(t.String()),
         output: t.String({ description: "What the failed command printed" }),
       }),
+    ),
+    question: t.Optional(
+      t.String({ description: "Why it waits. Send the request again: with `drill`, or without the header" }),
     ),
     result: orNull(NewClusterSchema),
   },

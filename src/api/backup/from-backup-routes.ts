@@ -1,6 +1,9 @@
 /** A new cluster from a backup, on a host that belongs to none. Like `form`, only over the Unix socket. */
+import { t } from "elysia";
 import { action, plain } from "../http/endpoint.ts";
-import { notFound, refusalProblem } from "../http/problem.ts";
+import { KEEP_PROTECTIONS } from "../http/keep-protections.ts";
+import { invalidInput, notFound, refusalProblem } from "../http/problem.ts";
+import { archiveDirectoryFrom } from "./archive-setting.ts";
 import { FromBackupRequestSchema, FromBackupSchema } from "./from-backup-documents.ts";
 import { aimOf } from "./restore-request.ts";
 
@@ -14,9 +17,20 @@ export const fromBackupRoutes = [
     body: FromBackupRequestSchema,
     answers: { 202: FromBackupSchema },
     takesKey: false,
-    async run({ ports, body }) {
+    headers: {
+      [KEEP_PROTECTIONS]: t.Optional(
+        t.String({ description: "`true`: wait with a `question` if another server is seen to archive" }),
+      ),
+    },
+    async run({ ports, body, request }) {
+      if (body.drill === true && body.confirm === true)
+        throw invalidInput("drill and confirm exclude each other: a drill replaces no cluster.");
+      if (body.archiveDirectory !== undefined && body.restoreCommand !== undefined)
+        throw invalidInput("A recovery has one archive: archiveDirectory or restoreCommand.");
+      if (body.archiveDirectory !== undefined)
+        archiveDirectoryFrom("archiveDirectory", body.archiveDirectory);
       const aim = aimOf(body.to === undefined ? { latest: true } : { to: body.to }, ports.clock.wallMs());
-      const begun = ports.fromBackup.begin(body, aim);
+      const begun = ports.fromBackup.begin(body, aim, request.headers.get(KEEP_PROTECTIONS) === "true");
       if (!begun.ok) throw refusalProblem(begun.error);
       return begun.value;
     },

@@ -55,7 +55,7 @@ export interface ApiPorts {
   join(request: JoinRequest): Promise<Result<Joined, Refusal>>;
   /** Makes a new cluster from a backup. Only over the Unix socket. `show` is null if that was not begun. */
   readonly fromBackup: {
-    begin(body: FromBackupBody, aim: Aim): Result<FromBackupDocument, Refusal>;
+    begin(body: FromBackupBody, aim: Aim, canAsk: boolean): Result<FromBackupDocument, Refusal>;
     show(): FromBackupDocument | null;
   };
   /**

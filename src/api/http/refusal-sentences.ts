@@ -185,6 +185,11 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
       "Declared roles and databases and the rules for connections come from the site that accepts writes, and this one follows or hands over.",
     hint: "Change them there: this site copies them within seconds. 'guacamole site show' names it.",
   },
+  drill: {
+    message:
+      "This cluster is a drill, so it does not archive, back up, subscribe, link to a site or replace another cluster. Nothing was changed.",
+    hint: "A drill stays one. For a real cluster, empty these hosts, and run 'guacamole recover from-backup' without --drill.",
+  },
   "site-ceded": {
     message: "This site has stopped for the other one, which may have taken over.",
     hint: "'guacamole status' says what it waits for, and the way out.",

@@ -34,6 +34,8 @@ export function planUpgrade(
   if (cloned.some(({ id, kind }) => id === reign.primaryId || kind !== "data"))
     throw invalidField("clone", "names the primary, or a witness");
   const archive = archiveIn(state, request);
+  // The log would refuse these commands only at the commit point.
+  if (archive !== null && state.isDrill === true) throw outcomeProblem({ ok: false, code: "drill" });
   const draft = draftUpgrade(snapshot, reign, cloned, { to, wayBackMs: 1_000 * wayBackSeconds });
   if (!draft.ok)
     throw conflict(

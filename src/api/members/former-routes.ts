@@ -1,7 +1,7 @@
 import { type Static, t } from "elysia";
 import { formerNames } from "../../cluster/members/apply-former.ts";
 import { command } from "../http/endpoint.ts";
-import { conflict, invalidInput } from "../http/problem.ts";
+import { conflict, invalidInput, outcomeProblem } from "../http/problem.ts";
 import { closed } from "../http/schema.ts";
 
 const ConfirmationRequestSchema = t.Object(
@@ -22,12 +22,14 @@ export const formerRoutes = [
     group: "members",
     summary: "Confirm that this cluster replaces the one that it was recovered from",
     description:
-      "Each member of that cluster stops its PostgreSQL when it is reached, also if that cluster is healthy. Its data is kept. Never send this to a drill.",
+      "Each member of that cluster stops its PostgreSQL when it is reached, also if that cluster is healthy. Its data is kept. A cluster with `isDrill` refuses it. Never send it to any other drill.",
     body: ConfirmationRequestSchema,
     answers: { 200: ConfirmationSchema },
     change({ snapshot: { state }, body }) {
       if (body.cluster !== state.name)
         throw invalidInput(`This cluster's name is '${state.name}'. Nothing was changed.`);
+      if (state.isDrill === true && state.formerClusters === undefined)
+        throw outcomeProblem({ ok: false, code: "drill" });
       if (state.formerClusters === undefined)
         throw conflict(
           "not-recovered",

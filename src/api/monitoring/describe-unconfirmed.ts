@@ -1,19 +1,25 @@
 /** The warnings that stay until somebody confirms them. */
-import type { Subject } from "../../cluster/monitoring/unconfirmed.ts";
+import type { Unconfirmed } from "../../cluster/monitoring/unconfirmed.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { describeEnded } from "../backup/describe-protections.ts";
+import { describePausedRetention, describeRecoveredTokens } from "../backup/describe-recovered.ts";
 import { toInstant } from "../http/instant.ts";
 import type { Warning } from "../status/warning.ts";
 
 export function describeUnconfirmed(state: ClusterState): Warning[] {
-  return (state.unconfirmed ?? []).map(({ subject, atMs, by }) => {
-    const who = state.tokens.find(({ id }) => id === by)?.name ?? by;
-    const warning = warningOf(subject, `by ${who} at ${toInstant(atMs)}`);
+  return (state.unconfirmed ?? []).flatMap((each) => {
+    const { subject } = each;
+    const warning = warningOf(state, each);
+    if (warning === null) return [];
     const hint = `${warning.hint} If it is meant: 'guacamole confirm ${subject}'.`;
     return { ...warning, about: subject, reporters: [], hint };
   });
 }
 
-function warningOf(subject: Subject, origin: string): Warning {
-  return describeEnded(subject, origin);
+/** Null: its cause is gone. */
+function warningOf(state: ClusterState, { subject, atMs, by }: Unconfirmed): Warning | null {
+  if (subject === "recovered-tokens") return describeRecoveredTokens(state, atMs);
+  if (subject === "recovered-retention") return describePausedRetention(state);
+  const who = state.tokens.find(({ id }) => id === by)?.name ?? by;
+  return describeEnded(subject, `by ${who} at ${toInstant(atMs)}`);
 }

@@ -37,6 +37,8 @@ export function whyPaused(snapshot: ClusterSnapshot, place: SubscriptionPlace): 
 
 /** One warning for those that guacamole resumes, and one for those that SQL does. */
 export function describePausedSubscriptions(snapshot: ClusterSnapshot): Warning[] {
+  // Each way out would act on the living subscriber's slot.
+  if (snapshot.state.isDrill === true) return [];
   const { what, why } = causeOf(snapshot);
   const groups = Map.groupBy(pausedSubscriptions(snapshot), (place) => isInState(snapshot, place));
   return [...groups.values()].flatMap((places) => {

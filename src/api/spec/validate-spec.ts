@@ -5,6 +5,7 @@ import { COMMAND_BYTES_MAX } from "../../cluster/command-codec.ts";
 import { changedDeclaration, type DeclaredChanges } from "../../cluster/roles/declared.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { requireHarmless } from "../backup/describe-recovered.ts";
 import type { HbaDocument } from "../hba/access-documents.ts";
 import { type Caller, mayDo, scopesText } from "../http/access.ts";
 import { type Prepared, toSpec } from "../http/change-spec.ts";
@@ -33,6 +34,7 @@ export async function validateSpec(call: SpecCall, target: ClusterSpec): Promise
   const { spec: present, generation } = state;
   const changed = SECTIONS.filter(({ key, isSame = isSameJson }) => !isSame(present[key], target[key]));
   requireScopes(caller, changed);
+  requireHarmless(state, target);
   for (const { check } of changed) check?.(target, call);
   let spec = present;
   const notices: string[] = [];

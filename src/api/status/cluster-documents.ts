@@ -118,6 +118,9 @@ export const ClusterSchema = t.Object(
     archive: orNull(ArchiveSchema),
     backup: orNull(JobSchema),
     rehearsal: orNull(JobSchema),
+    isDrill: t.Optional(
+      t.Literal(true, { description: "It came from a backup as a drill, and has no archive and no backups" }),
+    ),
     warnings: t.Array(WarningSchema, { description: "What is not as safe as it could be" }),
     advice: t.Array(t.Object({ text: t.String(), hint: t.String() }), {
       description: "What could be safer, and stays as it is until somebody changes it",

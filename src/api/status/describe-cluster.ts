@@ -93,6 +93,7 @@ export function describeCluster(
     archive: describeArchive(snapshot),
     backup: describeJob(state, "backup", clock.wallMs()),
     rehearsal: describeJob(state, "rehearsal", clock.wallMs()),
+    ...(state.isDrill === true ? { isDrill: true } : {}),
     warnings: describeWarnings(snapshot, toInstant(clock.wallMs())),
     advice: describeAdvice(snapshot),
     upgradeFinishesAt: upgrade === null ? null : toInstant(upgrade.finishesAtMs),

@@ -6,6 +6,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { pause } from "../client/wait.ts";
+import { warnFirst } from "../client/warn-first.ts";
 import { joinCommandOf } from "../members/member-commands.ts";
 import { readKeyFile } from "./key-file.ts";
 import { parseTimeline } from "./restore-commands.ts";
@@ -29,7 +30,15 @@ export function fromBackupCommand(ports: CliPorts) {
       "recover to this time, UTC unless it names a zone (default: the end of the archive)",
     )
     .option("--timeline <number>", "follow this timeline (default: the newest of the archive)", parseTimeline)
+    .option(
+      "--archive-dir <directory>",
+      "read the archive from this directory (default: as the spec in the backup says)",
+    )
     .option("--restore-command <command>", "fetch WAL with this command (default: the spec's in the backup)")
+    .option(
+      "--drill",
+      "practise beside the living cluster: the new one never archives, backs up or removes anything",
+    )
     .option("--confirm", "this is no drill: members of the lost cluster that come back are told to stop")
     .option("--skip-verify", "take a backup of pg_basebackup even if its files are damaged")
     .option("--accept-shorter", "go on if the archive has a gap, or ends before the target")
@@ -39,7 +48,7 @@ export function fromBackupCommand(ports: CliPorts) {
     )
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole recover from-backup --key orders.key\n  guacamole recover from-backup --key orders.key --to '2027-01-31 14:03'",
+      "\nExamples:\n  guacamole recover from-backup --key orders.key\n  guacamole recover from-backup --key orders.key --to '2027-01-31 14:03'\n  guacamole recover from-backup --key orders.key --drill",
     )
     .action(async (options) => {
       const keys = [...(await readKeyFile(options.key))];
@@ -60,21 +69,25 @@ export function fromBackupCommand(ports: CliPorts) {
         skipVerify,
         ignoreAddress: ignoredAddresses,
       } = options;
-      await client.post("/v1/recover", {
-        body: {
-          keys,
-          backup,
-          to,
-          timeline,
-          restoreCommand,
-          acceptShorter,
-          skipVerify,
-          ignoredAddresses,
-          confirm: options.confirm,
-        },
-        takesKey: false,
+      const body = {
+        keys,
+        backup,
+        to,
+        timeline,
+        restoreCommand,
+        archiveDirectory: options.archiveDir,
+        acceptShorter,
+        skipVerify,
+        ignoredAddresses,
+        drill: options.drill,
+        confirm: options.confirm,
+      };
+      await client.post("/v1/recover", { body, takesKey: false });
+      const made = await untilMade(ports, client, async (question) => {
+        await requireMeant(ports, question);
+        // Without the header by which a terminal offers to ask.
+        await client.transport.post("/v1/recover", body, {});
       });
-      const made = await untilMade(ports, client);
       const joinCommands: string[] = [];
       try {
         for (const _other of made.joinsByItself ? [] : made.formerMembers.slice(1))
@@ -86,11 +99,28 @@ export function fromBackupCommand(ports: CliPorts) {
     });
 }
 
-async function untilMade(ports: CliPorts, client: Client): Promise<NewClusterDocument> {
+/** @throws {CliError} unless the operator wants a real cluster all the same. */
+async function requireMeant(ports: CliPorts, question: string): Promise<void> {
+  // A pipe has the key, and no answer.
+  if (ports.terminal.isInputPiped === true) return warnFirst(ports, {}, question);
+  const typed = await ports.readLine(`${question}\nGo on, and write to that archive? [y/N] `);
+  if (/^y(es)?$/i.test(typed?.trim() ?? "")) return;
+  throw new CliError(
+    EXIT.refused,
+    "No cluster was made. The recovered data waits.",
+    "For a drill, run the same command with --drill. To give up, restart guacamole here.",
+  );
+}
+
+async function untilMade(
+  ports: CliPorts,
+  client: Client,
+  answer: (question: string) => Promise<void>,
+): Promise<NewClusterDocument> {
   let shown = { progress: "", atMs: 0 };
   const stepOf = (progress: string) => progress.split(":")[0];
   while (true) {
-    const { progress, failure, result } = await client.transport
+    const { progress, failure, question, result } = await client.transport
       .get<FromBackupDocument>("/v1/recover", ANSWER_MS)
       .catch((error: unknown) => {
         if (!(error instanceof CliError)) throw error;
@@ -101,6 +131,7 @@ async function untilMade(ports: CliPorts, client: Client): Promise<NewClusterDoc
         );
       });
     if (result !== null) return result;
+    if (question !== undefined) await answer(question);
     if (failure !== null) {
       const said = failure.output.split("\n").filter((line) => line.trim() !== "");
       const lines = said.map((line) => `the command said: ${line}`);
@@ -125,7 +156,7 @@ function renderNewCluster(made: NewClusterDocument & { readonly joinCommands: re
         ...made.joinCommands.map((command) => `  ${command}`),
       ];
   return renderLines([
-    `The cluster '${made.cluster}' is back: ${made.member} is primary, and accepts writes.`,
+    `${made.isDrill === true ? `A drill of '${made.cluster}' runs` : `The cluster '${made.cluster}' is back`}: ${made.member} is primary, and accepts writes.`,
     "",
     `  backup   ${made.backup}`,
     `  data     up to ${made.endLsn}, along timeline ${made.timeline}: ${made.reached}`,

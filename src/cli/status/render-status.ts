@@ -15,6 +15,7 @@ function headline(cluster: ClusterDocument): string {
   const { reign, site } = cluster;
   const parts = [
     `cluster ${cluster.name}`,
+    ...(cluster.isDrill === true ? ["DRILL: no archive, no backups"] : []),
     ...(site?.role === "standby"
       ? [`follows ${site.other ?? site.source ?? "a primary elsewhere"}`, "read-only"]
       : [

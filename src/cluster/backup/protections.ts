@@ -89,6 +89,8 @@ export function withProtectionsRecorded(
 ): Applied {
   const { state } = applied;
   if (before === null || state === null || state.featureLevel < 7) return applied;
+  // It is meant to have none.
+  if (state.isDrill === true) return applied;
   if (state.spec === before.spec && state.members.length === before.members.length) return applied;
   const present = PROTECTIONS.filter((each) => hasProtection(state, each));
   const ended = endedProtections({ spec: before.spec, members: state.members }, state.spec);

@@ -64,6 +64,8 @@ export interface LonePlan {
   /** The one to follow. Absent: the newest of the archive. */
   readonly timeline?: TimelineId;
   readonly stateAtMs: number;
+  /** A server may still archive, so the archive has no end to reach. */
+  readonly isDrill?: true;
 }
 
 /** The result of such a recovery. */
@@ -73,6 +75,10 @@ export interface LoneFindings {
   readonly endLsn: Lsn;
   /** One clause for each timeline of which the archive has more than this history. */
   readonly forks: readonly string[];
+  /** A WAL file that the archive got during the recovery. Absent: none was seen. */
+  readonly newWal?: string;
+  /** Only `restore_command` could be asked where the archive ends. */
+  readonly isUnlisted?: true;
 }
 
 /** What a member is asked about a restore. */

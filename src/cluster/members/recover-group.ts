@@ -15,15 +15,17 @@
 
 import type { ClusterId, Epoch, MemberId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
+import { asDrill } from "../backup/drill.ts";
 import { takenWithoutPosition } from "../backup/histories.ts";
 import type { Change, Command } from "../command.ts";
 import { line } from "../history/operation-lines.ts";
 import { beginOperation, closeOperation, closeOperations, logOperation } from "../history/operations.ts";
 import { withoutOther } from "../identity/trusted-authorities.ts";
 import { type Member, withoutNote } from "../member.ts";
+import { withUnconfirmed } from "../monitoring/apply-unconfirmed.ts";
 import { recoverFollowing } from "../site/apply-following.ts";
 import type { Link } from "../site/link.ts";
-import { type ClusterState, memberById, type Reign } from "../state.ts";
+import { type ApiToken, type ClusterState, memberById, type Reign } from "../state.ts";
 import { formerClustersAfter } from "./apply-former.ts";
 import { withStandbyName } from "./apply-members.ts";
 import { withoutMembers } from "./apply-removal.ts";
@@ -43,6 +45,7 @@ export interface RecoveryRequest {
   readonly promisedEpoch: number;
   readonly newcomer?: NonNullable<ChangeOf<"recover-group">["newcomer"]>;
   readonly former?: NonNullable<ChangeOf<"recover-group">["former"]>;
+  readonly isDrill?: true;
 }
 
 /**
@@ -106,8 +109,9 @@ export function recoverGroup(
     epochFloor,
     ...(state.link == null ? {} : { link: recoverLink(state, state.link, change) }),
   };
+  const begun = newcomer === undefined ? recovered : fromBackup(recovered, command, change);
   return accept(
-    tell(recoverFollowing(recovered, command), command, survivor, lost, state.clusterId),
+    tell(recoverFollowing(begun, command), command, survivor, lost, state.clusterId),
     event(command, "cluster.recovered", {
       member: survivor.name,
       lost: lost.map(({ name }) => name).join(", "),
@@ -115,6 +119,26 @@ export function recoverGroup(
       clusterId: change.clusterId,
       makePrimary: change.makePrimary,
     }),
+  );
+}
+
+/** Nobody knows which tokens were revoked after the backup. And unless it is a drill, it may be one whose operator has not said so. */
+function fromBackup(
+  state: ClusterState,
+  command: Command,
+  { isDrill }: ChangeOf<"recover-group">,
+): ClusterState {
+  const begun = isDrill === true ? asDrill(state) : state;
+  return withUnconfirmed(begun, command, [
+    ...(recoveredTokens(begun, command.atMs).length === 0 ? [] : (["recovered-tokens"] as const)),
+    ...(begun.spec.backups?.retention === undefined ? [] : (["recovered-retention"] as const)),
+  ]);
+}
+
+/** The tokens that a backup has brought back at that time, unless they had expired or are revoked. */
+export function recoveredTokens({ tokens }: ClusterState, atMs: number): readonly ApiToken[] {
+  return tokens.filter(
+    ({ createdAtMs, expiresAtMs = Infinity }) => createdAtMs <= atMs && atMs < expiresAtMs,
   );
 }
 

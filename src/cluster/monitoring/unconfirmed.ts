@@ -11,8 +11,8 @@ export const PROTECTIONS = [
 ] as const;
 export type Protection = (typeof PROTECTIONS)[number];
 
-/** The names that `guacamole confirm` takes. */
-export const SUBJECTS = [...PROTECTIONS] as const;
+/** The names that `guacamole confirm` takes. A cluster from a backup begins with the last two (`members/recover-group.ts`). */
+export const SUBJECTS = [...PROTECTIONS, "recovered-tokens", "recovered-retention"] as const;
 export type Subject = (typeof SUBJECTS)[number];
 
 export interface Unconfirmed {

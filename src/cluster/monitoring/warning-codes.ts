@@ -225,6 +225,14 @@ export const STATUS_WARNINGS = {
     "A change has ended archiving, `restore_command`, a schedule, the retention or the keys for backups, and nobody has confirmed that.",
     "`guacamole spec history` shows the change. Set the values again, or run `guacamole confirm SUBJECT` with the subject that `guacamole status` names.",
   ),
+  "tokens-recovered": warning(
+    "Tokens came back with `recover from-backup`, and work even if they were revoked after the backup.",
+    "`guacamole status` lists them. Revoke those that are to end, and run `guacamole confirm recovered-tokens`.",
+  ),
+  "retention-paused": warning(
+    "Since `recover from-backup` the retention removes nothing, so the storage of backups and WAL fills.",
+    "If the data is right and no other cluster uses that storage, run `guacamole confirm recovered-retention`.",
+  ),
   "archive-missing": warning(
     "There is a retention window or a rehearsal schedule, but WAL is not archived or cannot be fetched. No moment can be restored.",
     "Set up the archive, or take both out with `guacamole backup set --keep off --rehearse off`.",

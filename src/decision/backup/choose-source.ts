@@ -21,6 +21,12 @@ export interface SourceRequest {
  */
 export function chooseSource(snapshot: ClusterSnapshot, request: SourceRequest): Decided<Member> {
   const { spec, members, reign, following } = snapshot.state;
+  if (snapshot.state.isDrill === true)
+    return refused(
+      "backup-refused",
+      "This cluster is a drill, and makes no backups.",
+      "They would lie among those of the living cluster.",
+    );
   const { avoid, prefersPrimary } = request;
   const heard = members.flatMap((member) => {
     const status = isUnreachable(snapshot, member.id) ? null : statusOf(snapshot, member.id);

@@ -14,6 +14,7 @@ import {
   type WalCut,
 } from "../../cluster/backup/expiry.ts";
 import { standingsOf } from "../../cluster/backup/faults.ts";
+import { isUnconfirmed } from "../../cluster/monitoring/apply-unconfirmed.ts";
 import type { PostgresStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
@@ -320,6 +321,11 @@ function neediestStandby({ state, hosts }: RetentionView, segmentBytes: number) 
 }
 
 function obstacleOf({ state, hosts }: RetentionView): Hindrance | null {
+  if (isUnconfirmed(state, "recovered-retention"))
+    return {
+      why: "the retention is paused since the recovery from a backup",
+      remedy: "If no other cluster uses this storage, 'guacamole confirm recovered-retention' resumes it.",
+    };
   for (const { name, storage } of hosts)
     if (!storage.ok)
       return {

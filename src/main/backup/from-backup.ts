@@ -24,7 +24,7 @@ import type { MemberProcessOptions } from "../member-options.ts";
 import type { Enrolment } from "../members/enrolment.ts";
 import { refusal } from "../members/membership.ts";
 import { describeNewCluster } from "./describe-new-cluster.ts";
-import { askSupervisor, NotRecovered, recoverLost } from "./recover-lost.ts";
+import { askSupervisor, NotRecovered, recoverLost, restoreCommandFor } from "./recover-lost.ts";
 
 const COMMAND = "guacamole recover from-backup";
 const POLL_MS = 200;
@@ -38,12 +38,23 @@ export interface FromBackupHost {
   readonly asOwner: FounderOptions["asOwner"];
 }
 
+/** A hash, so that the secret keys are not kept. */
+function keyOf(body: FromBackupBody): string {
+  return Bun.CryptoHasher.hash("sha256", JSON.stringify(body), "hex");
+}
+
+function questionKeyOf({ drill: _drill, confirm: _confirm, ...body }: FromBackupBody): string {
+  return keyOf(body);
+}
+
 export class FromBackup {
   readonly #options: MemberProcessOptions;
   readonly #host: FromBackupHost;
   #shown: FromBackupDocument | null = null;
   /** Of the request whose work runs, or whose result nobody has seen. */
   #key: string | null = null;
+  /** The work waits for a request with this key, apart from `drill` and `confirm`. */
+  #question: { readonly key: string; readonly answer: (body: FromBackupBody) => void } | null = null;
 
   constructor(options: MemberProcessOptions, host: FromBackupHost) {
     this.#options = options;
@@ -55,9 +66,14 @@ export class FromBackup {
     return this.#shown;
   }
 
-  begin(body: FromBackupBody, aim: Aim): Result<FromBackupDocument, Refusal> {
-    // A hash, so that the secret keys are not kept.
-    const key = Bun.CryptoHasher.hash("sha256", JSON.stringify(body), "hex");
+  /** @param canAsk somebody would answer a question. A request without it is the answer to go on. */
+  begin(body: FromBackupBody, aim: Aim, canAsk: boolean): Result<FromBackupDocument, Refusal> {
+    const key = keyOf(body);
+    if (this.#question?.key === questionKeyOf(body) && (body.drill === true || !canAsk)) {
+      this.#question.answer(body);
+      [this.#key, this.#question] = [key, null];
+      this.#tell("making the cluster");
+    }
     if (this.#shown !== null && this.#key === key) return ok(this.#shown);
     if (this.#key !== null && this.#shown?.result === null) {
       const hint =
@@ -69,7 +85,7 @@ export class FromBackup {
     const begun = { progress: "looking for the backup", failure: null, result: null };
     [this.#key, this.#shown] = [key, begun];
     const { log } = this.#options;
-    this.#run(body, aim, key).then(
+    this.#run(body, aim, key, canAsk).then(
       (result) => {
         log.info("recover.done", { backup: result.backup, reached: result.reached, missing: result.missing });
         this.#shown = { progress: "done", failure: null, result };
@@ -91,15 +107,23 @@ export class FromBackup {
     this.#shown = { progress, failure: null, result: null };
   }
 
-  async #run(body: FromBackupBody, aim: Aim, key: string): Promise<NewClusterDocument> {
+  #ask(body: FromBackupBody, question: string): Promise<FromBackupBody> {
+    const { promise, resolve } = Promise.withResolvers<FromBackupBody>();
+    this.#question = { key: questionKeyOf(body), answer: resolve };
+    this.#shown = { progress: "waiting for an answer", failure: null, question, result: null };
+    return promise;
+  }
+
+  async #run(body: FromBackupBody, aim: Aim, key: string, canAsk: boolean): Promise<NewClusterDocument> {
     const { enrolment, isMember, plane } = this.#host;
     if (!isMember() || enrolment.isBegun) {
       const onProgress = (clause: string) => this.#tell(clause);
+      const ask = canAsk ? (question: string) => this.#ask(body, question) : null;
       const enrolled = await enrolment.enrol({
         command: COMMAND,
         key,
         afterRestart: "the cluster exists then, the command continues all the same",
-        makeMembership: async () => ok(await recoverLost(this.#options, { body, aim, onProgress })),
+        makeMembership: async () => ok(await recoverLost(this.#options, { body, aim, onProgress, ask })),
       });
       if (!enrolled.ok) throw new NotRecovered(enrolled.error.message, enrolled.error.hint);
     }
@@ -129,6 +153,11 @@ export class FromBackup {
         "This member belongs to a cluster already.",
         "'guacamole status' shows it. 'guacamole restore' brings a living cluster's data back.",
       );
+    if (body.drill === true && consensus.state.isDrill !== true)
+      throw new NotRecovered(
+        "An earlier run without --drill has made this cluster, so it is no drill.",
+        "If the old cluster lives, stop guacamole and PostgreSQL here at once, empty this host, and run the command again.",
+      );
     if (isAwaited) {
       this.#tell("starting PostgreSQL with the recovered data");
       const adopted = await this.#host.asOwner("POST", "/v1/restore/adopt", { member: config.name });
@@ -140,7 +169,7 @@ export class FromBackup {
       consensus.state,
       restore,
       { backup: restore.lone.backup, ...restore.lone.found },
-      body.restoreCommand,
+      restoreCommandFor(consensus.state.spec, body),
     );
     // The operation is ended from the supervisor's record. Only that record goes: the host had no data before.
     const isAdopting = ({ kind, status }: Operation) => kind === "restore-adopt" && status === "running";

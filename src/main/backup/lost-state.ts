@@ -41,27 +41,30 @@ export interface LostState {
   readonly promisedEpoch: number;
   /** The operator says that it is no drill. */
   readonly isConfirmed: boolean;
+  readonly isDrill: boolean;
 }
 
 /** Writes nothing. @throws {Error} with the reason. */
 export async function membershipFrom(
   { config, clock, log }: MemberProcessOptions,
-  { snapshot, state: before, history, promisedEpoch, isConfirmed }: LostState,
+  { snapshot, state: before, history, promisedEpoch, isConfirmed, isDrill }: LostState,
 ): Promise<Membership<null>> {
   const [clusterId, memberId, wallMs] = [newId() as ClusterId, newId() as MemberId, clock.wallMs()];
   const newcomer = { member: { ...asMember(config, memberId), data: "ready" as const }, history };
   const former = isConfirmed ? { isConfirmed } : {};
   const request = { clusterId, memberId, makePrimary: true, wallMs, promisedEpoch, newcomer, former };
-  const commands = [...recoveryChanges(before, request), ...keepingCatalog(before)].map(
-    (change): Command => ({ id: newId(), atMs: wallMs, by: "local", change }),
-  );
+  const commands: Command[] = [];
   let state = before;
-  for (const command of commands) {
+  const take = (change: Change): void => {
+    const command: Command = { id: newId(), atMs: wallMs, by: "local", change };
     const { state: after, outcome, error } = apply(state, command);
     if (error !== undefined) throw error;
     if (!outcome.ok || after === null) throw new Error(`the backup's state refuses '${command.change.kind}'`);
     state = after;
-  }
+    commands.push(command);
+  };
+  recoveryChanges(before, isDrill ? { ...request, isDrill } : request).forEach(take);
+  keepingCatalog(state).forEach(take);
   const { csrPem, privateKeyPem } = await createKeyAndRequest(commonNameOf(memberId));
   const subject = { memberId, name: config.name, hosts: hostsOf(config), clusterId };
   const signed = await signMember(state.authority, csrPem, subject, wallMs);

@@ -1,10 +1,16 @@
 /** The first half of a new cluster from a backup: everything before this host belongs to it. A failure leaves the host empty. */
+import { posix } from "node:path";
 import type { FromBackupBody } from "../../api/backup/from-backup-documents.ts";
 import { openState } from "../../api/backup/sealed-state.ts";
 import { defined } from "../../base/assert.ts";
 import type { TimelineId } from "../../base/ids.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { withArchiveOf } from "../../cluster/backup/archive-setting.ts";
+import {
+  directoryCommands,
+  directoryInCommand,
+  withArchiveOf,
+  withoutMajor,
+} from "../../cluster/backup/archive-setting.ts";
 import { restoreSourceOf } from "../../cluster/backup/backup.ts";
 import { toolFields } from "../../cluster/backup/backup-tool.ts";
 import { highestTimeline } from "../../cluster/backup/histories.ts";
@@ -12,6 +18,7 @@ import type { RestoreReport } from "../../cluster/backup/restore.ts";
 import type { Aim } from "../../cluster/backup/restore-plan.ts";
 import { FEATURE_LEVEL } from "../../cluster/feature-level.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { MessageKind } from "../../supervisor/socket/messages.ts";
 import type { RequestOfKind } from "../../supervisor/socket/protocol.ts";
@@ -20,6 +27,7 @@ import type { MemberProcessOptions } from "../member-options.ts";
 import type { Membership } from "../members/membership.ts";
 import type { SupervisorLink } from "../supervisor-link.ts";
 import { chooseLostBackup } from "./choose-lost-backup.ts";
+import { stillArchives } from "./describe-new-cluster.ts";
 import { membershipFrom, stateIn } from "./lost-state.ts";
 import { signsOfLife } from "./old-members.ts";
 
@@ -42,6 +50,8 @@ export interface LostRequest {
   readonly body: FromBackupBody;
   readonly aim: Aim;
   readonly onProgress: (clause: string) => void;
+  /** Resolves with the request that answers. Null: nobody can be asked. */
+  readonly ask: ((question: string) => Promise<FromBackupBody>) | null;
 }
 
 /** @throws {NotRecovered} if the supervisor refuses. */
@@ -106,11 +116,7 @@ export async function recoverLost(
       );
       throw error;
     });
-    return await membershipFrom(options, {
-      ...recovered,
-      promisedEpoch: look.promises.newestEpoch,
-      isConfirmed: request.body.confirm === true,
-    });
+    return await membershipFrom(options, { ...recovered, promisedEpoch: look.promises.newestEpoch });
   } finally {
     supervisor.close();
   }
@@ -124,7 +130,7 @@ function keptBy(report: RestoreReport | null): string | null {
 async function recoverBegun(
   options: MemberProcessOptions,
   supervisor: SupervisorLink,
-  { body, onProgress }: LostRequest,
+  { body, onProgress, ask }: LostRequest,
   key: string,
 ) {
   const { config, clock } = options;
@@ -158,11 +164,11 @@ async function recoverBegun(
     );
   const { snapshot, sealedAtMs: stateAtMs } = opened.value;
   const state = requireUsable(options, stateIn(config.dataDir, snapshot));
-  const restoreCommand = body.restoreCommand ?? restoreCommandOf(state.spec);
+  const restoreCommand = restoreCommandFor(state.spec, body);
   if (restoreCommand === "")
     throw new NotRecovered(
       "The spec in the backup has no restore_command, so the WAL after the backup cannot be fetched.",
-      "Name one with --restore-command. Without an archive, --restore-command false --accept-shorter gives the data of the backup.",
+      "Name the archive with --archive-dir or --restore-command. Without an archive, --restore-command false --accept-shorter gives the data of the backup.",
     );
   onProgress("asking the addresses of the former members");
   await requireLost(state, body);
@@ -177,12 +183,27 @@ async function recoverBegun(
     systemIdentifier: state.systemIdentifier ?? "",
     takenTimeline: highestTimeline(state),
     ...(body.timeline === undefined ? {} : { timeline: body.timeline as TimelineId }),
+    ...(body.drill === true ? ({ isDrill: true } as const) : {}),
   };
   await askSupervisor(supervisor, { kind: "recover-lone", plan });
-  const { history } = await follow(async ({ lone }) => lone?.found ?? null);
+  const { history, newWal } = await follow(async ({ lone }) => lone?.found ?? null);
   // Hours may have passed.
   await requireLost(state, body);
-  return { snapshot, state, history };
+  const isAsked = newWal !== undefined && body.drill !== true && ask !== null;
+  const { drill, confirm } = isAsked ? await ask(stillArchives(newWal)) : body;
+  return { snapshot, state, history, isDrill: drill === true, isConfirmed: confirm === true };
+}
+
+/** Fetches the WAL for this recovery. Empty: nothing does. */
+export function restoreCommandFor(
+  spec: ClusterSpec,
+  { restoreCommand, archiveDirectory }: FromBackupBody,
+): string {
+  if (archiveDirectory === undefined) return restoreCommand ?? restoreCommandOf(spec);
+  // After a major upgrade the WAL is in a directory inside the one of the setting.
+  const former = directoryInCommand(restoreCommandOf(spec)) ?? "";
+  const inside = former.slice(withoutMajor(former).length);
+  return directoryCommands(`${withoutMajor(posix.resolve(archiveDirectory))}${inside}`).restore_command;
 }
 
 function requireUsable({ config, version }: MemberProcessOptions, state: ClusterState | null): ClusterState {
@@ -204,11 +225,15 @@ function requireUsable({ config, version }: MemberProcessOptions, state: Cluster
   );
 }
 
-async function requireLost(state: ClusterState, { ignoredAddresses = [] }: FromBackupBody): Promise<void> {
+async function requireLost(
+  state: ClusterState,
+  { ignoredAddresses = [], drill }: FromBackupBody,
+): Promise<void> {
+  if (drill === true) return;
   const signs = await signsOfLife(state, ignoredAddresses);
   if (signs.length === 0) return;
   throw new NotRecovered(
     `The cluster may not be lost: ${signs.join("; ")}. Two clusters would write to one archive.`,
-    "A member that is left has newer data: see 'guacamole recover --help'. Otherwise stop guacamole and PostgreSQL there. If something else has that address now, add --ignore-address HOST:PORT.",
+    "To practise beside a living cluster, add --drill. A member that is left has newer data: see 'guacamole recover --help'. Otherwise stop guacamole and PostgreSQL there. If something else has that address now, add --ignore-address HOST:PORT.",
   );
 }

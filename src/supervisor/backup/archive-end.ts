@@ -14,21 +14,30 @@ export interface Archive {
   readonly segmentBytes: number;
   /** The beginning of a file, or how the command ended without it. */
   fetch(name: string): Promise<string | Miss>;
-  /** Names of segments and histories, as far as the tool for backups shows them. @throws {Error} if the storage cannot be read. */
-  list(): Promise<readonly string[]>;
+  /** Names of segments and histories, as far as the tool for backups shows them. Null: none does. @throws {Error} if the storage cannot be read. */
+  readonly list: (() => Promise<readonly string[]>) | null;
 }
 
-/** After the last file that was replayed: each of the next ones, and then ever fewer. */
-const STEPS_AHEAD = [
-  ...Array.from({ length: 32 }, (_, index) => index + 1),
-  ...Array.from({ length: 11 }, (_, index) => 2 ** (index + 6)),
-];
+const NEXT_FILES = 32;
+const STEPS_AHEAD_MAX = 2 ** 16;
 /** The last record of a full file usually ends in the next one. */
 const CUT_RECORD_BYTES_MAX = 2 ** 20;
 /** No archive has it, so its names show how the command says "not found". */
 export const NO_TIMELINE = 0x7fff_fff0 as TimelineId;
 /** Higher ones are the shell's, or those of `ssh` without a connection. */
 const EXIT_CODE_MAX = 125;
+
+/**
+ * After the last file that was replayed: each of the next ones, and then ever fewer. Without a listing they are so close that a gap shows if
+ * the archive goes on for an eighth of its length.
+ */
+function stepsAhead({ list }: Archive): readonly number[] {
+  const steps: number[] = [];
+  const growth = list === null ? 1 + 1 / 8 : 2;
+  for (let step = 1; step <= STEPS_AHEAD_MAX; step = step < NEXT_FILES ? step + 1 : Math.floor(step * growth))
+    steps.push(step);
+  return steps;
+}
 
 /** The timelines from `first` on, oldest first. @param known a number that the cluster has used. */
 export async function timelinesIn(
@@ -73,6 +82,8 @@ export interface Doubt {
   readonly why: string;
   /** What `restore_command` printed. It may contain a key. */
   readonly said?: string;
+  /** The file after the last one that was replayed, which the archive returns now. */
+  readonly lateWal?: string;
 }
 
 /** The highest that has a history file, and the highest that the cluster is known to have used. */
@@ -119,7 +130,7 @@ export async function whyNotTheEnd(
     `the archive has a gap: it lacks ${lacking}, but has ${name}`,
   ];
   const probes = [
-    ...STEPS_AHEAD.map((steps) => (steps === 1 ? late(next) : gap(next, nameAt(stepped(steps))))),
+    ...stepsAhead(archive).map((steps) => (steps === 1 ? late(next) : gap(next, nameAt(stepped(steps))))),
     ...laterHistories(timelines).map(late),
     ...[0, 1, 2].map((steps) =>
       gap(historyFileName(nextTimeline), segmentName(nextTimeline, stepped(steps), segmentBytes)),
@@ -136,6 +147,9 @@ export async function whyNotTheEnd(
     (await whyNotAbsent(archive, probes)) ??
     (await whyListed(archive, isUnread, ended)) ??
     (await whyAway(archive, last.name));
+  // While a server archives, any of the checks may meet a new file.
+  if (doubt !== null && typeof (await archive.fetch(next)) === "string")
+    return { why: late(next)[1], lateWal: next };
   const beginLsn = (history.ancestors.at(-1)?.endLsn ?? 0) as Lsn;
   if (doubt !== null || endLsn >= beginLsn) return doubt;
   return {
@@ -203,13 +217,25 @@ function endOf({ exitCode }: Miss): string {
   return exitCode === null ? "hangs or is killed" : `ends with exit code ${exitCode}`;
 }
 
+/** The newest segment in the listing. Null: there is none, or no listing; one that fails is a doubt of the checks above. */
+export async function newestListed({ list, segmentBytes }: Archive): Promise<string | null> {
+  const [listed] = await Promise.allSettled([list?.()]);
+  const names = listed.status === "fulfilled" ? (listed.value ?? []) : [];
+  return (
+    names
+      .filter((name) => parseWalSegment(name, segmentBytes) !== null)
+      .sort()
+      .at(-1) ?? null
+  );
+}
+
 async function whyListed(
   archive: Archive,
   isUnread: (name: string) => boolean,
   ended: string,
 ): Promise<Doubt | null> {
   try {
-    const unread = (await archive.list()).filter(isUnread).sort().at(-1);
+    const unread = (await archive.list?.())?.filter(isUnread).sort().at(-1);
     return unread === undefined ? null : { why: `${ended}, but the archive's listing has ${unread}` };
   } catch (error) {
     return {

@@ -21,6 +21,7 @@ import { newestHistory, readAncestors } from "../../postgres/wal/timeline-histor
 import { unavailable } from "../socket/refused.ts";
 import {
   type Archive,
+  newestListed,
   timelinesIn,
   timelinesThatWentOn,
   whyMoreTimelines,
@@ -97,6 +98,7 @@ async function recoverToEnd(
   // pgBackRest reads the control file of `pg1-path`, and this host has none there yet.
   const restoreCommand = `export PGBACKREST_PG1_PATH="$PWD"; ${plan.restoreCommand}`;
   const archive = archiveBy({ ...plan, restoreCommand }, restoreDirectory, backup.walSegmentBytes, signal);
+  const listedBefore = await newestListed(archive);
   const timelines = await timelinesIn(archive, backup.timeline, plan.takenTimeline);
   const highest = timelines.at(-1)?.timeline ?? backup.timeline;
   const history = chooseHistory(timelines, plan.timeline ?? highest, backup);
@@ -119,7 +121,6 @@ async function recoverToEnd(
   });
   const end = readAncestors(restoreDirectory, newestHistory(restoreDirectory) ?? backup.timeline).at(-1);
   const endLsn = end?.endLsn ?? LSN_ZERO;
-  const found = { ...recovered, stateAtMs: plan.stateAtMs, history, endLsn, forks };
   const isReached = request.target.kind !== "latest" && recovered.missing === null;
   const log = readFileSync(recoveryLogOf(stateDirectory), "utf8");
   const replayed = { highestWal: resultIn(log).highestWal, endLsn };
@@ -127,13 +128,27 @@ async function recoverToEnd(
   const doubt = await (isReached
     ? whyMoreTimelines(archive, seen)
     : whyNotTheEnd(archive, history, seen, replayed));
+  const newWal = [doubt?.lateWal, await newestListed(archive)].find(
+    (wal): wal is string => wal != null && (archive.list === null || wal > (listedBefore ?? wal)),
+  );
   signal.throwIfAborted();
-  if (doubt === null) return found;
+  const found = {
+    ...recovered,
+    stateAtMs: plan.stateAtMs,
+    history,
+    endLsn,
+    forks,
+    ...(newWal === undefined ? {} : { newWal }),
+    ...(archive.list === null && !isReached ? ({ isUnlisted: true } as const) : {}),
+  };
+  const isOvertaken = newWal !== undefined && newWal === doubt?.lateWal;
+  if (doubt === null || (isOvertaken && plan.isDrill === true)) return found;
   const { why: short, said = commandOutputIn(log) ?? "" } = doubt;
   if (request.acceptsShorter === true)
     return { ...found, missing: recovered.missing === null ? short : `${recovered.missing}; ${short}` };
+  const ifAlive = isOvertaken ? ". If the cluster lives and this is a drill, add --drill" : "";
   throw new CommandFailed(
-    `${short} (${recovered.reached}). Check the archive and restore_command on this host, or add --accept-shorter to go without the rest${otherWays}`,
+    `${short} (${recovered.reached}). Check the archive and restore_command on this host, or add --accept-shorter to go without the rest${ifAlive}${otherWays}`,
     said,
   );
 }
@@ -160,18 +175,18 @@ function archiveBy(
 ): Archive {
   const [restoreCommand, file] = [withAbsolutePath(command, dataDirectory), join(dataDirectory, FETCHED)];
   const asked = { dataDirectory, restoreCommand, path: FETCHED, signal };
+  const listing = (): Archive["list"] => {
+    if (tool.kind === "pgbackrest")
+      return async () => {
+        const info = await infoOutput(tool, dataDirectory, [], signal);
+        return [archiveInInfo(tool, info, systemIdentifier).lastWal ?? []].flat();
+      };
+    const { walDirectory } = tool;
+    return walDirectory === null ? null : () => archivedIn(walDirectory);
+  };
   return {
     segmentBytes,
-    async list() {
-      if (tool.kind === "pg_basebackup")
-        return tool.walDirectory === null ? [] : archivedIn(tool.walDirectory);
-      const { lastWal } = archiveInInfo(
-        tool,
-        await infoOutput(tool, dataDirectory, [], signal),
-        systemIdentifier,
-      );
-      return lastWal === null ? [] : [lastWal];
-    },
+    list: listing(),
     async fetch(wal) {
       try {
         const miss = await runRestoreCommand({ ...asked, wal });

@@ -104,6 +104,7 @@ describeLife("a lost cluster in trouble", OWN_BACKUPS.makeCluster, (part) => {
     );
     await life.sql(host, "insert into ledger values (20)");
     await writeArchived(life);
+    await life.command("confirm", "recovered-tokens");
     await life.seen("nothing is wrong with the archive", ({ warnings }) => warnings.length === 0);
   });
 

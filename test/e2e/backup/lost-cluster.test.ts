@@ -180,6 +180,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
         await writeArchived(life);
         await tool.backUp(life);
         expect((await backupsOf(life)).at(-1)?.stateKeys).toHaveLength(1);
+        await life.command("confirm", "recovered-tokens");
         await life.seen("a standby could take over", ({ warnings }) =>
           warnings.every(({ code }) => code.startsWith("declar")),
         );

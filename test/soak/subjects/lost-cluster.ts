@@ -113,6 +113,7 @@ export const subject = (): Subject => {
       ];
       const { outcome, told } = await guacamole(world, ["member", "list", ...asOwner]);
       if (outcome !== "done") throw new Finding("the old token and CA work in the new cluster", told);
+      await insist(world, ["confirm", "recovered-tokens", "recovered-retention"]);
       const { stdout: spec } = await insist(world, ["spec", "export"]);
       await insist(world, ["apply", "--file", "-"], {
         input: spec.replace("drift: report", "drift: correct"),

@@ -211,7 +211,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   ),
   "from-backups": lives(
     ...["lost-cluster", "clone-fallbacks", "clone-from-backup", "lost-archive", "lost-restored-host"],
-    ...["lost-wal", "lost-wal-pgbackrest", "clone-hangs"],
+    ...["lost-wal", "lost-wal-pgbackrest", "clone-hangs", "drill"],
   ),
   pooler: lives(
     ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],

@@ -98,6 +98,33 @@ test.each<[string, Archive, string | null]>([
   expect(found?.why ?? null).toEqual(why === null ? null : expect.stringContaining(why));
 });
 
+const endOf = (archive: Archive) =>
+  whyNotTheEnd(
+    archive,
+    FIRST,
+    { highest: timeline(1), taken: timeline(1) },
+    { highestWal: LAST, endLsn: at(6) },
+  );
+
+test.each([32, 33, 100, 1_000, 50_000])(
+  "without a listing a gap of %d files shows if an eighth of that follows it",
+  async (gap) => {
+    const behind = Array.from({ length: Math.ceil(gap / 8) }, (_, index) => wal(1, 6 + gap + index));
+    const doubt = await endOf({ ...archiveOf([LAST, ...behind]), list: null });
+    expect(doubt?.why).toContain(`the archive has a gap: it lacks ${NEXT}`);
+  },
+);
+
+test("files that a server archives during the search are no gap", async () => {
+  const files = [LAST];
+  const growing = answering(async (name) => {
+    const answer = files.includes(name) ? "" : failure(name);
+    if (name === NEXT) files.push(NEXT, wal(1, 7));
+    return answer;
+  });
+  expect((await endOf(growing))?.lateWal).toBe(NEXT);
+});
+
 test("a target that is reached counts only if no later timeline is unreadable or listed", async () => {
   const why = async (archive: Archive) =>
     (await whyMoreTimelines(archive, { highest: timeline(1), taken: timeline(1) }))?.why;
