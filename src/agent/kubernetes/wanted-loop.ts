@@ -1,5 +1,6 @@
 /** On the leader: applies the chart's spec once for each change of it, and removes the members that the chart no longer wants. */
 
+import { isRecord } from "../../base/records.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { type KubernetesTrouble, namesOf, type WantedPods } from "../../cluster/kubernetes/pod.ts";
 import { type ClusterSpec, DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../cluster/spec/spec.ts";
@@ -170,7 +171,12 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     const defaults = former.map((key) => [key, plain[key as keyof ClusterSpec] ?? null]);
     const body = { ...Object.fromEntries(defaults), ...sections.value };
     const applied = await this.options.asOwner("PUT", "/v1/spec?declare=true&keepArchive=true", body);
-    return applied.ok ? ok(Object.keys(sections.value)) : applied;
+    if (!applied.ok) return applied;
+    // Nobody else reads the answer, which names the protections that end.
+    const notices = isRecord(applied.value) ? applied.value["notices"] : [];
+    if (Array.isArray(notices) && notices.length > 0)
+      this.options.log.warn("kubernetes.spec-notices", { why: notices.join(" ") });
+    return ok(Object.keys(sections.value));
   }
 
   #tell(troubles: readonly Trouble[]): void {

@@ -1,6 +1,8 @@
 /** What `status` says of protections that have ended, or are missing. */
+
 import { hasProtection, withArchivingOff } from "../../cluster/backup/protections.ts";
 import type { Protection } from "../../cluster/monitoring/unconfirmed.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, seenPrimary, statusOf } from "../../decision/cluster-snapshot.ts";
 import { PROTECTION_WORDS, whilePrimary } from "../http/announce-ends.ts";
 import type { ClusterDocument } from "../status/cluster-documents.ts";
@@ -8,12 +10,13 @@ import type { Warning } from "../status/warning.ts";
 import { checksOf } from "./describe-restorable.ts";
 
 /** The warning for a protection whose end nobody has confirmed. @param origin when and by whom. */
-export function describeEnded(protection: Protection, origin: string): Warning {
+export function describeEnded(state: ClusterState, protection: Protection, origin: string): Warning {
   const [name, loss] = PROTECTION_WORDS[protection];
+  const off = protection === "archive" ? withArchivingOff(state) : [];
   return {
     code: "protection-ended",
-    text: `A change ${origin} ended ${name}: ${loss}.`,
-    hint: "'guacamole spec history' shows the change. Set the values again, or take it back with 'guacamole spec rollback GENERATION'.",
+    text: `A change ${origin} ended ${name}${off.length === 0 ? "" : whilePrimary(state, off)}: ${loss}.`,
+    hint: "'guacamole spec history' shows the change. Set the values again, or go back to the version before it with 'guacamole spec rollback GENERATION'.",
   };
 }
 

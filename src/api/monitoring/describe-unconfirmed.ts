@@ -21,5 +21,5 @@ function warningOf(state: ClusterState, { subject, atMs, by }: Unconfirmed): War
   if (subject === "recovered-tokens") return describeRecoveredTokens(state, atMs);
   if (subject === "recovered-retention") return describePausedRetention(state);
   const who = state.tokens.find(({ id }) => id === by)?.name ?? by;
-  return describeEnded(subject, `by ${who} at ${toInstant(atMs)}`);
+  return describeEnded(state, subject, `by ${who} at ${toInstant(atMs)}`);
 }

@@ -11,6 +11,7 @@ import { PROTECTIONS, type Protection } from "../monitoring/unconfirmed.ts";
 import { parametersOf, restoreCommandOf } from "../parameters/parameters.ts";
 import type { ClusterSpec } from "../spec/spec.ts";
 import type { ClusterState } from "../state.ts";
+import { isArchiveModeOn } from "./archive-setting.ts";
 
 type Cluster = Pick<ClusterState, "spec" | "members">;
 
@@ -63,7 +64,7 @@ function archivingOf({ spec, members }: Cluster) {
     .map(({ id, name }) => {
       const values = parametersOf(spec.postgres?.parameters, id, "primary") ?? {};
       const { archive_mode: mode, archive_command: command, archive_library: library = "" } = values;
-      const isOn = mode === undefined ? undefined : !/^\s*(?:off|false|no|0)\s*$/i.test(mode);
+      const isOn = mode === undefined ? undefined : isArchiveModeOn(values);
       const hasArchiver = library !== "" || (command === undefined ? undefined : !doesNothing(command));
       return { name, parts: [isOn, hasArchiver] };
     });

@@ -106,6 +106,15 @@ test.each([
   );
 });
 
+test("a new archive_command that does nothing is announced", async () => {
+  const cluster = { archive_mode: "on", archive_command: "cp %p /old/%f", restore_command: "cp /old/%f %p" };
+  const fake = on16({ spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } } });
+  const body = { to: 18, archiveCommand: "/bin/true", restoreCommand: "cp /new/%f %p" };
+  const refused = await request(fake, "POST", PATH, body, { "x-keep-protections": "true" });
+  expect(await read(refused)).toMatchObject({ code: "protection-ends", ends: ["archive"] });
+  expect(await (await request(fake, "POST", PATH, body)).text()).toContain("This ENDS the archiving");
+});
+
 test("without a way back there is nothing to finish or to roll back", async () => {
   for (const path of ["/v1/postgres/major/finish", "/v1/postgres/major/rollback"])
     expect(await refusalOf(on16(), {}, path)).toContain("No standby is kept");

@@ -197,6 +197,9 @@ describe("status", () => {
         "m2      standby  streaming  m2.test:5432  3         1.0 kB  steady",
         "m3      standby  streaming  m3.test:5432  3         1.0 kB  steady",
         "",
+        "advice: guacamole knows of no backup of this cluster. It does not see those of other tools.",
+        "  Standbys do not bring back deleted data. docs/backup-and-restore.md says how to set up backups.",
+        "",
       ].join("\n"),
     );
   });

@@ -133,6 +133,11 @@ describe("a rollback", () => {
     expect(ending.operations.map(({ status }) => status)).toEqual(["failed", "running"]);
   });
 
+  test("records that archiving ends, if the old major had none", () => {
+    const { unconfirmed } = changed({ ...ending, featureLevel: 7 }, COMMIT_BACK);
+    expect(unconfirmed).toMatchObject([{ subject: "archive" }]);
+  });
+
   test("makes the kept data the cluster's, with its history and its archive, and gives up all other", () => {
     const state = changed(ending, COMMIT_BACK);
     expect(state).toMatchObject({ systemIdentifier: SYSTEM, formerSystems: [NEW_SYSTEM], wayBack: null });
