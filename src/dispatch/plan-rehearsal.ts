@@ -1,12 +1,14 @@
 /** Test restores. The cluster chooses the backup and the host, and makes the restore point; that host's supervisor does the rest. */
 import { ok } from "../base/result.ts";
 import { timelineOfWal } from "../cluster/backup/archive.ts";
+import { askingAgain } from "../cluster/backup/ask-again.ts";
 import { BACKUPS, REHEARSAL } from "../cluster/backup/calls.ts";
 import type { RehearsalQuestion, RehearsalRequest } from "../cluster/backup/rehearsal.ts";
 import { expectationOf } from "../cluster/backup/restore-plan.ts";
 import type { Member } from "../cluster/member.ts";
 import {
   type Copy,
+  checkListed,
   checkNotExpiring,
   chooseForRehearsal,
   LATEST,
@@ -23,6 +25,8 @@ import type { Dispatcher, PlannedJob } from "./dispatcher.ts";
 const LEVEL = 6;
 /** A busy primary has other files to archive first. */
 const ARCHIVED_MS_MAX = 45_000;
+/** Half of the minute that an answer of the API may take. */
+const LIST_CALLS_MAX = 3;
 
 /** Changes nothing. The job answers with its operation's id. */
 export async function planRehearsal(
@@ -46,6 +50,8 @@ export async function planRehearsal(
   if (hosts.length === 0)
     return none("No standby runs whose host could rehearse.", "--member names any host, also the primary's.");
   const listings = await listBackups(ports, hosts);
+  const listed = checkListed(listings);
+  if (!listed.ok) return listed;
   const copy = chooseForRehearsal(ports.snapshot().state, listings, request.backup);
   if (!copy.ok) return copy;
   const given = { restoreCommand: command.value, checks: state.spec.backups?.rehearsal?.checks ?? [] };
@@ -58,13 +64,20 @@ export async function planRehearsal(
   });
 }
 
-/** Asks all these hosts at once. */
+/** Asks all these hosts at once. Until one has a list, those that are slow are asked again: `callsMax` times in all. */
 export function listBackups(
-  { ask }: Pick<Dispatcher, "ask">,
+  { ask, clock }: Pick<Dispatcher, "ask" | "clock">,
   hosts: readonly Member[],
+  callsMax = LIST_CALLS_MAX,
 ): Promise<readonly Listing[]> {
+  let hasList = false;
+  const askPatiently = askingAgain(ask, clock, (calls) => !hasList && calls < callsMax);
   return Promise.all(
-    hosts.map(async (member) => ({ member, answer: await ask(member.id, BACKUPS, { isNew: false }) })),
+    hosts.map(async (member) => {
+      const answer = await askPatiently(member.id, BACKUPS, { isNew: false });
+      hasList ||= answer.ok && answer.value !== null;
+      return { member, answer };
+    }),
   );
 }
 

@@ -56,7 +56,7 @@ export class RetentionLoop extends LoopBase<SurveyOptions> implements SideLoop {
       this.driver.wake();
     }
     const wasRunning = consensus.state.expiry?.backups != null;
-    const survey = await surveyStorage(this.options, tried);
+    const survey = await surveyStorage({ ...this.options, isAwaited: true }, tried);
     const { backups, cut, holds, obstacle, withOldWal, doubts, isComplete } = survey;
     const isRunning = wasRunning || consensus.state.expiry?.backups != null;
     const all = [...holds, ...(obstacle === null ? [] : [obstacle]), ...unsetWalDirectory(survey)];

@@ -1,6 +1,7 @@
 /** Asks every host for its backups and its work, and decides what goes. It changes nothing. */
 
 import type { MemberId } from "../../base/ids.ts";
+import { askingAgain } from "../../cluster/backup/ask-again.ts";
 import type { Retention } from "../../cluster/backup/backups-spec.ts";
 import { REMOVE_OLD, STORAGE } from "../../cluster/backup/calls.ts";
 import type { BackupStore, Hindrance } from "../../cluster/backup/expiry.ts";
@@ -11,6 +12,8 @@ import type { OwnMember } from "../own-member.ts";
 
 export interface SurveyOptions extends OwnMember {
   readonly ask: Ask;
+  /** A request waits for the result, so a slow storage is not asked again. */
+  readonly isAwaited?: true;
 }
 
 export interface Store extends BackupStore {
@@ -34,11 +37,14 @@ export interface Survey extends RetentionDecision {
 
 /** Stands in for a retention that was taken away while a removal ran. */
 const KEEP_ALL = { fullBackups: Number.POSITIVE_INFINITY };
+/** About two minutes, in which the supervisor has given up a storage that stands still. */
+const CALLS_MAX = 8;
 
 export async function surveyStorage(
-  { consensus, ask, status, clock }: SurveyOptions,
+  { consensus, ask: askOnce, isAwaited, status, clock }: SurveyOptions,
   tried?: Retention,
 ): Promise<Survey> {
+  const ask = askingAgain(askOnce, clock, (calls) => isAwaited !== true && calls < CALLS_MAX);
   const { state, observations } = consensus;
   const nowMs = clock.wallMs();
   const own = status();

@@ -16,6 +16,9 @@ import {
 } from "./backup-documents.ts";
 import { describeRestorable } from "./describe-restorable.ts";
 
+/** The command line and the console wait 30 seconds for the list. */
+const LIST_CALLS_MAX = 2;
+
 /** Full backups, made on a standby where there is one. */
 export const backupRoutes = [
   read("GET /v1/backups", {
@@ -23,7 +26,7 @@ export const backupRoutes = [
     group: "backups",
     summary: "List backups, and from when to when everything can be restored",
     answers: { 200: BackupsSchema },
-    show: ({ ports }) => describeBackups(ports),
+    show: ({ ports }) => describeBackups(ports, LIST_CALLS_MAX),
   }),
   onHost("POST /v1/backups", {
     scope: "operator",
@@ -53,7 +56,7 @@ export const backupRoutes = [
   }),
 ];
 
-async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
+async function describeBackups(ports: ApiPorts, callsMax = 1): Promise<BackupsDocument> {
   const snapshot = readSnapshot(ports);
   // An empty list would say that the storage is.
   if (snapshot.state.isDrill === true)
@@ -62,7 +65,7 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
       "This cluster is a drill, and does not look at the backups.",
       "Ask the living cluster.",
     );
-  const answers = (await listBackups(ports, dataMembers(snapshot.state))).map(
+  const answers = (await listBackups(ports, dataMembers(snapshot.state), callsMax)).map(
     ({ member: { name }, answer }) =>
       answer.ok ? { name, report: answer.value, error: null } : { name, report: null, error: answer.error },
   );
@@ -113,7 +116,10 @@ async function describeBackups(ports: ApiPorts): Promise<BackupsDocument> {
     }),
     ...describeRestorable(
       snapshot,
-      backups.map(({ backup }) => backup.name),
+      // A storage that cannot be read is not an empty one.
+      all.length === 0 && answers.some(({ error }) => error !== null)
+        ? undefined
+        : backups.map(({ backup }) => backup.name),
     ),
   };
 }

@@ -10,6 +10,7 @@ import type { RestoreExpectation, RestoreRequest } from "../../cluster/backup/re
 import { type Aim, expectationOf } from "../../cluster/backup/restore-plan.ts";
 import type { Member } from "../../cluster/member.ts";
 import {
+  checkListed,
   chooseForRestore,
   copiesIn,
   rankForRestore,
@@ -148,6 +149,7 @@ async function sourceOf(
   if (command !== undefined) return { member: standbys[0], source: { kind: "command", value: command } };
   const snapshot = readSnapshot(ports);
   const listings = await listBackups(ports, standbys);
+  granted(checkListed(listings));
   const copies = copiesIn(listings);
   const fromWal = statusOf(snapshot, standbys[0].id)?.archive?.fromWal ?? null;
   const chosen = chooseForRestore(snapshot.state, copies, { aim, expected }, fromWal);

@@ -12,6 +12,8 @@ import { CliError, EXIT, type ExitCode } from "./exit-code.ts";
 const READ_DEADLINE_MS = 5_000;
 /** The whole spec can have megabytes, which take a busy host seconds to describe. */
 const SPEC_DEADLINE_MS = 20_000;
+/** Backups are listed in their storage, which the member waits for: 20 seconds at most. */
+const BACKUPS_DEADLINE_MS = 30_000;
 /** Longer than the API's own deadline for a write, so that its answer arrives. */
 const WRITE_DEADLINE_MS = 20_000;
 /** The state is copied before the first byte of its backup is sent. */
@@ -44,10 +46,7 @@ export class ApiClient {
   }
 
   /** @throws {CliError} */
-  async get<T>(
-    path: string,
-    deadlineMs = path.startsWith("/v1/spec") ? SPEC_DEADLINE_MS : READ_DEADLINE_MS,
-  ): Promise<T> {
+  async get<T>(path: string, deadlineMs = readDeadlineOf(path)): Promise<T> {
     return readAnswer<T>(await this.#send("GET", path, { deadlineMs }));
   }
 
@@ -231,4 +230,9 @@ function explainFailure({ kind, cause }: HttpFailure): string {
 function reachHint({ targets }: Connection): string {
   if (targets[0]?.kind === "https") return "Is the address right, and does the member run?";
   return "Does guacamole run on this host? Only root and the user that runs guacamole can open its socket: use sudo. From elsewhere, use --endpoint HOST:PORT with --token. For another socket, use --socket PATH or --config FILE.";
+}
+
+function readDeadlineOf(path: string): number {
+  if (path === "/v1/backups") return BACKUPS_DEADLINE_MS;
+  return path.startsWith("/v1/spec") ? SPEC_DEADLINE_MS : READ_DEADLINE_MS;
 }

@@ -46,6 +46,20 @@ export function copiesIn(listings: readonly Listing[]): readonly Copy[] {
     .sort((one, other) => one.backup.endedAtMs - other.backup.endedAtMs);
 }
 
+/** A storage that cannot be read is not an empty one: refused if a host has failed, and none has a list. */
+export function checkListed(listings: readonly Listing[]): Decided<null> {
+  const errors = listings.flatMap(({ member, answer }) =>
+    answer.ok ? [] : `${member.name}: ${answer.error}`,
+  );
+  if (errors.length === 0 || listings.some(({ answer }) => answer.ok && answer.value !== null))
+    return ok(null);
+  return refused(
+    "backup-unknown",
+    `The backups cannot be listed (${errors.join("; ")}). Nothing was changed.`,
+    "'guacamole doctor' on that host tests the storage. Run the command again when it answers.",
+  );
+}
+
 /** The command that gets WAL from the archive. */
 export function restoreCommandIn({ spec }: ClusterState): Decided<string> {
   const command = restoreCommandOf(spec);

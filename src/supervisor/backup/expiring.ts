@@ -1,8 +1,15 @@
 /** Carries out the steps of a removal, one at a time, and beside all other work. The leader decides them (`agent/backup/retention-loop.ts`). */
 
+import { isSameJson } from "../../base/json-hash.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
-import type { BackupStore, RemovalStep, StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
+import type {
+  BackupStore,
+  RemovalStep,
+  StepResult,
+  StorageReport,
+  WalCut,
+} from "../../cluster/backup/expiry.ts";
 import { readControlData } from "../../postgres/control-data.ts";
 import type { HostJob } from "../host-jobs.ts";
 import type { Parts } from "../parts.ts";
@@ -20,7 +27,7 @@ export class Expiring {
   readonly #parts: Parts;
   readonly #job: HostJob<never>;
   #listing: Promise<BackupStore> | null = null;
-  #looked: Promise<unknown> = Promise.resolve();
+  #look: { readonly cut: WalCut; readonly hasOldWal: Promise<boolean> } | null = null;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -51,19 +58,15 @@ export class Expiring {
 
   /** @throws {RequestRefused} with the reason. */
   async take({ tool, systemIdentifier, step }: SupervisorRequest<"remove-old">): Promise<StepResult> {
-    if (step.kind === "look-at-wal") {
-      // One after the other, since that storage may hang.
-      const look = this.#looked.then(() => this.#expirer(tool, systemIdentifier).hasOldWal(step.cut));
-      this.#looked = Promise.allSettled([look]);
-      return { hasOldWal: await refusing(look) };
-    }
+    if (step.kind === "look-at-wal")
+      return { hasOldWal: await refusing(this.#hasOldWal(tool, systemIdentifier, step.cut)) };
     if (this.#job.isRunning || this.#work(tool) !== null) return { isPutOff: true };
     const removing = this.#job.run(undefined, async ({ signal }) => {
       try {
         return await this.#remove(tool, systemIdentifier, step, signal);
       } finally {
         // A list from before would show what is gone.
-        await Promise.allSettled([this.#listing]);
+        await Promise.allSettled([this.#listing, this.#look?.hasOldWal]);
       }
     });
     const { clock, log } = this.#parts;
@@ -71,6 +74,18 @@ export class Expiring {
       log.warn("supervisor.backup.not-removed", { problem: messageOf(error) }),
     );
     return (await refusing(Promise.race([removing, clock.sleep(ANSWER_MS)]))) ?? { isPutOff: true };
+  }
+
+  /** One look after the other, since that storage may hang. Whoever asks again joins the one that runs. */
+  #hasOldWal(tool: BackupTool, systemIdentifier: string, cut: WalCut): Promise<boolean> {
+    if (this.#look !== null && isSameJson(this.#look.cut, cut)) return this.#look.hasOldWal;
+    const hasOldWal: Promise<boolean> = Promise.allSettled([this.#look?.hasOldWal])
+      .then(() => this.#expirer(tool, systemIdentifier).hasOldWal(cut))
+      .finally(() => {
+        if (this.#look?.hasOldWal === hasOldWal) this.#look = null;
+      });
+    this.#look = { cut, hasOldWal };
+    return hasOldWal;
   }
 
   async #remove(
