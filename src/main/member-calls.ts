@@ -86,6 +86,12 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   },
   "try-archive": ({ local }, setting, deadlineMs) =>
     inTime(tryArchive(requirePostgres(local), setting), deadlineMs),
+  "try-backup-tool": async (called) => {
+    const tool = called.local?.backupTool ?? null;
+    return tool === null
+      ? null
+      : (await askSupervisor(called, { kind: "try-backup-tool", tool })).toolProblem;
+  },
   storage: ({ retention }) => requirePostgres(retention?.host ?? null).describe(),
   "remove-old": ({ retention }, { step, expiryId }) =>
     requirePostgres(retention?.host ?? null).take(step, expiryId),

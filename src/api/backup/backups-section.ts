@@ -4,12 +4,13 @@ import { type Static, t } from "elysia";
 import { formatDuration, parseDuration } from "../../base/duration.ts";
 import { whyNoSchedule, whyNoTimeZone } from "../../base/schedule.ts";
 import type { BackupsSpec, Retention } from "../../cluster/backup/backups-spec.ts";
+import { TRY_BACKUP_TOOL } from "../../cluster/backup/calls.ts";
 import { KEYS_MAX, PUBLIC_KEY } from "../../cluster/backup/state-keys.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { closed, ONE_LINE, orNull } from "../http/schema.ts";
-import { contradiction, section } from "../spec/section.ts";
+import { contradiction, type SpecCall, section } from "../spec/section.ts";
 import { ArchiveSettingSchema } from "./archive-setting.ts";
 
 const line = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 200, description });
@@ -96,8 +97,30 @@ export const backups = section("backups", {
   schema: orNull(BackupPolicySchema),
   show: describeBackupPolicy,
   read: backupsFrom,
-  checkOnServers: async (target, { snapshot }) => ({ notices: noticesOf(target, snapshot) }),
+  checkOnServers: async (target, call) => ({
+    notices: [...(await toolNotices(target, call)), ...noticesOf(target, call.snapshot)],
+  }),
 });
+
+/** A host that does not answer, or whose release cannot, is not named: its first backup tells. */
+async function toolNotices(
+  { backups }: ClusterSpec,
+  { ports, snapshot }: SpecCall,
+): Promise<readonly string[]> {
+  if (backups?.schedule === undefined && backups?.retention === undefined) return [];
+  const hosts = snapshot.state.members.filter(
+    ({ id }) => statusOf(snapshot, id)?.backupTool === "pgbackrest",
+  );
+  const answers = await Promise.all(
+    hosts.map(async ({ id, name }) => {
+      const answer = await ports.ask(id, TRY_BACKUP_TOOL, null);
+      return answer.ok && answer.value !== null ? [{ name, why: answer.value }] : [];
+    }),
+  );
+  return [...Map.groupBy(answers.flat(), ({ why }) => why)].map(
+    ([why, unable]) => `No backups can be made on ${unable.map(({ name }) => name).join(", ")}: ${why}.`,
+  );
+}
 
 /** Nothing is refused for these: a spec may be applied before the hosts are ready. */
 function noticesOf(target: ClusterSpec, snapshot: ClusterSnapshot): readonly string[] {

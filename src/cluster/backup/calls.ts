@@ -1,7 +1,7 @@
 import type { Ancestor } from "../failover/timelines.ts";
 import { hostCall, nothing, trusted } from "../host-call.ts";
-import type { ArchiveSetting, PgBackRestCall } from "./archive-setting.ts";
 import type { OfferResult } from "./archive.ts";
+import type { ArchiveSetting, PgBackRestCall } from "./archive-setting.ts";
 import type { BackupReport, Preparation, WalEnd } from "./backup.ts";
 import type { BackupType } from "./backup-tool.ts";
 import type { Retention } from "./backups-spec.ts";
@@ -30,6 +30,15 @@ export const TRY_ARCHIVE = hostCall({
   deadlineMs: 15_000,
   request: trusted<ArchiveSetting>,
   answer: trusted<{ readonly problem: string | null; readonly pgbackrest?: PgBackRestCall }>,
+});
+
+/** Why a host's tool makes no backups. Null: nothing is known against it. */
+export const TRY_BACKUP_TOOL = hostCall({
+  method: "try-backup-tool",
+  deadlineMs: 3_000,
+  request: nothing,
+  answer: trusted<string | null>,
+  answerField: "why",
 });
 
 /** The backups that a member sees, and what it does and needs, for the retention. */

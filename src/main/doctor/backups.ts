@@ -4,7 +4,13 @@ import type { HostFinding } from "../../cli/members/host-finding.ts";
 import type { BackupTool, PgBackRest } from "../../cluster/backup/backup-tool.ts";
 import { runBlocking, serverEnvironment } from "../../outside/program.ts";
 import { asSystemUser } from "../../outside/system-user.ts";
-import { backupsInInfo, infoCommand, pgbackrestCommand } from "../../postgres/backup/pgbackrest.ts";
+import {
+  backupsInInfo,
+  infoCommand,
+  pgbackrestCommand,
+  repositoryHostCommand,
+  whyNoBackups,
+} from "../../postgres/backup/pgbackrest.ts";
 import type { PostgresConfig } from "../config/config.ts";
 import { STORAGE_MS_MAX, whyNotWritable } from "./postgres.ts";
 
@@ -35,7 +41,8 @@ function whyNoInfo(tool: PgBackRest, postgres: PostgresConfig): string | null {
     const info = outputOf(infoCommand(tool), postgres);
     if (!info.ok) return info.error;
     backupsInInfo(tool, info.value);
-    return null;
+    const help = outputOf(repositoryHostCommand(tool), postgres);
+    return help.ok ? whyNoBackups(tool, help.value) : help.error;
   } catch (error) {
     return messageOf(error);
   }

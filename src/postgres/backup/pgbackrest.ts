@@ -48,6 +48,25 @@ export function infoCommand(tool: PgBackRest, ...options: readonly string[]): re
   return pgbackrestCommand(tool, ...options, ...logOptions("off"), "--output=json", "info");
 }
 
+/** Its output is for `whyNoBackups`. It reads the host's file, and asks no repository. */
+export function repositoryHostCommand(tool: PgBackRest): readonly string[] {
+  return pgbackrestCommand(tool, "help", "backup", "repo-host");
+}
+
+/** Before 2.55, `backup` and `expire` run only on the repository's host. Elsewhere they end with this exit code. */
+export const ON_OTHER_HOST = {
+  untilMinor: 55,
+  exitCode: 72,
+  why: "before 2.55, pgBackRest makes and removes backups only on its repository's host (repo-host). Install 2.55 or newer there and on the members' hosts, or run 'pgbackrest backup' there",
+} as const;
+
+/** Null: nothing is known against backups on this host. Release 2.45 tells the host of its first repository only. */
+export function whyNoBackups({ repository }: PgBackRest, help: string): string | null {
+  const isOld = Number(/^pgBackRest 2\.(\d+)/.exec(help)?.[1]) < ON_OTHER_HOST.untilMinor;
+  const labels = (repository ?? 1) === 1 ? "current|  repo1" : `  repo${repository}`;
+  return isOld && new RegExp(`^(?:${labels}): \\S`, "m").test(help) ? ON_OTHER_HOST.why : null;
+}
+
 /** The words as a command of the shell, in which no `%p` is left to be replaced. */
 export function shellCommand(words: readonly string[]): string {
   const quoted = (word: string) => (/^[\w./=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
@@ -180,8 +199,15 @@ export function repositoryIn(
       `pgBackRest's repository ${key} has no stanza ${tool.stanza} (${status.message}): it is not mounted, or stanza-create was not run`,
     );
   if (status.code !== FINE && status.code !== NO_BACKUP)
-    throw new Error(`pgBackRest cannot read repository ${key}: ${status.message}`);
+    throw new Error(`pgBackRest cannot read repository ${key}: ${withoutHeaders(status.message)}`);
   return { stanza, key };
+}
+
+/** After a refusal by an object store, pgBackRest prints all of the request and the answer. Only the store's code says more than the first line. */
+function withoutHeaders(message: string): string {
+  const [first = "", ...parts] = message.split(/:?\n\*\*\* /);
+  const code = /<Code>(\w+)</.exec(parts.join())?.[1];
+  return code === undefined ? first : `${first}: ${code}`;
 }
 
 function parseInfo(output: string): readonly InfoStanza[] {

@@ -12,12 +12,15 @@ import {
   infoCommand,
   localRepositoryIn,
   logOptions,
+  ON_OTHER_HOST,
   parseBackupLine,
   pgbackrestCommand,
+  repositoryHostCommand,
   repositoryIn,
   StanzaMissing,
   shellCommand,
   TYPE_OPTION,
+  whyNoBackups,
 } from "../../postgres/backup/pgbackrest.ts";
 import { linksOf } from "../../postgres/tablespaces.ts";
 import { jobProgram } from "../process/left-program.ts";
@@ -64,6 +67,11 @@ export function infoOutput(
   signal?: AbortSignal,
 ): Promise<string> {
   return ask(infoCommand(tool, ...options), dataDirectory, signal);
+}
+
+/** As `whyNoBackups`. @throws {Error} if pgBackRest fails. */
+export async function whyUnable(tool: PgBackRest, dataDirectory: string): Promise<string | null> {
+  return whyNoBackups(tool, await ask(repositoryHostCommand(tool), dataDirectory));
 }
 
 async function info(tool: PgBackRest, dataDirectory: string, ...options: readonly string[]) {
@@ -176,6 +184,8 @@ async function make(named: PgBackRest, job: BackupJob): Promise<string> {
       job.onProgress({ doneBytes: null, totalBytes: null, ...(percent === undefined ? {} : { percent }) });
     },
   });
+  if (!ran.ok && ran.error.exitCode === ON_OTHER_HOST.exitCode)
+    throw new Error(`${ran.error.message}: ${ON_OTHER_HOST.why}`);
   if (!ran.ok && said.label === undefined) {
     if (said.startMs !== undefined)
       await removeBroken(tool, paths.dataDirectory, fromMs, said.startMs).catch((error: unknown) =>

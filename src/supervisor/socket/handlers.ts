@@ -11,6 +11,7 @@ import type { Backups } from "../backup/backups.ts";
 import type { Expiring } from "../backup/expiring.ts";
 import type { Fetching } from "../backup/fetching.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
+import { whyUnable } from "../backup/pgbackrest-driver.ts";
 import type { Rehearsing } from "../backup/rehearsing.ts";
 import type { Restoring } from "../backup/restoring.ts";
 import { whyNoArchiveIn } from "../backup/try-archive.ts";
@@ -189,6 +190,9 @@ export const HANDLERS = {
     backups: request.onlyProgress ? backups.progress(toolIn(request)) : await backups.report(toolIn(request)),
   }),
 
+  "try-backup-tool": async ({ paths }, { tool }) => ({
+    toolProblem: tool.kind === "pgbackrest" ? await whyUnable(tool, paths.dataDirectory) : null,
+  }),
   "describe-storage": async ({ expiring }, request) => ({ storage: await expiring.describe(request) }),
   "remove-old": async ({ expiring }, request) => ({ removal: await expiring.take(request) }),
 

@@ -335,6 +335,12 @@ export const MESSAGES = {
       return isPatient ? RESTORE_MS : ARCHIVE_MS;
     },
   }),
+  /** Why the tool, as this host has it, makes no backups. Null: nothing is known against it. The storage is not asked. */
+  "try-backup-tool": message({
+    request: { tool: backupTool },
+    answer: trusted<{ readonly toolProblem: string | null }>,
+    deadlineMs: 2_500,
+  }),
   /** For the retention. It and the next end a second before the calls that pass them on, so that their answers still arrive. */
   "describe-storage": message({
     request: { tool: nullable(backupTool), systemIdentifier: text },

@@ -7,6 +7,7 @@ import {
   localRepositoryIn,
   parseBackupLine,
   StanzaMissing,
+  whyNoBackups,
 } from "../../../src/postgres/backup/pgbackrest.ts";
 import type { BackupJob } from "../../../src/supervisor/backup/backup-driver.ts";
 import { type BackupOrder, BackupRun } from "../../../src/supervisor/backup/backup-run.ts";
@@ -68,6 +69,21 @@ test("only a stanza without backups is an empty list", () => {
   expect(() => listed(info([99], []))).toThrow("cannot read repository 1: code 99");
   expect(() => listed("[]")).toThrow("says nothing");
 });
+
+test.each([
+  ["2.45", "current: vault", null, true],
+  ["2.45", "", null, false],
+  ["2.45", "current: vault", 2, false],
+  ["2.54.2", "current:\n  repo2: vault", 2, true],
+  ["2.54.2", "current:\n  repo2: vault", 1, false],
+  ["2.55.1", "current: vault", null, false],
+])(
+  "release %s with the hosts %j and repository %p makes no backups: %p",
+  (release, hosts, repository, isUnable) => {
+    const help = `pgBackRest ${release} - 'backup' command - 'repo-host' option help\n\n${hosts}\n`;
+    expect(whyNoBackups({ ...TOOL, repository }, help) !== null).toBe(isUnable);
+  },
+);
 
 test("progress, the repository's directory and a label's time are read", () => {
   for (const size of ["8KB", "bundle 1/0, 1.5MB"])

@@ -35,13 +35,25 @@ const OFFER = {
   ancestors: [],
   probes: ["000000020000000000000003"],
 } as const;
+const TRY_TOOL = {
+  kind: "try-backup-tool",
+  tool: { kind: "pgbackrest", program: "pgbackrest", stanza: "s", configFile: null, repository: null },
+} as const;
 const RECORDED = readRecording().exchanges.flatMap(({ asked }) => {
   const envelope = parseEnvelope(asked);
   return envelope.ok ? [envelope.value.request] : [];
 });
 const TRY_ARCHIVE = { kind: "try-archive", directory: "/backup/wal" } as const;
 /** A new kind of message needs a request here. */
-const SAMPLES: readonly SupervisorRequest[] = [...RECORDED, HANG_UP, FIRST_LOOK, TRY_ARCHIVE, OFFER, ...KEPT_WAL];
+const SAMPLES: readonly SupervisorRequest[] = [
+  ...RECORDED,
+  HANG_UP,
+  FIRST_LOOK,
+  TRY_ARCHIVE,
+  OFFER,
+  TRY_TOOL,
+  ...KEPT_WAL,
+];
 
 describe("the declarations", () => {
   test.each(KINDS)("%s has a deadline, and arrives as it was sent", (kind) => {
