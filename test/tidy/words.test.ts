@@ -24,8 +24,9 @@ const BANS: readonly Ban[] = [
     // `/master` is a path that load balancers ask.
     word: /(?<!\/)\bmasters?\b/i,
     instead: "primary (PostgreSQL) or leader (Raft)",
-    // And `ip link` calls a bridge so, and Kubernetes its administrators.
-    outside: /^(docs\/from-patroni\.md|test\/support\/(hosts\/debian-hosts|kubernetes\/control-plane)\.ts)$/,
+    // And `ip link` calls a bridge so, Kubernetes its administrators, and SeaweedFS one of its servers.
+    outside:
+      /^(docs\/from-patroni\.md|test\/support\/(hosts\/debian-hosts|kubernetes\/control-plane|backup\/s3-store)\.ts)$/,
     sample: "the old master",
   },
   { word: /\bslaves?\b/i, instead: "standby", sample: "const slave = 1" },

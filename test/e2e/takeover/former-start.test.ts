@@ -90,7 +90,7 @@ async function startWithRows(life: ClusterLife): Promise<LocalMember> {
 }
 
 describeLife(
-  "data that was taken over",
+  "data that was taken over, and is backed up by pgBackRest",
   PGBACKREST.makeCluster,
   (part) => {
     part(

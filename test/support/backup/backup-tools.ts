@@ -7,6 +7,7 @@ import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { type ClusterLife, makeCluster, newestPostgres } from "../cluster-life.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
 import { bareEnvironment } from "../tested-binary.ts";
+import { LATER_PGBACKREST_DIRECTORY, wantsLaterPgBackRest } from "./later-pgbackrest.ts";
 
 export interface BackupTool {
   readonly name: string;
@@ -50,9 +51,13 @@ export const DEBIANS = allMajors().find(({ binDirectory }) =>
   binDirectory.startsWith("/usr/lib/postgresql/"),
 );
 
+/** The machine's release must not pass for the later one, which the runner has put first in `PATH`. */
+const IS_MISSING =
+  PROGRAM === null || (wantsLaterPgBackRest(process.env) && !PROGRAM.includes(LATER_PGBACKREST_DIRECTORY));
+
 export const PGBACKREST: BackupTool = {
   name: "pgBackRest",
-  refusal: PROGRAM === null || DEBIANS === undefined ? "pgbackrest or Debian's PostgreSQL is missing" : null,
+  refusal: IS_MISSING || DEBIANS === undefined ? "pgbackrest or Debian's PostgreSQL is missing" : null,
   makeCluster(hosts) {
     const cluster = makeCluster(3, DEBIANS, hosts);
     addPgBackRest(cluster);

@@ -2,6 +2,7 @@
 
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { LATER_PGBACKREST_DIRECTORY, wantsLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { HANG_MS, TEST_MS_MAX } from "../limits.ts";
 import { ROOT } from "../source-tree.ts";
 import type { Enclose } from "./enclosure.ts";
@@ -53,7 +54,13 @@ export async function runBunTest(run: TestRun, surroundings: Surroundings): Prom
   ];
   const child = Bun.spawn([...(enclose?.(command, [ROOT, clone.directory]) ?? command)], {
     cwd: clone.directory,
-    env: { ...process.env, ...PLAIN_RESULTS, ...binaryIn(clone), ...run.environment },
+    env: {
+      ...process.env,
+      ...PLAIN_RESULTS,
+      ...binaryIn(clone),
+      ...pgBackRestIn(clone, run),
+      ...run.environment,
+    },
     stdio: ["ignore", "pipe", "pipe"],
   });
   const { output, ending } = await watch(child, surroundings);
@@ -62,6 +69,11 @@ export async function runBunTest(run: TestRun, surroundings: Surroundings): Prom
     output,
     cpuSeconds: Math.round(Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1_000_000),
   };
+}
+
+function pgBackRestIn({ directory }: Clone, run: TestRun): Readonly<Record<string, string>> {
+  if (!wantsLaterPgBackRest({ ...process.env, ...run.environment })) return {};
+  return { PATH: `${join(directory, LATER_PGBACKREST_DIRECTORY)}:${process.env["PATH"]}` };
 }
 
 function binaryIn(clone: Clone): Readonly<Record<string, string>> {

@@ -8,6 +8,7 @@ import { join, relative } from "node:path";
 import { type PostgresUser, postgresUser, succeedsAs } from "../../../src/demo/postgres-user.ts";
 import { makeReachablePlace } from "../../../src/demo/reachable.ts";
 import { LATER_PGBACKREST_DIRECTORY } from "../backup/later-pgbackrest.ts";
+import { SEAWEEDFS_DIRECTORY } from "../backup/s3-store.ts";
 import { DEBIAN_BASE } from "../hosts/debian-base.ts";
 import { pgBouncerDirectory, SUITES } from "../pooler/pgbouncer.ts";
 import { fetchPostgres } from "../postgres/fetch-postgres.ts";
@@ -33,7 +34,12 @@ const SPOTS = [
 /** History, caches, reports: nothing of them is run. */
 const NOT_COPIED: readonly string[] = [".git", ".tools", "coverage"];
 /** Only root reads them. Without the history and Debian, the tests of upgrades and of the manual would be skipped. */
-const LINKED: readonly string[] = [".git", ".tools/micromamba", relative(ROOT, DEBIAN_BASE)];
+const LINKED: readonly string[] = [
+  ".git",
+  ".tools/micromamba",
+  SEAWEEDFS_DIRECTORY,
+  relative(ROOT, DEBIAN_BASE),
+];
 const BUN = ".tools/node_modules";
 const FETCHED = "postgresql-";
 

@@ -4,7 +4,7 @@
  */
 
 import { FIRST_RELEASE, RELEASES } from "../releases/releases.ts";
-import { listFiles } from "../source-tree.ts";
+import { listFiles, readTypeScript } from "../source-tree.ts";
 
 /** One run of `bun test`. */
 export interface TestRun {
@@ -54,6 +54,8 @@ const BROWSER = "test/e2e/console/in-a-browser.test.ts";
 /** More buttons, and every screen a second time. The rest of the story goes on without them. */
 const MORE_OF_THE_CONSOLE = "are carried through|turns grey";
 const NEWEST = { GUACAMOLE_TEST_MAJORS: "newest" };
+/** With it `pgbackrest` in the run's `PATH` is Debian 13's, and not the machine's. */
+const LATER = { GUACAMOLE_TEST_PGBACKREST: "later" };
 
 const units = (...names: readonly string[]): readonly TestRun[] =>
   paths(...names.map((name) => `test/unit/${name}`));
@@ -157,7 +159,30 @@ export const TEST: Lanes = [
 
 /** Whole clusters in two lanes, the longest first. */
 function lives(...names: readonly string[]): Lanes {
-  return [0, 1].map((lane) => e2e(...names).filter((_, at) => at % 2 === lane));
+  return inTwoLanes(e2e(...names));
+}
+
+function inTwoLanes(runs: readonly TestRun[]): Lanes {
+  return [0, 1].map((lane) => runs.filter((_, at) => at % 2 === lane));
+}
+
+const IN_STORES = e2e("s3", "repository-host");
+
+/**
+ * Each test of pgBackRest once more, with the later release. A file has such tests if it imports `PGBACKREST`, and their titles name the tool.
+ * Those that have both releases anyway are left out.
+ */
+function withLaterPgBackRest(): readonly TestRun[] {
+  return [...readTypeScript("test/e2e"), ...readTypeScript("test/postgres")]
+    .filter(({ path, text }) => path.endsWith(".test.ts") && !text.includes("LATER_PGBACKREST"))
+    .filter(({ path }) => !IN_STORES.some((run) => run.path === path))
+    .filter(({ text }) => /import \{[^}]*\bPGBACKREST\b/.test(text))
+    .map(({ path }) => ({ path, only: "pgBackRest|pgbackrest", environment: LATER }));
+}
+
+/** The same runs with each release of pgBackRest, in a lane each. */
+function withBothPgBackRests(runs: readonly TestRun[]): Lanes {
+  return [runs, runs.map((run) => ({ ...run, environment: LATER }))];
 }
 
 /** Files on Debian hosts, in one lane. Each makes the hosts' network, and so needs an enclosure of its own. */
@@ -213,6 +238,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["lost-cluster", "clone-fallbacks", "clone-from-backup", "lost-archive", "lost-restored-host"],
     ...["lost-wal", "lost-wal-pgbackrest", "clone-hangs", "drill"],
   ),
+  "later-pgbackrest": inTwoLanes(withLaterPgBackRest()),
+  s3: withBothPgBackRests(IN_STORES),
   pooler: lives(
     ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],
     "random-rules",
@@ -356,6 +383,11 @@ export function needsDebian({ path }: TestRun): boolean {
 /** Whether a run includes the test that starts Patroni on this machine. */
 export function needsPatroni({ path }: TestRun): boolean {
   return "test/e2e/site/follow-patroni.test.ts".startsWith(path.replace(/^\.\//, ""));
+}
+
+/** Whether a run includes the test that starts SeaweedFS. */
+export function needsSeaweedFs({ path }: TestRun): boolean {
+  return "test/e2e/backup/s3.test.ts".startsWith(path.replace(/^\.\//, ""));
 }
 
 /** Whether a run includes the tests of the Helm chart. */

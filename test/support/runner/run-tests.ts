@@ -10,6 +10,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
+import { fetchSeaweedFs } from "../backup/s3-store.ts";
 import { makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
 import { fetchKubernetes } from "../kubernetes/programs.ts";
 import { fetchPgBouncers } from "../pooler/pgbouncer.ts";
@@ -26,6 +27,7 @@ import {
   needsDebian,
   needsKubernetes,
   needsPatroni,
+  needsSeaweedFs,
   partOfCommit,
   runsOf,
   startsServers,
@@ -105,6 +107,7 @@ async function main(args: string[]): Promise<number> {
   if (all.flat(2).some(startsServers)) prepare(fetchLaterPgBackRest);
   if (all.flat(2).some(needsPatroni)) prepare(fetchPatroni);
   if (all.flat(2).some(needsKubernetes)) prepare(fetchKubernetes);
+  if (all.flat(2).some(needsSeaweedFs)) prepare(fetchSeaweedFs);
   const clone = all.flat(2).some(startsServers) ? openClone() : ownClone;
   if (process.env["RECORD"] === "1" && clone !== ownClone)
     throw new Error(
