@@ -223,6 +223,14 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     }
   });
 
+  test("it passes with a database that is half dropped, and names that", async () => {
+    m1.sql("CREATE DATABASE broken");
+    m1.sql("UPDATE pg_database SET datconnlimit = -2 WHERE datname = 'broken'");
+    const result = await m1.rehearse();
+    m1.sql("DROP DATABASE broken");
+    expect(result).toEndWith('Not checked: database "broken" (it is half dropped)');
+  });
+
   test("it claims no check whose program is missing", async () => {
     const programs = m1.place("programs");
     mkdirSync(programs);
