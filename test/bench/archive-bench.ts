@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { syncDirectory, writeDurably } from "../../src/disk/durable-file.ts";
+import { markArchive } from "../../src/postgres/backup/directory-archive.ts";
 import { table } from "./publish.ts";
 
 const SEGMENT_MB = 16;
@@ -26,6 +27,7 @@ export function measureArchive(binary: string, directory: string, rounds: number
   const [file, archive] = [join(directory, NAME), join(directory, "archive")];
   writeDurably(file, (write) => write(randomBytes(SEGMENT_MB * 1024 * 1024)));
   mkdirSync(archive);
+  markArchive(archive);
   const runs = Array.from({ length: rounds }, () => Object.entries(COMMANDS))
     .flat()
     .map(([name, command]) => {

@@ -30,6 +30,8 @@ import { contradiction, type SpecCall, withSections } from "../spec/section.ts";
 const FIELD = "backups.archive";
 /** From here on no member can go back to a release without `guacamole wal`. */
 const LEVEL = 7;
+const NOT_SHARED =
+  "the directory is empty there, and not on another host. Mount the same storage on every host";
 const ARCHIVERS = [...ARCHIVE_COMMANDS, "archive_library"];
 /** A quiet server archives its WAL, too. */
 const DEFAULTS = { archive_mode: "on", archive_timeout: "1min" };
@@ -55,6 +57,7 @@ export const ArchiveSettingSchema = orNull(
   ),
 );
 
+type Call = SpecCall & { readonly isDryRun: boolean };
 type Sent = Static<typeof ArchiveSettingSchema> | undefined;
 
 /** The spec as it is shown: without the commands that the setting stands for. */
@@ -69,7 +72,7 @@ export function withoutArchiveCommands(spec: ClusterSpec): ClusterSpec {
  * @throws {ApiProblem} 403, 409 if a host cannot archive there, or 422.
  */
 export async function withArchiveSetting(
-  call: SpecCall,
+  call: Call,
   target: ClusterSpec,
   sent: Sent,
 ): Promise<{ readonly target: ClusterSpec; readonly notices: readonly string[] }> {
@@ -145,7 +148,7 @@ function settingFrom({ directory, stanza }: NonNullable<Sent>): ArchiveSetting {
 
 /** The commands for a new setting, once the hosts have said that they can run them. */
 async function tried(
-  call: SpecCall,
+  call: Call,
   target: ClusterSpec,
   wanted: ArchiveSetting,
 ): Promise<{ readonly commands: ArchiveCommands; readonly notices: readonly string[] }> {
@@ -171,8 +174,18 @@ async function tried(
     "directory" in wanted && last !== null && withoutMajor(last) === wanted.directory
       ? { directory: last }
       : wanted;
-  const answers = await askHosts(call, place);
+  let answers = await askHosts(call, place);
+  const reached = answers.filter(({ answer }) => answer !== null);
+  const [marker] = reached;
+  const isNew = reached.every(({ answer }) => answer?.ok && answer.value.isEmpty);
+  // One host marks it. So the others show that they have the same storage, and nothing is written below a mount point of theirs.
+  if (isNew && marker !== undefined && !call.isDryRun) {
+    await call.ports.ask(marker.id, TRY_ARCHIVE, { ...place, marks: true });
+    answers = await askHosts(call, place);
+  }
   const problems = answers.flatMap(({ name, answer }) => {
+    if (answer?.ok && answer.value.isEmpty && !(isNew && call.isDryRun))
+      return [{ name, problem: NOT_SHARED }];
     const problem = answer?.ok === false ? `it could not be tried (${answer.error})` : answer?.value.problem;
     return problem == null ? [] : [{ name, problem }];
   });
@@ -183,7 +196,13 @@ async function tried(
   const notices = answers.flatMap(({ name, answer }) =>
     answer === null ? `${name} cannot be reached, so it is not known whether it can archive there.` : [],
   );
-  if ("directory" in place) return { commands: directoryCommands(place.directory), notices };
+  if ("directory" in place) {
+    if (target.backups?.retention !== undefined && last !== place.directory)
+      notices.push(
+        `The retention removes the WAL in ${place.directory} that no backup in 'guacamole backup list' needs.`,
+      );
+    return { commands: directoryCommands(place.directory), notices };
+  }
   const calls = answers.flatMap(({ answer }) => (answer?.ok ? (answer.value.pgbackrest ?? []) : []));
   const [first = PLAIN_PGBACKREST] = calls;
   if (calls.every((each) => isSameJson(each, first)))
@@ -209,10 +228,15 @@ async function renewed(call: SpecCall, setting: ArchiveSetting): Promise<Archive
 
 /** An answer is null if that member cannot be reached. */
 function askHosts({ ports, snapshot, state }: SpecCall, setting: ArchiveSetting) {
+  const request = {
+    ...setting,
+    ...(state.systemIdentifier == null ? {} : { system: state.systemIdentifier }),
+  };
   return Promise.all(
     stayingDataMembers(state).map(async ({ id, name }) => ({
+      id,
       name,
-      answer: isUnreachable(snapshot, id) ? null : await ports.ask(id, TRY_ARCHIVE, setting),
+      answer: isUnreachable(snapshot, id) ? null : await ports.ask(id, TRY_ARCHIVE, request),
     })),
   );
 }

@@ -72,7 +72,11 @@ export const specRoutes = [
       const declaresSettings = query.declare === "true";
       const sent = targetOf(call, body);
       const kept = query.keepArchive === "true" ? keepingArchive(state, sent) : sent;
-      const { target, notices: untried } = await withArchiveSetting(call, kept, body.backups?.archive);
+      const { target, notices: untried } = await withArchiveSetting(
+        { ...call, isDryRun: query.dryRun === "true" },
+        kept,
+        body.backups?.archive,
+      );
       const { change, after, notices, tried } = await validateSpec({ ...call, declaresSettings }, target);
       const changes = describeChanges(state, changesBetween(state.spec, after), hiddenFrom(caller));
       return { change, result: { changes, notices: [...notices, ...untried], tried } };

@@ -96,7 +96,7 @@ function hasCommands(parameters: Parameters, commands: ArchiveCommands): boolean
 }
 
 /** For the shell, and for PostgreSQL's placeholders before it. No `%p` is left, which other code would take for one. */
-function quoted(text: string): string {
+export function quoted(text: string): string {
   if (/^[\w./=-]+$/.test(text)) return text;
   return `'${text.replaceAll("'", "'\\''").replaceAll("%", "%%''")}'`;
 }

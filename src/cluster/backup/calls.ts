@@ -28,8 +28,19 @@ export const BACKUPS = hostCall({
 export const TRY_ARCHIVE = hostCall({
   method: "try-archive",
   deadlineMs: 15_000,
-  request: trusted<ArchiveSetting>,
-  answer: trusted<{ readonly problem: string | null; readonly pgbackrest?: PgBackRestCall }>,
+  request: trusted<
+    ArchiveSetting & {
+      /** The cluster's system identifier, once it has one. */
+      readonly system?: string;
+      /** The host makes an archive of the directory, which is not empty then. */
+      readonly marks?: true;
+    }
+  >,
+  answer: trusted<{
+    readonly problem: string | null;
+    readonly isEmpty?: true;
+    readonly pgbackrest?: PgBackRestCall;
+  }>,
 });
 
 /** Why a host's tool makes no backups. Null: nothing is known against it. */

@@ -1,5 +1,4 @@
-import type { ArchiveSetting } from "../../cluster/backup/archive-setting.ts";
-import type { AnswerOf } from "../../cluster/host-calls.ts";
+import type { AnswerOf, RequestOf } from "../../cluster/host-calls.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import type { OwnPostgres } from "../local-postgres.ts";
 
@@ -8,7 +7,7 @@ const OLD_SUPERVISOR = "the supervisor runs an older release: 'guacamole status'
 /** Answers `TRY_ARCHIVE` for this host. @throws {Error} if its supervisor does not answer. */
 export async function tryArchive(
   { supervisor, backupTool: tool }: OwnPostgres,
-  setting: ArchiveSetting,
+  setting: RequestOf<"try-archive">,
 ): Promise<AnswerOf<"try-archive">> {
   if ("stanza" in setting) {
     if (tool?.kind !== "pgbackrest") return { problem: null };
@@ -22,5 +21,6 @@ export async function tryArchive(
     };
   const { understands = [] } = await ask(supervisor, { kind: "look", wantsKinds: true, isPatient: true });
   if (!understands.includes("try-archive")) return { problem: OLD_SUPERVISOR };
-  return { problem: (await ask(supervisor, { kind: "try-archive", ...setting })).archiveProblem };
+  const { archiveProblem, isEmpty } = await ask(supervisor, { kind: "try-archive", ...setting });
+  return { problem: archiveProblem, ...(isEmpty === true ? { isEmpty } : {}) };
 }

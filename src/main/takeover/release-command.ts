@@ -4,12 +4,13 @@ import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Released } from "../../cli/takeover/released.ts";
-import { directoryInCommand } from "../../cluster/backup/archive-setting.ts";
+import { directoryInCommand, quoted } from "../../cluster/backup/archive-setting.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import { isRetentionSlot } from "../../cluster/replication/retention-slots.ts";
 import { pathWord } from "../../cluster/takeover/former-starts.ts";
 import { renameDurably, writeDurably } from "../../disk/durable-file.ts";
 import { signalProcess } from "../../outside/own-processes.ts";
+import { shellCommands } from "../../postgres/backup/shell-archive.ts";
 import { inspectDataDirectory, majorOfData, unmarkDataDirectory } from "../../postgres/data-directory.ts";
 import { writeDataFile } from "../../postgres/data-files.ts";
 import { renderReleasedConf, upstreamCopies, usualPlaces } from "../../postgres/takeover/released-config.ts";
@@ -136,11 +137,11 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
     if (/\.(key|pgpass)$/.test(to)) writeDurably(to, contents);
     else writeDataFile(to, contents, to);
   }
-  const text = renderReleasedConf(settings, baseOf(paths, usual.configFile), places);
+  const text = renderReleasedConf(withoutOwnProgram(settings), baseOf(paths, usual.configFile), places);
   keepFormer(usual.configFile);
   if (former.debian === null) writeDataFile(usual.configFile, text, usual.configFile);
   const debian = former.debian === null ? null : giveToDebian(paths, former.debian, text);
-  const notes = [...(debian?.notes ?? []), ...liftGuards(paths, former.others), ...aboutArchive(settings)];
+  const notes = [...(debian?.notes ?? []), ...liftGuards(paths, former.others)];
   rmSync(guardPointerOf(dataDirectory), { force: true });
   dropRetentionSlots(dataDirectory);
   unmarkDataDirectory(dataDirectory);
@@ -160,12 +161,14 @@ function letGo(paths: StatePaths, binDirectory: string): Result<Released, string
   });
 }
 
-function aboutArchive({ parameters = {} }: ManagedSettings): readonly string[] {
-  return directoryInCommand(parameters["archive_command"] ?? "") === null
-    ? []
-    : [
-        "Its archive_command is 'guacamole wal archive': keep guacamole in PostgreSQL's PATH, or set another command.",
-      ];
+/** The host may lose the executable next. */
+function withoutOwnProgram(settings: ManagedSettings): ManagedSettings {
+  const parameters = { ...settings.parameters };
+  for (const name of ["archive_command", "restore_command"] as const) {
+    const directory = directoryInCommand(parameters[name] ?? "");
+    if (directory !== null) parameters[name] = shellCommands(quoted(directory))[name];
+  }
+  return { ...settings, parameters };
 }
 
 /** Nobody would move them on. PostgreSQL is stopped, and at its start removes the slots whose directories end in `.tmp`. */

@@ -1,17 +1,15 @@
 /**
  * A WAL archive in a directory, which several hosts may write at once. A file appears under its name whole and synced, or not at all.
- * The directory itself is never made: its disk may not be mounted.
+ * The directory itself is never made, and an empty one is no archive: its disk may not be mounted.
  */
 import {
-  accessSync,
   closeSync,
-  constants,
+  existsSync,
   fstatSync,
   fsyncSync,
   linkSync,
   lstatSync,
   mkdirSync,
-  opendirSync,
   openSync,
   readdirSync,
   readSync,
@@ -20,15 +18,21 @@ import {
   statSync,
   writeSync,
 } from "node:fs";
+import { endianness } from "node:os";
 import { basename, join } from "node:path";
 import { unlessMissingSync } from "../../disk/missing.ts";
 
 /** Files are written here first. It is a directory of its own, so that leftovers are found without a list of the whole archive. */
-const INCOMING = ".incoming";
+export const INCOMING = ".incoming";
 /** The ending of a copy that another program has left incomplete. */
 const INCOMPLETE = ".incomplete";
 /** A copy that has not grown for this long is removed. If its writer lives, that one fails, and PostgreSQL tries again. */
 const ABANDONED_MS = 60_000;
+const SEGMENT = /^[0-9A-F]{24}$/;
+/** In XLogLongPageHeaderData, with which a segment begins. */
+const SYSTEM_AT = 24;
+const SEGMENT_BYTES_AT = 32;
+const HEAD_BYTES = 40;
 const CHUNK_BYTES = 256 * 1024;
 /** As `link` fails on file systems without hard links, such as FAT, SMB and object stores. */
 const NO_LINKS = ["EPERM", "ENOSYS", "ENOTSUP", "EOPNOTSUPP", "EMLINK", "EXDEV", "EACCES"];
@@ -40,10 +44,11 @@ type Found = "absent" | "same" | "torn" | "other";
  * On return the archive has the file, also after a power cut.
  *
  * @returns where a torn copy was moved to. Null: there was none, or it was empty.
- * @throws {Error} if it has other contents under that name, or cannot be written.
+ * @throws {Error} if it has other contents under that name, is another cluster's, or cannot be written.
  */
 export function archiveFile(file: string, directory: string): { readonly aside: string | null } {
-  requireDirectory(directory);
+  requireArchive(directory);
+  requireNotForeign(file, directory);
   const target = join(directory, basename(file));
   let aside: string | null = null;
   if (!isArchived(compare(file, target), target)) aside = bringIn(file, directory, target);
@@ -57,11 +62,9 @@ export function archiveFile(file: string, directory: string): { readonly aside: 
 export function fetchFile(directory: string, name: string, target: string): boolean {
   const source = unlessMissingSync(() => openSync(join(directory, name), "r"));
   if (source === null) {
-    requireDirectory(directory);
+    requireArchive(directory);
     if (lstatSync(join(directory, name), { throwIfNoEntry: false })?.isSymbolicLink())
       throw new Error(`${join(directory, name)} is a link that leads nowhere`);
-    if (isBareMountPoint(directory))
-      throw new Error(`${directory} is empty, and this user cannot write there. Is its disk mounted?`);
     return false;
   }
   try {
@@ -80,20 +83,69 @@ export function fetchFile(directory: string, name: string, target: string): bool
   }
 }
 
-function requireDirectory(directory: string): void {
+/** Whether the directory has nothing that tells it from a mount point without its disk. */
+export function isUnmarked(directory: string): boolean {
+  return !existsSync(join(directory, INCOMING)) && readdirSync(directory).length === 0;
+}
+
+/** Makes an archive of an empty directory. */
+export function markArchive(directory: string): void {
+  failsWith(["EEXIST"], () => mkdirSync(join(directory, INCOMING)));
+  syncNames(directory);
+}
+
+/** @throws {Error} if the archive's disk may not be mounted. */
+export function requireArchive(directory: string): void {
   const found = statSync(directory, { throwIfNoEntry: false });
   if (found === undefined) throw new Error(`${directory} does not exist. Is its disk mounted?`);
   if (!found.isDirectory()) throw new Error(`${directory} is not a directory`);
+  if (isUnmarked(directory) && found.dev === statSync(`${directory}/..`).dev)
+    throw new Error(
+      `${directory} is empty. Is its disk mounted? If a new archive is to begin there, make the directory ${join(directory, INCOMING)} as PostgreSQL's system user`,
+    );
 }
 
-function isBareMountPoint(directory: string): boolean {
-  if (!failsWith(["EACCES", "EROFS", "EPERM"], () => accessSync(directory, constants.W_OK))) return false;
-  const listing = opendirSync(directory);
-  try {
-    return listing.readSync() === null;
-  } finally {
-    listing.closeSync();
+/**
+ * Two clusters have the same names for their WAL, so each would keep the other from archiving.
+ *
+ * @param system the cluster's system identifier. Null: it has no WAL yet.
+ * @returns a segment of another cluster, if the directory has none of this one.
+ */
+export function foreignSegmentIn(directory: string, system: string | null): string | null {
+  let foreign: string | null = null;
+  for (const name of readdirSync(directory).filter((each) => SEGMENT.test(each))) {
+    const theirs = systemOf(join(directory, name));
+    if (theirs === null) continue;
+    if (theirs === system) return null;
+    foreign ??= name;
   }
+  return foreign;
+}
+
+function requireNotForeign(file: string, directory: string): void {
+  const name = basename(file);
+  const system = SEGMENT.test(name) ? systemOf(file) : null;
+  if (system === null) return;
+  // The segment before usually spares the list of the whole archive.
+  const before = (BigInt(`0x${name}`) - 1n).toString(16).toUpperCase().padStart(name.length, "0");
+  if (systemOf(join(directory, before)) === system) return;
+  const foreign = foreignSegmentIn(directory, system);
+  if (foreign !== null)
+    throw new Error(`${directory} is the archive of another cluster: it has ${foreign} of that one`);
+}
+
+/** The system identifier in a segment. Null: the file is missing, or is no whole segment. */
+function systemOf(path: string): string | null {
+  return unlessMissingSync(() =>
+    withFile(path, (file) => {
+      const { size } = fstatSync(file);
+      if (size < HEAD_BYTES) return null;
+      const head = new DataView(readAt(file, Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES).buffer);
+      const isLittle = endianness() === "LE";
+      const isWhole = head.getUint32(SEGMENT_BYTES_AT, isLittle) === size;
+      return isWhole ? String(head.getBigUint64(SYSTEM_AT, isLittle)) : null;
+    }),
+  );
 }
 
 function isArchived(found: Found, target: string): boolean {

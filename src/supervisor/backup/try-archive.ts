@@ -2,13 +2,31 @@ import { access, constants, stat } from "node:fs/promises";
 import { messageOf } from "../../base/message-of.ts";
 import { readProcess } from "../../outside/own-processes.ts";
 import { runProgram } from "../../outside/program.ts";
+import { foreignSegmentIn, isUnmarked, markArchive } from "../../postgres/backup/directory-archive.ts";
 import { readPidFile } from "../postmaster.ts";
 import { SHELL_PATH } from "../process/own-program.ts";
+import type { SupervisorRequest } from "../socket/protocol.ts";
 
 const RUN_MS_MAX = 10_000;
 
-/** Why this host's PostgreSQL could not archive into the directory. Null: nothing is known against it. Nothing is written. */
-export async function whyNoArchiveIn(directory: string, dataDirectory: string): Promise<string | null> {
+/** Nothing is written, unless the request `marks` the directory. */
+export async function tryDirectory(
+  { directory, system, marks }: SupervisorRequest<"try-archive">,
+  dataDirectory: string,
+): Promise<{ readonly archiveProblem: string | null; readonly isEmpty?: boolean }> {
+  const archiveProblem = await whyNoArchiveIn(directory, dataDirectory);
+  if (archiveProblem !== null) return { archiveProblem };
+  const foreign = foreignSegmentIn(directory, system ?? null);
+  if (foreign !== null)
+    return {
+      archiveProblem: `${directory} has WAL of another cluster, such as ${foreign}. Each cluster needs a directory of its own`,
+    };
+  if (marks === true) markArchive(directory);
+  return { archiveProblem: null, isEmpty: isUnmarked(directory) };
+}
+
+/** Why this host's PostgreSQL could not archive into the directory. Null: nothing is known against it. */
+async function whyNoArchiveIn(directory: string, dataDirectory: string): Promise<string | null> {
   try {
     if (!(await stat(directory)).isDirectory()) return `${directory} is not a directory`;
     await access(directory, constants.R_OK | constants.W_OK | constants.X_OK);

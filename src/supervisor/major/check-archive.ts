@@ -1,11 +1,13 @@
 /** Whether this host can archive the new major's WAL, apart from the old one's. */
 
 import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
 import { chmod, mkdir, rm, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { directoryInCommand, withoutMajor } from "../../cluster/backup/archive-setting.ts";
 import type { UpgradeFacts } from "../../cluster/major/major-upgrade.ts";
 import { runProgram } from "../../outside/program.ts";
+import { foreignSegmentIn, markArchive, requireArchive } from "../../postgres/backup/directory-archive.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
 import { logOptions } from "../../postgres/backup/pgbackrest.ts";
 import { runArchiveCommand } from "../../postgres/backup/run-archive-command.ts";
@@ -42,7 +44,7 @@ export async function checkArchive(
           `guacamole.toml does not name pgBackRest under [backup], so no WAL of PostgreSQL ${to} is archived until you run 'pgbackrest stanza-upgrade'`,
         ];
   const directory = directoryInCommand(restoreCommand);
-  if (directory !== null && directory !== withoutMajor(directory)) await makeInside(directory);
+  if (directory !== null) await beginArchive(directory);
   for (const wal of [FIRST_HISTORY, lastArchived])
     if (wal !== null && (await isReturned(job, restoreCommand, wal)))
       throw new Error(`the new archive has ${wal} already. Name an empty place`);
@@ -58,8 +60,16 @@ export async function checkArchive(
   ];
 }
 
+async function beginArchive(directory: string): Promise<void> {
+  if (directory !== withoutMajor(directory)) await makeInside(directory);
+  const foreign = foreignSegmentIn(directory, null);
+  if (foreign !== null) throw new Error(`the new archive has ${foreign} already. Name an empty place`);
+  markArchive(directory);
+}
+
 /** With the rights of the present archive, which is never made: its disk may not be mounted. Other hosts do the same. */
 async function makeInside(directory: string): Promise<void> {
+  if (!existsSync(directory)) requireArchive(dirname(directory));
   const { mode } = await stat(dirname(directory));
   if ((await mkdir(directory, { recursive: true })) !== undefined) await chmod(directory, mode);
 }

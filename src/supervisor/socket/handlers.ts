@@ -14,7 +14,7 @@ import type { InheritedWal } from "../backup/inherited-wal.ts";
 import { whyUnable } from "../backup/pgbackrest-driver.ts";
 import type { Rehearsing } from "../backup/rehearsing.ts";
 import type { Restoring } from "../backup/restoring.ts";
-import { whyNoArchiveIn } from "../backup/try-archive.ts";
+import { tryDirectory } from "../backup/try-archive.ts";
 import type { DataWatch } from "../failover/data-watch.ts";
 import { refusePledged } from "../failover/fencing-state.ts";
 import type { LeaseKeeper } from "../failover/lease-keeper.ts";
@@ -125,9 +125,7 @@ export const HANDLERS = {
   "list-forks": async ({ paths, installation }) => ({
     forks: await listForks(paths.forkedDirectory, installation.binDirectory),
   }),
-  "try-archive": async ({ paths }, { directory }) => ({
-    archiveProblem: await whyNoArchiveIn(directory, paths.dataDirectory),
-  }),
+  "try-archive": ({ paths }, request) => tryDirectory(request, paths.dataDirectory),
   "try-access": async ({ access }, { lines }) => ({ trial: await access.try(lines) }),
   "try-own-tls": async ({ paths, installation: { binDirectory, version } }, { own }) => {
     const place = { ...paths, binDirectory, version, workDirectory: paths.stateDirectory };

@@ -295,8 +295,8 @@ export const MESSAGES = {
   }),
   /** Why PostgreSQL could not run `guacamole wal archive` into this directory. Null: it can. */
   "try-archive": message({
-    request: { directory: text },
-    answer: trusted<{ readonly archiveProblem: string | null }>,
+    request: { directory: text, system: optional(text), marks: flag },
+    answer: trusted<{ readonly archiveProblem: string | null; readonly isEmpty?: boolean }>,
     deadlineMs: 15_000,
   }),
   /** WAL that this member had not archived when it was primary last. */

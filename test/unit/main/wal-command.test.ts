@@ -4,7 +4,10 @@ import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { directoryCommands, quoted } from "../../../src/cluster/backup/archive-setting.ts";
 import { runsWal, runWal } from "../../../src/main/backup/wal-command.ts";
+import { shellCommands } from "../../../src/postgres/backup/shell-archive.ts";
+import { linkOwnProgram, pathWithOwnProgram } from "../../../src/supervisor/process/own-program.ts";
 
 const NAME = "000000010000000000000007";
 const MB = 1024 * 1024;
@@ -35,7 +38,7 @@ function watchWrites(write: typeof writeSync): void {
 
 beforeEach(() => {
   root = fs.mkdtempSync(join(tmpdir(), "guacamole-wal-"));
-  fs.mkdirSync(at("wal"));
+  fs.mkdirSync(at("wal", ".incoming"), { recursive: true });
   fs.writeFileSync(at(NAME), WAL);
   said = "";
   watchWrites(writeSync);
@@ -109,7 +112,6 @@ test("a history with fewer lines is another server's", () => {
 test("without hard links another writer of the file is waited for, until its copy is abandoned", () => {
   spyOn(fs, "linkSync").mockImplementation(failing("EPERM"));
   const rival = at("wal", ".incoming", `${NAME}-1`);
-  fs.mkdirSync(at("wal", ".incoming"));
   fs.writeFileSync(rival, "half");
   expect(archive()).toBe(1);
   fs.utimesSync(rival, 0, 0);
@@ -118,20 +120,65 @@ test("without hard links another writer of the file is waited for, until its cop
 
 test("a directory that is missing is not made, and is not the end of the archive", () => {
   expect(fetchTo("copy")).toBe(1);
-  fs.rmdirSync(at("wal"));
+  fs.rmSync(at("wal"), { recursive: true });
   expect([archive(), fetchTo("copy"), fs.existsSync(at("wal"))]).toEqual([1, 200, false]);
   expect(said).toContain("Is its disk mounted?");
 });
 
-test("an empty directory of another user is a mount point without its disk", () => {
-  spyOn(fs, "accessSync").mockImplementation(failing("EACCES"));
-  expect(fetchTo("copy")).toBe(200);
+test("an empty directory is a mount point without its disk", () => {
+  fs.rmdirSync(at("wal", ".incoming"));
+  expect([archive(), fetchTo("copy"), fs.readdirSync(at("wal"))]).toEqual([1, 200, []]);
   fs.writeFileSync(at("wal", "00000002.history"), "");
-  expect(fetchTo("copy")).toBe(1);
+  expect([fetchTo("copy"), archive()]).toEqual([1, 0]);
+});
+
+test("the archive of another cluster takes nothing, unless it has WAL of this one too", () => {
+  const segmentOf = (system: bigint) => {
+    const bytes = Buffer.alloc(MB);
+    bytes.writeBigUInt64LE(system, 24);
+    bytes.writeUInt32LE(MB, 32);
+    return bytes;
+  };
+  fs.writeFileSync(at(NAME), segmentOf(1n));
+  fs.writeFileSync(at("wal", "000000010000000000000006"), segmentOf(2n));
+  expect([archive(), said]).toEqual([1, expect.stringContaining("another cluster")]);
+  fs.writeFileSync(at("wal", "000000010000000000000002"), segmentOf(1n));
+  expect(archive()).toBe(0);
+});
+
+describe.each([
+  ["after a removal of the executable", directoryCommands],
+  ["after a release", (directory: string) => shellCommands(quoted(directory))],
+])("%s", (_name, commandsFor) => {
+  test("the commands archive and fetch, overwrite nothing, and write below no mount point", () => {
+    const directory = at("it's 100% $odd");
+    const commands = commandsFor(directory);
+    linkOwnProgram(at("data"), at("removed"));
+    // The tools that the commands need, and no guacamole that this host may have.
+    fs.mkdirSync(at("tools"));
+    for (const tool of ["cp", "mv", "rm", "cmp", "sync"])
+      fs.symlinkSync(Bun.which(tool) ?? "", at("tools", tool));
+    const run = (command: string, p: string) => {
+      const values: Record<string, string> = { p, f: NAME, "%": "%" };
+      const line = command.replaceAll(/%([pf%])/g, (_all, name) => values[name] ?? "");
+      const env = { PATH: pathWithOwnProgram(at("tools"), at("data")) };
+      return Bun.spawnSync(["/bin/sh", "-c", line], { cwd: root, env }).exitCode;
+    };
+    const give = () => run(commands.archive_command, NAME);
+    const fetch = () => run(commands.restore_command, "RECOVERYXLOG");
+    fs.writeFileSync(at("standby.signal"), "");
+    fs.mkdirSync(directory);
+    expect([give(), fetch(), fs.readdirSync(directory)]).toEqual([1, 1, []]);
+    fs.mkdirSync(join(directory, ".incoming"));
+    expect([give(), give(), fetch()]).toEqual([0, 0, 0]);
+    fs.writeFileSync(at(NAME), "other");
+    expect([give(), fetch(), fs.readFileSync(at("RECOVERYXLOG")).equals(WAL)]).toEqual([1, 0, true]);
+    expect(fs.readdirSync(join(directory, ".incoming"))).toEqual([]);
+  });
 });
 
 test("a standby is not stopped by an archive that is away", () => {
-  fs.rmdirSync(at("wal"));
+  fs.rmSync(at("wal"), { recursive: true });
   process.chdir(root);
   expect(fetchTo("RECOVERYXLOG")).toBe(200);
   fs.writeFileSync("standby.signal", "");

@@ -160,4 +160,21 @@ describe("is refused", () => {
     fake.hosts["try-archive"] = () => ok({ problem: "it is read-only" });
     expect(await applied(fake, wal)).toMatch(/^409 .*On m1, m2.*: it is read-only/);
   });
+
+  test("while a host does not see the mark that another one has made in an empty directory", async () => {
+    for (const isShared of [true, false]) {
+      const fake = having({});
+      let marks = 0;
+      fake.hosts["try-archive"] = (_member, request) => {
+        marks += Number(request.marks === true);
+        return ok({ problem: null, ...(isShared && marks > 0 ? {} : { isEmpty: true as const }) });
+      };
+      expect((await request(fake, "PUT", "/v1/spec?dryRun=true", wal)).status).toBe(200);
+      expect(marks).toBe(0);
+      expect(await applied(fake, wal)).toEqual(
+        isShared ? IN_WAL : expect.stringContaining("Mount the same storage"),
+      );
+      expect(marks).toBe(1);
+    }
+  });
 });
