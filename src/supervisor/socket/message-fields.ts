@@ -3,6 +3,8 @@ import { parseIpNetwork } from "../../base/ip-network.ts";
 import type { NotedArchive } from "../../cluster/backup/archive.ts";
 import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import type { RemovalStep } from "../../cluster/backup/expiry.ts";
+import type { RehearsalRequest } from "../../cluster/backup/rehearsal.ts";
+import type { LonePlan, RestoreRequest } from "../../cluster/backup/restore.ts";
 import { keyIdsOfFile, type SealedState, stateFileName } from "../../cluster/backup/state-keys.ts";
 import {
   ancestors,
@@ -17,6 +19,7 @@ import {
   object,
   optional,
   orNull,
+  parameters,
   type Reader,
   record,
   text,
@@ -62,6 +65,9 @@ function network(value: unknown, name: string): string {
   return address;
 }
 
+/** A reader drops the fields that it does not name, and an optional one would be dropped unnoticed. */
+type AllOf<Request> = Record<keyof Request, unknown>;
+
 /** The part that a restore and a rehearsal share. Its values become arguments and a shell command, which the scope `admin` may give. */
 const RECOVERY = {
   source: kindAndValue(["directory", "command"]),
@@ -84,7 +90,18 @@ export const restoreRequest = object({
   acceptsShorter: flag,
   skipsVerify: flag,
   loneBackup: optional(text),
-});
+} satisfies AllOf<RestoreRequest>);
+
+export const lonePlan = object({
+  tool: backupTool,
+  restoreCommand: text,
+  parameters,
+  systemIdentifier: text,
+  takenTimeline: timelineId,
+  timeline: optional(timelineId),
+  stateAtMs: whole,
+  isDrill: flag,
+} satisfies AllOf<LonePlan>);
 
 export const rehearsalRequest = object({
   ...RECOVERY,
@@ -92,7 +109,7 @@ export const rehearsalRequest = object({
   backup: object({ name: text, bytes: whole, startWal: walFile, endedAtMs: whole }),
   point: object({ name: text, timeline: timelineId, lsn }),
   checks: listOf(object({ database: text, sql: lines })),
-});
+} satisfies AllOf<RehearsalRequest>);
 
 /** A `filledBefore` of null counts as absent. */
 export function notedArchive(value: unknown, name: string): NotedArchive {

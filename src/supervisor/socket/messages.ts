@@ -59,6 +59,7 @@ import {
   guardedGrant,
   healthPlace,
   insidePath,
+  lonePlan,
   notedArchive,
   rehearsalRequest,
   removalStep,
@@ -382,20 +383,7 @@ export const MESSAGES = {
     deadlineMs: RESTORE_MS,
   }),
   /** Lets such a restore recover its copy. */
-  "recover-lone": message({
-    request: {
-      plan: object({
-        tool: backupTool,
-        restoreCommand: text,
-        parameters,
-        systemIdentifier: text,
-        takenTimeline: timelineId,
-        timeline: optional(timelineId),
-        stateAtMs: whole,
-      }),
-    },
-    deadlineMs: RESTORE_MS,
-  }),
+  "recover-lone": message({ request: { plan: lonePlan }, deadlineMs: RESTORE_MS }),
 
   /** Stops the work of this operation, if it runs here. Its report says when that is over. */
   "cancel-work": message({ request: { operationId: text }, deadlineMs: 5_000 }),

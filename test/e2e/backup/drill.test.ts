@@ -18,6 +18,12 @@ const storageOf = (life: ClusterLife) =>
   [archiveOf(life), placeOf(life, "backups")].map((each) => readdirSync(each).sort());
 const warningsOf = async ({ cluster }: ClusterLife) => (await cluster.cluster(host))?.warnings ?? [];
 
+/** A `restore_command` by which the last file comes when the search for the end begins. */
+function growing(life: ClusterLife, name: string): string {
+  const mark = join(placeOf(life, "told"), name);
+  return `case %f in 7FFFFFF0*) touch ${mark};; ${lastWal}) test -e ${mark} || exit 1;; esac; cp ${archiveOf(life)}/%f %p`;
+}
+
 async function succeed(life: ClusterLife, ...words: readonly string[]): Promise<string> {
   const { exitCode, stdout, stderr } = await life.ask(host, ...words);
   expect({ exitCode, stderr: exitCode === 0 ? "" : stderr }).toEqual({ exitCode: 0, stderr: "" });
@@ -91,12 +97,18 @@ describeLife("a drill of a lost cluster", OWN_BACKUPS.makeCluster, (part) => {
     await succeed(life, "apply", "--file", placeOf(life, "drill.yaml"));
   });
 
+  part("accepts a file that arrives during its recovery, and ends before it", async (life) => {
+    await wipe(life, life.cluster.members);
+    await life.cluster.start(host);
+    const { notes } = await recovered(life, host, "--drill", "--restore-command", growing(life, "drill"));
+    expect(notes.join("\n")).toContain(`The archive has ${lastWal} by now`);
+    expect(await life.sql(host, ROWS)).toBe("1");
+  });
+
   part("without --drill asks while the archive grows, and starts with the retention paused", async (life) => {
     await wipe(life, life.cluster.members);
     await life.cluster.start(host);
-    // The last file comes when the search for the end begins.
-    const mark = join(placeOf(life, "told"), "searching");
-    const restoreCommand = `case %f in 7FFFFFF0*) touch ${mark};; ${lastWal}) test -e ${mark} || exit 1;; esac; cp ${archiveOf(life)}/%f %p`;
+    const restoreCommand = growing(life, "real");
     const body = { keys: await readKeyFile(keyFileOf(life)), restoreCommand, acceptShorter: true };
     const request = (more: RequestInit = {}) =>
       fetch("http://member/v1/recover", { unix: socketOf(host), ...more });
