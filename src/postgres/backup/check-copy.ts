@@ -45,6 +45,9 @@ const SERVER = {
   log_min_error_statement: "panic",
   // `pg_amcheck` does not print the SQLSTATE of an error.
   log_line_prefix: "%m %e ",
+  // As in the cluster, unlike in the recovery: the expressions of indexes and the queries may depend on them.
+  timezone: null,
+  datestyle: null,
 };
 
 /** What any role may ask for at its login. These count more than what `ALTER DATABASE` and `ALTER ROLE` have set. */

@@ -32,6 +32,9 @@ export function isUndecodable(said: string): boolean {
 /** pgBackRest's exit codes. It ends with that of its first error, and also prints those of the retries. */
 const [CHECKSUM, FORMAT, FILE_MISSING, CRYPTO] = [26, 29, 55, 95];
 
+/** It has tried the copy, too. A garbled answer of an object store is also a `FormatError`, but has no line. */
+const UNPARSED_MANIFEST = /unable to load backup manifest file .*FormatError: [^']* at line \d/s;
+
 /**
  * What the failure of pgBackRest's `restore` shows of a file of the backup. Null: nothing. `missing` is also said of a repository that has
  * gone away as a whole.
@@ -44,7 +47,7 @@ export function pgbackrestEvidence(output: string): "damaged" | "missing" | null
     return /unable to open missing file '[^']*\/\d{8}-\d{6}F/.test(output) ? "missing" : null;
   const isDamaged =
     code === CHECKSUM ||
-    (code === FORMAT && isUndecodable(output)) ||
+    (code === FORMAT && (isUndecodable(output) || UNPARSED_MANIFEST.test(output))) ||
     (code === CRYPTO && /cipher header (?:invalid|missing)|unable to flush/.test(output));
   return isDamaged ? "damaged" : null;
 }

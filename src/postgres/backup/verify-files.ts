@@ -16,7 +16,7 @@ export interface Verification extends Pick<ProgramOptions, "isBackground" | "onS
 
 const TOLD_MAX = 3;
 const DATA =
-  /^(?:base|global|pg_(?:tblspc|xact|multixact|commit_ts|twophase)|backup_label|backup_manifest)(?:\/|$)/;
+  /^(?:base|global|pg_(?:tblspc|xact|multixact|commit_ts|twophase)|pg_logical\/replorigin_checkpoint|PG_VERSION|backup_label|backup_manifest)(?:\/|$)/;
 
 /** @returns the first differences, as a clause. Null: there is none. @throws {Error} if the program has not got to a verdict. */
 export async function verifyFiles(verification: Verification): Promise<string | null> {

@@ -30,7 +30,10 @@ export function walFaultIn(
   const [, cut, size = ""] = /FATAL: {2}archive file "(\w+)" has (wrong size.*)/.exec(log) ?? [];
   if (cut !== undefined) return { file: cut, isReturned: true, words: size, isCut: true };
   if (!ENDED.test(log)) return null;
-  const restored = restoredIn(log);
+  const fetched = restoredIn(log);
+  // The checkpoint's file is fetched before all others, and again when replay gets there, which may fail.
+  const isAhead = (fetched[0] ?? "") > startWal && log.includes("LOG:  redo starts at");
+  const restored = fetched.slice(isAhead ? 1 : 0);
   const startOf = (wal: string | undefined) => parseWalSegment(wal ?? "", segmentBytes)?.startLsn ?? null;
   /** A timeline's first file begins with its parent's WAL. */
   const fileAt = (lsn: number) => {

@@ -1,6 +1,6 @@
 /** Whatever is missing or damaged fails a rehearsal, and the reason names the file. With both tools. */
 import { describe, expect, test } from "bun:test";
-import { chmodSync, renameSync, truncateSync } from "node:fs";
+import { appendFileSync, chmodSync, renameSync, truncateSync } from "node:fs";
 import { basename, join } from "node:path";
 import { DEBIANS, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
@@ -99,6 +99,28 @@ describe("a rehearsal of pg_basebackup's backup", () => {
     m1.sql("DROP INDEX failing");
     expect(result).toStartWith("failed: pg_amcheck could not check everything, and has found no damage");
     expect(await m1.fault()).toBeUndefined();
+  });
+
+  test("an index that depends on the cluster's time zone and order of dates is no finding", async () => {
+    const base = join(m1.server.paths.dataDirectory, "postgresql.conf");
+    appendFileSync(base, "timezone = 'Asia/Tokyo'\ndatestyle = 'SQL, DMY'\n");
+    m1.sql(
+      "SELECT pg_reload_conf()",
+      "CREATE FUNCTION shown(timestamptz) RETURNS text IMMUTABLE LANGUAGE sql RETURN $1::text",
+      "CREATE TABLE visit AS SELECT now() AS at",
+      "SET timezone = 'Asia/Tokyo'; SET datestyle = 'SQL, DMY'; CREATE INDEX ON visit (shown(at))",
+    );
+    const result = await m1.rehearse();
+    m1.sql("DROP TABLE visit");
+    expect(result).toStartWith("succeeded");
+  });
+
+  test("a flipped bit in the file with the major version", async () => {
+    const file = m1.stored().find((each) => /Z-m1\/PG_VERSION$/.test(each)) ?? "";
+    flipBit(file, 2);
+    await m1.rehearse();
+    flipBit(file, 2);
+    expect(await m1.fault()).toBe("files");
   });
 
   test("a recovery that is killed is no finding", async () => {

@@ -1,8 +1,11 @@
 /** Which words of pgBackRest and PostgreSQL are evidence against a backup. */
 import { expect, test } from "bun:test";
 import { isChangedFile, isDamage, pgbackrestEvidence } from "../../../../src/postgres/backup/fault-found.ts";
+import { walFaultIn } from "../../../../src/postgres/backup/wal-fault.ts";
 
 const FILE = "/repo/backup/orders/20270101-020000F/pg_data/base/5/1259.lz4";
+const NO_MANIFEST =
+  "unable to load backup manifest file 'backup.manifest' or 'backup.manifest.copy':\nFormatError:";
 const missing = (file: string) => `unable to open missing file '${file}' for read`;
 
 test.each([
@@ -15,6 +18,8 @@ test.each([
   [29, "zst error: [-20] Data corruption detected", "damaged"],
   [29, "zlib threw error: [-3] data error", "damaged"],
   [29, "unexpected eof in compressed data", "damaged"],
+  [29, `${NO_MANIFEST} invalid JSON value at line 523 'pg_data/base/4/3079={"bni":1,'`, "damaged"],
+  [29, `${NO_MANIFEST} HTTP version of response 'Bad Gateway' must be HTTP/1.1 or HTTP/1.0`, null],
   [95, "unable to flush", "damaged"],
   [55, missing(FILE), "missing"],
   [55, missing("/repo/backup/orders/backup.info"), null],
@@ -55,4 +60,19 @@ test.each([
   ["53000", 'could not open file "base/5/16384": Too many open files', false],
 ])("the server's error %s, %j, is damage: %p", (code, words, expected) => {
   expect(isDamage(code, `ERROR:  ${words}`)).toBe(expected);
+});
+
+test.each([
+  ["3", false],
+  ["3 2", false],
+  ["3 2 3", true],
+])("after the files %s, the checkpoint's file 3 was read from the archive: %p", (order, isReturned) => {
+  const wal = (number: string) => `00000001000000000000000${number}`;
+  const log = [
+    ...order.split(" ").map((each) => `postgres LOG:  restored log file "${wal(each)}" from archive`),
+    "postgres LOG:  redo starts at 0/2000028",
+    "postgres LOG:  invalid record length at 0/3000100: expected at least 24, got 0",
+    "postgres FATAL:  recovery ended before configured recovery target was reached",
+  ].join("\n");
+  expect(walFaultIn(log, wal("2"), undefined, 2 ** 24)).toMatchObject({ file: wal("3"), isReturned });
 });
