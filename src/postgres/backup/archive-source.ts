@@ -24,8 +24,6 @@ export interface ArchiveReading {
 const FETCHED = "pg_wal/guacamole-ahead";
 /** A search comes back to the files that it has had last. */
 const KEPT_MAX = 6;
-/** pgBackRest would fetch the files that follow each one, too. */
-const ONE_FILE = { PGBACKREST_ARCHIVE_ASYNC: "n" };
 
 /** To `read` a file that `restore_command` does not return is the end of the WAL, as to PostgreSQL. */
 export async function withArchive<T>(
@@ -55,7 +53,7 @@ function bringer({ dataDirectory, restoreCommand, signal }: ArchiveReading): Bri
     const path = `${FETCHED}/${wal}`;
     const [fetched, own] = [join(dataDirectory, path), join(dataDirectory, "pg_wal", wal)];
     if (!kept.includes(fetched)) {
-      const fetch = { dataDirectory, restoreCommand, wal, path, environment: ONE_FILE, signal };
+      const fetch = { dataDirectory, restoreCommand, wal, path, signal };
       if (await fetchFromArchive(fetch)) kept.push(fetched);
       else rmSync(fetched, { force: true });
       for (const old of kept.splice(0, kept.length - KEPT_MAX)) rmSync(old, { force: true });

@@ -83,6 +83,9 @@ async function nextAttempt(failed: BackupRecovery, log: string): Promise<BackupR
     const preparedMax = control.limits.max_prepared_transactions;
     return preparedMax > failed.preparedMax ? { ...failed, preparedMax } : null;
   }
+  // Only replay shows where a primary's backup ends, and the time may lie after that.
+  if (failed.stopLsn !== undefined && log.includes("stop point is before consistent recovery point"))
+    return { ...failed, stopLsn: undefined };
   if (!failed.acceptsShorter) return null;
   if (!resultIn(log).hasReachedTarget)
     return target?.kind === "latest"
