@@ -31,8 +31,9 @@ export interface LateReplay {
   /** Replay ends at this time, and the server stays there. Absent: it goes on. */
   readonly untilMs?: number;
   /**
-   * With `untilMs`: the supervisor reads the WAL first, and stops before what open transactions have locked or dropped. It is no part of the
-   * settings' hash, and supervisors before 0.5.0 ignore it.
+   * An operator has chosen a moment. With `untilMs` the supervisor reads the WAL first, and stops before the locks and drops of open
+   * transactions. Without, a server that it starts replays nothing new. It is no part of the settings' hash, and supervisors before 0.5.0
+   * ignore it.
    */
   readonly ahead?: {
     /** The cluster's, also while the server's own is one that fails. */

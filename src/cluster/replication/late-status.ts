@@ -1,8 +1,11 @@
 import type { TimelineId } from "../../base/ids.ts";
 
+/** In place of a moment: the server was started to stay at the position that its data had. */
+export const IN_PLACE_MS = 0;
+
 /** What SQL shows of a standby that replays WAL late (`delays.ts`). */
 export interface LateStatus {
-  /** Replay ends at this time. Null: it goes on. */
+  /** Replay ends at this time, or `IN_PLACE_MS`. Null: it goes on. */
   readonly untilMs: number | null;
   /** When the last commit was made that it has replayed. Null: it has replayed none since its start. */
   readonly replayedAtMs: number | null;

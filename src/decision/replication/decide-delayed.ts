@@ -5,6 +5,7 @@ import type { LateReplay } from "../../cluster/managed-settings.ts";
 import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts";
 import { restoreCommandOf } from "../../cluster/parameters/parameters.ts";
 import { DELAY_MS_MAX, hasPassed } from "../../cluster/replication/delays.ts";
+import { IN_PLACE_MS } from "../../cluster/replication/late-status.ts";
 import type { Delay } from "../../cluster/spec/spec.ts";
 import { restartStepOf } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
@@ -83,15 +84,19 @@ export function lateReplay(view: MemberView, delay: DelayInForce, restoreCommand
   const isHeldBack = fork === "halt" && !endsBeforeReign(view, delay);
   const hasTarget = untilMs !== undefined && !isHeldBack && !mayBePassed(view, untilMs);
   const isHalted = fork === "halt" || restoreCommand === "" || (untilMs !== undefined && !hasTarget);
-  // A planned restart starts the server with these settings.
-  const isGuarded = isAtTarget(view.postgres, delay) && restartStepOf(view.state, view.selfId) === null;
+  // A restart starts the server with these settings.
+  const movesOn = untilMs === undefined || fork === "restart" || (hasTarget && fork === undefined);
+  const stays =
+    isAtTarget(view.postgres, delay) || (!movesOn && isAtTarget(view.postgres, { ms, untilMs: IN_PLACE_MS }));
+  const isGuarded = stays && restartStepOf(view.state, view.selfId) === null;
   const getsNoWal = fork === "halt" || fork === "retry-later";
   const command = isGuarded ? NO_PROMOTION : getsNoWal ? NO_WAL : restoreCommand;
   return {
     // With the longest delay it replays no further commit, and a reload ends that.
     ms: isHalted ? DELAY_MS_MAX : ms,
     ...(restoreCommand === "" ? {} : { restoreCommand: command }),
-    ...(hasTarget ? { untilMs, ahead: aheadOf(view, untilMs) } : {}),
+    ...(hasTarget ? { untilMs } : {}),
+    ...(untilMs === undefined ? {} : { ahead: aheadOf(view, untilMs) }),
   };
 }
 

@@ -20,6 +20,7 @@ export function stopArguments({ kind, untilMs, xid, lsn }: ReplayStop): readonly
     "recovery_target_time=",
     `recovery_target_lsn=${formatLsn(lsn)}`,
     "recovery_target_inclusive=off",
+    "recovery_target_action=pause",
     `${STOP_SETTING}=${kind},${untilMs},${xid}`,
   ].flatMap((setting) => ["-c", setting]);
 }

@@ -5,6 +5,7 @@
 import { formatLsn, type Lsn } from "../../base/lsn.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
+import { IN_PLACE_MS } from "../../cluster/replication/late-status.ts";
 import { withArchive } from "../../postgres/backup/archive-source.ts";
 import { type ReplayStop, stopArguments } from "../../postgres/replication/stop-setting.ts";
 import { readAhead, type WalAhead } from "../../postgres/wal/read-ahead.ts";
@@ -51,7 +52,8 @@ export class ReplayStops {
     const { configuration, data, clock } = this.#parts;
     const { untilMs, ahead } = configuration.effective?.late ?? {};
     const known = this.#wanted();
-    if (untilMs === undefined || ahead === undefined || data.isRunning) return [];
+    if (ahead === undefined || data.isRunning) return [];
+    if (untilMs === undefined) return this.#inPlace();
     const reading = known ?? this.#begin(untilMs, ahead.passesXid);
     try {
       const found = await within(reading.found, known === null ? START_WAITS_MS : NEXT_START_WAITS_MS, {
@@ -71,6 +73,15 @@ export class ReplayStops {
   end(): void {
     this.#reading?.ending.abort(new Error("it is not needed any more"));
     this.#reading = null;
+  }
+
+  /** The longest delay holds back only commits: the server would replay the DROP before which it has stayed. */
+  async #inPlace(): Promise<readonly string[]> {
+    const { data } = this.#parts;
+    data.forgetControl();
+    const lsn = (await data.readControl())?.consistentAt?.lsn;
+    // A new clone must replay to the end of its backup.
+    return lsn === undefined ? [] : stopArguments({ kind: "at", untilMs: IN_PLACE_MS, xid: 0, lsn });
   }
 
   /** The moment leaves the settings also for a failover, after which other WAL may lead to it. */

@@ -3,6 +3,9 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { RestoreRequest, RestoreTarget } from "../../../src/cluster/backup/restore.ts";
+import { DELAY_MS_MAX } from "../../../src/cluster/replication/delays.ts";
+import { IN_PLACE_MS } from "../../../src/cluster/replication/late-status.ts";
+import { recoveryLogOf } from "../../../src/postgres/backup/recover-backup.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { cloneRequest } from "../../support/postgres/job-cases.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
@@ -31,7 +34,10 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
   let m1: TestServer;
   let late: TestServer;
   const place = (name: string) => join(dirname(m1.paths.dataDirectory), name);
-  const restoreCommand = () => `echo %f >> ${place("fetched")}; gunzip < ${place("archive")}/%f > "%p"`;
+  // It fails as pgBackRest does, which refuses that option without `archive-async`.
+  const spooled = ': --spool-path; [ "$PGBACKREST_ARCHIVE_ASYNC" != n ] || exit 31';
+  const restoreCommand = () =>
+    `${spooled}; echo %f >> ${place("fetched")}; gunzip < ${place("archive")}/%f > "%p"`;
   /** With the number of rows that the other session has committed by then. */
   const moments = new Map<string, { readonly time: string; readonly rows: string }>();
   const moment = (name: string) => moments.get(name) ?? { time: "", rows: "" };
@@ -176,15 +182,42 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
       expect(fetched.length - new Set(fetched).size).toBeLessThan(SEGMENTS_LOCKED * (2 / 3));
     });
 
+    test("reaches a time just after a backup during which VACUUM has changed pg_database", async () => {
+      const [data, copy] = [m1.paths.dataDirectory, place("vacuumed")];
+      const script = [
+        "SELECT FROM pg_backup_start('vacuumed', true);",
+        "VACUUM FREEZE;",
+        `\\! mkdir -m 700 ${copy} && cd ${data} && cp -a $(ls | grep -vx -e pg_wal -e postmaster.pid) ${copy} && mkdir ${copy}/pg_wal`,
+        `SELECT labelfile FROM pg_backup_stop(false) \\g ${copy}/backup_label`,
+      ];
+      const to = ["-XAtq", "-h", m1.socketDirectory, "-p", String(m1.port), "-U", "postgres"];
+      m1.runAsOwner([
+        "sh",
+        "-c",
+        'text=$1; shift; printf "%s\\n" "$text" | "$@"',
+        "sh",
+        script.join("\n"),
+        join(m1.binDirectory, "psql"),
+        ...to,
+      ]);
+      const time = m1.sql(NOW);
+      m1.sql("SELECT pg_sleep(0.005)");
+      await archive();
+      expect((await restore(time, { source: { kind: "directory", value: copy } })).problem).toBeNull();
+      expect(readFileSync(recoveryLogOf(m1.paths.stateDirectory), "utf8")).toContain("before consistent");
+    });
+
     test("still fails before a time that the archive does not have", async () => {
       expect((await restore(m1.sql(NOW))).problem).toContain("the target was not reached");
     });
   });
 
   describe("a delayed standby", () => {
-    async function replay(time: string, passesXid?: number) {
+    /** @param time null: the settings leave the moment out, as after a failed start. */
+    async function replay(time: string | null, passesXid?: number) {
       const ahead = { restoreCommand: restoreCommand(), ...(passesXid === undefined ? {} : { passesXid }) };
-      const delay = { ms: 3_600_000, restoreCommand: restoreCommand(), untilMs: Date.parse(time), ahead };
+      const aim = time === null ? {} : { untilMs: Date.parse(time) };
+      const delay = { ms: DELAY_MS_MAX, restoreCommand: restoreCommand(), ...aim, ahead };
       const settings = late.settings({ late: delay, parameters: { max_prepared_transactions: "5" } });
       await late.ask(STOP);
       await late.ask({ kind: "configure", epoch: epoch(1), timelines: [], settings });
@@ -196,7 +229,7 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
         "standby",
         (each) => each.isPaused === true || each.late?.lacksWal !== undefined,
       );
-      expect(seen.late?.untilMs).toBe(delay.untilMs);
+      expect(seen.late?.untilMs).toBe(aim.untilMs ?? IN_PLACE_MS);
       expect(seen.late?.hasLocks).toBe(passesXid === undefined ? undefined : true);
       return seen.late;
     }
@@ -215,6 +248,8 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
       expect((await replay(moment(name).time))?.shortOfXid === undefined).toBe(name === commits);
       expect(late.sql(query)).toBe(answer);
       expect(late.sql(ROWS)).toBe(moment(commits).rows);
+      await replay(null);
+      expect(late.sql(query)).toBe(answer);
     });
 
     test("stays before a lock that was taken long before, until it is told to pass that", async () => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { DELAY_MS_MAX } from "../../../../src/cluster/replication/delays.ts";
-import type { LateStatus } from "../../../../src/cluster/replication/late-status.ts";
+import { IN_PLACE_MS, type LateStatus } from "../../../../src/cluster/replication/late-status.ts";
 import { DEFAULT_SPEC, type Delay } from "../../../../src/cluster/spec/spec.ts";
 import {
   delayInForce,
@@ -125,11 +125,24 @@ test("a standby that becomes delayed streams until it has a commit to wait at", 
 });
 
 describe("a chosen moment", () => {
-  test("is left out after a failed start, and then no commit is replayed", () => {
+  test("is left out after a failed start, and then the server stays in place", () => {
     expect(replayOf(view(stopped(2), UNTIL))).toEqual({ ...UNTIL, restoreCommand: FETCH, ahead: AHEAD });
-    const halted = { ms: DELAY_MS_MAX, restoreCommand: FETCH };
+    const halted = { ms: DELAY_MS_MAX, restoreCommand: FETCH, ahead: AHEAD };
     expect(replayOf(view(stopped(2), UNTIL, { failedStarts: 1 }))).toEqual(halted);
     expect(replayOf(view(late({ replayedAtMs: 600 }), UNTIL))).toEqual(halted);
+  });
+
+  test("follows a stay in place, which no promotion ends", () => {
+    const inPlace = (replayedAtMs: number) =>
+      late({ untilMs: IN_PLACE_MS, replayedAtMs }, { isPaused: true });
+    expect([told(inPlace(300), UNTIL), told(inPlace(600), UNTIL), told(inPlace(600), LATE)]).toEqual([
+      "restart",
+      PAST,
+      "restart",
+    ]);
+    expect(replayOf(view(inPlace(300), UNTIL))?.restoreCommand).toBe(FETCH);
+    expect(replayOf(view(inPlace(600), UNTIL))?.restoreCommand).toEndWith("exit 255");
+    expect(replayOf(view(inPlace(600), LATE))?.restoreCommand).toBe(FETCH);
   });
 
   test("is not left by a promotion: there the archive's command fails, but not for a start", () => {
@@ -167,7 +180,7 @@ describe("a delayed standby whose timeline was left", () => {
   test("replays nothing until the archive has WAL of the new one", () => {
     for (const postgres of [behind(), behind({ knownTimeline: timeline(2) }), stopped(1)])
       expect(replayOf(view(postgres, LATE, {}, 1))).toEqual(HALTED);
-    expect(replayOf(view(stopped(1), UNTIL, {}, 1))).toEqual(HALTED);
+    expect(replayOf(view(stopped(1), UNTIL, {}, 1))).toEqual({ ...HALTED, ahead: AHEAD });
     expect(standbySettings(view(stopped(1), LATE), null).late).toEqual({ ms: DELAY_MS_MAX });
   });
 
