@@ -140,7 +140,11 @@ function applySafely(state: ClusterState | null, command: Command): Applied {
 }
 
 function applyAudited(state: ClusterState | null, command: Command): Applied {
-  const changed = withDropsFollowed(state, revokedWithRoles(state, command, applyUnaudited(state, command)));
+  const changed = withDropsFollowed(
+    state,
+    command.change,
+    revokedWithRoles(state, command, applyUnaudited(state, command)),
+  );
   const applied = withProtectionsRecorded(state, command, changed);
   return withJobsRecorded(state, command, audited(state, command, versioned(state, command, applied)));
 }

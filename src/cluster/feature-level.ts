@@ -105,6 +105,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "recover-group", field: ["isDrill"], level: 7 },
   { kind: "confirm-recovery", level: 7 },
   { kind: "note-drops", level: 7 },
+  { kind: "declare", field: ["changes", "isOrder"], level: 7 },
   { kind: "confirm", level: 7 },
   { kind: "finish-operation", field: ["keepsData"], level: 7 },
   { kind: "finish-operation", field: ["rehearsed", "isProven"], level: 7 },

@@ -123,7 +123,7 @@ export interface ClusterState {
   readonly acceptedLoss?: AcceptedLoss | null;
   /** All declarations up to this revision were in effect on a primary once. Absent: not needed. */
   readonly declaredInForce?: number;
-  /** Which object each declared drop means. Absent: none is noted. */
+  /** Which object each drop means that is declared, or was. Absent: none is noted. */
   readonly dropTargets?: DropTargets;
   /** When this site was last promoted with a loss: its declarations may have been older than its data then. Absent: never. */
   readonly declaredUnsureAtMs?: number;

@@ -5,6 +5,7 @@
 import type { Static, TSchema } from "@sinclair/typebox";
 import { t } from "elysia";
 import type { DeclaredChanges, DeclaredSpec } from "../../cluster/roles/declared.ts";
+import { DROP_TARGETS_LEVEL } from "../../cluster/roles/drop-targets.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Caller } from "../http/access.ts";
@@ -54,7 +55,8 @@ interface Declaration<Request> {
   readonly requests: Requests<Request>;
   /** Those that the request does not name are no longer declared. */
   readonly isWhole?: boolean;
-  readonly isMany?: boolean;
+  /** As in `DeclaredChanges`. */
+  readonly isOrder?: boolean;
   /** Replaces each declaration as a whole, instead of the fields that are sent. */
   readonly isReplaced?: boolean;
   readonly drift?: Drift | undefined;
@@ -86,7 +88,7 @@ export function declaredRoutes<K extends Key, S extends Schemas>(kind: DeclaredK
     const { [key]: requests = {}, drift } = call.body as Partial<Record<Key, Requests<Request>>> & {
       drift?: Drift;
     };
-    return declareAll(call, kind, { requests, isMany: true, isWhole, isReplaced: isWhole, drift });
+    return declareAll(call, kind, { requests, isWhole, isReplaced: isWhole, drift });
   };
   return [
     read(`GET /v1/access/${key}`, { ...about("viewer", texts.list), ...ofAll }),
@@ -130,7 +132,7 @@ export function declaredRoutes<K extends Key, S extends Schemas>(kind: DeclaredK
         const { state, params, query } = call;
         if (query.drop !== "true") requireDeclared(kind, state, params.name);
         const request = query.drop === "true" ? ({ state: "absent" } as Request) : null;
-        return declareAll(call, kind, { requests: { [params.name]: request } });
+        return declareAll(call, kind, { requests: { [params.name]: request }, isOrder: request !== null });
       },
     }),
   ];
@@ -139,20 +141,27 @@ export function declaredRoutes<K extends Key, S extends Schemas>(kind: DeclaredK
 async function declareAll<K extends Key, S extends Schemas>(
   { ports, caller, snapshot, state }: ClusterCall,
   kind: DeclaredKind<K, S>,
-  { requests, isMany = false, isWhole = false, isReplaced = false, drift }: Declaration<Static<S["request"]>>,
+  {
+    requests,
+    isOrder = false,
+    isWhole = false,
+    isReplaced = false,
+    drift,
+  }: Declaration<Static<S["request"]>>,
 ): Promise<Prepared> {
   const present: Readonly<Record<string, { readonly isAbsent?: true }>> =
     state.spec.declared?.[kind.key] ?? {};
   const specs = await kind.specsOf(ports, caller, state, requests, isReplaced);
-  // Tools send their whole list again and again. That is no new order to drop whatever has the name now.
+  // Tools send their declarations again and again. That is no new order to drop whatever has the name now.
   const isRepeatedDrop = ([name, spec]: [string, { readonly isAbsent?: true } | null]) =>
-    isMany && spec?.isAbsent === true && present[name]?.isAbsent === true;
+    !isOrder && spec?.isAbsent === true && present[name]?.isAbsent === true;
   const named = Object.fromEntries(Object.entries(specs).filter((each) => !isRepeatedDrop(each)));
   const others = Object.keys(present).filter((name) => !Object.hasOwn(requests, name));
   const gone = isWhole ? Object.fromEntries(others.map((name) => [name, null])) : {};
   return declare(ports, snapshot, {
     [kind.key]: { ...gone, ...named },
     ...(drift === undefined ? {} : { drift }),
+    ...(isOrder && state.featureLevel >= DROP_TARGETS_LEVEL ? { isOrder } : {}),
   });
 }
 

@@ -13,6 +13,7 @@ import {
   type RoleSpec,
   roleSpecOf,
 } from "../../cluster/roles/declared.ts";
+import { declaredDrops, holdsData, placeOfDrop } from "../../cluster/roles/drop-targets.ts";
 import { withLogins } from "../../cluster/roles/login-pair.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
@@ -99,6 +100,48 @@ export function withPresentLogins(earlier: ClusterSpec, present: ClusterSpec): C
     since: role.since,
   }));
   return { ...earlier, declared: { ...earlier.declared, roles } };
+}
+
+/** An earlier version without its drops of objects that hold data, unless they are declared now: they meant the objects of that time. */
+export function withoutPastDrops(
+  earlier: ClusterSpec,
+  present: ClusterSpec,
+): { readonly target: ClusterSpec; readonly notices: readonly string[] } {
+  const standing = new Set(declaredDrops(present.declared).map(placeOfDrop));
+  const past = declaredDrops(earlier.declared).filter(
+    (drop) => holdsData(drop) && !standing.has(placeOfDrop(drop)),
+  );
+  if (earlier.declared === undefined || past.length === 0) return { target: earlier, notices: [] };
+  let { databases = {} } = earlier.declared;
+  for (const { name, inside } of past) {
+    const [then, now] = [own(databases, inside ?? name), databaseSpecOf(present.declared, inside ?? name)];
+    if (inside === null) databases = withEntry(databases, name, now ?? undefined);
+    else if (then !== undefined) {
+      const { extensions: all = {}, ...rest } = then;
+      const extensions = withEntry(all, name, own(now?.extensions, name));
+      databases = withEntry(
+        databases,
+        inside,
+        Object.keys(extensions).length === 0 ? rest : { ...rest, extensions },
+      );
+    }
+  }
+  return {
+    target: { ...earlier, declared: { ...earlier.declared, databases } },
+    notices: past.map(
+      ({ sort, name }) => `That version drops the ${sort} ${name}. A rollback does not repeat that drop.`,
+    ),
+  };
+}
+
+function withEntry<T>(
+  all: Readonly<Record<string, T>>,
+  name: string,
+  value: T | undefined,
+): Readonly<Record<string, T>> {
+  return value === undefined
+    ? Object.fromEntries(Object.entries(all).filter(([each]) => each !== name))
+    : { ...all, [name]: value };
 }
 
 function roleFrom(name: string, request: RoleRequest, before: RoleSpec | null) {

@@ -10,7 +10,7 @@ import { ApiProblem, notFound } from "../http/problem.ts";
 import { queryFlag } from "../http/schema.ts";
 import { hiddenFrom } from "../parameters/hidden-from.ts";
 import { keepingArchive } from "../parameters/postgres-section.ts";
-import { withPresentLogins } from "../roles/declared-section.ts";
+import { withoutPastDrops, withPresentLogins } from "../roles/declared-section.ts";
 import { describeBlame, describeChanges, describeVersion } from "./describe-versions.ts";
 import { SECTION_SCOPES } from "./section.ts";
 import { describeSpec, SECTIONS, SpecBodySchema, targetOf } from "./spec-body.ts";
@@ -162,10 +162,11 @@ export const specRoutes = [
     repeatAs: ({ params }) => `spec-rollback ${params.generation}`,
     async change(call) {
       const { generation } = call.params;
-      const target = withPresentLogins(requireVersion(call.state, generation), call.state.spec);
+      const earlier = withPresentLogins(requireVersion(call.state, generation), call.state.spec);
+      const { target, notices: ofDrops } = withoutPastDrops(earlier, call.state.spec);
       // Settings of an earlier version were accepted then, so unknown names are no typing errors.
       const { change, notices } = await validateSpec({ ...call, declaresSettings: true }, target);
-      return { change, reason: `back to generation ${generation}`, result: notices };
+      return { change, reason: `back to generation ${generation}`, result: [...ofDrops, ...notices] };
     },
     show: ({ state, caller }, notices) => ({
       generation: state.generation,

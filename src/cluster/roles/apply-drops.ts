@@ -1,40 +1,75 @@
 /** Keeps the targets of declared drops in the cluster state. */
 import { type Applied, accept, type ChangeOf } from "../applied.ts";
-import type { Command } from "../command.ts";
+import type { Change, Command } from "../command.ts";
 import type { ClusterState } from "../state.ts";
-import { type DeclaredDrop, DROP_TARGETS_LEVEL, declaredDrops, holdsData } from "./drop-targets.ts";
+import { databaseSpecOf } from "./declared.ts";
+import {
+  DROP_TARGETS_LEVEL,
+  type DropTargets,
+  declaredDrops,
+  dropOf,
+  holdsData,
+  placeOfDrop,
+} from "./drop-targets.ts";
+
+/** So many drops are remembered after their declarations have ended. */
+const FORGOTTEN_MAX = 1_000;
 
 /** The first note of a drop's target stands. */
 export function noteDrops(state: ClusterState, _command: Command, change: ChangeOf<"note-drops">): Applied {
-  const targets = { ...change.targets, ...state.dropTargets };
-  return accept(withTargets(state, ({ key }) => targets[key]));
+  const keys = new Set(declaredDrops(state.spec.declared).map(({ key }) => key));
+  const noted = Object.entries(change.targets).filter(([key]) => keys.has(key));
+  return accept(withTargets(state, { ...Object.fromEntries(noted), ...state.dropTargets }));
 }
 
-/** After any command: forgets the targets of drops that are no longer declared, and ends the drops that meant other data. */
-export function withDropsFollowed(before: ClusterState | null, applied: Applied): Applied {
+/** After any command: passes targets on to drops that are declared again, and ends the drops that meant other data. */
+export function withDropsFollowed(before: ClusterState | null, change: Change, applied: Applied): Applied {
   const after = applied.state;
   if (before === null || after === null || after.featureLevel < DROP_TARGETS_LEVEL) return applied;
   const { restorePause: pause } = after;
+  // A recovered group's state may be older or newer than its data.
   const isRestored =
-    pause !== undefined && pause.reason !== "major-upgrade" && pause.epoch !== before.restorePause?.epoch;
+    before.clusterId !== after.clusterId ||
+    (pause !== undefined && pause.reason !== "major-upgrade" && pause.epoch !== before.restorePause?.epoch);
   // Another site or an older release has carried out the drops so far, and has noted nothing here.
   const isUnnoted =
     before.featureLevel < DROP_TARGETS_LEVEL || (before.following != null && after.following == null);
   if (!isRestored && !isUnnoted && before.spec.declared === after.spec.declared) return applied;
-  const targetOf = (drop: DeclaredDrop) =>
-    isRestored || (isUnnoted && holdsData(drop)) ? null : after.dropTargets?.[drop.key];
-  return { ...applied, state: withTargets(after, targetOf) };
-}
-
-function withTargets(
-  state: ClusterState,
-  targetOf: (drop: DeclaredDrop) => number | null | undefined,
-): ClusterState {
-  const entries = declaredDrops(state.spec.declared).flatMap((drop) => {
-    const target = targetOf(drop);
+  const ordered =
+    change.kind === "declare" && change.changes.isOrder === true ? change.changes.databases : {};
+  const earlier = new Map(
+    Object.entries(after.dropTargets ?? {})
+      .map(([key, target]) => ({ ...dropOf(key), target }))
+      .filter((drop) => holdsData(drop) && !isWanted(after, drop))
+      .filter(({ name, inside }) => !Object.hasOwn(ordered ?? {}, inside ?? name))
+      .map((drop) => [placeOfDrop(drop), drop]),
+  );
+  const declared = declaredDrops(after.spec.declared).map((drop) => {
+    const [own, former] = [after.dropTargets?.[drop.key], earlier.get(placeOfDrop(drop))];
+    earlier.delete(placeOfDrop(drop));
+    return { ...drop, target: own === undefined ? former?.target : own };
+  });
+  // A file in git still has a drop that somebody has forgotten here.
+  const forgotten = [...earlier.values()]
+    .sort((one, other) => other.since - one.since || (one.key < other.key ? -1 : 1))
+    .slice(0, FORGOTTEN_MAX);
+  const entries = [...declared, ...forgotten].flatMap((drop) => {
+    const target = isRestored || (isUnnoted && holdsData(drop)) ? null : drop.target;
     return target === undefined ? [] : [[drop.key, target] as const];
   });
+  return { ...applied, state: withTargets(after, Object.fromEntries(entries)) };
+}
+
+/** It is declared to exist, so the next drop is a new one. */
+function isWanted({ spec }: ClusterState, { name, inside }: ReturnType<typeof dropOf>): boolean {
+  const database = databaseSpecOf(spec.declared, inside ?? name);
+  if (database === null || database.isAbsent === true) return false;
+  const { extensions = {} } = database;
+  return inside === null || (Object.hasOwn(extensions, name) && extensions[name] !== null);
+}
+
+function withTargets(state: ClusterState, targets: DropTargets): ClusterState {
   const { dropTargets, ...rest } = state;
-  if (entries.length > 0) return { ...rest, dropTargets: Object.fromEntries(entries) };
+  if (Object.keys(targets).length > 0) return { ...rest, dropTargets: targets };
   return dropTargets === undefined ? state : rest;
 }

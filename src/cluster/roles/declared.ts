@@ -181,6 +181,8 @@ export interface DeclaredChanges {
   readonly roles?: Readonly<Record<string, Omit<RoleSpec, "since"> | null>>;
   readonly databases?: Readonly<Record<string, Omit<DatabaseSpec, "since"> | null>>;
   readonly drift?: "correct" | "report";
+  /** Somebody has asked for this one drop by name: it takes whatever has that name now, also if it was carried out before. */
+  readonly isOrder?: true;
   /** An operator accepts what this subscription has missed by a restore. */
   readonly resumes?: { readonly database: string; readonly name: string };
 }

@@ -24,8 +24,24 @@ export function holdsData({ sort }: DeclaredDrop): boolean {
   return sort === "database" || sort === "extension";
 }
 
+/** Names the object of a drop, whenever that was declared. */
+export function placeOfDrop({ sort, name, inside }: DeclaredDrop): string {
+  return JSON.stringify([sort, name, inside]);
+}
+
+/** The drop with this key, and the revision that has declared it. That is 0 inside a database. */
+export function dropOf(key: string): DeclaredDrop & { readonly since: number } {
+  const [sort, name, last] = JSON.parse(key) as [DeclaredDrop["sort"], string, string | number];
+  return {
+    key,
+    sort,
+    name,
+    ...(typeof last === "string" ? { inside: last, since: 0 } : { inside: null, since: last }),
+  };
+}
+
 /**
- * All drops of a declaration. To ask for the drop of a role or a database again is a new order. A drop inside a database is not
+ * All drops of a declaration. The drop of a role or a database has a new key each time it is declared. A drop inside a database is not
  * renewed by a change of that database's other fields.
  */
 export function declaredDrops({ roles = {}, databases = {} }: Partial<DeclaredSpec> = {}): DeclaredDrop[] {

@@ -6,6 +6,7 @@ import {
   type DropTargets,
   declaredDrops,
   holdsData,
+  placeOfDrop,
 } from "../../cluster/roles/drop-targets.ts";
 import type { CatalogPlan, CatalogStep } from "./catalog-step.ts";
 
@@ -39,7 +40,7 @@ export function withDropsGuarded(
   const kept = new Map(
     declaredDrops(declared)
       .filter(isKept)
-      .map((drop) => [JSON.stringify([drop.sort, drop.name, drop.inside]), drop]),
+      .map((drop) => [placeOfDrop(drop), drop]),
   );
   const impossible = [...plan.impossible];
   const steps = plan.steps.filter((step) => {

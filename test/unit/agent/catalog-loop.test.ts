@@ -1,8 +1,10 @@
-import { afterEach, describe, expect, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import type { CatalogPort } from "../../../src/agent/ports.ts";
 import { CatalogLoop } from "../../../src/agent/roles/catalog-loop.ts";
 import { LoopDriver } from "../../../src/agent/side-loops.ts";
+import { withoutPastDrops } from "../../../src/api/roles/declared-section.ts";
 import type { Clock } from "../../../src/base/clock.ts";
+import type { ClusterId } from "../../../src/base/ids.ts";
 import { accept } from "../../../src/cluster/applied.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { PostgresStatus } from "../../../src/cluster/observation.ts";
@@ -14,6 +16,8 @@ import type {
   ObservedCatalog,
 } from "../../../src/cluster/roles/catalog.ts";
 import type { DeclaredChanges } from "../../../src/cluster/roles/declared.ts";
+import { changedDeclaration } from "../../../src/cluster/roles/declared.ts";
+import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { ownMember } from "../../support/own-member.ts";
 import { BLANK, carriedOut } from "../../support/roles/catalog-model.ts";
 import { createFake, M1, M2, PRIMARY, reignOf, STANDBY, stateOf, statusOf } from "../api/fixture.ts";
@@ -310,7 +314,7 @@ describe.each([6, 7])("a declared drop, at feature level %d", (level) => {
     life.byHand(CREATE_SHOP);
     await life.pass();
     expect(life.loop.report.problems).toMatchObject(KEPT);
-    life.declare(DROP_SHOP);
+    life.declare({ ...DROP_SHOP, ...(level < 7 ? {} : { isOrder: true }) });
     await life.pass();
     expect([life.observed.databases.has("shop"), life.loop.report.problems]).toEqual([false, []]);
   });
@@ -351,6 +355,63 @@ describe.each([6, 7])("a declared drop, at feature level %d", (level) => {
   });
 });
 
+describe("a drop that was carried out", () => {
+  let backup: ObservedCatalog;
+  const hasShop = async (...all: readonly DeclaredChanges[]) => {
+    for (const changes of all) life.declare(changes);
+    await life.pass();
+    return life.observed.databases.has("shop");
+  };
+  const FORGET = { databases: { shop: null } };
+
+  beforeEach(async () => {
+    await begin(undefined, 7);
+    life.byHand(CREATE_SHOP);
+    backup = life.observed;
+    expect(await hasShop(DROP_SHOP)).toBe(false);
+  });
+
+  test("is not repeated by a file after it was forgotten, but by an order", async () => {
+    life.byHand(CREATE_SHOP);
+    expect(await hasShop(FORGET, DROP_SHOP)).toBe(true);
+    expect(life.loop.report.problems).toMatchObject(KEPT);
+    expect(await hasShop(FORGET, { ...DROP_SHOP, isOrder: true })).toBe(false);
+  });
+
+  test("leaves a database that was restored while it was forgotten", async () => {
+    await hasShop(FORGET);
+    await restore(backup);
+    expect(await hasShop(DROP_SHOP)).toBe(true);
+  });
+
+  test("is a new one after the database was declared to exist", async () => {
+    expect(await hasShop({ databases: { shop: {} } })).toBe(true);
+    expect(await hasShop(DROP_SHOP)).toBe(false);
+  });
+
+  test("leaves the database that a lost cluster's backup has", async () => {
+    const { state } = life.fake;
+    if (state === null) throw new Error("the fixture has one");
+    const recovered = accept({ ...state, clusterId: "another" as ClusterId });
+    life.fake.state = withDropsFollowed(state, { kind: "resume", reason: null }, recovered).state;
+    life.observed = backup;
+    expect(await hasShop({ drift: "correct" })).toBe(true);
+  });
+});
+
+test("a rollback repeats no drop of a database or an extension", () => {
+  const specOf = (databases: NonNullable<DeclaredChanges["databases"]>) => ({
+    ...DEFAULT_SPEC,
+    declared: changedDeclaration(undefined, { databases }, 1) ?? { revision: 1 },
+  });
+  const gone = { isAbsent: true } as const;
+  const earlier = specOf({ a: gone, b: gone, c: gone, d: { extensions: { cube: null, hstore: null } } });
+  const present = specOf({ a: { owner: "app" }, c: gone, d: { extensions: { hstore: {} } } });
+  const { target, notices } = withoutPastDrops(earlier, present);
+  expect(target).toEqual(present);
+  expect(notices).toHaveLength(4);
+});
+
 test("a role is dropped again if somebody creates it, but not after a restore", async () => {
   await begin(undefined, 7);
   const backup = life.observed;
@@ -369,7 +430,11 @@ async function restore(backup: ObservedCatalog): Promise<void> {
   const { state } = life.fake;
   if (state?.reign == null) throw new Error("the fixture has one");
   const restorePause = beginPause(state.spec.declared, state.reign.epoch, 1);
-  life.fake.state = withDropsFollowed(state, accept({ ...state, restorePause })).state;
+  life.fake.state = withDropsFollowed(
+    state,
+    { kind: "resume", reason: null },
+    accept({ ...state, restorePause }),
+  ).state;
   life.observed = backup;
   life.postgres = PRIMARY;
   await life.pass();
