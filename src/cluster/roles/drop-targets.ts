@@ -2,6 +2,7 @@
  * A declared drop outlives its object, and a name can come back: by a restore, or because somebody loads a dump. So the cluster state
  * says which object each drop means, before that object is dropped (`roadmap/0007-declared-roles.md`).
  */
+import { parseJson } from "../../base/nesting.ts";
 import type { DeclaredSpec } from "./declared.ts";
 
 /** By `DeclaredDrop.key`: the OID of the object. Null: the drop takes nothing any more. */
@@ -31,7 +32,7 @@ export function placeOfDrop({ sort, name, inside }: DeclaredDrop): string {
 
 /** The drop with this key, and the revision that has declared it. That is 0 inside a database. */
 export function dropOf(key: string): DeclaredDrop & { readonly since: number } {
-  const [sort, name, last] = JSON.parse(key) as [DeclaredDrop["sort"], string, string | number];
+  const [sort, name, last] = parseJson(key) as [DeclaredDrop["sort"], string, string | number];
   return {
     key,
     sort,

@@ -65,6 +65,18 @@ describe("a database", () => {
     expect((await request(fake, "DELETE", `${PATH}/orders`)).status).toBe(404);
   });
 
+  test("is dropped anew only by the request that names the drop", async () => {
+    const fake = living({ featureLevel: 7 });
+    await request(fake, "PUT", `${PATH}/orders`, { state: "absent" });
+    const first = wishOf(fake, "orders");
+    await request(fake, "PUT", `${PATH}/orders`, { state: "absent" });
+    expect(wishOf(fake, "orders")).toEqual(first);
+    const changes: unknown[] = [];
+    fake.onCommand = ({ change }) => void changes.push(change);
+    await request(fake, "DELETE", `${PATH}/orders?drop=true`);
+    expect(changes).toMatchObject([{ changes: { isOrder: true } }]);
+  });
+
   test("has privileges that are changed role by role, and can be sent back as shown", async () => {
     const fake = declaring();
     const shop = {
