@@ -98,7 +98,9 @@ export function setPolicyCommand(ports: CliPorts) {
       if (loss !== "") await warnFirst(ports, options, "The retention changes.", loss);
       if (options.restart === true) await warnOfRestart(ports, options);
       const changes = await put(undefined);
-      const notices = [...changes.notices, ...(isNew ? await expireAtOnce(client) : [])];
+      // The trial has kept the last backup that passed. Without rehearsals that one goes too, and so gets its day of grace.
+      const isAsTried = isNew && (rehearse !== OFF || present.rehearsal?.schedule === undefined);
+      const notices = [...changes.notices, ...(isAsTried ? await expireAtOnce(client) : [])];
       const isPending =
         (archive !== undefined || options.restart === true) &&
         (await settleParameters(ports, client, options, ["archive_mode", "archive_command"]));

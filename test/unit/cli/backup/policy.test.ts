@@ -107,3 +107,9 @@ test("a retention whose loss was shown is carried out at once, and no other sett
   await set("--full", "@daily");
   expect(removals).toBe(1);
 });
+
+test("a retention that was tried beside rehearsals is not carried out at once without them", async () => {
+  await set("--rehearse", "@weekly");
+  expect((await set("--keep-full", "1", "--rehearse", "off")).code).toBe(0);
+  expect([stored(), removals]).toEqual([{ retention: { fullBackups: 1 } }, 0]);
+});
