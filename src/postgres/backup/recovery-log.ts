@@ -53,6 +53,9 @@ export function wrongSizeIn(log: string): { readonly why: string; readonly segme
   };
 }
 
+/** How the reason begins where recovery has stopped before `CREATE TABLESPACE`. */
+export const LATER_TABLESPACE = "a tablespace was created after the backup";
+
 /** Why the server ended. It has no words of `restore_command`. */
 export function failureIn(log: string, tablespaceAdvice: string): string {
   const fatal = [...log.matchAll(/ (?:FATAL|PANIC): {2}(.*)/g)].filter(({ index }) =>
@@ -62,7 +65,7 @@ export function failureIn(log: string, tablespaceAdvice: string): string {
   const after = log.slice(fatal.at(-1)?.index);
   const [, created] = /CONTEXT: {2}WAL redo at \S+ for Tablespace\/CREATE: \d+ "(.*)"/.exec(after) ?? [];
   if (created !== undefined && why.includes('"pg_tblspc/'))
-    return `a tablespace was created after the backup. Its directory ${created} may have files of a later time, so recovery has stopped before it. ${tablespaceAdvice}`;
+    return `${LATER_TABLESPACE}. Its directory ${created} may have files of a later time, so recovery has stopped before it. ${tablespaceAdvice}`;
   if (why.includes("is not a child of this server's history") || why.includes("does not contain minimum"))
     return `the backup is of another history than the target (${why}). Choose a backup from before the two parted`;
   if (why.includes("before consistent recovery point"))

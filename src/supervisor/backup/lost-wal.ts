@@ -14,10 +14,10 @@ export type Fetcher = (name: string) => Promise<number | Miss>;
 
 const FETCHED = "fetched-wal";
 
-/** @param dataDirectory of a copy that is thrown away. */
-export function fetcherOf(command: string, dataDirectory: string, signal: AbortSignal): Fetcher {
-  const [restoreCommand, file] = [withAbsolutePath(command, dataDirectory), join(dataDirectory, FETCHED)];
-  mkdirSync(dataDirectory, { recursive: true, mode: 0o700 });
+/** The files go into `copy`, which is thrown away. The command runs in `dataDirectory`. */
+export function fetcherOf(command: string, copy: string, signal: AbortSignal, dataDirectory = copy): Fetcher {
+  const [restoreCommand, file] = [withAbsolutePath(command, copy), join(copy, FETCHED)];
+  mkdirSync(copy, { recursive: true, mode: 0o700 });
   return async (wal) => {
     rmSync(file, { force: true });
     const miss = await runRestoreCommand({ dataDirectory, restoreCommand, wal, path: FETCHED, signal });

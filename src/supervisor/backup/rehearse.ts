@@ -1,4 +1,5 @@
 /** The steps of a rehearsal, up to the removal of its copy: those of a restore, and the checks. */
+
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { lstat } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -10,6 +11,7 @@ import type { RehearsalReport, RehearsalRequest } from "../../cluster/backup/reh
 import { checkContents, checkFiles, checkPages, type Finding } from "../../postgres/backup/check-copy.ts";
 import { FaultFound, isUnreplayable, pgbackrestEvidence } from "../../postgres/backup/fault-found.ts";
 import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
+import { LATER_TABLESPACE } from "../../postgres/backup/recovery-log.ts";
 import { walFaultIn } from "../../postgres/backup/wal-fault.ts";
 import { type ControlData, controlOf } from "../../postgres/control-data.ts";
 import { fetcherOf, isLost } from "./lost-wal.ts";
@@ -89,8 +91,9 @@ async function bring(run: RehearsalRun, request: RehearsalRequest): Promise<void
     // The command is guacamole's own, and has no key in it.
     const said = error.output.replace(/^\/bin\/sh /, "").replace(/\s+/g, " ");
     const evidence = pgbackrestEvidence(error.output);
+    // The copy has no control file yet, and a command may look for one in the directory where it runs.
     const isRepositoryThere = async () =>
-      typeof (await fetcherIn(run, request)(backup.startWal)) === "number";
+      typeof (await fetcherIn(run, request, run.paths.dataDirectory)(backup.startWal)) === "number";
     if (evidence === null || (evidence === "missing" && !(await isRepositoryThere())))
       throw new Error(`pgBackRest's restore failed: it ${said}. ${NOT_THE_BACKUP}`);
     const files = evidence === "missing" ? [] : await incompleteFiles(run.paths.restoreDirectory);
@@ -102,8 +105,8 @@ async function bring(run: RehearsalRun, request: RehearsalRequest): Promise<void
   }
 }
 
-function fetcherIn({ paths, signal }: RehearsalRun, { restoreCommand }: RehearsalRequest) {
-  return fetcherOf(`${NO_SPOOL}${restoreCommand}`, paths.restoreDirectory, signal);
+function fetcherIn({ paths, signal }: RehearsalRun, { restoreCommand }: RehearsalRequest, cwd?: string) {
+  return fetcherOf(`${NO_SPOOL}${restoreCommand}`, paths.restoreDirectory, signal, cwd);
 }
 
 /** pgBackRest does not say which file it cannot decompress. But it gives each complete one its time in the backup. */
@@ -153,7 +156,9 @@ async function failureOfRecovery(
           "wal",
           `recovery failed: ${why}. A restore from this backup would fail too, so ${NEW_BACKUP}`,
         )
-      : new Error(`recovery failed: ${why}. ${NOT_THE_BACKUP}`);
+      : new Error(
+          `recovery failed: ${why}. ${why.startsWith(LATER_TABLESPACE) ? `For later times, ${NEW_BACKUP}` : NOT_THE_BACKUP}`,
+        );
   const { file } = fault;
   const lastWal = segmentName(point.timeline, (point.lsn - 1) as Lsn, segmentBytes);
   const isRead = fault.isReturned && fault.isCut !== true;

@@ -42,7 +42,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST])
         part("after a failed rehearsal the next is full, and damaged pages are a warning", async (life) => {
           const stored = `pgbackrest-repo1-path/backup/orders/${(await newest(life))?.name}`;
           rmSync(join(life.cluster.root, stored, "pg_data/global/1262.lz4"));
-          expect(await refusal(life)).toContain("restore failed");
+          expect(await refusal(life)).toMatch(/restore failed.*pgbackrest verify/s);
           const primary = await life.primary();
           for (const sql of ["CREATE TABLE torn AS SELECT 1 AS n", "VACUUM FREEZE torn", "CHECKPOINT"])
             await life.sql(primary, sql);

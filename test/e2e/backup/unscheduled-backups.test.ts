@@ -1,5 +1,6 @@
 /** With a schedule, a backup follows whatever leaves the present data without one that restores (M2). With both tools. */
 import { expect } from "bun:test";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import { OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
@@ -17,6 +18,20 @@ async function untilBackups(life: ClusterLife, count: number): Promise<void> {
   await life.command("backup", "rehearse");
   expect((await life.now()).rehearsal?.succeeded?.text).toContain(`${names.at(-1)} was recovered`);
   expect(names).toHaveLength(count);
+}
+
+/** A file that a member still has would be archived again. */
+async function loseEverywhere(life: ClusterLife, file: string): Promise<void> {
+  const primary = await life.primary();
+  await life.sql(primary, "checkpoint");
+  for (const member of [primary, ...(await life.standbys())]) {
+    const isPast = `select redo_wal_file > '${file}' from pg_control_checkpoint()`;
+    await life.until(`${member.name} needs ${file} no more`, async () => {
+      await life.sql(member, "checkpoint");
+      return (await life.sql(member, isPast)) === "t";
+    });
+    rmSync(join(member.dataDirectory, "pg_wal", file), { force: true });
+  }
 }
 
 for (const tool of [OWN_BACKUPS, PGBACKREST])
@@ -64,6 +79,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST])
             `${file} counts as archived`,
             async () => (await life.sql(primary, isArchived)) === "t",
           );
+          if (command !== working) await loseEverywhere(life, file);
         }
         await untilBackups(life, 4);
         await life.seen(
