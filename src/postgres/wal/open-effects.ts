@@ -13,7 +13,7 @@ export interface Effect {
   readonly xid: number;
   /** Of its record. */
   readonly lsn: Lsn;
-  /** No commit follows it, so a recovery that stops before it lacks none. */
+  /** No commit follows it, and nothing that is prepared by the target. So a recovery that stops before it lacks none. */
   readonly isAfterLastCommit: boolean;
   /** The latest time at which a recovery ends without it. Null: the WAL shows none. */
   readonly avoidedAtMs: number | null;
@@ -21,13 +21,13 @@ export interface Effect {
 
 type Noted = Pick<Effect, "kind" | "xid" | "lsn"> & { readonly next: NextEnd };
 
-/** Shared by all that is noted between two ends of transactions. */
+/** Shared by all that is noted between two records that end or prepare a transaction. */
 interface NextEnd {
   atUs: number | null;
 }
 
 /** Transaction ids go round. */
-function precedes(one: number, other: number): boolean {
+export function precedes(one: number, other: number): boolean {
   return ((one - other) | 0) < 0;
 }
 
@@ -93,6 +93,8 @@ export class OpenEffects {
         break;
       case "prepare":
         if (meaning.atUs > this.#targetUs) this.#add({ kind: "other", xid: meaning.xid, lsn, next });
+        // Its coordinator may have committed it elsewhere.
+        else this.#lastCommitLsn = lsn;
         break;
       case "removal":
       case "copy":
@@ -105,7 +107,7 @@ export class OpenEffects {
 
   /** A record after the end of the recovery may tell what an earlier one was. @returns whether a further one may. */
   noteLater(meaning: Meaning, lsn: Lsn): boolean {
-    if ("xids" in meaning) {
+    if ("atUs" in meaning) {
       this.#next.atUs = meaning.atUs;
       this.#next = { atUs: null };
     }

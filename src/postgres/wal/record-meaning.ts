@@ -14,7 +14,13 @@ export type Meaning =
   | { readonly kind: "prepare"; readonly atUs: number; readonly xid: number }
   /** Exclusive locks that were just taken, or all that are held. */
   | { readonly kind: "locks"; readonly locks: readonly { readonly xid: number; readonly table: string }[] }
-  | { readonly kind: "running"; readonly oldestXid: number; readonly nextXid: number }
+  /** `isOverflowed`: it lacks subtransactions. */
+  | {
+      readonly kind: "running";
+      readonly isOverflowed: boolean;
+      readonly oldestXid: number;
+      readonly nextXid: number;
+    }
   /** A row of a shared catalog. Only those of `pg_database` are overwritten: by `DROP DATABASE`, which deletes the row next, or by `VACUUM`. */
   | { readonly kind: "overwrite" | "delete"; readonly row: string; readonly xid: number }
   /** The files of a database or of a tablespace are removed, or those of a database are copied. */
@@ -66,7 +72,10 @@ function ofTransaction(body: Body, info: number, xid: number, major: number): Me
 function ofStandby(body: Body, operation: number): Meaning | null {
   if (operation > 0x10) return null;
   body.goToMainData();
-  if (operation === 0x10) return { kind: "running", nextXid: body.skip(12).word(), oldestXid: body.word() };
+  if (operation === 0x10) {
+    const isOverflowed = body.skip(8).byte() !== 0;
+    return { kind: "running", isOverflowed, nextXid: body.skip(3).word(), oldestXid: body.word() };
+  }
   const lock = () => ({ xid: body.word(), table: `${body.word()}/${body.word()}` });
   return { kind: "locks", locks: Array.from({ length: body.word() }, lock) };
 }
@@ -98,10 +107,10 @@ class Body {
   goToMainData(): Page | null {
     let first: Page | null = null;
     for (;;) {
-      const id = this.#byte();
+      const id = this.byte();
       if (id >= 254) {
         // The main data comes last.
-        this.#at = this.#view.byteLength - (id === 255 ? this.#byte() : this.word());
+        this.#at = this.#view.byteLength - (id === 255 ? this.byte() : this.word());
         return first;
       }
       // A replication origin, or the id of the top transaction.
@@ -112,9 +121,9 @@ class Body {
 
   /** Null: it is of the same file as the one before. */
   #page(): Page | null {
-    const flags = this.#byte();
+    const flags = this.byte();
     this.skip(2);
-    const image = flags & 0x10 ? this.skip(4).#byte() : 0;
+    const image = flags & 0x10 ? this.skip(4).byte() : 0;
     // A compressed image with a hole says how long that is.
     if (image & 0x01 && image & 0x1c) this.skip(2);
     if ((flags & 0x80) === 0)
@@ -128,7 +137,7 @@ class Body {
     return this;
   }
 
-  #byte(): number {
+  byte(): number {
     return this.#view.getUint8(this.skip(1).#at - 1);
   }
 

@@ -7,8 +7,10 @@ import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import { IN_PLACE_MS } from "../../cluster/replication/late-status.ts";
 import { withArchive } from "../../postgres/backup/archive-source.ts";
+import type { ControlData } from "../../postgres/control-data.ts";
 import { type ReplayStop, stopArguments } from "../../postgres/replication/stop-setting.ts";
-import { readAhead, type WalAhead } from "../../postgres/wal/read-ahead.ts";
+import { admitsSessions } from "../../postgres/wal/admits-sessions.ts";
+import { readAhead, type WalAhead, type WalSource } from "../../postgres/wal/read-ahead.ts";
 import type { Parts } from "../parts.ts";
 import { unavailable } from "../socket/refused.ts";
 
@@ -20,11 +22,20 @@ const NEXT_START_WAITS_MS = 500;
 const AGAIN_MS = 3_000;
 const PAUSE_PER_READING = 4;
 
-/** Null: PostgreSQL stops by the time. */
-type Found = ReplayStop | null;
+const WOULD_PROMOTE =
+  "a transaction with more than 64 savepoints is open where it is to stay, so PostgreSQL would admit no session there, and promote itself. Name a later moment with 'guacamole member replay'";
+
+interface Found {
+  /** Null: PostgreSQL stops by the time. */
+  readonly stop: ReplayStop | null;
+  /** The server admits sessions there, if its replay begins at `redoLsn`. */
+  readonly admits: boolean;
+  readonly redoLsn: Lsn;
+}
 
 interface Reading {
   readonly untilMs: number;
+  readonly passesXid: number | undefined;
   readonly ending: AbortController;
   found: Promise<Found>;
   /** The archive ends before the moment, and is asked again. */
@@ -49,19 +60,30 @@ export class ReplayStops {
 
   /** They follow the others on the command line. @throws {RequestRefused} while it reads, or if it cannot. */
   async startArguments(): Promise<readonly string[]> {
-    const { configuration, data, clock } = this.#parts;
+    const { configuration, data } = this.#parts;
     const { untilMs, ahead } = configuration.effective?.late ?? {};
     const known = this.#wanted();
     if (ahead === undefined || data.isRunning) return [];
     if (untilMs === undefined) return this.#inPlace();
     const reading = known ?? this.#begin(untilMs, ahead.passesXid);
+    let found = await this.#awaited(reading, known === null ? START_WAITS_MS : NEXT_START_WAITS_MS);
+    // The server has run since, and has written a restartpoint.
+    if (found.redoLsn !== (await this.#control()).redoLsn) {
+      this.end();
+      found = await this.#awaited(this.#begin(untilMs, reading.passesXid), START_WAITS_MS);
+    }
+    if (!found.admits) throw unavailable(WOULD_PROMOTE);
+    return found.stop === null ? [] : stopArguments(found.stop);
+  }
+
+  async #awaited(reading: Reading, waitsMs: number): Promise<Found> {
     try {
-      const found = await within(reading.found, known === null ? START_WAITS_MS : NEXT_START_WAITS_MS, {
-        clock,
+      const found = await within(reading.found, waitsMs, {
+        clock: this.#parts.clock,
         what: "reading the WAL",
       });
       reading.ending.signal.throwIfAborted();
-      return found === null ? [] : stopArguments(found);
+      return found;
     } catch (error) {
       if (error instanceof DeadlineExceeded)
         throw unavailable("it still reads the WAL before the chosen moment, and starts after that");
@@ -77,11 +99,37 @@ export class ReplayStops {
 
   /** The longest delay holds back only commits: the server would replay the DROP before which it has stayed. */
   async #inPlace(): Promise<readonly string[]> {
+    const control = await this.#control();
+    const lsn = control.consistentAt?.lsn;
+    // A new clone must replay to the end of its backup.
+    if (lsn === undefined) return [];
+    // pg_wal has what the server has replayed, also while the archive is away.
+    const read = (source: WalSource) => admitsSessions(source, lsn);
+    await this.#last;
+    if (!(await this.#withWal(control, "false", new AbortController().signal, read)))
+      throw unavailable(`${WOULD_PROMOTE}, and restart guacamole on this host`);
+    return stopArguments({ kind: "at", untilMs: IN_PLACE_MS, xid: 0, lsn });
+  }
+
+  async #control(): Promise<ControlData> {
     const { data } = this.#parts;
     data.forgetControl();
-    const lsn = (await data.readControl())?.consistentAt?.lsn;
-    // A new clone must replay to the end of its backup.
-    return lsn === undefined ? [] : stopArguments({ kind: "at", untilMs: IN_PLACE_MS, xid: 0, lsn });
+    const control = await data.readControl();
+    if (control === null) throw unavailable("the control file is unreadable");
+    return control;
+  }
+
+  #withWal<T>(
+    control: ControlData,
+    restoreCommand: string,
+    signal: AbortSignal,
+    read: (source: WalSource) => Promise<T>,
+  ): Promise<T> {
+    const {
+      paths: { dataDirectory },
+      installation: { major },
+    } = this.#parts;
+    return withArchive({ dataDirectory, control, major, restoreCommand, signal }, read);
   }
 
   /** The moment leaves the settings also for a failover, after which other WAL may lead to it. */
@@ -94,16 +142,16 @@ export class ReplayStops {
     const { clock, log } = this.#parts;
     const ending = new AbortController();
     const read = () => this.#read(untilMs, passesXid, ending.signal);
-    const reading: Reading = { untilMs, ending, found: this.#last.then(read), isWaiting: false };
+    const reading: Reading = { untilMs, passesXid, ending, found: this.#last.then(read), isWaiting: false };
     const untilReached = async () => {
-      reading.isWaiting = (await reading.found)?.kind === "waits";
+      reading.isWaiting = (await reading.found).stop?.kind === "waits";
       for (let tookMs = 0; reading.isWaiting; ) {
         await clock.sleep(Math.max(AGAIN_MS, PAUSE_PER_READING * tookMs), ending.signal);
         if (this.#wanted() !== reading || clock.wallMs() < untilMs) continue;
         const beganMs = clock.nowMs();
         const found = await read();
         tookMs = clock.nowMs() - beganMs;
-        if (found?.kind === "waits") continue;
+        if (found.stop?.kind === "waits") continue;
         reading.found = Promise.resolve(found);
         reading.isWaiting = false;
       }
@@ -118,24 +166,21 @@ export class ReplayStops {
   }
 
   async #read(untilMs: number, passesXid: number | undefined, signal: AbortSignal): Promise<Found> {
-    const { configuration, data, installation, paths, log } = this.#parts;
-    data.forgetControl();
-    const control = await data.readControl();
-    if (control === null) throw new Error("the control file is unreadable");
+    const { configuration, log } = this.#parts;
+    const control = await this.#control();
     const restoreCommand = configuration.effective?.late?.ahead?.restoreCommand || "false";
-    const archive = {
-      dataDirectory: paths.dataDirectory,
-      control,
-      major: installation.major,
-      restoreCommand,
-      signal,
-    };
-    const ahead = await withArchive(archive, (source) => readAhead(source, { atUs: untilMs * 1_000 }, "all"));
-    const stop = chooseStop(ahead, control.consistentAt?.lsn ?? control.redoLsn, passesXid);
-    if (stop === null) return null;
-    if (stop.kind !== "waits")
-      log.info("supervisor.replay.stops", { before: formatLsn(stop.lsn), xid: stop.xid });
-    return { ...stop, untilMs };
+    const { redoLsn, consistentAt } = control;
+    const dataLsn = consistentAt?.lsn ?? redoLsn;
+    return this.#withWal(control, restoreCommand, signal, async (source) => {
+      const ahead = await readAhead(source, { atUs: untilMs * 1_000 }, "all");
+      const stop = chooseStop(ahead, dataLsn, passesXid);
+      if (stop !== null && stop.kind !== "waits")
+        log.info("supervisor.replay.stops", { before: formatLsn(stop.lsn), xid: stop.xid });
+      const endLsn = stop?.lsn ?? ahead.endLsn;
+      // With a moment that it has passed PostgreSQL ends by itself.
+      const admits = endLsn < dataLsn || (await admitsSessions(source, endLsn));
+      return { stop: stop === null ? null : { ...stop, untilMs }, admits, redoLsn };
+    });
   }
 }
 

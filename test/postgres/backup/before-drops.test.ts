@@ -207,6 +207,18 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
       expect(readFileSync(recoveryLogOf(m1.paths.stateDirectory), "utf8")).toContain("before consistent");
     });
 
+    test("has a transaction that was prepared by the time, after VACUUM has changed pg_database", async () => {
+      m1.sql(WRITE);
+      m1.sql("VACUUM FREEZE");
+      m1.sql(`BEGIN; ${WRITE}; PREPARE TRANSACTION 'promised'`);
+      const time = m1.sql(NOW);
+      m1.sql("SELECT pg_sleep(0.005)");
+      m1.sql("COMMIT PREPARED 'promised'");
+      await archive();
+      expect((await restore(time)).problem).toBeNull();
+      expect(inCopy("postgres", "SELECT gid FROM pg_prepared_xacts")).toBe("promised");
+    });
+
     test("still fails before a time that the archive does not have", async () => {
       expect((await restore(m1.sql(NOW))).problem).toContain("the target was not reached");
     });
@@ -214,13 +226,18 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
 
   describe("a delayed standby", () => {
     /** @param time null: the settings leave the moment out, as after a failed start. */
-    async function replay(time: string | null, passesXid?: number) {
+    async function aimAt(time: string | null, passesXid?: number) {
       const ahead = { restoreCommand: restoreCommand(), ...(passesXid === undefined ? {} : { passesXid }) };
       const aim = time === null ? {} : { untilMs: Date.parse(time) };
       const delay = { ms: DELAY_MS_MAX, restoreCommand: restoreCommand(), ...aim, ahead };
       const settings = late.settings({ late: delay, parameters: { max_prepared_transactions: "5" } });
       await late.ask(STOP);
       await late.ask({ kind: "configure", epoch: epoch(1), timelines: [], settings });
+      return aim;
+    }
+
+    async function replay(time: string | null, passesXid?: number) {
+      const aim = await aimAt(time, passesXid);
       await until(
         "it starts",
         async () => (await late.respond({ kind: "start", epoch: epoch(1) })).ok || null,
@@ -272,6 +289,27 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
       expect((await replay(moment("unarchived").time))?.lacksWal).toBeUndefined();
       expect(late.sql("SELECT count(*) FROM notes")).toBe("100");
       expect(late.sql(ROWS)).toBe(moment("unarchived").rows);
+    });
+
+    test("is not started where it would admit no session, and promote itself", async () => {
+      m1.sql(`BEGIN; ${`SAVEPOINT one; ${WRITE}; `.repeat(100)} PREPARE TRANSACTION 'many'`);
+      m1.sql("CHECKPOINT");
+      note("overflowed");
+      m1.sql("COMMIT PREPARED 'many'");
+      m1.sql("CHECKPOINT");
+      note("ended");
+      await archive();
+      await replay(moment("overflowed").time);
+      for (const time of [moment("overflowed").time, null]) {
+        await aimAt(time);
+        await until("it is refused", async () => {
+          const answer = await late.respond({ kind: "start", epoch: epoch(1) });
+          expect(answer.ok).toBe(false);
+          return JSON.stringify(answer).includes("64 savepoints") || null;
+        });
+      }
+      await replay(moment("ended").time);
+      expect(late.sql(ROWS)).toBe(moment("ended").rows);
     });
   });
 });
