@@ -13,7 +13,7 @@ import {
   type RoleSpec,
   roleSpecOf,
 } from "../../cluster/roles/declared.ts";
-import { declaredDrops, holdsData, placeOfDrop } from "../../cluster/roles/drop-targets.ts";
+import { declaredDrops, dropOf, holdsData, placeOfDrop } from "../../cluster/roles/drop-targets.ts";
 import { withLogins } from "../../cluster/roles/login-pair.ts";
 import { MASK } from "../../cluster/spec/secrets.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
@@ -88,7 +88,18 @@ export const declared = section("declared", {
   },
   async checkOnServers(target, { ports, snapshot, state }) {
     await requireSettings(ports, snapshot, declaredChanges(state.spec.declared, target.declared));
-    return {};
+    const known = [
+      ...Object.keys(state.dropTargets ?? {}).map(dropOf),
+      ...declaredDrops(state.spec.declared),
+    ];
+    const places = new Set(known.map(placeOfDrop));
+    const notices = declaredDrops(target.declared)
+      .filter((drop) => holdsData(drop) && !places.has(placeOfDrop(drop)))
+      .map(
+        ({ sort, name, inside }) =>
+          `This drops the ${sort} ${name}${inside === null ? "" : ` in ${inside}`} with its data, if it exists.`,
+      );
+    return { notices };
   },
 });
 
