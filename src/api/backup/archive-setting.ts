@@ -178,10 +178,13 @@ async function tried(
   const reached = answers.filter(({ answer }) => answer !== null);
   const [marker] = reached;
   const isNew = reached.every(({ answer }) => answer?.ok && answer.value.isEmpty);
-  // One host marks it. So the others show that they have the same storage, and nothing is written below a mount point of theirs.
+  // One host marks it. So the others show that they have the same storage.
   if (isNew && marker !== undefined && !call.isDryRun) {
     await call.ports.ask(marker.id, TRY_ARCHIVE, { ...place, marks: true });
     answers = await askHosts(call, place);
+    // The mark may lie below a mount point of that host, which would then pass for the archive whenever its disk is away.
+    if (answers.some(({ answer }) => answer !== null && (!answer.ok || answer.value.isEmpty)))
+      await call.ports.ask(marker.id, TRY_ARCHIVE, { ...place, unmarks: true });
   }
   const problems = answers.flatMap(({ name, answer }) => {
     if (answer?.ok && answer.value.isEmpty && !(isNew && call.isDryRun))

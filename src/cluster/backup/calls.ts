@@ -34,6 +34,8 @@ export const TRY_ARCHIVE = hostCall({
       readonly system?: string;
       /** The host makes an archive of the directory, which is not empty then. */
       readonly marks?: true;
+      /** It takes that mark away again. */
+      readonly unmarks?: true;
     }
   >,
   answer: trusted<{

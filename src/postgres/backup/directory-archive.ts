@@ -14,6 +14,7 @@ import {
   readdirSync,
   readSync,
   renameSync,
+  rmdirSync,
   rmSync,
   statSync,
   writeSync,
@@ -91,6 +92,13 @@ export function isUnmarked(directory: string): boolean {
 /** Makes an archive of an empty directory. */
 export function markArchive(directory: string): void {
   failsWith(["EEXIST"], () => mkdirSync(join(directory, INCOMING)));
+  syncNames(directory);
+}
+
+/** Undoes `markArchive`, unless the directory has been used since. */
+export function unmarkArchive(directory: string): void {
+  if (readdirSync(directory).length > 1) return;
+  failsWith(["ENOENT", "ENOTEMPTY"], () => rmdirSync(join(directory, INCOMING)));
   syncNames(directory);
 }
 

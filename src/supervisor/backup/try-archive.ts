@@ -2,18 +2,24 @@ import { access, constants, stat } from "node:fs/promises";
 import { messageOf } from "../../base/message-of.ts";
 import { readProcess } from "../../outside/own-processes.ts";
 import { runProgram } from "../../outside/program.ts";
-import { foreignSegmentIn, isUnmarked, markArchive } from "../../postgres/backup/directory-archive.ts";
+import {
+  foreignSegmentIn,
+  isUnmarked,
+  markArchive,
+  unmarkArchive,
+} from "../../postgres/backup/directory-archive.ts";
 import { readPidFile } from "../postmaster.ts";
 import { SHELL_PATH } from "../process/own-program.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 
 const RUN_MS_MAX = 10_000;
 
-/** Nothing is written, unless the request `marks` the directory. */
+/** Nothing is written, unless the request `marks` or `unmarks` the directory. */
 export async function tryDirectory(
-  { directory, system, marks }: SupervisorRequest<"try-archive">,
+  { directory, system, marks, unmarks }: SupervisorRequest<"try-archive">,
   dataDirectory: string,
 ): Promise<{ readonly archiveProblem: string | null; readonly isEmpty?: boolean }> {
+  if (unmarks === true) unmarkArchive(directory);
   const archiveProblem = await whyNoArchiveIn(directory, dataDirectory);
   if (archiveProblem !== null) return { archiveProblem };
   const foreign = foreignSegmentIn(directory, system ?? null);

@@ -61,7 +61,9 @@ export async function checkArchive(
 }
 
 async function beginArchive(directory: string): Promise<void> {
-  if (directory !== withoutMajor(directory)) await makeInside(directory);
+  // Every host does this, so none may mark a directory that could be its mount point.
+  if (directory === withoutMajor(directory)) requireArchive(directory);
+  else await makeInside(directory);
   const foreign = foreignSegmentIn(directory, null);
   if (foreign !== null) throw new Error(`the new archive has ${foreign} already. Name an empty place`);
   markArchive(directory);

@@ -159,6 +159,7 @@ describeStory(
 
     part("the new major is restored, and its retention leaves the other backups", async (life) => {
       const place = makeOwned(`${archiveOf(life)}-newer`);
+      makeOwned(`${place}/.incoming`);
       expect(await life.upgrade("--way-back", "0s", "--archive-dir", place)).toMatchObject({ exitCode: 0 });
       await life.untilWhole();
       await expectBackups(life, [false, false, false, true]);

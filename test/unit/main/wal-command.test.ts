@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { directoryCommands, quoted } from "../../../src/cluster/backup/archive-setting.ts";
 import { runsWal, runWal } from "../../../src/main/backup/wal-command.ts";
+import { markArchive, unmarkArchive } from "../../../src/postgres/backup/directory-archive.ts";
 import { shellCommands } from "../../../src/postgres/backup/shell-archive.ts";
 import { linkOwnProgram, pathWithOwnProgram } from "../../../src/supervisor/process/own-program.ts";
 
@@ -130,6 +131,15 @@ test("an empty directory is a mount point without its disk", () => {
   expect([archive(), fetchTo("copy"), fs.readdirSync(at("wal"))]).toEqual([1, 200, []]);
   fs.writeFileSync(at("wal", "00000002.history"), "");
   expect([fetchTo("copy"), archive()]).toEqual([1, 0]);
+});
+
+test("a mark is taken back only from a directory that has nothing else", () => {
+  unmarkArchive(at("wal"));
+  expect(archive()).toBe(1);
+  markArchive(at("wal"));
+  expect(archive()).toBe(0);
+  unmarkArchive(at("wal"));
+  expect(fs.existsSync(at("wal", ".incoming"))).toBe(true);
 });
 
 test("the archive of another cluster takes nothing, unless it has WAL of this one too", () => {

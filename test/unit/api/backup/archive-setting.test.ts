@@ -166,7 +166,7 @@ describe("is refused", () => {
       const fake = having({});
       let marks = 0;
       fake.hosts["try-archive"] = (_member, request) => {
-        marks += Number(request.marks === true);
+        marks += Number(request.marks === true) - Number(request.unmarks === true);
         return ok({ problem: null, ...(isShared && marks > 0 ? {} : { isEmpty: true as const }) });
       };
       expect((await request(fake, "PUT", "/v1/spec?dryRun=true", wal)).status).toBe(200);
@@ -174,7 +174,7 @@ describe("is refused", () => {
       expect(await applied(fake, wal)).toEqual(
         isShared ? IN_WAL : expect.stringContaining("Mount the same storage"),
       );
-      expect(marks).toBe(1);
+      expect(marks).toBe(isShared ? 1 : 0);
     }
   });
 });
