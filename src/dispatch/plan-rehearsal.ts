@@ -45,7 +45,7 @@ export async function planRehearsal(
   const command = restoreCommandIn(state);
   if (!command.ok) return command;
   if (statusOf(snapshot, state.reign.primaryId)?.postgres.kind !== "primary")
-    return none("No primary runs that could make a restore point.");
+    return none("No primary is known to run that could make a restore point.");
   const hosts = request.member === undefined ? rehearsalHosts(snapshot) : [request.member];
   if (hosts.length === 0)
     return none("No standby runs whose host could rehearse.", "--member names any host, also the primary's.");

@@ -52,7 +52,9 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await page.run("drill", m1);
     expect(await page.inline("guacamole status", m1)).toContain("DRILL");
     const rows = "select count(*), current_setting('archive_mode') from customers";
-    expect(await succeed(m1, `sudo -u postgres psql -Atc "${rows}" orders`)).toContain("200|off");
+    expect(await succeed(m1, `sudo -u postgres psql -P pager=off -Atc "${rows}" orders`)).toContain(
+      "200|off",
+    );
   });
 
   part("all hosts are lost, and the table comes back with the rows after the backup", async (story) => {

@@ -1,5 +1,6 @@
 /** docs/rehearsals.md, from a cluster with its first backup. */
 import { expect } from "bun:test";
+import { doAllStream } from "../";
 import { setUpBackups } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
@@ -25,7 +26,10 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const m2 = story.host("m2");
     page.configure("rehearsal-dir", m2);
     await page.inline("systemctl restart guacamole", m2);
-    await story.untilWhole();
+    await story.until("m2 has heard the primary", async () => {
+      const { stdout } = await m2.run("guacamole", "status", "--output", "json");
+      return stdout !== "" && doAllStream(JSON.parse(stdout));
+    });
     const rehearse = () => m2.succeed("guacamole", "backup", "rehearse", "--member", "m2");
     await expect(rehearse()).rejects.toThrow("/srv/rehearsals does not exist");
     await page.inline("install -d -o postgres -m 700 /srv/rehearsals", m2);
