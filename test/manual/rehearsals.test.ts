@@ -1,6 +1,6 @@
 /** docs/rehearsals.md, from a cluster with its first backup. */
 import { expect } from "bun:test";
-import { doAllStream } from "../";
+import { doAllStream } from "../../src/demo/local-cluster.ts";
 import { setUpBackups } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
