@@ -92,7 +92,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
         return `password=${PASSWORD} sslmode=verify-full sslrootcert=${file}`;
       };
       const old = await distribute("/root/old-ca.crt");
-      await page.inline("guacamole certificates rotate-authority", m1);
+      await page.inline("guacamole certificates rotate-authority --hold", m1);
       const both = await distribute("/root/cluster-ca.crt");
       for (const options of [old, both]) expect(await logIn(story, m1, options)).toBe("app");
       await page.inline("guacamole certificates resume", m1);
