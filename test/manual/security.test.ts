@@ -143,7 +143,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const token = tokenIn(await page.run("token", story.host("m1")));
     expect(await ask(story, "10.0.0.1:8008/v1/cluster", token)).toBe(200);
     expect(await ask(story, "10.0.0.1:8008/v1/tokens", token)).toBe(403);
-    await page.inline("guacamole token revoke", story.host("m1"));
+    await page.inline("guacamole token revoke bob", story.host("m1"));
     expect(await ask(story, "10.0.0.1:8008/v1/cluster", token)).toBe(401);
   });
 
