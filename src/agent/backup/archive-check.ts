@@ -326,7 +326,7 @@ function verdictOf(view: CheckView, fromWal: string | null): RestoreVerdict {
   const restorable =
     oldest === null || reached === null
       ? null
-      : { backup: oldest.name, fromMs: oldest.endedAtMs, untilMs: reached.atMs };
+      : { backup: oldest.name, fromMs: oldest.endedAtMs, untilMs: Math.max(reached.atMs, oldest.endedAtMs) };
   const told = { commandMark, restorable, ...progressOf(view) };
   if (missing === null || !isSameJson(missing.file, firstLacking(view))) return { ...told, missing: null };
   const { file, member, why } = missing;

@@ -197,8 +197,12 @@ export function oldestRestorable(view: CheckView): PlacedBackup | null {
   const { checked, backups } = view;
   const { reached, missing } = checked;
   if (reached === null) return null;
+  // Marks have whole seconds, so a file after the backup's last may seem older than the backup. On a quiet server no other follows.
+  const isBeforeMark = ({ endedAtMs, endLsn }: PlacedBackup) =>
+    endedAtMs <= reached.atMs ||
+    (endedAtMs < reached.atMs + 1_000 && endLsn <= reached.lsn - view.segmentBytes);
   const isRestorable = (backup: PlacedBackup) =>
-    backup.endedAtMs <= reached.atMs &&
+    isBeforeMark(backup) &&
     backup.endLsn <= reached.lsn &&
     lackingOf(view, backup, reached) === null &&
     // Also beyond the mark: recovery ends at the first commit after its target, which may be in that file.

@@ -7,6 +7,7 @@ import {
   carriedOver,
   decideCheck,
   type Looks,
+  oldestRestorable,
   timelineOfSegment,
   withMarks,
 } from "../../../../src/decision/backup/check-archive.ts";
@@ -101,4 +102,11 @@ test("a segment has the name of the newest timeline that began before its end", 
   expect(names(lineage(4, [1, 15], [2, 30]))).toEqual([1, 2, 2, 4]);
   // A recovery that followed timeline 2 ended before that began.
   expect(names(lineage(3, [1, 35], [2, 15]))).toEqual([1, 3, 3, 3]);
+});
+
+test("a later file that is archived in the second of the backup's end makes it restorable", () => {
+  const backups = [{ name: "new", endedAtMs: 5_300, start: at(40), endLsn: 45 }];
+  const by = (position: number, atMs: number) =>
+    oldestRestorable({ ...view({ ...WHOLE, reached: { ...at(position), atMs } }), backups })?.name;
+  expect([by(60, 5_000), by(50, 5_000), by(60, 4_000)]).toEqual(["new", undefined, undefined]);
 });
