@@ -1,6 +1,14 @@
 /** pgBackRest's differential and incremental backups through changes of the primary, and cancelling as an operator does it. */
 import { expect } from "bun:test";
-import { appendFileSync, chownSync, existsSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  chownSync,
+  existsSync,
+  readFileSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import type { RestoreDocument } from "../../../src/api/backup/restore-documents.ts";
@@ -148,7 +156,8 @@ describeLife(
     });
 
     part("doctor names what pgBackRest's own options would cost", async (life) => {
-      const options = "[global:backup]\nexclude=log/\nexclude=base/5\n[global:expire]\nrepo1-retention-full=1\n";
+      const options =
+        "[global:backup]\nexclude=log/\nexclude=base/5\n[global:expire]\nrepo1-retention-full=1\n";
       appendFileSync(join(life.cluster.root, "pgbackrest.conf"), options);
       const { stdout } = await guacamole("doctor", "--config", (await life.primary()).configPath);
       expect(stdout).toContain("configuration excludes base/5:");
