@@ -4,10 +4,10 @@ import { BEFORE_SWITCHOVER, LIST_FORKS } from "../../../src/cluster/failover/cal
 import { HOST_CALLS } from "../../../src/cluster/host-calls.ts";
 import { answerMember, askFrom, type CalledMember } from "../../../src/main/member-calls.ts";
 import { ownMember } from "../../support/own-member.ts";
-import { M1, M2 } from "../api/fixture.ts";
+import { M1, M2, stateOf } from "../api/fixture.ts";
 
 const witness: CalledMember = {
-  ...ownMember({ call: (_to, method, request) => answerMember(witness, method, request) }),
+  ...ownMember({ state: stateOf(), call: (_to, method, request) => answerMember(witness, method, request) }),
   config: { name: "m1", postgres: null },
   supervisor: null,
   local: null,
