@@ -16,7 +16,7 @@ import type {
   PoolerStatus,
 } from "../../cluster/pooler/pooler.ts";
 import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
-import { POOLER_FEATURE_LEVEL, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import { POOLER_FEATURE_LEVEL, poolingOf } from "../../cluster/pooler/pooler-spec.ts";
 import { memberName } from "../../cluster/state.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
@@ -150,7 +150,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     const isAlike = accessInForce(state).hba.every(({ members }) => members === undefined);
     return {
       host: this.options.host,
-      spec: poolerOf(state.spec),
+      spec: poolingOf(state.spec),
       primary: this.#serverOf(primaryId),
       standby: this.#serverOf(standbyId),
       ...(state.following == null ? {} : { isReadOnly: true }),

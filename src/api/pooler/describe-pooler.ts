@@ -4,7 +4,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import type { PoolerReport, PoolerStatus } from "../../cluster/pooler/pooler.ts";
-import { POOLER_FEATURE_LEVEL, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import { POOLER_FEATURE_LEVEL, poolerOf, poolingOf } from "../../cluster/pooler/pooler-spec.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import type { Warning } from "../status/warning.ts";
@@ -47,11 +47,11 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
   const hosts = poolersOf(snapshot).map(async ({ id, name, status }) => ({
     member: name,
     ...describeMemberPooler(status),
-    hasSettings: status.spec !== undefined && isSameJson(status.spec, poolerOf(spec)),
+    hasSettings: status.spec !== undefined && isSameJson(status.spec, poolingOf(spec)),
     pools: (await poolerReportOf(snapshot, id, ports))?.pools.slice() ?? null,
   }));
   return {
-    settings: describePoolerSpec(poolerOf(spec)),
+    settings: describePoolerSpec(poolerOf(spec), snapshot.state),
     hosts: await Promise.all(hosts),
     unheard: members
       .filter(({ id, kind }) => kind === "data" && statusOf(snapshot, id) === null)

@@ -1,14 +1,36 @@
 /** Schemas of the poolers' settings and state. */
 
+import type { TSchema } from "@sinclair/typebox";
 import { type Static, t } from "elysia";
 import { closed, ONE_LINE, orNull } from "../http/schema.ts";
+
+export const POOLED_ROLES_MAX = 1_000;
+
+const mode = (description: string) =>
+  t.Union([t.Literal("transaction"), t.Literal("session")], { description });
+
+const roleMode = mode("Instead of the cluster's. Only for names of letters, digits and `_.-`");
+const admit = t.Boolean({ description: "The role may log in through the poolers although it is powerful" });
+
+const byRole = <Schema extends TSchema>(schema: Schema, description: string) =>
+  t.Optional(t.Record(t.String(), schema, { maxProperties: POOLED_ROLES_MAX, description }));
 
 export const PoolerSpecSchema = t.Object(
   {
     mode: t.Optional(
-      t.Union([t.Literal("transaction"), t.Literal("session")], {
-        description: "For how long a client keeps a server connection. Default: transaction",
+      mode(
+        "For how long a client keeps a server connection. `session` works with every driver. `transaction` keeps clients connected through a switchover, and loses commits of some drivers. Default: transaction, with a warning until one is chosen",
+      ),
+    ),
+    isModeChosen: t.Optional(
+      t.Boolean({
+        description:
+          "False: `transaction` is only the default. Answers and exports have it, so that sending them back chooses nothing. Leave it out when you name a mode",
       }),
+    ),
+    roles: byRole(
+      t.Object({ mode: t.Optional(roleMode), admit: t.Optional(admit) }, closed),
+      "Settings of single roles, by name",
     ),
     poolSize: t.Optional(
       t.Integer({
@@ -64,9 +86,11 @@ const PoolSchema = t.Object(
   { title: "Pool" },
 );
 
+const { isModeChosen, roles, ...alwaysShown } = PoolerSpecSchema.properties;
+
 export const PoolerSchema = t.Object(
   {
-    settings: t.Required(t.Object(PoolerSpecSchema.properties)),
+    settings: t.Object({ ...t.Required(t.Object(alwaysShown)).properties, isModeChosen, roles }),
     hosts: t.Array(
       t.Object({
         member: t.String(),
@@ -83,9 +107,22 @@ export const PoolerSchema = t.Object(
 );
 export type PoolerDocument = Static<typeof PoolerSchema>;
 
-export const PoolerChangeSchema = t.Object(PoolerSpecSchema.properties, {
-  ...closed,
-  minProperties: 1,
-  title: "PoolerChange",
-  examples: [{ poolSize: 30, pauseTimeout: "5s" }],
-});
+export const PoolerChangeSchema = t.Object(
+  {
+    ...PoolerSpecSchema.properties,
+    roles: byRole(
+      orNull(t.Object({ mode: t.Optional(orNull(roleMode)), admit: t.Optional(admit) }, closed)),
+      "Only the roles and fields that are sent change. Null takes back a role's mode, or all its settings",
+    ),
+  },
+  {
+    ...closed,
+    minProperties: 1,
+    title: "PoolerChange",
+    examples: [
+      { poolSize: 30, pauseTimeout: "5s" },
+      { mode: "session", roles: { web: { mode: "transaction" } } },
+    ],
+  },
+);
+export type PoolerChange = Static<typeof PoolerChangeSchema>;

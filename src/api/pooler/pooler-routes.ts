@@ -1,9 +1,8 @@
-import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
 import { changeSections } from "../spec/validate-spec.ts";
 import { describePoolers } from "./describe-pooler.ts";
 import { PoolerChangeSchema, PoolerSchema } from "./pooler-documents.ts";
-import { describePoolerSpec, poolerSpecFrom } from "./pooler-section.ts";
+import { changedPoolerSpec } from "./pooler-section.ts";
 
 /** The hosts' PgBouncers. */
 export const poolerRoutes = [
@@ -23,10 +22,7 @@ export const poolerRoutes = [
     body: PoolerChangeSchema,
     answers: { 200: PoolerSchema },
     repeatAs: "pooler",
-    change: (call) => {
-      const present = describePoolerSpec(poolerOf(call.state.spec));
-      return changeSections(call, { pooler: poolerSpecFrom({ ...present, ...call.body }) });
-    },
+    change: (call) => changeSections(call, { pooler: changedPoolerSpec(call.body, call.state) }),
     show,
   }),
 ];

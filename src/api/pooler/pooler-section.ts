@@ -1,31 +1,121 @@
-/** The spec's section `pooler`: mode and sizes of every host's PgBouncer. */
+/** The spec's section `pooler`: modes and sizes of every host's PgBouncer. */
 
 import { formatDuration, parseDuration } from "../../base/duration.ts";
 import { isSameJson } from "../../base/json-hash.ts";
-import { DEFAULT_POOLER, PAUSE_TIMEOUT_MS_MAX, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
+import { WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
+import {
+  CHOICE_FEATURE_LEVEL,
+  DEFAULT_POOLER,
+  isModeChosen,
+  PAUSE_TIMEOUT_MS_MAX,
+  type PooledRole,
+  type PoolerSpec,
+  pooledRoleOf,
+  poolerOf,
+} from "../../cluster/pooler/pooler-spec.ts";
+import { validateRoleName } from "../../cluster/roles/check-role.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import { orNull } from "../http/schema.ts";
 import { contradiction, section } from "../spec/section.ts";
-import { type PoolerSpecBody, PoolerSpecSchema } from "./pooler-documents.ts";
+import {
+  POOLED_ROLES_MAX,
+  type PoolerChange,
+  type PoolerDocument,
+  type PoolerSpecBody,
+  PoolerSpecSchema,
+} from "./pooler-documents.ts";
 
 const PAUSE_TIMEOUT_MS_MIN = 100;
+
+type Cluster = Pick<ClusterState, "spec" | "featureLevel">;
 
 export const pooler = section("pooler", {
   scope: "operator",
   schema: orNull(PoolerSpecSchema),
   show: describePoolerSpec,
-  read: poolerSpecFrom,
+  read: (sent, { state }) => poolerSpecFrom(sent, isChoice(sent, state.spec.pooler), state),
 });
 
-export function describePoolerSpec({ pauseTimeoutMs, ...rest }: PoolerSpec): Required<PoolerSpecBody> {
-  return { ...rest, pauseTimeout: formatDuration(pauseTimeoutMs) };
+export function describePoolerSpec(spec: PoolerSpec, { featureLevel }: Cluster): PoolerDocument["settings"] {
+  const { mode, isChosen, roles, pauseTimeoutMs, ...rest } = spec;
+  const isInDoubt = mode === "transaction" && featureLevel >= CHOICE_FEATURE_LEVEL;
+  return {
+    mode,
+    ...(isInDoubt ? { isModeChosen: isModeChosen(spec) } : {}),
+    ...rest,
+    pauseTimeout: formatDuration(pauseTimeoutMs),
+    ...(roles === undefined ? {} : { roles }),
+  };
 }
 
-/** Null: the defaults. @throws {ApiProblem} 422 */
-export function poolerSpecFrom({ pauseTimeout, ...rest }: PoolerSpecBody): PoolerSpec | null {
+/** The section after `PATCH /v1/pooler`. Null: the defaults. @throws {ApiProblem} 422 */
+export function changedPoolerSpec(change: PoolerChange, state: Cluster): PoolerSpec | null {
+  const present = poolerOf(state.spec);
+  const changed = Object.entries(change.roles ?? {}).map(([name, sent]) => {
+    const { mode, ...rest } = sent === null ? {} : { ...pooledRoleOf(present, name), ...sent };
+    return [name, { ...rest, ...(mode == null ? {} : { mode }) }] as const;
+  });
+  const roles = { ...present.roles, ...Object.fromEntries(changed) };
+  const isChosen =
+    change.mode === undefined ? (change.isModeChosen ?? isModeChosen(present)) : isChoice(change, present);
+  return poolerSpecFrom({ ...describePoolerSpec(present, state), ...change, roles }, isChosen, state);
+}
+
+/**
+ * Naming a mode chooses it, unless the sender only repeats what it was shown. Answers say so in `isModeChosen`. The exports of release 0.4.0,
+ * and programs that know only its fields, lack that: they are known by having all of those fields.
+ *
+ * @param shown the section that the sender may have read.
+ */
+function isChoice(sent: Omit<PoolerSpecBody, "roles">, shown: PoolerSpec | undefined): boolean {
+  const { mode, poolSize, maxClients, pauseTimeout } = sent;
+  const isRepeated = shown !== undefined && ![poolSize, maxClients, pauseTimeout].includes(undefined);
+  return sent.isModeChosen ?? (mode !== undefined && (!isRepeated || isModeChosen(shown)));
+}
+
+/** Null: the defaults. Below the level of choices, `transaction` is stored as release 0.4.0 stores it. */
+function poolerSpecFrom(
+  sent: PoolerSpecBody,
+  isChosen: boolean,
+  { featureLevel }: Cluster,
+): PoolerSpec | null {
+  const { pauseTimeout, isModeChosen: _, roles: sentRoles = {}, ...rest } = sent;
   const parsed = parseDuration(pauseTimeout ?? formatDuration(DEFAULT_POOLER.pauseTimeoutMs));
   if (!parsed.ok) throw contradiction("pooler.pauseTimeout", parsed.error);
   if (parsed.value < PAUSE_TIMEOUT_MS_MIN || parsed.value > PAUSE_TIMEOUT_MS_MAX)
     throw contradiction("pooler.pauseTimeout", "it must be from 100ms to 30s");
-  const spec = { ...DEFAULT_POOLER, ...rest, pauseTimeoutMs: parsed.value };
+  const roles = pooledRolesFrom(sentRoles);
+  const isMarked = isChosen && rest.mode !== "session" && featureLevel >= CHOICE_FEATURE_LEVEL;
+  const spec: PoolerSpec = {
+    ...DEFAULT_POOLER,
+    ...rest,
+    pauseTimeoutMs: parsed.value,
+    ...(isMarked ? { isChosen: true } : {}),
+    ...(roles.length === 0 ? {} : { roles: Object.fromEntries(roles) }),
+  };
   return isSameJson(spec, DEFAULT_POOLER) ? null : spec;
+}
+
+/** Without the roles that have only defaults. */
+function pooledRolesFrom(sent: NonNullable<PoolerSpecBody["roles"]>): (readonly [string, PooledRole])[] {
+  const roles = Object.entries(sent).flatMap(([name, { mode, admit }]) => {
+    const role: PooledRole = {
+      ...(mode === undefined ? {} : { mode }),
+      ...(admit === true ? { admit } : {}),
+    };
+    if (Object.keys(role).length === 0) return [];
+    const flaw = validateRoleName(name) ?? (mode === undefined ? null : whyWithoutMode(name));
+    if (flaw !== null) throw contradiction(`pooler.roles: ${JSON.stringify(name)}`, flaw);
+    return [[name, role] as const];
+  });
+  if (roles.length > POOLED_ROLES_MAX)
+    throw contradiction("pooler.roles", `at most ${POOLED_ROLES_MAX} roles have settings of their own`);
+  return roles;
+}
+
+function whyWithoutMode(role: string): string | null {
+  if (role === "pgbouncer") return "PgBouncer's console has this name, so the role has the cluster's mode";
+  return new RegExp(WRITABLE_NAME).test(role)
+    ? null
+    : "PgBouncer takes a mode only for names of letters, digits and _.- so give the cluster the mode that this role needs, and the other roles their own";
 }

@@ -1,10 +1,24 @@
 /** The spec's section `pooler`: how every host's PgBouncer pools (`roadmap/0023-pooler.md`). */
 
 export const POOL_MODES = ["transaction", "session"] as const;
+/** For how long a client keeps a server connection. */
+export type PoolMode = (typeof POOL_MODES)[number];
+
+/** The settings of one role. At least one field is there. */
+export interface PooledRole {
+  /** Absent: the cluster's. Only a name that fits `WRITABLE_NAME` has one. */
+  readonly mode?: PoolMode;
+  /** It may log in through the poolers although it is powerful. */
+  readonly admit?: true;
+}
 
 export interface PoolerSpec {
-  /** For how long a client keeps a server connection. */
-  readonly mode: (typeof POOL_MODES)[number];
+  /** Of the roles that have none of their own. */
+  readonly mode: PoolMode;
+  /** Somebody has chosen `transaction`, which is otherwise only the default. Never beside `session`, which is always a choice. */
+  readonly isChosen?: true;
+  /** By name. Never empty. */
+  readonly roles?: Readonly<Record<string, PooledRole>>;
   /** Server connections of one host, for each pair of database name and role. */
   readonly poolSize: number;
   /** Client connections of one host. */
@@ -23,9 +37,41 @@ export const DEFAULT_POOLER: PoolerSpec = {
 /** Any member can become primary, so each must know the pooler's role and rules. */
 export const POOLER_FEATURE_LEVEL = 6;
 
+/** From this level on the section has `isChosen` and `roles`. */
+export const CHOICE_FEATURE_LEVEL = 7;
+
 export const PAUSE_TIMEOUT_MS_MAX = 30_000;
 
 /** The section, or its defaults. */
 export function poolerOf(spec: { readonly pooler?: PoolerSpec }): PoolerSpec {
   return spec.pooler ?? DEFAULT_POOLER;
+}
+
+/** The role's own settings. A role may be called like a property of every object. */
+export function pooledRoleOf({ roles = {} }: PoolerSpec, role: string): PooledRole {
+  return (Object.hasOwn(roles, role) ? roles[role] : undefined) ?? {};
+}
+
+/** The mode in which the role's clients are pooled. */
+export function modeOf(spec: PoolerSpec, role: string): PoolMode {
+  return pooledRoleOf(spec, role).mode ?? spec.mode;
+}
+
+/** Whether somebody has chosen the cluster's mode or, with `role`, the mode which that role has. */
+export function isModeChosen(spec: PoolerSpec, role?: string): boolean {
+  if (role !== undefined && pooledRoleOf(spec, role).mode !== undefined) return true;
+  return spec.mode === "session" || spec.isChosen === true;
+}
+
+/** The roles with a mode of their own, by name. */
+export function ownModesOf({ roles = {} }: PoolerSpec): readonly (readonly [role: string, mode: PoolMode])[] {
+  return Object.keys(roles)
+    .sort()
+    .flatMap((role) => (roles[role]?.mode === undefined ? [] : [[role, roles[role].mode] as const]));
+}
+
+/** The section as supervisors are told it, and report it back. A choice alone changes no pooler, and older supervisors would drop it. */
+export function poolingOf(spec: { readonly pooler?: PoolerSpec }): PoolerSpec {
+  const { isChosen, ...pooling } = poolerOf(spec);
+  return pooling;
 }

@@ -11,6 +11,7 @@ import {
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { authQuery } from "./login-function.ts";
 import { renderPoolerHba } from "./render-pooler-hba.ts";
+import { userLines } from "./render-pooler-users.ts";
 
 export const INI_FILE = "pgbouncer.ini";
 /** Under these names the pooler's own role reaches the two servers, and keeps a session on the primary. `mark` leads nowhere. */
@@ -81,19 +82,22 @@ export interface PoolerFiles {
   readonly mark: string;
 }
 
-/** PgBouncer reads them at its start and at each reload. */
+/** PgBouncer reads them at its start and at each reload. `formerRoles`: see `userLines`. */
 export function renderPooler(
   settings: PoolerSettings,
   names: readonly PooledName[],
   places: PoolerPlaces,
+  formerRoles: readonly string[] = [],
 ): PoolerFiles {
   const { access } = settings;
+  const users = userLines(settings, formerRoles);
   const ini = [
     "; Written by guacamole, which replaces every change.",
     "[pgbouncer]",
     ...Object.entries({ ...settingsOf(settings), ...accessSettingsOf(settings, places) }).map(
       ([name, value]) => `${name} = ${value}`,
     ),
+    ...(users.length === 0 ? [] : ["[users]", ...users]),
     "[databases]",
     ...databaseLines(settings, names),
   ];

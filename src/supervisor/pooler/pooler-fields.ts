@@ -8,6 +8,7 @@ import {
   object,
   oneOf,
   optional,
+  record,
   text,
   texts,
   upstream,
@@ -15,7 +16,7 @@ import {
 } from "../../cluster/messages/fields.ts";
 import type { PooledServer, PoolerPause, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLED_METHODS, POOLED_TYPES } from "../../cluster/pooler/pooler-access.ts";
-import { POOL_MODES } from "../../cluster/pooler/pooler-spec.ts";
+import { POOL_MODES, type PooledRole } from "../../cluster/pooler/pooler-spec.ts";
 
 /** A member's PostgreSQL. */
 export function pooledServer(value: unknown, name: string): PooledServer {
@@ -39,9 +40,22 @@ const pooledRules = listOf(
   }),
 );
 
+const pooledRole = object({ mode: optional(oneOf(POOL_MODES)), admit: flag });
+
+function pooledRoles(value: unknown, name: string): Readonly<Record<string, PooledRole>> {
+  const entries = Object.entries(record(value, name));
+  return Object.fromEntries(entries.map(([role, each]) => [text(role, name), pooledRole(each, name)]));
+}
+
 export const poolerSettings: (value: unknown, name: string) => PoolerSettings = object({
   host: object({ program: nullable(text), listen: object({ host: text, port: whole }), advertise: text }),
-  spec: object({ mode: oneOf(POOL_MODES), poolSize: whole, maxClients: whole, pauseTimeoutMs: whole }),
+  spec: object({
+    mode: oneOf(POOL_MODES),
+    roles: optional(pooledRoles),
+    poolSize: whole,
+    maxClients: whole,
+    pauseTimeoutMs: whole,
+  }),
   primary: pooledServer,
   standby: pooledServer,
   isReadOnly: flag,

@@ -10,6 +10,7 @@ import {
   pooledNames,
   renderPooler,
 } from "../../postgres/pooler/render-pooler.ts";
+import { rolesWithLines } from "../../postgres/pooler/render-pooler-users.ts";
 import { readJson } from "../json-file.ts";
 
 const NOTE_FILE = "note.json";
@@ -21,6 +22,8 @@ export type Start = Pick<PoolerHost, "program" | "listen">;
 interface Note {
   readonly start: Start | null;
   readonly names: readonly PooledName[];
+  /** Those that have had a line in `[users]` since PgBouncer started. Absent: none. */
+  readonly roles?: readonly string[];
 }
 
 export class PoolerFiles {
@@ -66,7 +69,7 @@ export class PoolerFiles {
 
   /** The next `write` looks at every file. */
   noteStart(start: Start): void {
-    this.#note = { ...this.#note, start };
+    this.#note = { names: this.#note.names, start };
   }
 
   /**
@@ -75,9 +78,11 @@ export class PoolerFiles {
    * @returns their mark.
    */
   async write(settings: PoolerSettings): Promise<string> {
+    if (this.#written?.settings === settings && this.#written.note === this.#note) return this.#written.mark;
+    const roles = [...new Set([...(this.#note.roles ?? []), ...rolesWithLines(settings)])];
+    if (roles.length > 0) this.#note = { ...this.#note, roles };
     const note = this.#note;
-    if (this.#written?.settings === settings && this.#written.note === note) return this.#written.mark;
-    const { files, mark } = renderPooler(settings, note.names, this.#places);
+    const { files, mark } = renderPooler(settings, note.names, this.#places, roles);
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
     const all = [...files, [NOTE_FILE, JSON.stringify(note)] as const];
     await Promise.all(all.map(([name, text]) => overwrite(join(this.directory, name), text)));
