@@ -145,16 +145,18 @@ async function startLoops(
       if (!closed.ok) log.warn("member.wal-not-closed", { why: closed.error });
     });
   };
+  const server =
+    config.postgres && supervisor && ownPostgres(config.postgres, supervisor, { clock, memberVerifier });
   const local =
-    config.postgres === null || supervisor === null
+    server === null
       ? null
       : {
-          ...ownPostgres(config.postgres, supervisor, { clock, memberVerifier }),
+          ...server,
           tellReplayFreed,
           tellCloning: (words: string) => noteCloning(self, words),
           closePrimaryWal,
-          feedUpgrade: (feed: Parameters<typeof feedUpgrade>[2]) => feedUpgrade(supervisor, ask, feed),
-          drainPoolers: (drain: Drain) => drainPoolers({ ...self, ask }, drain),
+          feedUpgrade: (feed: Parameters<typeof feedUpgrade>[2]) => feedUpgrade(server.supervisor, ask, feed),
+          drainPoolers: (drain: Drain) => drainPoolers({ ...self, ask, idleAmong: server.idleAmong }, drain),
         };
   supervisor?.onEvent((event) => {
     if (event.kind !== "changed-by-hand") return;

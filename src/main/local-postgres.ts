@@ -12,6 +12,7 @@ import { majorOfData } from "../postgres/data-directory.ts";
 import { readUnloggedTables } from "../postgres/failover/unlogged-tables.ts";
 import { readCodeAuthors } from "../postgres/major/code-authors.ts";
 import { hashSettings } from "../postgres/parameters/render-config.ts";
+import { idleAmong } from "../postgres/pooler/idle-sessions.ts";
 import { PoolerRole } from "../postgres/pooler/pooler-role.ts";
 import { Probe, type ProbeOptions } from "../postgres/probe.ts";
 import { releaseHorizon } from "../postgres/replication/release-horizon.ts";
@@ -89,6 +90,7 @@ export interface OwnPostgres extends LocalPostgres {
   readonly breakGlassRoles: BreakGlassRoles;
   readonly poolerRole: PoolerRole;
   readonly linkRole: LinkRole;
+  readonly idleAmong: (pids: readonly number[]) => Promise<readonly number[]>;
   readonly idAges: () => Promise<IdAges>;
   readonly releaseHorizon: (slot: string) => Promise<void>;
   readonly unloggedTables: (deadlineMs: number) => Promise<UnloggedTables>;
@@ -113,6 +115,7 @@ export function ownPostgres(
     breakGlassRoles: new BreakGlassRoles({ ...settings, home }),
     poolerRole: new PoolerRole({ ...place, home }),
     linkRole: new LinkRole({ ...place, home }),
+    idleAmong: (pids) => idleAmong(place, probe.home, pids),
     idAges: () => readIdAges(place, probe.home),
     releaseHorizon: (slot) => releaseHorizon(place, probe.home, slot),
     unloggedTables: (deadlineMs) => readUnloggedTables(place, probe.home, deadlineMs),

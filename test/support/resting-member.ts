@@ -136,6 +136,7 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
     linkRole: counted(clock, "SQL", { drop: false }),
     unloggedTables: () => Promise.reject(new Error("nobody asks at rest")),
     codeAuthors: async () => [],
+    idleAmong: async () => [],
     idAges: async () => {
       clock.count("SQL idAges");
       return { transaction: young, multixact: young, holder: null, changedRows: 0, holdingSlots: [] };

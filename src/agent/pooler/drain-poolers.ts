@@ -22,6 +22,15 @@ export type Drain = Extract<Action, { readonly kind: "drain-poolers" }>;
 
 export interface DrainParts extends Omit<OwnMember, "status"> {
   readonly ask: Ask;
+  /** Those of these processes of this member's PostgreSQL that have no transaction. */
+  readonly idleAmong: (pids: readonly number[]) => Promise<readonly number[]>;
+}
+
+/** The server connections that clients of one pooler still have. */
+interface Held {
+  readonly running: readonly HoldUp[];
+  /** PostgreSQL knows no transaction of these. Up to 1.25.2 PgBouncer never takes a connection back after a failed `COPY`. */
+  readonly idle: readonly HoldUp[];
 }
 
 /** Each attempt holds all clients, so there are few. Between two, the clients that were held catch up. */
@@ -29,6 +38,8 @@ const ATTEMPTS = 2;
 const BETWEEN_MS = 1_000;
 /** Every other pooler stays paused while one does not answer. */
 const ANSWER_MS = 1_000;
+/** PostgreSQL is asked so often. A query that was on its way to the server at the pause has arrived by then. */
+const LOOK_MS = 500;
 const PROPOSAL_MS = 5_000;
 
 /**
@@ -47,10 +58,15 @@ export async function drainPoolers(
     const poolers = poolersOf(parts);
     const request = { memberId: selfId, withinMs, ...pause };
     const answers = await Promise.all(poolers.map((each) => drainOne(parts, each, request)));
-    const holdUps = answers.flatMap((each) => (each.ok ? each.value : []));
+    const holdUps = answers.flatMap((each) => (each.ok ? each.value.running : []));
     if (holdUps.length === 0 || stopId === undefined || !mayGiveUp) {
       const troubles = answers.flatMap((each) => (each.ok ? [] : [each.error]));
       if (holdUps.length > 0) troubles.push(`the stop interrupts ${describeHoldUps(holdUps)}`);
+      const idle = answers.flatMap((each) => (each.ok ? each.value.idle : []));
+      if (idle.length > 0)
+        troubles.push(
+          `the stop disconnects ${describeHoldUps(idle)}: no transaction is open, but PgBouncer keeps the server connection, as after a failed COPY`,
+        );
       if (troubles.length > 0 && isQuiet !== true) note(parts, troubles.join("; "));
       return;
     }
@@ -67,8 +83,38 @@ function poolersOf({ consensus }: DrainParts): readonly MemberId[] {
     .map(([id]) => id);
 }
 
-/** A pooler that does not answer holds nothing up: its host may be gone. */
+/** Waits until nothing runs through one pooler, or the time is over. */
 async function drainOne(
+  parts: DrainParts,
+  poolerId: MemberId,
+  request: DrainRequest,
+): Promise<Result<Held, string>> {
+  const { clock, log } = parts;
+  const untilMs = clock.nowMs() + request.withinMs;
+  const leftMs = () => Math.max(0, Math.ceil(untilMs - clock.nowMs()));
+  const linksAfter = (withinMs: number) => askPooler(parts, poolerId, { ...request, withinMs });
+  for (;;) {
+    let links = await linksAfter(Math.min(LOOK_MS, leftMs()));
+    // A pooler that is slow to pause gets all of the time.
+    if (!links.ok && leftMs() > 0) links = await linksAfter(leftMs());
+    if (!links.ok) return links;
+    if (links.value.length === 0) return ok({ running: [], idle: [] });
+    const idle = await parts
+      .idleAmong(links.value.map(({ pid }) => pid))
+      .catch((error: unknown): number[] => {
+        log.warn("pooler.sessions-unknown", { why: messageOf(error) });
+        return [];
+      });
+    const running = links.value.filter(({ pid }) => !idle.includes(pid));
+    if (running.length > 0 && leftMs() > 0) continue;
+    // A transaction that has ended since PgBouncer answered has given its connection back.
+    const kept = idle.length === 0 ? ok([]) : await linksAfter(0);
+    return kept.ok ? ok({ running, idle: kept.value.filter(({ pid }) => idle.includes(pid)) }) : kept;
+  }
+}
+
+/** A pooler that does not answer holds nothing up: its host may be gone. */
+async function askPooler(
   { selfId, consensus, ask, clock }: DrainParts,
   poolerId: MemberId,
   request: DrainRequest,

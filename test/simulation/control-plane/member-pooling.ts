@@ -39,7 +39,8 @@ export class MemberPooling {
     const { sabotage } = this.#world;
     if (sabotage === "stop-a-standby-under-its-readers" && drain.stopId === undefined) return;
     const ask = ((to, call, request) => this.#ask(to, call, request)) as Ask;
-    const drained = drainPoolers({ ...this.#parts, ask }, drain);
+    // The model's pooler holds a connection only for a transaction.
+    const drained = drainPoolers({ ...this.#parts, ask, idleAmong: async () => [] }, drain);
     if (sabotage !== "stop-before-the-poolers-have-paused") await drained;
   }
 
