@@ -197,7 +197,8 @@ export function outsideUpstream(
   return { ...placeOf(address), outside: { ...login, name: `${SITE_NAME_PREFIX}${clusterId}` } };
 }
 
-function placeOf(address: string): Pick<Upstream, "host" | "port"> {
+/** The parts of host:port, which the member's file has checked. */
+export function placeOf(address: string): Pick<Upstream, "host" | "port"> {
   const at = address.lastIndexOf(":");
   return { host: address.slice(0, at).replace(/^\[(.*)\]$/, "$1"), port: Number(address.slice(at + 1)) };
 }

@@ -21,6 +21,7 @@ import { memberName } from "../../cluster/state.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { decidePooler, type PoolerDecision } from "../../decision/pooler/decide-pooler.ts";
+import { peersOf } from "../../decision/pooler/peers.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import { deadlineMsOf } from "../../supervisor/socket/messages.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
@@ -156,6 +157,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
       ...(state.following == null ? {} : { isReadOnly: true }),
       patienceMs: patienceOf(state.spec).hostMs,
       servers: isAlike ? dataMembers(state).map(({ id }) => this.#serverOf(id)) : [],
+      peers: peersOf(state, this.options.consensus.observations, this.options.selfId),
       access,
       rulesRevision: givenAccess(state)?.revision ?? null,
     };

@@ -31,6 +31,12 @@ export interface PooledDatabase {
   readonly isOpen: boolean;
 }
 
+/** The poolers that pass requests to cancel a query on to each other, by PgBouncer's `peer_id`. */
+export interface PoolerPeers {
+  readonly ownId: number;
+  readonly others: readonly { readonly id: number; readonly host: string; readonly port: number }[];
+}
+
 export interface PoolerSettings {
   readonly host: PoolerHost;
   readonly spec: PoolerSpec;
@@ -43,6 +49,8 @@ export interface PoolerSettings {
   readonly patienceMs?: number;
   /** Where a supervisor without its member looks for the primary. */
   readonly servers: readonly PooledServer[];
+  /** Absent: an older release. */
+  readonly peers?: PoolerPeers;
   readonly access: PoolerAccess;
   /** Of the rules that `access` follows. Null: the default ones. */
   readonly rulesRevision: number | null;

@@ -97,6 +97,9 @@ export function renderPooler(
     ...Object.entries({ ...settingsOf(settings), ...accessSettingsOf(settings, places) }).map(
       ([name, value]) => `${name} = ${value}`,
     ),
+    `peer_id = ${settings.peers?.ownId ?? 0}`,
+    "[peers]",
+    ...(settings.peers?.others ?? []).map((peer) => `${peer.id} = ${target(peer, { pool_size: "20" })}`),
     ...(users.length === 0 ? [] : ["[users]", ...users]),
     "[databases]",
     ...databaseLines(settings, names),
@@ -168,7 +171,10 @@ function readerSetup(oid: number): string {
   return `BEGIN; SET default_transaction_read_only = on; COMMIT; SELECT ${end} FROM ${other}`;
 }
 
-function target({ host, port }: PooledServer, options: Readonly<Record<string, string>>): string {
+function target(
+  { host, port }: Pick<PooledServer, "host" | "port">,
+  options: Readonly<Record<string, string>>,
+): string {
   return Object.entries({ host, port: String(port), ...options })
     .map(([name, value]) => `${name}='${value.replaceAll("'", "''")}'`)
     .join(" ");

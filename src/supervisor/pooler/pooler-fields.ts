@@ -61,6 +61,7 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
   isReadOnly: flag,
   patienceMs: optional(whole),
   servers: listOf(pooledServer),
+  peers: optional(object({ ownId: whole, others: listOf(object({ id: whole, host: text, port: whole })) })),
   rulesRevision: nullable(whole),
   access: object({
     password: text,

@@ -24,6 +24,8 @@ interface Note {
   readonly names: readonly PooledName[];
   /** Those that have had a line in `[users]` since PgBouncer started. Absent: none. */
   readonly roles?: readonly string[];
+  /** The one that PgBouncer was started with: with another, its connected clients could cancel no query. Absent: none. */
+  readonly peerId?: number;
 }
 
 export class PoolerFiles {
@@ -68,8 +70,8 @@ export class PoolerFiles {
   }
 
   /** The next `write` looks at every file. */
-  noteStart(start: Start): void {
-    this.#note = { names: this.#note.names, start };
+  noteStart({ host: { program, listen }, peers }: PoolerSettings): void {
+    this.#note = { names: this.#note.names, start: { program, listen }, peerId: peers?.ownId ?? 0 };
   }
 
   /**
@@ -82,7 +84,8 @@ export class PoolerFiles {
     const roles = [...new Set([...(this.#note.roles ?? []), ...rolesWithLines(settings)])];
     if (roles.length > 0) this.#note = { ...this.#note, roles };
     const note = this.#note;
-    const { files, mark } = renderPooler(settings, note.names, this.#places, roles);
+    const peers = { ownId: note.peerId ?? 0, others: settings.peers?.others ?? [] };
+    const { files, mark } = renderPooler({ ...settings, peers }, note.names, this.#places, roles);
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
     const all = [...files, [NOTE_FILE, JSON.stringify(note)] as const];
     await Promise.all(all.map(([name, text]) => overwrite(join(this.directory, name), text)));

@@ -204,7 +204,7 @@ export class PoolerKeeper {
       if (!found.ok) throw new Error(found.error);
       this.#letGo();
       await this.#process.stop();
-      this.#files.noteStart({ program, listen });
+      this.#files.noteStart(settings);
       await this.#files.write(settings);
       this.#process.start(found.value.program, listen);
       log.info("supervisor.pooler.started", { ...found.value });

@@ -9,6 +9,7 @@ import {
   type PoolerSettings,
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { modeOf } from "../../cluster/pooler/pooler-spec.ts";
 import { type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
 import { OWN_NAMES, type PooledName, readersOf } from "../../postgres/pooler/render-pooler.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
@@ -127,8 +128,11 @@ export class PoolerSteering {
         pauseId === undefined
           ? this.leads !== null && this.leads.standby.member !== server.member
           : this.isPaused && pause.wanted?.id === pauseId;
+      const { spec } = this.leads ?? {};
       // A session has its server until it ends.
-      const links = hasLeft && this.leads?.spec.mode !== "session" ? await this.#console.links(isThere) : [];
+      const links = (hasLeft ? await this.#console.links(isThere) : []).filter(
+        ({ role }) => role === POOLER_ROLE || spec === undefined || modeOf(spec, role) !== "session",
+      );
       const waitedMs = clock.nowMs() - beganAtMs;
       if (hasLeft && (links.length === 0 || waitedMs >= withinMs))
         return links.filter(({ role }) => role !== POOLER_ROLE).map(({ transaction }) => transaction);

@@ -1,0 +1,30 @@
+/** A request to cancel a query is a new connection, which a load balancer may lead to any pooler. Its key names the pooler to pass it to. */
+
+import type { MemberId } from "../../base/ids.ts";
+import { hashJson } from "../../base/json-hash.ts";
+import type { Observation } from "../../cluster/observation.ts";
+import type { PoolerPeers } from "../../cluster/pooler/pooler.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { placeOf } from "../desired-settings.ts";
+
+/** PgBouncer's limit. */
+const ID_MAX = 16_383;
+
+/** An id follows from the member's name, so that it stays when others come and go. Of two names with one id, the earlier member keeps it. */
+export function peersOf(
+  { members }: Pick<ClusterState, "members">,
+  observations: ReadonlyMap<MemberId, Observation>,
+  selfId: MemberId,
+): PoolerPeers {
+  const ids = new Map<MemberId, number>();
+  for (const member of members) {
+    let id = 1 + (Number.parseInt(hashJson(member.name).slice(0, 8), 16) % ID_MAX);
+    while ([...ids.values()].includes(id)) id = 1 + (id % ID_MAX);
+    ids.set(member.id, id);
+  }
+  const others = [...ids].flatMap(([memberId, id]) => {
+    const address = observations.get(memberId)?.status.pooler?.address;
+    return memberId === selfId || address === undefined ? [] : [{ id, ...placeOf(address) }];
+  });
+  return { ownId: ids.get(selfId) ?? 0, others };
+}
