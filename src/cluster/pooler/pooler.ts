@@ -1,5 +1,6 @@
 /** What a member wants of its host's PgBouncer, and what the supervisor reports of it (`roadmap/0023-pooler.md`). */
 import type { Upstream } from "../managed-settings.ts";
+import type { BudgetUse } from "./budget.ts";
 import type { PoolerAccess } from "./pooler-access.ts";
 import type { PoolerSpec } from "./pooler-spec.ts";
 
@@ -89,6 +90,8 @@ export interface PoolerStatus {
   /** Connected clients, and those of them that wait for a server connection. */
   readonly clients: number;
   readonly waiting: number;
+  /** Absent: it has not counted the primary's connections, or an older release. */
+  readonly budget?: BudgetUse;
 }
 
 /** A row of PgBouncer's `SHOW POOLS`. */
