@@ -5,6 +5,7 @@
 
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
+import { admittedNames } from "../../cluster/pooler/refusals.ts";
 import { memberById } from "../../cluster/state.ts";
 import { memberVerifierOf, poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { PoolerRole } from "../../postgres/pooler/pooler-role.ts";
@@ -36,7 +37,13 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
     const { state } = this.options.consensus;
     const { clusterId, removed, authority, link } = state;
     return needsPoolerRole(state)
-      ? [clusterId, removed?.at(-1)?.id, authority.certificatePem, link?.other?.clusterId].join()
+      ? [
+          clusterId,
+          removed?.at(-1)?.id,
+          authority.certificatePem,
+          link?.other?.clusterId,
+          state.generation,
+        ].join()
       : "";
   }
 
@@ -82,6 +89,7 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
     const password = poolerPasswordOf(consensus.state);
     if (password !== this.#known?.password)
       this.#known = { password, verifier: await memberVerifierOf(password) };
-    if (await role.keep(this.#known.verifier)) log.info("pooler.role-made", {});
+    if (await role.keep(this.#known.verifier, admittedNames(consensus.state.spec)))
+      log.info("pooler.role-made", {});
   }
 }

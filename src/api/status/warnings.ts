@@ -29,6 +29,7 @@ import { describeMissedWindow } from "../members/describe-window.ts";
 import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
 import { describeUnconfirmed } from "../monitoring/describe-unconfirmed.ts";
 import { describePoolerTroubles } from "../pooler/describe-pooler.ts";
+import { describeTurnedAway } from "../pooler/describe-pooler-access.ts";
 import { describePoolerRules } from "../pooler/describe-pooler-rules.ts";
 import { describeConsumers, LOST } from "../replication/describe-consumers.ts";
 import { describeKeptWal } from "../replication/describe-kept-wal.ts";
@@ -81,6 +82,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeDatabaseTroubles(snapshot),
     ...describePoolerTroubles(snapshot),
     ...describePoolerRules(snapshot.state),
+    ...describeTurnedAway(snapshot),
     ...describeStopped(snapshot),
     ...describeHeldReplay(snapshot),
     ...withHeldHorizon(snapshot, [...describeIdleSlots(snapshot), ...describeDeclaredSlots(snapshot)]),

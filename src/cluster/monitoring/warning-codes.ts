@@ -169,6 +169,10 @@ export const STATUS_WARNINGS = {
     "The rules for connections do not admit a pooler's own host, so PostgreSQL refuses the logins that come through it.",
     "`guacamole status` has the command that admits the poolers, and nobody who lacks a trusted certificate.",
   ),
+  "pooler-role-refused": warning(
+    "A pooler refuses a role that has clients or tries to log in, or has disconnected its clients after a change of the password.",
+    "`guacamole status` has the reason and the way out. The warning ends when the role comes through again, or ten minutes after its last attempt.",
+  ),
   "pooler-rule-unenforced": info(
     "A pooler cannot enforce a rule for connections, so it refuses clients whom PostgreSQL would admit.",
     "`guacamole hba show` says what it does with each such rule. Let those clients connect to PostgreSQL's own port, or give them a rule with names, a CIDR range and `scram-sha-256`.",

@@ -1,8 +1,10 @@
 /** What a member wants of its host's PgBouncer, and what the supervisor reports of it (`roadmap/0023-pooler.md`). */
+
 import type { Upstream } from "../managed-settings.ts";
 import type { BudgetUse } from "./budget.ts";
 import type { PoolerAccess } from "./pooler-access.ts";
 import type { PoolerSpec } from "./pooler-spec.ts";
+import type { TurnedAway } from "./refusals.ts";
 
 /** A database's name with this ending leads to a standby. */
 export const READ_SUFFIX = "_ro";
@@ -87,6 +89,8 @@ export interface PoolerStatus {
   readonly spec?: PoolerSpec;
   /** The same for the rules. */
   readonly rulesRevision?: number | null;
+  /** Absent: none, or an older release. */
+  readonly turnedAway?: readonly TurnedAway[];
   /** Connected clients, and those of them that wait for a server connection. */
   readonly clients: number;
   readonly waiting: number;

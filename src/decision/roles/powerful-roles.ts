@@ -61,7 +61,8 @@ export function powerfulWithGroups(
   return count > TOLD_MAX ? null : Object.fromEntries(told);
 }
 
-function groupsOf(name: string, { roles }: ObservedCatalog): readonly string[] {
+/** The roles that this one is a member of, directly or not. */
+export function groupsOf(name: string, { roles }: ObservedCatalog): readonly string[] {
   const found = new Set<string>();
   const queue = [name];
   for (let next = queue.pop(); next !== undefined; next = queue.pop()) {

@@ -1,14 +1,56 @@
-/** The function by which PgBouncer learns a client's password hash. It decides which roles come through a pooler. */
+/** The functions by which PgBouncer learns a client's password hash, and its supervisor why a role is refused (`refusals.ts`). */
 
 import { SCRAM_ITERATIONS } from "../../base/scram.ts";
 import { WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { POWERFUL_ROLES } from "../../cluster/roles/declared.ts";
+import { GROUNDS } from "../../cluster/pooler/refusals.ts";
 
 export const LOGIN_FUNCTION = "public.login";
+/** A primary of release 0.4.0 does not make it. */
+export const STANDING_FUNCTION = "public.standing";
+export const STANDING_SIGNATURE = `${STANDING_FUNCTION}(text)`;
+
+/**
+ * Which role each admitted name stands for, as words `NAME-IN-HEX:OID`. They are the comment of a function: only a superuser can write that,
+ * standbys and backups have it, and a table would make the database somebody else's (`pooler-role.ts`).
+ */
+export const ADMISSIONS = `obj_description(to_regprocedure('${STANDING_SIGNATURE}'), 'pg_proc')`;
+
+/** SQL for the bytes of a name, as a client sends them. */
+export function hexOf(name: string): string {
+  return `encode(convert_to(${name}::text, getdatabaseencoding()), 'hex')`;
+}
+
+/** SQL for the oid that an admission of this name is for. NULL: there is none. */
+export function admittedOid(name: string): string {
+  return `substring(${ADMISSIONS} FROM '(?:^| )' || ${hexOf(name)} || ':([0-9]+)')`;
+}
+
+const ONLY_FOR_POOLERS = `IF session_user <> '${POOLER_ROLE}' THEN
+      RAISE insufficient_privilege USING MESSAGE = 'only ${POOLER_ROLE} may ask for a login';
+    END IF;`;
+
+/** `salt` is the beginning of the hash. It changes with the password, and PostgreSQL tells it to whoever tries to log in. */
+export const CREATE_STANDING_FUNCTION = `
+  CREATE OR REPLACE FUNCTION ${STANDING_FUNCTION}(wanted text, OUT refusal text, OUT salt text)
+  LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $body$
+  DECLARE
+    asked record;
+    admitted text;
+  BEGIN
+    ${ONLY_FOR_POOLERS}
+    SELECT * INTO asked FROM pg_catalog.pg_authid WHERE rolname = wanted;
+    admitted := ${admittedOid("asked.rolname")};
+    salt := substring(asked.rolpassword FROM '^(?:md5|SCRAM-SHA-256[$][^$]*[$])');
+    refusal := CASE
+      ${Object.entries(GROUNDS)
+        .map(([refusal, { sql }]) => `WHEN ${sql} THEN '${refusal}'`)
+        .join("\n      ")}
+    END;
+  END $body$`;
 
 /** PgBouncer keeps a pool for each name that it is told, for ever. So all roles that do not exist share this one. */
-const UNKNOWN_ROLE = "guacamole_unknown";
+export const UNKNOWN_ROLE = "guacamole_unknown";
 
 /** No password leads to a key of zeros. */
 const NO_KEY = `${"A".repeat(43)}=`;
@@ -45,27 +87,15 @@ export const CREATE_LOGIN_FUNCTION = `
   DECLARE
     asked record;
   BEGIN
-    IF session_user <> '${POOLER_ROLE}' THEN
-      RAISE insufficient_privilege USING MESSAGE = 'only ${POOLER_ROLE} may ask for a login';
-    END IF;
-    SELECT oid, rolname, rolpassword, rolcanlogin AND rolconnlimit <> 0 AS rolcanlogin, rolvaliduntil
+    ${ONLY_FOR_POOLERS}
+    SELECT oid, rolname, rolpassword, (${STANDING_FUNCTION}(wanted)).refusal
       INTO asked FROM pg_catalog.pg_authid WHERE rolname = wanted;
     login := coalesce(asked.rolname, '${UNKNOWN_ROLE}');
     SELECT '${`SCRAM-SHA-256$${SCRAM_ITERATIONS}:`}'
         || encode(substr(sha256(textsend(rolpassword || wanted)), 1, 16), 'base64') || '$${NO_KEY}:${NO_KEY}'
       INTO secret FROM pg_catalog.pg_authid WHERE rolname = session_user;
     secret := coalesce(secret, '${`SCRAM-SHA-256$${SCRAM_ITERATIONS}:${NO_KEY}$${NO_KEY}:${NO_KEY}`}');
-    IF asked.rolpassword IS NULL OR NOT asked.rolcanlogin OR asked.rolvaliduntil < statement_timestamp()
-      OR starts_with(wanted, 'guacamole_') THEN
-      RETURN;
-    END IF;
-    IF EXISTS (
-      WITH RECURSIVE held(id) AS (
-        SELECT asked.oid UNION SELECT roleid FROM pg_catalog.pg_auth_members JOIN held ON member = id)
-      SELECT FROM held JOIN pg_catalog.pg_authid ON oid = id
-      WHERE rolsuper OR rolcreaterole OR rolreplication OR rolbypassrls
-        OR rolname IN (${[...POWERFUL_ROLES].map((name) => `'${name}'`).join(", ")})
-    ) THEN
+    IF asked.oid IS NULL OR asked.refusal IS NOT NULL THEN
       RETURN;
     END IF;
     IF wanted_database IS NOT NULL THEN

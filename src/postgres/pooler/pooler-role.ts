@@ -6,7 +6,15 @@ import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access
 import { SUPERUSER } from "../login-fallbacks.ts";
 import { openAsSuperuser, type SuperuserAccess } from "../own-session.ts";
 import { superuserSession } from "../session-settings.ts";
-import { CREATE_LOGIN_FUNCTION, LOGIN_FUNCTION } from "./login-function.ts";
+import {
+  ADMISSIONS,
+  admittedOid,
+  CREATE_LOGIN_FUNCTION,
+  CREATE_STANDING_FUNCTION,
+  hexOf,
+  LOGIN_FUNCTION,
+  STANDING_SIGNATURE,
+} from "./login-function.ts";
 
 const DEADLINE_MS = 30_000;
 /** What is lost in a failover is made again by the next primary. */
@@ -27,9 +35,20 @@ const FINGERPRINT = `encode(sha256(textsend(concat_ws('|',
   (SELECT array_agg(s::text ORDER BY setdatabase) FROM pg_db_role_setting AS s WHERE setrole = ${ROLE_ID}),
   (SELECT (datdba, datconnlimit, datacl)::text FROM pg_database WHERE datname = current_database()),
   (SELECT (nspowner, nspacl)::text FROM pg_namespace WHERE nspname = 'public'),
-  (SELECT (proowner, proacl, pg_get_functiondef(oid))::text FROM pg_proc WHERE oid = ${FUNCTION_ID})))), 'hex')`;
+  (SELECT array_agg((proowner, proacl, pg_get_functiondef(oid))::text ORDER BY proname) FROM pg_proc
+    WHERE oid IN (${FUNCTION_ID}, to_regprocedure('${STANDING_SIGNATURE}')))))), 'hex')`;
 
-const IS_KEPT = `SELECT WHERE obj_description(${FUNCTION_ID}, 'pg_proc') = $1 || ${FINGERPRINT}`;
+const NAMES = "json_array_elements_text($1::text::json) AS name";
+
+/** An admission is for the first role that has the name, and stays with its oid. */
+const WANTED_ADMISSIONS = `SELECT string_agg(${hexOf("name")} || ':' || coalesce(${admittedOid("name")}, oid::text), ' ' ORDER BY name) AS wanted
+  FROM ${NAMES} LEFT JOIN pg_authid ON rolname = name`;
+
+/** No row: they are not as they are to be. */
+const IS_KEPT = `SELECT wanted, wanted IS NOT DISTINCT FROM ${ADMISSIONS} AS has_admissions FROM (${WANTED_ADMISSIONS}) AS admissions
+  WHERE obj_description(${FUNCTION_ID}, 'pg_proc') = $2 || ${FINGERPRINT}`;
+
+const READ_ADMISSIONS = `SELECT name, ${admittedOid("name")} = oid::text AS is_own FROM ${NAMES} JOIN pg_authid ON rolname = name`;
 
 export class PoolerRole {
   readonly #options: SuperuserAccess;
@@ -40,14 +59,28 @@ export class PoolerRole {
     this.#options = options;
   }
 
-  /** Makes them, or makes them what they are to be. @returns whether anything had to be done. Rejects if it cannot be. */
-  async keep(verifier: string): Promise<boolean> {
+  /**
+   * Makes them, or makes them what they are to be.
+   *
+   * @param admitted the names that may come although they are powerful.
+   * @returns whether anything had to be done. Rejects if it cannot be.
+   */
+  async keep(verifier: string, admitted: readonly string[] = []): Promise<boolean> {
     try {
-      return await this.#inTime(this.#keep(verifier));
+      return await this.#inTime(this.#keep(verifier, JSON.stringify(admitted)));
     } catch (error) {
       await this.close();
       throw error;
     }
+  }
+
+  /** For each of these names that has a role and an admission: whether that is for this role. Rejects if it cannot be read. */
+  async admissions(names: readonly string[]): Promise<ReadonlyMap<string, boolean>> {
+    if (names.length === 0) return new Map();
+    const rows = await this.#in(POOLER_DATABASE, (sql) =>
+      sql.unsafe<{ name: string; is_own: boolean | null }[]>(READ_ADMISSIONS, [JSON.stringify(names)]),
+    );
+    return new Map(rows.flatMap(({ name, is_own }) => (is_own === null ? [] : [[name, is_own] as const])));
   }
 
   /** Rejects if it cannot be done. */
@@ -68,13 +101,15 @@ export class PoolerRole {
     await sql?.end({ timeout: 0 });
   }
 
-  async #keep(verifier: string): Promise<boolean> {
+  async #keep(verifier: string, admitted: string): Promise<boolean> {
     const statements = statementsFor(verifier, this.#options.home().major);
     const version = `${hashJson(statements).slice(0, 16)} `;
     this.#sql ??= this.#open(POOLER_DATABASE);
     const sql = this.#sql;
     try {
-      if ((await sql.unsafe(IS_KEPT, [version])).length > 0) return false;
+      const [kept] = await sql.unsafe(IS_KEPT, [admitted, version]);
+      if (kept?.["has_admissions"] === true) return false;
+      if (kept !== undefined) return await sql.unsafe(noteAdmissions(kept["wanted"])).then(() => true);
     } catch (error) {
       if (!(error instanceof postgres.PostgresError && NO_ENTRY.has(error.code))) throw error;
       // The limit keeps poolers out until the role has its settings: a session takes them only at its start.
@@ -90,6 +125,8 @@ export class PoolerRole {
     ]);
     await sql.begin(async (transaction) => {
       for (const statement of statements) await transaction.unsafe(statement);
+      const [admissions] = await transaction.unsafe(WANTED_ADMISSIONS, [admitted]);
+      await transaction.unsafe(noteAdmissions(admissions?.["wanted"] ?? null));
       await transaction.unsafe(`DO $$ BEGIN
         EXECUTE format('COMMENT ON FUNCTION ${SIGNATURE} IS %L', '${version}' || ${FINGERPRINT});
       END $$`);
@@ -102,14 +139,14 @@ export class PoolerRole {
     return true;
   }
 
-  #atHome(work: (sql: postgres.Sql) => Promise<unknown>): Promise<void> {
+  #atHome(work: (sql: postgres.Sql) => Promise<unknown>): Promise<unknown> {
     return this.#in(this.#options.home().database, work);
   }
 
-  async #in(database: string, work: (sql: postgres.Sql) => Promise<unknown>): Promise<void> {
+  async #in<T>(database: string, work: (sql: postgres.Sql) => Promise<T>): Promise<T> {
     const sql = this.#open(database);
     try {
-      await this.#inTime(work(sql));
+      return await this.#inTime(work(sql));
     } finally {
       await sql.end({ timeout: 0 });
     }
@@ -123,6 +160,11 @@ export class PoolerRole {
     const home = { ...this.#options.home(), database };
     return openAsSuperuser(this.#options, home, { idleTimeout: 0, settings: SESSION });
   }
+}
+
+/** @param wanted has only digits, hex digits, colons and blanks. */
+function noteAdmissions(wanted: string | null): string {
+  return `COMMENT ON FUNCTION ${STANDING_SIGNATURE} IS '${wanted ?? ""}'`;
 }
 
 /** Somebody may have had a database of that name before there were poolers. It is neither taken nor dropped. */
@@ -157,9 +199,12 @@ function statementsFor(verifier: string, major: number | null): readonly string[
     `ALTER SCHEMA public OWNER TO ${SUPERUSER}`,
     "REVOKE ALL ON SCHEMA public FROM PUBLIC",
     `GRANT USAGE ON SCHEMA public TO ${POOLER_ROLE}`,
+    CREATE_STANDING_FUNCTION,
     CREATE_LOGIN_FUNCTION,
-    `ALTER FUNCTION ${SIGNATURE} OWNER TO ${SUPERUSER}`,
-    `REVOKE ALL ON FUNCTION ${SIGNATURE} FROM PUBLIC`,
-    `GRANT EXECUTE ON FUNCTION ${SIGNATURE} TO ${POOLER_ROLE}`,
+    ...[STANDING_SIGNATURE, SIGNATURE].flatMap((signature) => [
+      `ALTER FUNCTION ${signature} OWNER TO ${SUPERUSER}`,
+      `REVOKE ALL ON FUNCTION ${signature} FROM PUBLIC`,
+      `GRANT EXECUTE ON FUNCTION ${signature} TO ${POOLER_ROLE}`,
+    ]),
   ];
 }

@@ -4,7 +4,12 @@ import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { PooledDatabase, PooledServer, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { isRefusal, LOGIN_FUNCTION } from "../../postgres/pooler/login-function.ts";
+import {
+  isRefusal,
+  LOGIN_FUNCTION,
+  STANDING_FUNCTION,
+  STANDING_SIGNATURE,
+} from "../../postgres/pooler/login-function.ts";
 import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
 import { loginEnvironment, OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import { psql } from "../../postgres/psql.ts";
@@ -18,8 +23,9 @@ const NEXT_CHECK_MS = ANSWER_MS + 1_000;
 
 const IS_WRITABLE = "pg_catalog.current_setting('transaction_read_only') OPERATOR(pg_catalog.=) 'off'";
 /** It fails if clients' logins would. */
-const CHECK = `SELECT datname, oid, datallowconn, ${IS_WRITABLE} AS writable FROM pg_catalog.pg_database
-  WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
+const CHECK = `SELECT datname, oid, datallowconn, ${IS_WRITABLE} AS writable,
+    to_regprocedure('${STANDING_SIGNATURE}') IS NOT NULL AS has_standing
+  FROM pg_catalog.pg_database WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
 
 export class PoolerCheck {
   readonly #session: PoolerSession;
@@ -29,6 +35,7 @@ export class PoolerCheck {
   /** Changes when the result of a check that is under way says nothing any more. */
   #round = 0;
   #isUnderWay = false;
+  #hasStanding = false;
 
   constructor(socketPath: string, clock: Clock) {
     this.#session = new PoolerSession({ socketPath, user: POOLER_ROLE, database: OWN_NAMES.primary }, clock);
@@ -79,6 +86,7 @@ export class PoolerCheck {
         throw new Error("the server that it leads to is read-only");
       this.#found = isReadOnly ? "read-only" : "serving";
       this.#failure = null;
+      this.#hasStanding = rows[0]?.["has_standing"] === "t";
       return rows.map(({ datname: name = "", oid, datallowconn }) => ({
         name,
         oid: Number(oid),
@@ -103,14 +111,19 @@ export class PoolerCheck {
   async logins(roles: readonly string[]): Promise<Logins> {
     if (roles.length === 0) return new Map();
     const hex = roles.map((role) => Buffer.from(role).toString("hex")).join(",");
+    const name = "convert_from(decode(hex, 'hex'), getdatabaseencoding())";
     const rows = await this.#session.query(
-      `SELECT secret, oid FROM unnest('{${hex}}'::text[]) WITH ORDINALITY AS asked (hex, at)
-        CROSS JOIN ${LOGIN_FUNCTION}(convert_from(decode(hex, 'hex'), getdatabaseencoding()), '') AS answer
+      `SELECT secret, oid, standing.* FROM unnest('{${hex}}'::text[]) WITH ORDINALITY AS asked (hex, at)
+        CROSS JOIN ${LOGIN_FUNCTION}(${name}, '') AS answer
+        CROSS JOIN ${this.#hasStanding ? `${STANDING_FUNCTION}(${name})` : "(SELECT)"} AS standing
         LEFT JOIN pg_catalog.pg_roles ON rolname = answer.login ORDER BY at`,
       ANSWER_MS,
     );
     return new Map(
-      rows.map(({ secret = "", oid = "" }, at) => [roles[at] ?? "", isRefusal(secret) ? null : oid]),
+      rows.map(({ secret = "", oid = "", refusal = "", salt = "" }, at) => [
+        roles[at] ?? "",
+        isRefusal(secret) ? { oid, refusal, password: salt } : { oid, refusal: null, password: secret },
+      ]),
     );
   }
 }

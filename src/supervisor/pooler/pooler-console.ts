@@ -1,4 +1,5 @@
 /** What the supervisor asks and tells PgBouncer's console. */
+
 import { lookup } from "node:dns/promises";
 import type { Clock } from "../../base/clock.ts";
 import { isSameAddress } from "../../base/same-address.ts";
@@ -8,6 +9,7 @@ import type { Pool, PooledTransaction } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { PoolerSession, type Row } from "../../postgres/pooler/pooler-session.ts";
 import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import type { PooledClient } from "./access-watch.ts";
 
 const ANSWER_MS = 2_000;
 const LOGINS_MS_MAX = 1_000;
@@ -103,6 +105,19 @@ export class PoolerConsole {
         transaction: { pid: Number(pid), role, database, client: addr, application },
       };
     });
+  }
+
+  /** Without requests to cancel a query. */
+  async clients(): Promise<readonly PooledClient[]> {
+    const rows = await this.#ask("SHOW CLIENTS");
+    return rows
+      .filter(({ state = "" }) => !state.includes("cancel"))
+      .map(({ id = "", user = "", database = "", link = "" }) => ({
+        id,
+        role: user,
+        database,
+        isLinked: link !== "",
+      }));
   }
 
   /** The ids of some clients. */

@@ -75,11 +75,13 @@ export class PoolerKeeper {
     const { pools = [], version = null, leads = null, isPaused = false, check } = this.#steering ?? {};
     const sum = (of: (pool: Pool) => number) => pools.reduce((total, pool) => total + of(pool), 0);
     const problem = this.#problem ?? this.#startProblem;
+    const turnedAway = this.#steering?.access.turnedAway ?? [];
     const verdict = check?.verdict ?? { state: problem === null ? "starting" : "down" };
     return {
       ...(isPaused ? { state: "paused" } : verdict),
       ...(problem === null ? {} : { problem }),
       ...(version === null ? {} : { version }),
+      ...(turnedAway.length === 0 ? {} : { turnedAway }),
       ...(leads === null
         ? {}
         : {

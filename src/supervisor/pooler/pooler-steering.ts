@@ -1,4 +1,5 @@
 /** Steers one process of PgBouncer. Each step compares PgBouncer's own word with the member's wishes. */
+
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -13,8 +14,10 @@ import { modeOf } from "../../cluster/pooler/pooler-spec.ts";
 import { type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
 import { OWN_NAMES, type PooledName, readersOf } from "../../postgres/pooler/render-pooler.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
+import { AccessWatch } from "./access-watch.ts";
 import { CrashWatch } from "./crash-watch.ts";
-import { LoginWatch } from "./login-watch.ts";
+import { FailedLogins } from "./failed-logins.ts";
+import { canBeAskedFor, LoginWatch } from "./login-watch.ts";
 import type { PauseClock } from "./pause-clock.ts";
 import { PoolerCheck } from "./pooler-check.ts";
 import { leadsTo, PoolerConsole, takesConnections } from "./pooler-console.ts";
@@ -45,6 +48,7 @@ const STRANDED_MS = 500;
 
 export class PoolerSteering {
   readonly check: PoolerCheck;
+  readonly access = new AccessWatch();
   /** Null: it has not answered yet. */
   version: string | null = null;
   /** PgBouncer has said so, and was not told to go on since. */
@@ -58,6 +62,7 @@ export class PoolerSteering {
   readonly #console: PoolerConsole;
   readonly #watch: CrashWatch;
   readonly #logins = new LoginWatch();
+  readonly #failedLogins: FailedLogins;
   #unanswered = 0;
   /** Those that it has read. */
   #names: readonly PooledName[] | null = null;
@@ -75,6 +80,7 @@ export class PoolerSteering {
     this.#console = new PoolerConsole(socketPath, clock);
     this.#watch = new CrashWatch(socketPath, clock, options.onPrimaryLost);
     this.check = new PoolerCheck(socketPath, clock);
+    this.#failedLogins = new FailedLogins(options.logFile);
   }
 
   /** It pauses before it is led elsewhere, and is led elsewhere before it goes on. @throws {Error} that says what has not worked. */
@@ -265,11 +271,27 @@ export class PoolerSteering {
     const databases = await this.check.run(this.leads ?? {});
     if (databases === null) return;
     if (names === this.#names && names === files.names && files.noteDatabases(databases)) wake();
-    const outdated = this.#logins.note(await this.check.logins(this.#logins.rolesOf(this.pools)));
-    if (outdated.size > 0)
+    await this.#followRoles();
+  }
+
+  async #followRoles(): Promise<void> {
+    const { access, pools } = this;
+    const { clock } = this.#options;
+    const connected = this.#logins.rolesOf(pools);
+    const tried = (await this.#failedLogins.rolesAmong(pools)).filter(canBeAskedFor);
+    const asked = new Set([...connected, ...tried, ...access.turnedAway.map(({ role }) => role)]);
+    const logins = await this.check.logins([...asked]);
+    access.note(logins, connected, tried, clock.nowMs());
+    const outdated = this.#logins.note(logins);
+    if (connected.some((role) => outdated.has(role)))
       await this.#endClients(
         await this.#console.clientsWhere((role) => outdated.has(role)),
         "their role may not log in",
+      );
+    if (access.isWatchingClients)
+      await this.#endClients(
+        access.clientsToEnd(await this.#console.clients(), pools, clock.nowMs()),
+        "their password has changed",
       );
   }
 

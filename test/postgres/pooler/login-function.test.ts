@@ -1,8 +1,11 @@
 /** The poolers' role and function on real PostgreSQL: whose password hash it gives, and that it is put back. */
+
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { isScramVerifier } from "../../../src/base/scram.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../../src/cluster/pooler/pooler-access.ts";
+import { GROUNDS } from "../../../src/cluster/pooler/refusals.ts";
+import { standingsOf } from "../../../src/decision/pooler/judge-roles.ts";
 import { powerfulRoles } from "../../../src/decision/roles/powerful-roles.ts";
 import { memberVerifierOf } from "../../../src/postgres/member-password.ts";
 import { openSession } from "../../../src/postgres/own-session.ts";
@@ -112,6 +115,54 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       expect(came).toEqual(["r4", "r4_far", "r5", "r5_far"]);
     });
 
+    /** What the function says of each role, which must be what commands reckon with. */
+    async function refusals(admitted: readonly string[]) {
+      await role.keep(VERIFIER, admitted);
+      const catalog = new Catalog(place());
+      const observed = await catalog.read();
+      await catalog.close();
+      const names = [...observed.roles.keys(), "nobody"];
+      const sql = open(POOLER_DATABASE);
+      await sql.unsafe(`SET SESSION AUTHORIZATION ${POOLER_ROLE}`);
+      const rows = await sql.unsafe(
+        "SELECT name, refusal FROM json_array_elements_text($1::text::json) AS name, public.standing(name)",
+        [JSON.stringify(names)],
+      );
+      await sql.end();
+      const said = Object.fromEntries(rows.map(({ name, refusal }) => [name, refusal]));
+      const judged = standingsOf(observed, await role.admissions(admitted), names);
+      expect(Object.fromEntries(names.map((name, at) => [name, judged[at]?.refusal]))).toEqual(said);
+      return said;
+    }
+
+    test("an admission is for one role: not for its members, its successor, or guacamole's", async () => {
+      server.sql(
+        `CREATE ROLE "it's $body$" LOGIN SUPERUSER PASSWORD 'x'; CREATE ROLE full_up LOGIN CONNECTION LIMIT 0`,
+      );
+      const admitted = ["r6", "it's $body$", "guacamole_bg_ann", "locked", "later"];
+      const first = await refusals(admitted);
+      expect(first).toMatchObject({ r6: null, "it's $body$": null, r6_far: "powerful", r7: "powerful" });
+      expect(first).toMatchObject({ guacamole_bg_ann: "own", locked: "no-login" });
+      expect([await comes("r6"), await comes("r6_far"), await role.keep(VERIFIER, admitted)]).toEqual([
+        true,
+        false,
+        false,
+      ]);
+      server.sql("DROP ROLE r6");
+      await role.keep(VERIFIER, admitted);
+      server.sql(
+        "CREATE ROLE r6 LOGIN SUPERUSER PASSWORD 'x'; CREATE ROLE later LOGIN BYPASSRLS PASSWORD 'x'",
+      );
+      expect(await comes("r6")).toBe(false);
+      // Making the functions again forgets nothing.
+      await inItsDatabase("ALTER FUNCTION public.standing SECURITY INVOKER");
+      const second = await refusals(admitted);
+      expect(second).toMatchObject({ r6: "admitted-former", later: null });
+      expect(new Set(Object.values(second))).toEqual(new Set([null, ...Object.keys(GROUNDS)]));
+      expect(await refusals([])).toMatchObject({ r6: "powerful", later: "powerful" });
+      expect(await refusals(["r6"])).toMatchObject({ r6: null });
+    });
+
     test("a role needs CONNECT", async () => {
       server.sql(
         "REVOKE CONNECT ON DATABASE orders FROM PUBLIC; GRANT CONNECT ON DATABASE orders TO lasting",
@@ -136,6 +187,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       `ALTER DATABASE ${POOLER_DATABASE} OWNER TO app`,
       `REVOKE CONNECT ON DATABASE ${POOLER_DATABASE} FROM ${POOLER_ROLE}`,
       "ALTER FUNCTION public.login SECURITY INVOKER",
+      "DROP FUNCTION public.standing",
       "DROP SCHEMA public CASCADE",
       `DROP OWNED BY ${POOLER_ROLE}; DROP ROLE ${POOLER_ROLE}`,
     ])("it is undone: %s", async (change) => {

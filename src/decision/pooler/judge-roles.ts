@@ -1,0 +1,61 @@
+/** How roles stand with the poolers, now and after a change of the declarations. Pure. */
+import { refusalOf, type Standing } from "../../cluster/pooler/refusals.ts";
+import type { CatalogStatement, ObservedCatalog, ObservedRole } from "../../cluster/roles/catalog.ts";
+import type { DeclaredSpec } from "../../cluster/roles/declared.ts";
+import { planRoles } from "../roles/plan-roles.ts";
+import { groupsOf, powerfulRoles } from "../roles/powerful-roles.ts";
+
+/** @param admissions by each admitted name: whether the admission is for the role that has it now. */
+export function standingsOf(
+  observed: ObservedCatalog,
+  admissions: ReadonlyMap<string, boolean>,
+  names: readonly string[],
+): readonly Standing[] {
+  const powerful = powerfulRoles(observed);
+  return names.map((name) => {
+    const [role, isPowerful] = [observed.roles.get(name), powerful.has(name)];
+    const admission = !admissions.has(name) ? "none" : admissions.get(name) === true ? "own" : "former";
+    const refusal = refusalOf(
+      role === undefined ? null : { ...role, name, isPowerful, admission },
+      observed.now,
+    );
+    return { refusal, isPowerful, password: role?.password ?? null, groups: groupsOf(name, observed) };
+  });
+}
+
+/** The roles after the primary has carried out the declarations of these. One that it would refuse changes nothing. */
+export function afterDeclaring(
+  observed: ObservedCatalog,
+  declared: DeclaredSpec,
+  changed: ReadonlySet<string>,
+): ObservedCatalog {
+  const { attributes, memberships, drops } = planRoles(declared, observed);
+  const roles = new Map(observed.roles);
+  for (const { item, statement } of [...attributes, ...memberships, ...drops])
+    if (changed.has(item.name)) carryOut(roles, statement);
+  for (const [name, role] of drops.length === 0 ? [] : roles)
+    roles.set(name, { ...role, memberOf: role.memberOf.filter((each) => roles.has(each.role)) });
+  return { ...observed, roles };
+}
+
+/** PostgreSQL's defaults. */
+const NEW_ROLE: ObservedRole = {
+  ...{ login: false, superuser: false, createdb: false, createrole: false, replication: false },
+  ...{ bypassrls: false, inherit: true, connectionLimit: -1, validUntil: null, password: null },
+  ...{ memberOf: [], settings: new Map(), databaseSettings: new Map() },
+};
+
+function carryOut(roles: Map<string, ObservedRole>, statement: CatalogStatement): void {
+  const present = (name: string) => roles.get(name) ?? NEW_ROLE;
+  if (statement.kind === "drop-role") roles.delete(statement.role);
+  else if (statement.kind === "create-role" || statement.kind === "alter-role")
+    roles.set(statement.role, { ...present(statement.role), ...statement.attributes });
+  else if (statement.kind === "grant-role") {
+    const { role, member, isAdmin } = statement;
+    const memberOf = [...present(member).memberOf, { role, isAdmin, grantor: "" }];
+    roles.set(member, { ...present(member), memberOf });
+  } else if (statement.kind === "revoke-role" && !statement.isAdminOnly) {
+    const memberOf = present(statement.member).memberOf.filter(({ role }) => role !== statement.role);
+    roles.set(statement.member, { ...present(statement.member), memberOf });
+  }
+}

@@ -1,0 +1,41 @@
+/** Finds the roles whose logins have failed. PgBouncer counts none, so only its log has them. */
+import { open, stat } from "node:fs/promises";
+import type { Pool } from "../../cluster/pooler/pooler.ts";
+
+/** Of a busy log only the end is read: a client that keeps trying is in one of the next looks. */
+const BYTES_MAX = 256 * 1024;
+const FAILED = / C-0x[0-9a-f]+: (.*)@[^@ ]+ pooler error: (?:SASL|password) authentication failed$/gm;
+
+export class FailedLogins {
+  readonly #logFile: string;
+  #readTo = 0;
+  /** Of the last call, whose pools may have been older than the log. */
+  #before: readonly (string | undefined)[] = [];
+
+  constructor(logFile: string) {
+    this.#logFile = logFile;
+  }
+
+  /** Since the last call but one. A role that exists has a pool from its first attempt on. @throws {Error} if the log cannot be read. */
+  async rolesAmong(pools: readonly Pool[]): Promise<readonly string[]> {
+    if (pools.length === 0) return [];
+    const found = [...(await this.#news()).matchAll(FAILED)].map(([, pool]) => pool);
+    const failed = new Set([...this.#before, ...found]);
+    this.#before = found;
+    return pools.filter(({ database, role }) => failed.has(`${database}/${role}`)).map(({ role }) => role);
+  }
+
+  async #news(): Promise<string> {
+    const size = await stat(this.#logFile).then(
+      (found) => found.size,
+      (error: NodeJS.ErrnoException) => (error.code === "ENOENT" ? 0 : Promise.reject(error)),
+    );
+    // A log that has shrunk was rotated.
+    const from = Math.max(this.#readTo > size ? 0 : this.#readTo, size - BYTES_MAX);
+    this.#readTo = size;
+    if (from === size) return "";
+    await using file = await open(this.#logFile);
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(size - from), 0, size - from, from);
+    return buffer.toString("utf8", 0, bytesRead);
+  }
+}
