@@ -35,6 +35,18 @@ export function isScramVerifier(text: string): boolean {
   return VERIFIER.test(text);
 }
 
+export interface ScramSalt {
+  readonly salt: Uint8Array;
+  readonly iterations: number;
+}
+
+/** Null: the text is no verifier. */
+export function saltOf(verifier: string): ScramSalt | null {
+  if (!isScramVerifier(verifier)) return null;
+  const [, iterations, salt = ""] = verifier.split(/[$:]/);
+  return { salt: Buffer.from(salt, "base64"), iterations: Number(iterations) };
+}
+
 async function derive(
   password: string,
   salt: Uint8Array,

@@ -32,6 +32,7 @@ import type { MemberConfig } from "./config/config.ts";
 import type { Hooks } from "./failover/hooks.ts";
 import { type OwnPostgres, ownSettingsHere } from "./local-postgres.ts";
 import type { Notifier } from "./monitoring/notifier.ts";
+import { judgeHere } from "./pooler/judge-here.ts";
 import { systemClock } from "./process/system-clock.ts";
 import { type SurveyedHost, surveyHost } from "./status/survey-host.ts";
 import type { SupervisorLink } from "./supervisor-link.ts";
@@ -132,6 +133,11 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
 
   "drain-pooler": async ({ pooler }, request) => (await pooler?.drain(request)) ?? [],
   "describe-pooler": async ({ pooler }) => pooler?.report ?? null,
+  "judge-roles": ({ local, consensus }, question, deadlineMs) =>
+    within(judgeHere(requirePostgres(local), consensus.state, question), deadlineMs - WAY_BACK_MS, {
+      clock: systemClock,
+      what: "PostgreSQL",
+    }),
   "resume-pooler": async ({ pooler }, { id }) => {
     pooler?.resume(id);
     return {};

@@ -23,19 +23,26 @@ export const PROTECTION_WORDS: Readonly<Record<Protection, readonly [name: strin
  * One sentence for each protection that this spec ends. Every route that leads to another spec calls this before it commits.
  *
  * @param request null: it is a dry run.
- * @throws {ApiProblem} 409 `protection-ends` if the request has `KEEP_PROTECTIONS`.
+ * @param putOut sentences about the roles that the change puts out of the poolers, which are asked about in the same way.
+ * @throws {ApiProblem} 409 if the request has `KEEP_PROTECTIONS`.
  */
-export function announceEnds(state: ClusterState, spec: ClusterSpec, request: Request | null): string[] {
+export function announceEnds(
+  state: ClusterState,
+  spec: ClusterSpec,
+  request: Request | null,
+  putOut: readonly string[] = [],
+): string[] {
   const ends = endedProtections(state, spec);
   const sentences = ends.map((protection) => {
     const [name, loss] = PROTECTION_WORDS[protection];
     const where = protection === "archive" ? whilePrimary(state, endingArchivers(state, spec)) : "";
     return `This ENDS ${name}${where}: ${loss}.`;
   });
-  if (ends.length === 0 || request?.headers.get(KEEP_PROTECTIONS) !== "true") return sentences;
+  sentences.push(...putOut);
+  if (sentences.length === 0 || request?.headers.get(KEEP_PROTECTIONS) !== "true") return sentences;
   throw new ApiProblem({
     status: 409,
-    code: "protection-ends",
+    code: ends.length === 0 ? "puts-out-of-pooler" : "protection-ends",
     detail: sentences.join(" "),
     hint: "Nothing was changed. If that is meant, send the request without the header X-Keep-Protections.",
     ends,

@@ -21,6 +21,7 @@ import type { HostOperationKind } from "../../cluster/history/operation-kind.ts"
 import { operationById } from "../../cluster/history/operations.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import { announcePutOut } from "../pooler/announce-put-out.ts";
 import type { Caller, Need } from "./access.ts";
 import { announceEnds } from "./announce-ends.ts";
 import type { BodyLimits } from "./body-limits.ts";
@@ -304,7 +305,8 @@ export function specChange<
       const prepare = async (snapshot: ClusterSnapshot) => {
         const prepared = await declared.change(at(snapshot, call), memory);
         const spec = prepared.change?.kind === "change-spec" ? prepared.change.spec : snapshot.state.spec;
-        ends = announceEnds(snapshot.state, spec, isDryRun ? null : request);
+        const putOut = await announcePutOut(ports, snapshot, prepared.change);
+        ends = announceEnds(snapshot.state, spec, isDryRun ? null : request, putOut);
         return prepared;
       };
       const changed = await changeSpec(ports, changeRequestFor(call, declared.repeatAs), prepare, {
@@ -322,7 +324,9 @@ function withNotices(answer: unknown, sentences: readonly string[], reply: Reply
   if (sentences.length === 0) return answer;
   if (isRecord(answer) && Array.isArray(answer["notices"]))
     return { ...answer, notices: [...sentences, ...answer["notices"]] };
-  reply.headers["x-notice"] = sentences.join(" ");
+  // A header holds only ASCII, and a role's name may have more.
+  const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  reply.headers["x-notice"] = sentences.join(" ").replace(/[^ -~]/g, escaped);
   return answer;
 }
 

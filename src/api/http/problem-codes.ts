@@ -68,6 +68,8 @@ export const PROBLEM_MEANINGS = {
   "primary-still-runs": "The old primary still runs, and would not learn of a failover.",
   "protection-ends":
     "The change would end a protection of the data, and the request has `X-Keep-Protections: true`.",
+  "puts-out-of-pooler":
+    "The change would put a role out of the poolers, and the request has `X-Keep-Protections: true`.",
   "rehearsal-refused": "No test restore can begin now.",
   "release-too-old": "The joining member's release is too old for this cluster.",
   "replication-unknown": "No such publication, subscription or logical slot is declared.",

@@ -15,6 +15,11 @@ export function sealOf(purpose: Purpose, text: string, key: string): string {
 
 /** Compares in constant time. */
 export function hasSeal(given: string, purpose: Purpose, text: string, key: string): boolean {
-  const [one, other] = [Buffer.from(given), Buffer.from(sealOf(purpose, text, key))];
+  return isSameText(given, sealOf(purpose, text, key));
+}
+
+/** Compares in constant time. */
+export function isSameText(given: string, kept: string): boolean {
+  const [one, other] = [Buffer.from(given), Buffer.from(kept)];
   return one.length === other.length && timingSafeEqual(one, other);
 }

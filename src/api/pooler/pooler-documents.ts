@@ -10,7 +10,10 @@ const mode = (description: string) =>
   t.Union([t.Literal("transaction"), t.Literal("session")], { description });
 
 const roleMode = mode("Instead of the cluster's. Only for names of letters, digits and `_.-`");
-const admit = t.Boolean({ description: "The role may log in through the poolers although it is powerful" });
+const admit = t.Boolean({
+  description:
+    "The role may log in through the poolers although it is powerful. A change needs the scope `admin`",
+});
 
 const byRole = <Schema extends TSchema>(schema: Schema, description: string) =>
   t.Optional(t.Record(t.String(), schema, { maxProperties: POOLED_ROLES_MAX, description }));

@@ -24,6 +24,7 @@ import {
   type PoolerSpecBody,
   PoolerSpecSchema,
 } from "./pooler-documents.ts";
+import { requireAdminToAdmit } from "./require-admin-to-admit.ts";
 
 const PAUSE_TIMEOUT_MS_MIN = 100;
 
@@ -33,6 +34,7 @@ export const pooler = section("pooler", {
   scope: "operator",
   schema: orNull(PoolerSpecSchema),
   show: describePoolerSpec,
+  check: requireAdminToAdmit,
   read: (sent, { state }) => poolerSpecFrom(sent, isChoice(sent, state.spec.pooler), state),
 });
 

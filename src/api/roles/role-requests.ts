@@ -1,4 +1,5 @@
 /** Checks a request for a role, merges it with the present declaration, and replaces the password by its verifier. */
+
 import { isScramVerifier, SCRAM_ITERATIONS, SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
 import { READ_SETTINGS } from "../../cluster/parameters/calls.ts";
 import { guardedParts, mergedRole, validateRole, validateRoleName } from "../../cluster/roles/check-role.ts";
@@ -8,8 +9,10 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { type Caller, mayDo } from "../http/access.ts";
 import { parseInstant } from "../http/instant.ts";
 import type { ApiPorts } from "../http/ports.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
 import { invalidSpec, textsOf, tooPowerful } from "./declare.ts";
 import type { RoleRequest } from "./role-documents.ts";
+import { keptVerifier, presentVerifiers } from "./same-password.ts";
 
 type RoleFields = Omit<RoleSpec, "since">;
 
@@ -21,8 +24,9 @@ export async function requestedRoles(
   isReplaced: boolean,
 ): Promise<Readonly<Record<string, RoleFields | null>>> {
   const entries = Object.entries(requests);
-  const isHashing = entries.some(([, each]) => isPlain(each?.password));
-  const iterations = isHashing ? await scramIterations(ports, state) : SCRAM_ITERATIONS;
+  const hashed = entries.filter(([, each]) => isPlain(each?.password)).map(([name]) => name);
+  const iterations = hashed.length > 0 ? await scramIterations(ports, state) : SCRAM_ITERATIONS;
+  const stored = await presentVerifiers(ports, readSnapshot(ports), caller, hashed);
   const specs: (readonly [string, RoleFields | null])[] = [];
   for (const [name, request] of entries) {
     const badName = validateRoleName(name);
@@ -32,8 +36,11 @@ export async function requestedRoles(
       continue;
     }
     const { password } = request;
+    const kept = isPlain(password) ? await keptVerifier(stored.get(name), password, iterations) : null;
     const verifier =
-      password === undefined ? {} : { password: await asVerifier(ports, name, password, iterations) };
+      password === undefined
+        ? {}
+        : { password: kept ?? (await asVerifier(ports, name, password, iterations)) };
     const change = { ...roleFieldsOf(name, request), ...verifier };
     const present = roleSpecOf(state.spec.declared, name);
     const merged = withLogins(present, mergedRole(isReplaced ? null : present, change));

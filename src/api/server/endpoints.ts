@@ -40,11 +40,13 @@ import { notificationRoutes } from "../monitoring/notification-routes.ts";
 import { supportRoutes } from "../monitoring/support-routes.ts";
 import { parameterRoutes } from "../parameters/parameter-routes.ts";
 import { suggestRoutes } from "../parameters/suggest-routes.ts";
+import { pooledRoleRoutes } from "../pooler/pooled-role-routes.ts";
 import { poolerRoutes } from "../pooler/pooler-routes.ts";
 import { consumerRoutes, publicationRoutes, subscriptionRoutes } from "../replication/logical-routes.ts";
 import { slotRoutes } from "../replication/slot-routes.ts";
 import { breakGlassRoutes } from "../roles/break-glass-routes.ts";
 import { databaseRoutes } from "../roles/database-routes.ts";
+import { passwordRoutes } from "../roles/password-routes.ts";
 import { roleCertificateRoutes } from "../roles/role-certificate-routes.ts";
 import { roleRoutes } from "../roles/role-routes.ts";
 import { rotationRoutes } from "../roles/rotation-routes.ts";
@@ -97,6 +99,7 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     windowRoutes,
     stopRoutes,
     poolerRoutes,
+    pooledRoleRoutes,
     slotRoutes,
     publicationRoutes,
     subscriptionRoutes,
@@ -115,6 +118,7 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     hbaRuleRoutes,
     identMapRoutes,
     roleRoutes,
+    passwordRoutes,
     roleCertificateRoutes,
     rotationRoutes,
     databaseRoutes,

@@ -1,10 +1,16 @@
-/** The question before a change that ends a protection. The member judges the change, so every command has it. */
+/** The question before a change that ends a protection, or puts a role out of the poolers. The member judges the change, so every command has it. */
 
 import { CliError, EXIT } from "./exit-code.ts";
 import type { CliPorts } from "./ports.ts";
 import { withoutControls } from "./render-table.ts";
 import type { AskOfEnds } from "./typed-client.ts";
 import { warnFirst } from "./warn-first.ts";
+
+/** For a command that can put a role out of the poolers, and has no other use for `--yes`. */
+export const YES_TO_PUTTING_OUT = [
+  "--yes",
+  "do not ask on a terminal before this puts a role out of the poolers",
+] as const;
 
 /** For a command that has no other use for `--yes`. */
 export const YES_TO_ENDS = [
@@ -26,7 +32,7 @@ export function askOfEnds(
       const isConfirmed = await ask(ports, withoutControls(error.message));
       const answer = await send(false);
       // Only those that were named: if the spec has changed meanwhile, the warning of any other stays.
-      if (isConfirmed)
+      if (isConfirmed && error.problem.ends.length > 0)
         await confirm([...error.problem.ends]).catch((failure) => tellUnconfirmed(ports, failure));
       return answer;
     }

@@ -4,6 +4,7 @@ import { askOfEnds } from "./ask-of-ends.ts";
 import { ApiClient } from "./client.ts";
 import { type ConnectionOptions, resolveConnection } from "./connection.ts";
 import type { CliPorts } from "./ports.ts";
+import { renderLines } from "./render-table.ts";
 import { Client } from "./typed-client.ts";
 import { collect } from "./typed-values.ts";
 
@@ -73,8 +74,11 @@ export async function openClient(
   ports: CliPorts,
   options: ConnectionOptions & { readonly yes?: true | undefined },
 ): Promise<Client> {
-  const transport = new ApiClient(await resolveConnection(ports, options), ports.onChange);
-  return new Client(transport, () => ports.newId(), ports.interrupted, askOfEnds(ports, options));
+  const ask = askOfEnds(ports, options);
+  // Whoever is asked has read them already.
+  const tell = ask === undefined ? (notice: string) => ports.terminal.err(renderLines([notice])) : undefined;
+  const transport = new ApiClient(await resolveConnection(ports, options), ports.onChange, tell);
+  return new Client(transport, () => ports.newId(), ports.interrupted, ask);
 }
 
 /** The whole action of a simple command: connects, asks, and prints the answer. */

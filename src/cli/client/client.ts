@@ -38,9 +38,14 @@ export interface WriteOptions {
 export class ApiClient {
   readonly #connection: Connection;
   readonly #onChange: (() => void) | undefined;
+  readonly #onNotice: ((sentences: string) => void) | undefined;
 
-  /** @param onChange called after each request that has changed something. */
-  constructor(connection: Connection, onChange?: () => void) {
+  /**
+   * @param onChange called after each request that has changed something.
+   * @param onNotice called with the consequences of a change whose answer has no field for them.
+   */
+  constructor(connection: Connection, onChange?: () => void, onNotice?: (sentences: string) => void) {
+    this.#onNotice = onNotice;
     this.#connection = connection;
     this.#onChange = onChange;
   }
@@ -84,6 +89,9 @@ export class ApiClient {
       },
       isRepeatable: idempotencyKey !== undefined,
     });
+    const notice = answer.headers.get("x-notice");
+    const unescaped = (_all: string, code: string) => String.fromCharCode(Number.parseInt(code, 16));
+    if (notice !== null) this.#onNotice?.(notice.replace(/\\u([0-9a-f]{4})/g, unescaped));
     return readAnswer<T>(answer);
   }
 

@@ -1,6 +1,8 @@
 /** Shared by the commands for single rules of pg_hba.conf and single entries of pg_ident.conf. */
+
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import type { HbaDocument } from "../../api/hba/access-documents.ts";
+import { YES_TO_PUTTING_OUT } from "../client/ask-of-ends.ts";
 import { clientCommand, openClient } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
@@ -46,7 +48,8 @@ export function changing(name: string) {
       "--generation <number>",
       "refuse the change if somebody has changed the rules since this version",
       whole,
-    );
+    )
+    .option(...YES_TO_PUTTING_OUT);
   return withWait(command, "every reachable member has applied it", COMMITTED);
 }
 

@@ -15,6 +15,7 @@ import { renderLines, renderTable } from "../client/render-table.ts";
 import { numberFromOne, requireChange } from "../client/typed-values.ts";
 import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
+import { admitCommand } from "./admit-command.ts";
 
 type Host = PoolerDocument["hosts"][number];
 
@@ -36,6 +37,7 @@ export function poolerCommand(ports: CliPorts) {
     )
     .addCommand(showCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports))
+    .addCommand(admitCommand(ports))
     .addCommand(stopCommand(ports));
 }
 

@@ -48,6 +48,13 @@ export interface DeclaredNoun<One extends Item, Many extends Items, Request = ne
 /** Sends a change, waits for it unless `--no-wait` was given, and prints the result. */
 export type Change<Request> = (name: string, options: WaitOptions, body: Request) => Promise<void>;
 
+/** The same for a change that `send` makes. */
+export type ChangeBy<One> = (
+  name: string,
+  options: WaitOptions,
+  send: (client: Client) => Promise<One>,
+) => Promise<void>;
+
 export function declaredCommands<One extends Item, Many extends Items, Request>(
   ports: CliPorts,
   kind: DeclaredNoun<One, Many, Request>,
@@ -56,9 +63,12 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
   const render = (one: One) => renderOne(kind, one);
   const renderAll = (many: Many) => renderMany(kind, many);
 
-  const change: Change<Request> = async (name, options, body) => {
+  const change: Change<Request> = (name, options, body) =>
+    changeBy(name, options, (client) => kind.patch(client, name, body));
+
+  const changeBy: ChangeBy<One> = async (name, options, send) => {
     const client = await openClient(ports, options);
-    const declared = await kind.patch(client, name, body);
+    const declared = await send(client);
     const shown = options.wait ? await awaitDeclared(ports, noun, () => kind.read(client, name)) : declared;
     printResult(ports, options.output, shown, render);
   };
@@ -108,7 +118,7 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
       await kind.afterForget?.(client, name);
     });
 
-  return { change, list, show, drop, forget };
+  return { change, changeBy, list, show, drop, forget };
 }
 
 const ON_PRIMARY: Readonly<Record<DeclaredDocument["state"], string>> = {

@@ -1,13 +1,15 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { RoleDocument, RoleRequest } from "../../api/roles/role-documents.ts";
-import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
+import { SCRAM_ITERATIONS, SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
+import { YES_TO_PUTTING_OUT } from "../client/ask-of-ends.ts";
 import { declaringCommand } from "../client/await-declared.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { readPipedLine } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
+import type { Client } from "../client/typed-client.ts";
 import { each, given, list, settings, wholeNumber } from "../client/typed-values.ts";
-import { ABSENT, type Change, declaredCommands } from "./declared-commands.ts";
+import { ABSENT, type ChangeBy, declaredCommands } from "./declared-commands.ts";
 import { roleCertificateCommand, warnOfValidCertificates } from "./role-certificate-command.ts";
 import { overlapCommand, renderLogins, rotateCommand } from "./rotation-commands.ts";
 
@@ -38,7 +40,7 @@ export function roleCommand(ports: CliPorts) {
     .addCommand(roles.list, { isDefault: true })
     .addCommand(roles.show)
     .addCommand(setOptions().action((name, options) => roles.change(name, options, requestOf(options))))
-    .addCommand(passwordCommand(ports, roles.change))
+    .addCommand(passwordCommand(ports, roles.changeBy))
     .addCommand(rotateCommand(ports))
     .addCommand(overlapCommand(ports))
     .addCommand(roleCertificateCommand(ports))
@@ -76,28 +78,30 @@ function setOptions() {
     .option("--set <name=value...>", "set a parameter for new sessions")
     .option("--reset <names>", "remove these parameters", list)
     .addOption(new Option("--in-database <database>", "apply --set and --reset only in this database"))
+    .option(...YES_TO_PUTTING_OUT)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role set sales_read\n  guacamole role set app --login --member-of sales_read --connection-limit 50\n  guacamole role set app --set statement_timeout=30s --set 'search_path=app, public'\n  guacamole role set contractor --valid-until 2027-01-31T18:00:00+01:00",
     );
 }
 
-function passwordCommand(ports: CliPorts, change: Change<RoleRequest>) {
+function passwordCommand(ports: CliPorts, changeBy: ChangeBy<RoleDocument>) {
   return declaringCommand("password")
     .summary("set a role's password")
     .description(
-      "Asks for a password and sends only its SCRAM-SHA-256 verifier. The password itself never leaves this process.",
+      "Asks for a password and sends only its SCRAM-SHA-256 verifier. The password itself never leaves this process. If it is the one that the role has, its verifier stays.",
     )
     .argument("<role>", "the role's name")
     .option("--stdin", "read the password from standard input, its first line")
     .option("--none", "remove the password: logins with a password fail")
+    .option(...YES_TO_PUTTING_OUT)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role password app\n  pass show app | guacamole role password app --stdin\n  guacamole role password app --none",
     )
     .action(async (name, options) => {
-      const password = options.none === true ? null : await verifierOf(ports, options.stdin === true);
-      await change(name, options, { password });
+      const password = options.none === true ? null : await readPassword(ports, options.stdin === true);
+      await changeBy(name, options, (client) => sendPassword(client, name, password));
     });
 }
 
@@ -131,12 +135,31 @@ function requestOf(options: SetOptions): RoleRequest {
   } satisfies Record<Exclude<keyof RoleRequest, "state" | "password" | "rotation">, unknown>);
 }
 
-/** Uses PostgreSQL's default number of iterations. A server with another setting accepts that, too. */
-async function verifierOf(ports: CliPorts, isStdin: boolean): Promise<string> {
+async function readPassword(ports: CliPorts, isStdin: boolean): Promise<string> {
   const typed = isStdin ? await readPipedLine() : await ports.readNewSecret("Password: ");
   if (typed === null || typed === "")
     throw new CliError(EXIT.usage, "the password is empty; '--none' removes it");
-  return scramVerifier(typed, crypto.getRandomValues(new Uint8Array(SCRAM_SALT_BYTES)));
+  return typed;
+}
+
+/** Uses PostgreSQL's default number of iterations. A server with another setting accepts that, too. */
+async function sendPassword(client: Client, name: string, password: string | null): Promise<RoleDocument> {
+  const params = { name };
+  if (password === null) return client.patch(ONE, { params, body: { password } });
+  const verifier = await scramVerifier(password, crypto.getRandomValues(new Uint8Array(SCRAM_SALT_BYTES)));
+  const { present } = await client.get(`${ONE}/password`, { params }).catch((error: unknown) => {
+    // A member of an earlier release lacks the route.
+    if (error instanceof CliError && error.problem?.status === 404) return { present: null };
+    throw error;
+  });
+  if (present === null || present.iterations < SCRAM_ITERATIONS)
+    return client.patch(ONE, { params, body: { password: verifier } });
+  const withPresentSalt = await scramVerifier(
+    password,
+    Buffer.from(present.salt, "base64"),
+    present.iterations,
+  );
+  return client.put(`${ONE}/password`, { params, body: { verifier, withPresentSalt } });
 }
 
 /** The declaration in one line. */

@@ -1,8 +1,10 @@
 /**
  * `guacamole role rotate` and `guacamole role overlap`: a new password, while the old one still works for some time.
  */
+
 import type { RoleDocument } from "../../api/roles/role-documents.ts";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../base/scram.ts";
+import { YES_TO_PUTTING_OUT } from "../client/ask-of-ends.ts";
 import { awaitDeclared } from "../client/await-declared.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
@@ -47,6 +49,7 @@ export function rotateCommand(ports: CliPorts) {
       "create the new password again, because it was lost; the old one works until the overlap ends",
     );
   return withWait(command, "the primary has the change", COMMITTED)
+    .option(...YES_TO_PUTTING_OUT)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role rotate app --overlap 24h\n  guacamole role rotate app --overlap 0s        (the old password was stolen: it stops working at once)\n  pass show app/next | guacamole role rotate app --stdin\n\nIn rules of pg_hba.conf, write +app instead of app: both logins are members of app.",
@@ -86,6 +89,7 @@ export function overlapCommand(ports: CliPorts) {
     .option("--end", "end it now: the old login is locked")
     .option("--forget", "stop managing the two logins as a pair; both stay as they are");
   return withWait(command, "the primary has the change", COMMITTED)
+    .option(...YES_TO_PUTTING_OUT)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole role overlap app\n  guacamole role overlap app --for 12h\n  guacamole role overlap app --end",

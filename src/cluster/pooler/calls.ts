@@ -2,6 +2,7 @@ import type { LogIndex, MemberId } from "../../base/ids.ts";
 import { hostCall, trusted } from "../host-call.ts";
 import type { PooledTransaction, PoolerReport } from "./pooler.ts";
 import { PAUSE_TIMEOUT_MS_MAX } from "./pooler-spec.ts";
+import type { JudgedChange, RolesQuestion } from "./refusals.ts";
 
 /** A primary asks for a pause before it stops. */
 export interface PauseRequest {
@@ -45,4 +46,13 @@ export const DESCRIBE_POOLER = hostCall({
   request: trusted<object>,
   answer: trusted<PoolerReport | null>,
   answerField: "report",
+});
+
+/** How roles stand with the poolers, by the called member's PostgreSQL. */
+export const JUDGE_ROLES = hostCall({
+  method: "judge-roles",
+  deadlineMs: 5_000,
+  request: trusted<RolesQuestion>,
+  answer: trusted<readonly JudgedChange[]>,
+  answerField: "roles",
 });

@@ -9,7 +9,7 @@ import { accessInForce, rulesFor } from "../hba/hba-own.ts";
 import type { HbaRole, HbaRule } from "../hba/hba-rule.ts";
 import { tokenOf } from "../hba/hba-text.ts";
 import { type ClusterState, memberName } from "../state.ts";
-import type { PooledRule } from "./pooler-access.ts";
+import { ACCESS_FEATURE_LEVEL, type PooledRule, type PoolerRules } from "./pooler-access.ts";
 
 /** The CIDR ranges that the two keywords mean on the pooler's host. */
 export type HostRanges = Readonly<Record<"samehost" | "samenet", readonly string[]>>;
@@ -38,7 +38,7 @@ export interface Translation {
   readonly unchecked: string | null;
 }
 
-/** The rules that a member's PostgreSQL has for the roles that come through a pooler: powerful ones do not. */
+/** The rules that a member's PostgreSQL has, without those that only ask powerful roles for their password: a pooler always asks for it. */
 export function rulesOfServer(state: ClusterState, id: MemberId, role: HbaRole): readonly RuleInForce[] {
   const member = { role, name: memberName(state, id) };
   return rulesFor(accessInForce(state), member, state.powerfulRoles ?? null).filter(
@@ -46,12 +46,43 @@ export function rulesOfServer(state: ClusterState, id: MemberId, role: HbaRole):
   );
 }
 
-/** @param ranges null: they are not known. */
-export function pooledRules(rules: readonly HbaRule[], ranges: HostRanges | null): readonly PooledRule[] {
+/** Only that they are known matters where rules are judged for all hosts. */
+export const SOME_RANGES: HostRanges = { samehost: ["all"], samenet: ["all"] };
+
+export function matchesGroups({ featureLevel }: Pick<ClusterState, "featureLevel">): boolean {
+  return featureLevel >= ACCESS_FEATURE_LEVEL;
+}
+
+/** The rules of any pooler, as if the primary's host also served the readers. */
+export function rulesOfPoolers(state: ClusterState): PoolerRules {
+  const id = state.reign?.primaryId;
+  const rulesOf = (role: HbaRole) => {
+    const inForce = id === undefined ? [] : rulesOfServer(state, id, role);
+    return pooledRules(
+      inForce.map(({ rule }) => rule),
+      SOME_RANGES,
+      matchesGroups(state),
+    );
+  };
+  return {
+    primaryRules: rulesOf(state.following == null ? "primary" : "standby"),
+    standbyRules: rulesOf("standby"),
+  };
+}
+
+/**
+ * @param ranges null: they are not known.
+ * @param hasGroups the rules may name groups, for `withMembers`.
+ */
+export function pooledRules(
+  rules: readonly HbaRule[],
+  ranges: HostRanges | null,
+  hasGroups = false,
+): readonly PooledRule[] {
   // Who was left out of a rule that takes no MD5 hash must not get in with one by a later rule.
   let isScramOwed = false;
   return rules.flatMap((rule) => {
-    const { rules: pooled, unmatched } = translateRule(rule, ranges);
+    const { rules: pooled, unmatched } = translateRule(rule, ranges, hasGroups);
     const strict = pooled.map((each) =>
       isScramOwed && each.method === "md5" ? { ...each, method: "scram-sha-256" as const } : each,
     );
@@ -61,20 +92,33 @@ export function pooledRules(rules: readonly HbaRule[], ranges: HostRanges | null
 }
 
 /** One rule by itself. */
-export function translateRule(rule: HbaRule, ranges: HostRanges | null): Translation {
+export function translateRule(rule: HbaRule, ranges: HostRanges | null, hasGroups = false): Translation {
   const type = TYPES[rule.type];
   const inDatabases = rule.databases.filter((name) => name !== "replication");
   if (type === undefined || inDatabases.length === 0) return { rules: [], unmatched: [], unchecked: null };
   const unchecked = uncheckedProof(rule);
   const method = (unchecked === null ? METHODS[rule.method] : undefined) ?? "reject";
   const isRefusal = method === "reject";
-  const databases = namesOf(inDatabases, (name) => name === "samerole", isRefusal, "sameuser");
-  const users = namesOf(rule.users, (name) => name.startsWith("+"), isRefusal);
+  const isGroup = (name: string) => name.startsWith("+");
+  const isOwnGroup = (name: string) => name === "samerole";
+  const unless = (isLeft: (name: string) => boolean) => (name: string) => !(hasGroups && isLeft(name));
+  const databases = namesOf(inDatabases.filter(unless(isOwnGroup)), isOwnGroup, isRefusal, "sameuser");
+  const users = namesOf(rule.users.filter(unless(isGroup)), isGroup, isRefusal);
   const isSameUser = databases.names !== null && inDatabases.includes("sameuser");
+  const isSameRole = hasGroups && databases.names !== null && inDatabases.some(isOwnGroup);
+  const groups = hasGroups && users.names !== null ? rule.users.filter(isGroup) : [];
   const { address: from = "all" } = rule;
   const addresses = rangesOf(from, ranges);
-  const isForNobody = users.names?.length === 0 || (databases.names?.length === 0 && !isSameUser);
-  const matched = { databases: databases.names, ...(isSameUser ? { isSameUser } : {}), users: users.names };
+  const isForNobody =
+    (users.names?.length === 0 && groups.length === 0) ||
+    (databases.names?.length === 0 && !isSameUser && !isSameRole);
+  const matched = {
+    databases: databases.names,
+    ...(isSameUser ? { isSameUser } : {}),
+    ...(isSameRole ? { isSameRole } : {}),
+    users: users.names,
+    ...(groups.length === 0 ? {} : { groups: groups.map((name) => tokenOf(name).text.slice(1)) }),
+  };
   const kept = isForNobody ? [] : (addresses ?? (isRefusal ? ["all"] : []));
   return {
     rules: kept.map((address) => ({ type, ...matched, address, method })),

@@ -16,6 +16,9 @@ export interface PooledRule {
   readonly isSameUser?: true;
   /** Null: all. */
   readonly users: readonly string[] | null;
+  /** It is also for the members of these, and for each database that is called like a group of the role. Only in `byGroups`. */
+  readonly groups?: readonly string[];
+  readonly isSameRole?: true;
   /** `all`, or a CIDR range. */
   readonly address: string;
   /** `md5` takes either kind of stored password. */
@@ -24,6 +27,11 @@ export interface PooledRule {
 
 export const POOLED_TYPES = ["host", "hostssl", "hostnossl"] as const;
 export const POOLED_METHODS = ["scram-sha-256", "md5", "reject"] as const;
+
+export type PoolerRules = Pick<PoolerAccess, "primaryRules" | "standbyRules">;
+
+/** From this level on poolers match groups, and verify servers that show the owner's certificates. */
+export const ACCESS_FEATURE_LEVEL = 7;
 
 export interface PoolerAccess {
   /** These three are `POOLER_ROLE`'s. The certificate is shown on every connection to a server. */
@@ -39,6 +47,8 @@ export interface PoolerAccess {
   /** Those of the two servers that it leads to. */
   readonly primaryRules: readonly PooledRule[];
   readonly standbyRules: readonly PooledRule[];
+  /** In place of those two, which are stricter, for a supervisor that reads groups (`group-members.ts`). Absent: no rule has one. */
+  readonly byGroups?: PoolerRules;
 }
 
 /** Then every PostgreSQL has the poolers' role and rules. */

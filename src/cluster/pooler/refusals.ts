@@ -3,7 +3,13 @@
  * before the change is made.
  */
 import type { ObservedRole } from "../roles/catalog.ts";
-import { type DeclaredSpec, POWERFUL_ROLES, POWERS, roleSpecOf } from "../roles/declared.ts";
+import {
+  type DeclaredChanges,
+  type DeclaredSpec,
+  POWERFUL_ROLES,
+  POWERS,
+  roleSpecOf,
+} from "../roles/declared.ts";
 import { loginName } from "../roles/login-pair.ts";
 import type { PoolerSpec } from "./pooler-spec.ts";
 
@@ -142,3 +148,18 @@ export const PASSWORD_CHANGED = "password-changed";
 
 /** A role is reported for so long after its last client or attempt, unless it may come again before. */
 export const TURNED_AWAY_MS = 600_000;
+
+/** Roles, and a change that is not made yet. */
+export interface RolesQuestion {
+  readonly names: readonly string[];
+  /** Absent: no declaration changes. */
+  readonly roles?: DeclaredChanges["roles"];
+  /** `admittedNames` after the change. Absent: as on the server. */
+  readonly admitted?: readonly string[];
+}
+
+export interface JudgedChange {
+  readonly name: string;
+  readonly now: Standing;
+  readonly after: Standing;
+}

@@ -5,7 +5,7 @@ import { accessInForce } from "../hba/hba-own.ts";
 import { HBA_ROLES, type HbaRule } from "../hba/hba-rule.ts";
 import type { Member } from "../member.ts";
 import type { ClusterState } from "../state.ts";
-import { pooledRules, rulesOfServer, translateRule } from "./pooled-rules.ts";
+import { matchesGroups, pooledRules, rulesOfServer, SOME_RANGES, translateRule } from "./pooled-rules.ts";
 import type { PooledRule } from "./pooler-access.ts";
 
 export interface RuleNotice {
@@ -30,8 +30,6 @@ export interface RuleNotices {
   readonly refusedHosts: readonly RefusedHost[];
 }
 
-/** Only that they are known matters here. */
-const SOME_RANGES = { samehost: ["all"], samenet: ["all"] };
 /** Stands for the names that no rule has. */
 const ANY_NAME = "\0";
 const FACTS = { major: null, memberOf: null };
@@ -50,7 +48,7 @@ export function ruleNotices(state: ClusterState): RuleNotices {
     postgresAddress,
     hasPooler,
   ]);
-  const key = JSON.stringify([members, state.powerfulRoles == null]);
+  const key = JSON.stringify([members, state.powerfulRoles == null, matchesGroups(state)]);
   const before = known.get(access);
   if (before?.key === key) return before.notices;
   const addresses = poolers.map(addressOf);
@@ -59,7 +57,7 @@ export function ruleNotices(state: ClusterState): RuleNotices {
     options?.["clientcert"] === "verify-ca" && addresses.includes(address);
   const notices = {
     unenforced: access.hba.flatMap((rule, index) => {
-      const message = isAdvised(rule) ? null : whatInstead(rule);
+      const message = isAdvised(rule) ? null : whatInstead(rule, matchesGroups(state));
       return message === null ? [] : [{ rule: index + 1, message }];
     }),
     refusedHosts: poolers.flatMap((pooler) => refusalOf(state, pooler) ?? []),
@@ -69,8 +67,8 @@ export function ruleNotices(state: ClusterState): RuleNotices {
 }
 
 /** Null: a pooler does what the rule says. */
-function whatInstead(rule: HbaRule): string | null {
-  const { rules, unmatched, unchecked } = translateRule(rule, SOME_RANGES);
+function whatInstead(rule: HbaRule, hasGroups: boolean): string | null {
+  const { rules, unmatched, unchecked } = translateRule(rule, SOME_RANGES, hasGroups);
   const names = `${unmatched.slice(0, 3).join(", ")}${unmatched.length > 3 ? ", …" : ""}`;
   const widened = `cannot match ${names}, and takes that for 'all'`;
   if (unchecked !== null)
@@ -102,7 +100,7 @@ function refusalOf(state: ClusterState, pooler: Member): RefusedHost | null {
       const rules = met.map(({ rule }) => rule);
       let left = COMPARISONS_MAX;
       for (const { rule, index } of inForce) {
-        const [pooled] = pooledRules([rule], SOME_RANGES);
+        const [pooled] = pooledRules([rule], SOME_RANGES, matchesGroups(state));
         if (pooled === undefined || pooled.method === "reject" || left < 0) continue;
         const { index: at, open } = matchRule(rules, loginOf(pooled, network), FACTS);
         left -= at ?? rules.length;
@@ -130,8 +128,8 @@ function mayBeMetFrom(rule: HbaRule, network: Attempt["network"]): boolean {
   return rule.address !== "samehost" && (index !== null || open.length > 0);
 }
 
-function loginOf({ databases, users }: PooledRule, network: Attempt["network"]): Attempt {
-  const user = users?.[0] ?? ANY_NAME;
+function loginOf({ databases, users, groups }: PooledRule, network: Attempt["network"]): Attempt {
+  const user = users?.[0] ?? groups?.[0] ?? ANY_NAME;
   const database = databases === null ? `${ANY_NAME}database` : (databases[0] ?? user);
   return { user, database, isReplication: false, network };
 }

@@ -1,9 +1,40 @@
 /** How roles stand with the poolers, now and after a change of the declarations. Pure. */
-import { refusalOf, type Standing } from "../../cluster/pooler/refusals.ts";
+import {
+  type JudgedChange,
+  type RolesQuestion,
+  refusalOf,
+  type Standing,
+} from "../../cluster/pooler/refusals.ts";
 import type { CatalogStatement, ObservedCatalog, ObservedRole } from "../../cluster/roles/catalog.ts";
-import type { DeclaredSpec } from "../../cluster/roles/declared.ts";
+import { changedDeclaration, type DeclaredSpec } from "../../cluster/roles/declared.ts";
 import { planRoles } from "../roles/plan-roles.ts";
 import { groupsOf, powerfulRoles } from "../roles/powerful-roles.ts";
+
+export interface RolesView {
+  readonly observed: ObservedCatalog;
+  /** As for `standingsOf`. */
+  readonly admissions: ReadonlyMap<string, boolean>;
+  readonly declared: DeclaredSpec | undefined;
+  readonly generation: number;
+}
+
+export function judgeChange(
+  { observed, admissions, declared, generation }: RolesView,
+  { names, roles = {}, admitted = [...admissions.keys()] }: RolesQuestion,
+): readonly JudgedChange[] {
+  const changed = new Set(Object.keys(roles));
+  const wanted = changed.size === 0 ? null : changedDeclaration(declared, { roles }, generation + 1);
+  const after = standingsOf(
+    wanted === null ? observed : afterDeclaring(observed, wanted, changed),
+    new Map(admitted.map((name) => [name, admissions.get(name) ?? true])),
+    names,
+  );
+  return standingsOf(observed, admissions, names).map((now, at) => ({
+    name: names[at] ?? "",
+    now,
+    after: after[at] ?? now,
+  }));
+}
 
 /** @param admissions by each admitted name: whether the admission is for the role that has it now. */
 export function standingsOf(
@@ -24,7 +55,7 @@ export function standingsOf(
 }
 
 /** The roles after the primary has carried out the declarations of these. One that it would refuse changes nothing. */
-export function afterDeclaring(
+function afterDeclaring(
   observed: ObservedCatalog,
   declared: DeclaredSpec,
   changed: ReadonlySet<string>,

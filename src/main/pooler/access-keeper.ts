@@ -13,7 +13,13 @@ import { accessInForce } from "../../cluster/hba/hba-own.ts";
 import { isPasswordAsked } from "../../cluster/identity/own-tls.ts";
 import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
-import { type HostRanges, pooledRules, rulesOfServer } from "../../cluster/pooler/pooled-rules.ts";
+import { groupsIn } from "../../cluster/pooler/group-members.ts";
+import {
+  type HostRanges,
+  matchesGroups,
+  pooledRules,
+  rulesOfServer,
+} from "../../cluster/pooler/pooled-rules.ts";
 import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
 import { poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { SupervisorLink } from "../supervisor-link.ts";
@@ -49,11 +55,17 @@ export class AccessKeeper {
     const roleOf = (id: MemberId) => (id === primaryId && state.following == null ? "primary" : "standby");
     const needsRanges = accessInForce(state).hba.some(({ address }) => address?.startsWith("same"));
     const ranges = needsRanges ? hostRanges() : null;
-    const rulesOf = (id: MemberId) =>
+    const rulesOf = (id: MemberId, hasGroups = false) =>
       pooledRules(
         rulesOfServer(state, id, roleOf(id)).map(({ rule }) => rule),
         ranges,
+        hasGroups,
       );
+    const byGroups = {
+      primaryRules: rulesOf(primaryId, matchesGroups(state)),
+      standbyRules: rulesOf(standbyId, matchesGroups(state)),
+    };
+    const hasGroups = groupsIn(Object.values(byGroups).flat()) !== null;
     const parameters = parametersOf(state.spec.postgres?.parameters, selfId, roleOf(selfId));
     const needsTls13 = parameters?.["ssl_min_protocol_version"]?.toLowerCase() === "tlsv1.3";
     const authorities = trustedAuthorities(state).map(({ certificatePem }) => certificatePem);
@@ -63,8 +75,9 @@ export class AccessKeeper {
       caPem: isPasswordAsked(state) ? null : authorities.sort().join(""),
       shownId: hashJson([installed?.certificatePem ?? null, installed?.caPem ?? null, ownTls ?? null]),
       ...(needsTls13 ? { needsTls13 } : {}),
-      primaryRules: rulesOf(primaryId),
-      standbyRules: rulesOf(standbyId),
+      ...(hasGroups
+        ? { primaryRules: rulesOf(primaryId), standbyRules: rulesOf(standbyId), byGroups }
+        : byGroups),
     };
   }
 }

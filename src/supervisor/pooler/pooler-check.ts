@@ -2,8 +2,10 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
+import type { GroupMembers, GroupsQuestion } from "../../cluster/pooler/group-members.ts";
 import type { PooledDatabase, PooledServer, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { groupQuery, parseGroups } from "../../postgres/pooler/group-query.ts";
 import {
   isRefusal,
   LOGIN_FUNCTION,
@@ -105,6 +107,10 @@ export class PoolerCheck {
     } finally {
       this.#isUnderWay = false;
     }
+  }
+
+  async groups(asked: GroupsQuestion): Promise<GroupMembers> {
+    return parseGroups(asked, await this.#session.query(groupQuery(asked), ANSWER_MS));
   }
 
   /** What the primary says of these roles. A name goes there as its bytes, as in a login. */

@@ -35,6 +35,8 @@ const pooledRules = listOf(
     databases: nullable(texts),
     isSameUser: flag,
     users: nullable(texts),
+    groups: optional(texts),
+    isSameRole: flag,
     address: text,
     method: oneOf(POOLED_METHODS),
   }),
@@ -72,5 +74,6 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
     needsTls13: flag,
     primaryRules: pooledRules,
     standbyRules: pooledRules,
+    byGroups: optional(object({ primaryRules: pooledRules, standbyRules: pooledRules })),
   }),
 });

@@ -1,8 +1,10 @@
 /** The pooler's directory. Its files are written off the main thread, which has pledges and leases to keep. */
+
 import { constants } from "node:fs";
 import { mkdir, open, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { isSameJson } from "../../base/json-hash.ts";
+import { accessWithMembers, type GroupMembers } from "../../cluster/pooler/group-members.ts";
 import type { PooledDatabase, PoolerHost, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import {
   type PooledName,
@@ -22,6 +24,8 @@ export type Start = Pick<PoolerHost, "program" | "listen">;
 interface Note {
   readonly start: Start | null;
   readonly names: readonly PooledName[];
+  /** Absent or null: no rule has a group, or they were not read yet. */
+  readonly groups?: GroupMembers | null;
   /** Those that have had a line in `[users]` since PgBouncer started. Absent: none. */
   readonly roles?: readonly string[];
   /** The one that PgBouncer was started with: with another, its connected clients could cancel no query. Absent: none. */
@@ -69,6 +73,17 @@ export class PoolerFiles {
     return true;
   }
 
+  get groups(): GroupMembers | null {
+    return this.#note.groups ?? null;
+  }
+
+  /** @returns whether they are others. */
+  noteGroups(groups: GroupMembers | null): boolean {
+    if (isSameJson(groups, this.groups)) return false;
+    this.#note = { ...this.#note, groups };
+    return true;
+  }
+
   /** The next `write` looks at every file. */
   noteStart({ host: { program, listen }, peers }: PoolerSettings): void {
     this.#note = { names: this.#note.names, start: { program, listen }, peerId: peers?.ownId ?? 0 };
@@ -85,7 +100,8 @@ export class PoolerFiles {
     if (roles.length > 0) this.#note = { ...this.#note, roles };
     const note = this.#note;
     const peers = { ownId: note.peerId ?? 0, others: settings.peers?.others ?? [] };
-    const { files, mark } = renderPooler({ ...settings, peers }, note.names, this.#places, roles);
+    const access = accessWithMembers(settings.access, this.groups);
+    const { files, mark } = renderPooler({ ...settings, peers, access }, note.names, this.#places, roles);
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
     const all = [...files, [NOTE_FILE, JSON.stringify(note)] as const];
     await Promise.all(all.map(([name, text]) => overwrite(join(this.directory, name), text)));

@@ -1,8 +1,10 @@
 /** Steers one process of PgBouncer. Each step compares PgBouncer's own word with the member's wishes. */
 
 import type { Clock } from "../../base/clock.ts";
+import { isSameJson } from "../../base/json-hash.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { groupsOfAccess } from "../../cluster/pooler/group-members.ts";
 import {
   LEAVE_MS_MIN,
   type Pool,
@@ -234,6 +236,7 @@ export class PoolerSteering {
   async #lead(settings: PoolerSettings): Promise<void> {
     const { files, pause, clock, logFile } = this.#options;
     const { names } = files;
+    await this.#readNewGroups(settings);
     const mark = await files.write(settings);
     this.#mark ??= await this.#console.mark();
     if (this.#mark !== mark && !this.isPaused) await this.#finishLogins();
@@ -272,6 +275,28 @@ export class PoolerSteering {
     if (databases === null) return;
     if (names === this.#names && names === files.names && files.noteDatabases(databases)) wake();
     await this.#followRoles();
+    if (await this.#readGroups()) wake();
+  }
+
+  /** A rule that refuses a group would refuse everybody until its members are known. No change of the primary waits for this. */
+  async #readNewGroups({ access, primary }: PoolerSettings): Promise<void> {
+    const { files, pause, log } = this.#options;
+    const isCalm = pause.wanted === null && !this.isPaused && !this.check.hasFailed;
+    if (!isCalm || this.leads?.primary.member !== primary.member || this.leads.access === access) return;
+    if (isSameJson(groupsOfAccess(access), files.groups?.asked ?? null)) return;
+    await this.#readGroups().catch((error: unknown) =>
+      log.warn("supervisor.pooler.problem", { problem: messageOf(error) }),
+    );
+  }
+
+  /** @returns whether they are others than in the files. */
+  async #readGroups(): Promise<boolean> {
+    const { settings, files } = this.#options;
+    const access = settings()?.access;
+    if (access === undefined) return false;
+    const asked = groupsOfAccess(access);
+    const groups = asked === null ? null : await this.check.groups(asked);
+    return access === settings()?.access && files.noteGroups(groups);
   }
 
   async #followRoles(): Promise<void> {

@@ -1,0 +1,89 @@
+/** Says in words whom a change of the spec puts out of the poolers, before it is made. */
+import { isSameJson } from "../../base/json-hash.ts";
+import type { Change } from "../../cluster/command.ts";
+import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
+import { admittedNames, groundOf, PASSWORD_CHANGED } from "../../cluster/pooler/refusals.ts";
+import { ruleNotices } from "../../cluster/pooler/rule-notices.ts";
+import { shellWord } from "../../cluster/replication/slot-advice.ts";
+import { changedDeclaration, type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import { type PutOut, putOut } from "../../decision/pooler/put-out.ts";
+import type { ApiPorts } from "../http/ports.ts";
+import { askStandings } from "./ask-standings.ts";
+import { poolerReportOf } from "./describe-pooler.ts";
+
+const ROLES_NAMED_MAX = 5;
+
+/** A sentence or two for each role. Nobody is asked about a change that cannot put anybody out. */
+export async function announcePutOut(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  change: Change | null,
+): Promise<readonly string[]> {
+  const { state } = snapshot;
+  if (!hasPoolers(state) || (change?.kind !== "declare" && change?.kind !== "change-spec")) return [];
+  const { roles = {} } = (change.kind === "declare" ? change.changes : change.declares) ?? {};
+  const declared = changedDeclaration(state.spec.declared, { roles }, state.generation + 1);
+  const spec = { ...(change.kind === "declare" ? state.spec : change.spec), ...(declared && { declared }) };
+  const admitted = admittedNames(spec);
+  const mayMatter =
+    Object.entries(roles).some(([name, role]) => isAboutLogin(roleSpecOf(state.spec.declared, name), role)) ||
+    !isSameJson(spec.access?.hba ?? null, state.spec.access?.hba ?? null) ||
+    admittedNames(state.spec).some((name) => !admitted.includes(name));
+  if (!mayMatter) return [];
+  const hosts = state.members.filter(({ hasPooler }) => hasPooler === true);
+  const reports = await Promise.all(hosts.map(({ id }) => poolerReportOf(snapshot, id, ports)));
+  const pools = reports.flatMap((report) => report?.pools ?? []);
+  if (pools.length === 0) return [];
+  const after = { ...state, spec };
+  const names = [...new Set(pools.map(({ role }) => role))];
+  const judged = await askStandings(ports, snapshot, { names, roles, admitted });
+  const ofHosts = describeRefusedHosts(state, after);
+  if (!judged.ok)
+    return [
+      ...ofHosts,
+      `It is not known whether this puts a role out of the poolers, because ${judged.error}.`,
+    ];
+  const found = putOut([state, after], pools, judged.value);
+  const silent = hosts.filter((_host, at) => reports[at] === null).map(({ name }) => name);
+  return [
+    ...ofHosts,
+    ...found.slice(0, ROLES_NAMED_MAX).map(sentenceOf),
+    ...(found.length > ROLES_NAMED_MAX ? [`It puts out ${found.length - ROLES_NAMED_MAX} more roles.`] : []),
+    ...(found.length > 0 && silent.length > 0
+      ? [`The clients of ${silent.join(", ")} could not be counted.`]
+      : []),
+  ];
+}
+
+/** A role that is no longer declared stays as it is. */
+function isAboutLogin(before: RoleSpec | null, after: Omit<RoleSpec, "since"> | null): boolean {
+  if (after === null) return false;
+  const fieldsOf = ({ since, settings, databaseSettings, ...rest }: Partial<RoleSpec>) => rest;
+  return !isSameJson(fieldsOf(before ?? {}), fieldsOf(after));
+}
+
+function describeRefusedHosts(before: ClusterState, after: ClusterState): readonly string[] {
+  const known = ruleNotices(before).refusedHosts.map(({ member }) => member);
+  const names = ruleNotices(after)
+    .refusedHosts.map(({ member }) => member)
+    .filter((name) => !known.includes(name));
+  if (names.length === 0) return [];
+  return [
+    `These rules do not admit the host of the pooler of ${names.join(", ")}, so its clients get errors, also connected ones. Add a rule for that host: 'guacamole hba show' has the command afterwards.`,
+  ];
+}
+
+function sentenceOf({ role, clients, why, databases }: PutOut): string {
+  const count = `${clients} connected client${clients === 1 ? "" : "s"}`;
+  if (why === PASSWORD_CHANGED)
+    return `This changes the password of ${role}, which has ${count} on the poolers. They are disconnected between two transactions, and need the new password. 'guacamole role rotate ${shellWord(role)}' keeps the old one valid meanwhile.`;
+  const putsOut = `This puts ${role} out of the poolers (${count})`;
+  const staying = "Connected clients stay, and new logins are refused.";
+  if (why === "rules")
+    return `${putsOut}, because no rule that a pooler can enforce admits it to ${databases.slice(0, 3).join(", ")} then. ${staying} If it is to connect, give it a rule with 'guacamole hba add'.`;
+  const { because, wayOut, keepsClients } = groundOf(why);
+  const effect = keepsClients === true ? staying : "They are disconnected, also in a transaction.";
+  return `${putsOut}, because then ${because}. ${effect} If it is to connect, ${wayOut(shellWord(role))}.`;
+}

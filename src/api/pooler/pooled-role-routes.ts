@@ -1,0 +1,61 @@
+/** Whether a role comes through the poolers. */
+import { t } from "elysia";
+import { pooledRoleOf, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import { admittedNames, groundOf } from "../../cluster/pooler/refusals.ts";
+import { shellWord } from "../../cluster/replication/slot-advice.ts";
+import { roleSpecOf } from "../../cluster/roles/declared.ts";
+import { loginName } from "../../cluster/roles/login-pair.ts";
+import { type ClusterCall, read } from "../http/endpoint.ts";
+import { orNull } from "../http/schema.ts";
+import { ROLE_PARAM } from "../roles/role-documents.ts";
+import { askStandings } from "./ask-standings.ts";
+
+const PooledRoleSchema = t.Object(
+  {
+    name: t.String(),
+    admit: t.Boolean({ description: "As in the spec's `pooler.roles`" }),
+    state: t.String({
+      description:
+        "`comes`: the poolers let it log in. `refused`. `pending`: the primary does not have the last change of `admit` yet. `unknown`: the primary does not say",
+    }),
+    refusal: orNull(
+      t.String({ description: "For `refused`, as a word: `powerful`, `no-login`, `missing`, …" }),
+    ),
+    detail: orNull(t.String({ description: "The reason, with the way out" })),
+  },
+  { title: "PooledRole" },
+);
+export type PooledRoleDocument = typeof PooledRoleSchema.static;
+
+export const pooledRoleRoutes = [
+  read("GET /v1/pooler/roles/:name", {
+    scope: "access",
+    group: "pooler",
+    summary: "Show whether the poolers let a role log in",
+    description:
+      "By the role's own state on the primary. The rules for connections and `CONNECT` count besides. `PATCH /v1/pooler` admits a powerful role.",
+    params: ROLE_PARAM,
+    answers: { 200: PooledRoleSchema },
+    show,
+  }),
+];
+
+async function show({
+  ports,
+  snapshot,
+  state,
+  params: { name },
+}: ClusterCall<typeof ROLE_PARAM>): Promise<PooledRoleDocument> {
+  const known = { name, admit: pooledRoleOf(poolerOf(state.spec), name).admit === true, refusal: null };
+  const logins = roleSpecOf(state.spec.declared, name)?.logins;
+  const login = logins === undefined ? name : loginName(name, logins.newest);
+  const answer = await askStandings(ports, snapshot, { names: [login], admitted: admittedNames(state.spec) });
+  const [found] = answer.ok ? answer.value : [];
+  if (found === undefined) return { ...known, state: "unknown", detail: answer.ok ? null : answer.error };
+  const { refusal } = found.now;
+  if (refusal !== found.after.refusal) return { ...known, state: "pending", detail: null };
+  if (refusal === null) return { ...known, state: "comes", detail: null };
+  const { because, wayOut } = groundOf(refusal);
+  const detail = `Poolers refuse ${name}, because ${because}. If it is to connect, ${wayOut(shellWord(name))}.`;
+  return { ...known, state: "refused", refusal, detail };
+}

@@ -1,0 +1,81 @@
+/** For a client that computes verifiers itself, and is to change nothing if the password is the present one (`same-password.ts`). */
+import { t } from "elysia";
+import { isScramVerifier } from "../../base/scram.ts";
+import { type ClusterCall, read, specChange } from "../http/endpoint.ts";
+import { invalidInput } from "../http/problem.ts";
+import { closed, orNull } from "../http/schema.ts";
+import { isSameText } from "../http/seal.ts";
+import { declare } from "./declare.ts";
+import { describeOne } from "./declared-routes.ts";
+import { ROLE_PARAM, RoleSchema } from "./role-documents.ts";
+import { requestedRoles } from "./role-requests.ts";
+import { ROLES } from "./role-routes.ts";
+import { presentVerifiers } from "./same-password.ts";
+
+const SaltSchema = t.Object(
+  {
+    present: orNull(
+      t.Object(
+        { salt: t.String({ description: "In Base64" }), iterations: t.Integer() },
+        {
+          description:
+            "Null: the role has no SCRAM verifier, that is not known, or it needs the scope `admin`",
+        },
+      ),
+    ),
+  },
+  { title: "PasswordSalt" },
+);
+
+const verifier = (description: string) => t.String({ maxLength: 1_000, description });
+const EXAMPLE = `SCRAM-SHA-256$4096:c2FsdHNhbHRzYWx0c2FsdA==$${"A".repeat(43)}=:${"A".repeat(43)}=`;
+
+const PasswordRequestSchema = t.Object(
+  {
+    verifier: verifier("The password's SCRAM-SHA-256 verifier with a new salt"),
+    withPresentSalt: verifier("The same password's verifier with the present salt and iterations"),
+  },
+  { ...closed, title: "PasswordRequest", examples: [{ verifier: EXAMPLE, withPresentSalt: EXAMPLE }] },
+);
+
+export const passwordRoutes = [
+  read("GET /v1/access/roles/:name/password", {
+    scope: "access",
+    group: "roles",
+    summary: "Show the salt of a role's password",
+    description: "PostgreSQL tells the same to whoever tries to log in. The verifier is never shown.",
+    params: ROLE_PARAM,
+    answers: { 200: SaltSchema },
+    async show(call) {
+      const found = await presentOf(call);
+      if (found === undefined) return { present: null };
+      return { present: { salt: Buffer.from(found.salt).toString("base64"), iterations: found.iterations } };
+    },
+  }),
+  specChange("PUT /v1/access/roles/:name/password", {
+    scope: "access",
+    group: "roles",
+    summary:
+      "Declare a role's password by its verifier, and keep the present one if the password is the same",
+    description:
+      "Another verifier disconnects the role's pooled clients, also if it is of the same password. The other routes keep the present one if they are sent the password itself.",
+    params: ROLE_PARAM,
+    body: PasswordRequestSchema,
+    answers: { 200: RoleSchema },
+    repeatAs: ({ params }) => `role-password ${params.name}`,
+    async change(call) {
+      const { ports, caller, snapshot, state, params, body } = call;
+      if (![body.verifier, body.withPresentSalt].every(isScramVerifier))
+        throw invalidInput("Both fields must be SCRAM-SHA-256 verifiers. Nothing was changed.");
+      const present = (await presentOf(call))?.verifier ?? "";
+      const password = isSameText(present, body.withPresentSalt) ? present : body.verifier;
+      const roles = await requestedRoles(ports, caller, state, { [params.name]: { password } }, false);
+      return declare(ports, snapshot, { roles });
+    },
+    show: ({ ports, snapshot, params }) => describeOne(ports, ROLES, snapshot, params.name),
+  }),
+];
+
+async function presentOf({ ports, snapshot, caller, params: { name } }: ClusterCall<typeof ROLE_PARAM>) {
+  return (await presentVerifiers(ports, snapshot, caller, [name])).get(name);
+}

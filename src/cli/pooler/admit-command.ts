@@ -1,0 +1,57 @@
+import type { PooledRoleDocument } from "../../api/pooler/pooled-role-routes.ts";
+import { YES_TO_PUTTING_OUT } from "../client/ask-of-ends.ts";
+import { declaringCommand } from "../client/await-declared.ts";
+import { openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderLines, withoutControls } from "../client/render-table.ts";
+import { waitUntil } from "../client/wait.ts";
+
+/** A healthy primary needs less than a second. */
+const TAKEN_MS_MAX = 15_000;
+
+/** `guacamole pooler admit` */
+export function admitCommand(ports: CliPorts) {
+  return declaringCommand("admit")
+    .summary("let a powerful role log in through the poolers")
+    .description(
+      "Poolers refuse superusers and other powerful roles, such as members of pg_read_all_data, because each pooler can read the password hashes of the roles that it lets in. This admits one role all the same: not its members, and no later role of its name. It needs a token of scope admin.",
+    )
+    .argument("<role>", "the role's name")
+    .option("--revoke", "take the admission back")
+    .option(...YES_TO_PUTTING_OUT)
+    .addHelpText(
+      "after",
+      "\nExamples:\n  guacamole pooler admit reports\n  guacamole pooler admit reports --revoke",
+    )
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      const admit = options.revoke !== true;
+      const read = () => client.get("/v1/pooler/roles/:name", { params: { name } });
+      // An admission would wait for whichever role gets that name.
+      if (admit && (await read()).refusal === "missing")
+        throw new CliError(EXIT.refused, `There is no role '${withoutControls(name)}'. Nothing was changed.`);
+      const { notices } = await client.patch("/v1/pooler", { body: { roles: { [name]: { admit } } } });
+      ports.terminal.err(renderLines(notices));
+      const isTaken = (role: PooledRoleDocument) =>
+        role.admit === admit && ["comes", "refused"].includes(role.state);
+      const seen = options.wait ? await waitUntil(ports, TAKEN_MS_MAX, read, isTaken) : await read();
+      if (options.wait && !isTaken(seen))
+        throw new CliError(
+          EXIT.unknown,
+          `The change is committed, but the primary has not confirmed it yet (${seen.detail ?? seen.state}).`,
+          "It is tried again by itself. A site that follows another has the admissions of that one.",
+        );
+      printResult(ports, options.output, seen, renderRole);
+      if (admit && options.wait && seen.state === "refused")
+        throw new CliError(EXIT.failed, "The admission is saved, but the role does not come through.");
+    });
+}
+
+function renderRole({ name, admit, state, detail }: PooledRoleDocument): string {
+  const saved = `${name} is ${admit ? "admitted" : "not admitted"}`;
+  if (state === "comes") return renderLines([`${saved}, and may log in through the poolers.`]);
+  return renderLines([
+    state === "refused" ? `${saved}. ${detail}` : `${saved} as soon as the primary has the change.`,
+  ]);
+}

@@ -1,0 +1,36 @@
+/** Reads the members of groups, as PostgreSQL counts them for `pg_hba.conf`. Any role may. */
+import type { Group, GroupMembers, GroupsQuestion } from "../../cluster/pooler/group-members.ts";
+import { hexOf } from "./login-function.ts";
+import type { Row } from "./pooler-session.ts";
+
+/** Names travel as their bytes, as in a login. */
+export function groupQuery({ names, ofDatabases }: GroupsQuestion): string {
+  const hex = names.map((name) => Buffer.from(name).toString("hex")).join(",");
+  const isDatabase = "rolname IN (SELECT datname FROM pg_catalog.pg_database)";
+  return `WITH RECURSIVE held(name, is_database, id) AS (
+      SELECT rolname, ${isDatabase}, oid FROM pg_catalog.pg_roles
+      WHERE rolname IN (SELECT convert_from(decode(unnest('{${hex}}'::text[]), 'hex'), getdatabaseencoding()))
+        OR ${ofDatabases ? isDatabase : "false"}
+      UNION SELECT name, is_database, member FROM pg_catalog.pg_auth_members JOIN held ON roleid = id)
+    SELECT ${hexOf("name")} AS name, is_database, string_agg(${hexOf("rolname")}, ' ' ORDER BY rolname) AS members
+    FROM held JOIN pg_catalog.pg_roles ON oid = id GROUP BY held.name, is_database ORDER BY 1`;
+}
+
+export function parseGroups(asked: GroupsQuestion, rows: readonly Row[]): GroupMembers {
+  return { asked, found: rows.map(parseGroup) };
+}
+
+function parseGroup({ name: hex = "", is_database, members: hexes = "" }: Row): Group {
+  const [name, all] = [textOf(hex), hexes.split(" ").map(textOf)];
+  const members = canBeWritten(name) ? all.filter(canBeWritten) : [];
+  return { name, members, isWhole: members.length === all.length, isDatabase: is_database === "t" };
+}
+
+function textOf(hex: string): string {
+  return Buffer.from(hex, "hex").toString();
+}
+
+/** A line break would begin a rule of the name's own making, and a name that is not UTF-8 would be written as another. */
+function canBeWritten(name: string): boolean {
+  return !/[\n\r\ufffd]/.test(name);
+}
