@@ -190,6 +190,11 @@ export class LocalCluster {
     await this.#awaitOperation("the switchover is over", through, begun.id, () => {});
   }
 
+  /** Only in that mode do clients keep their connections through a switchover. */
+  async chooseTransactionPooling(through: LocalMember): Promise<void> {
+    await clientOf(through).patch("/v1/pooler", { body: { mode: "transaction" } });
+  }
+
   /** A link that signs in to this member's console. */
   async consoleLink(member: LocalMember): Promise<string> {
     return (await clientOf(member).post("/v1/console/links", { takesKey: false })).url;

@@ -38,6 +38,8 @@ export async function switchOverPooled({
   until,
 }: Stage): Promise<PooledSwitchover> {
   const from = await primary();
+  await cluster.chooseTransactionPooling(from);
+  say("the demo chooses transaction pooling, which its driver bears: docs/pooler.md names those that do not");
   const login = { username: NAME, password: randomBytes(18).toString("hex"), database: NAME };
   await createLedgerDatabase({ socketDirectory: from.socketDirectory, port: from.postgresPort, ...login });
   const pooler = { name: from.name, host: from.host.address, port: from.poolerPort ?? 0 };

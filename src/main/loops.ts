@@ -104,7 +104,12 @@ export function declareLoops(
   const loops = [
     ...ofEveryMember,
     pooler ?? endLeftPooler(supervisor),
-    new PoolerRoleLoop({ ...self, hasPooler: host !== null, role: local.poolerRole }),
+    new PoolerRoleLoop({
+      ...self,
+      hasPooler: host !== null,
+      firstMode: config.firstPoolMode,
+      role: local.poolerRole,
+    }),
     new LinkRoleLoop({ ...self, role: local.linkRole }),
     new SourceWatch({ ...self, supervisor, onNews: wakeMember }),
     new BreakGlassLoop({ ...self, supervisor, roles: local.breakGlassRoles }),

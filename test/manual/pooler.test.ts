@@ -69,6 +69,7 @@ describeManual(import.meta.path, {}, (part) => {
     await succeed(m1, "guacamole role set app --login && guacamole database set orders --owner app");
     await succeed(m1, `echo ${LOGIN.password} | guacamole role password app`);
     await story.sql(m1, "SET ROLE app; CREATE TABLE pooled (id bigserial PRIMARY KEY, note text)", "orders");
+    await page.run("mode", m1);
     for (const host of story.hosts) {
       cpSync(dirname(pgBouncerProgram()), join(host.root, "opt/pgbouncer"), { recursive: true });
       symlinkSync("/opt/pgbouncer/pgbouncer", join(host.root, "usr/sbin/pgbouncer"));
@@ -79,6 +80,11 @@ describeManual(import.meta.path, {}, (part) => {
     const [dsn = ""] = /postgresql:\S+/.exec(await page.session("first", story.hosts)) ?? [];
     const psql = ["env", `PGPASSWORD=${LOGIN.password}`, "psql", "-XAtqc", "SELECT inet_server_addr()", dsn];
     expect((await story.host("app").succeed(...psql)).trim()).toBe("10.0.0.2");
+  });
+
+  part("one role gets transaction pooling, and is told what that breaks", async (story) => {
+    expect(await page.run("role", story.host("m1"))).toContain("transaction pooling for app");
+    expect((await story.now()).warnings.map(({ code }) => code)).not.toContain("pooler-mode-unchosen");
   });
 
   part("sizes reach every PgBouncer, which may open enough files", async (story) => {

@@ -3,7 +3,7 @@ import { DATA_DIRECTORY, DISKS, type Host, SHARED } from "./host.ts";
 import { addMember, prepareHost, TABLESPACES } from "./joining.ts";
 import { insist } from "./operator.ts";
 import { SecondSite } from "./second-site.ts";
-import { hasArchive, hasPoolers, type Shape } from "./shape.ts";
+import { formerRelease, hasArchive, hasPoolers, type Shape } from "./shape.ts";
 import { archiveCommands, hasArchiveSetting, PGBACKREST } from "./storage.ts";
 import { beginSchedule } from "./subjects/schedule.ts";
 import type { World } from "./world.ts";
@@ -82,8 +82,16 @@ async function foundFirstSite(world: World): Promise<void> {
     await startApplication(world);
   }
   await insist(world, ["topology", "set", ...DURABILITIES[shape.durability]]);
+  if (hasPoolers(shape)) await chooseMode(world);
   // Release 0.3.0 refuses it for a cluster with tablespaces.
   if (hasArchive(shape)) await insist(world, ["backup", "create"], { isNeedless: /has tablespaces/ });
+}
+
+/** The clients of poolers are to notice no planned change. Earlier releases cannot store that choice, and a second site has its own. */
+async function chooseMode(world: World): Promise<void> {
+  const isOld = formerRelease(world.shape) !== null;
+  if (!isOld) await insist(world, ["pooler", "set", "--mode", "transaction", "--no-wait"]);
+  if (isOld || world.shape["second-site"] === "yes") world.expectedWarnings.add("pooler-mode-unchosen");
 }
 
 function settingsOf(shape: Shape): readonly (readonly [string, string])[] {

@@ -6,7 +6,9 @@
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
 import { admittedNames } from "../../cluster/pooler/refusals.ts";
+import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { memberById } from "../../cluster/state.ts";
+import { decideFirstMode } from "../../decision/pooler/first-mode.ts";
 import { memberVerifierOf, poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { PoolerRole } from "../../postgres/pooler/pooler-role.ts";
 import { proposeFound } from "../members/note-for-record.ts";
@@ -17,6 +19,7 @@ import type { Pause } from "../wakeable-loop.ts";
 export interface PoolerRoleLoopOptions extends OwnMember {
   /** By this host's file. */
   readonly hasPooler: boolean;
+  readonly firstMode?: PoolMode | undefined;
   readonly role: Pick<PoolerRole, "keep" | "drop" | "close">;
 }
 
@@ -71,12 +74,19 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
     const { consensus, role } = this.options;
     // Also before the note, which may be of the last pooler.
     this.#mayExist ||= needsPoolerRole(consensus.state);
-    if (this.#isNoteOwed) await proposeFound(this.options, this.#change);
+    if (this.#isNoteOwed) await this.#note();
     this.#mayExist ||= needsPoolerRole(consensus.state);
     if (this.#isKeeper) await this.#keep();
     else if (this.#mayExist) await role.close();
     if (this.#isNoteOwed) return RETRY_MS;
     return this.#isKeeper ? LOOK_MS : { until: () => this.#isKeeper || this.#isNoteOwed };
+  }
+
+  /** The note waits for the first mode, which a later turn finds chosen. */
+  async #note(): Promise<void> {
+    const { consensus, hasPooler, firstMode } = this.options;
+    const first = hasPooler && firstMode !== undefined ? decideFirstMode(consensus.state, firstMode) : null;
+    await proposeFound(this.options, first?.reason === "first-pooler" ? first.change : this.#change);
   }
 
   async #keep(): Promise<void> {

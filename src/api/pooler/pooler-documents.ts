@@ -104,7 +104,7 @@ export const PoolerSchema = t.Object(
       { description: "The members with `[pooler]` in their files" },
     ),
     unheard: t.Array(t.String(), { description: "Members of which it is not known whether they have one" }),
-    notices: t.Array(t.String(), { description: "What does not fit, a sentence each" }),
+    notices: t.Array(t.String(), { description: "What does not fit, and what a change does" }),
   },
   { title: "Pooler" },
 );

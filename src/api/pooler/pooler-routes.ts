@@ -16,14 +16,17 @@ export const poolerRoutes = [
   specChange("PATCH /v1/pooler", {
     scope: "operator",
     group: "pooler",
-    summary: "Change the mode and the sizes of all poolers",
+    summary: "Change the modes and the sizes of all poolers",
     description:
-      "The fields that are sent change. The answer comes when that is committed. Each pooler reads it within seconds, without a restart: `hasSettings` shows which have.",
+      "The fields that are sent change. The answer comes when that is committed. Each pooler reads it within seconds, without a restart: `hasSettings` shows which have. `notices` says whom another mode disconnects, and what transaction pooling breaks.",
     body: PoolerChangeSchema,
     answers: { 200: PoolerSchema },
     repeatAs: "pooler",
     change: (call) => changeSections(call, { pooler: changedPoolerSpec(call.body, call.state) }),
-    show,
+    async show(call, notices = []) {
+      const shown = await show(call);
+      return { ...shown, notices: [...new Set([...notices, ...shown.notices])] };
+    },
   }),
 ];
 

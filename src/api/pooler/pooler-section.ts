@@ -7,6 +7,7 @@ import {
   CHOICE_FEATURE_LEVEL,
   DEFAULT_POOLER,
   isModeChosen,
+  ownModesOf,
   PAUSE_TIMEOUT_MS_MAX,
   type PooledRole,
   type PoolerSpec,
@@ -17,6 +18,7 @@ import { validateRoleName } from "../../cluster/roles/check-role.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { orNull } from "../http/schema.ts";
 import { contradiction, section } from "../spec/section.ts";
+import { modeNoticesOf } from "./describe-modes.ts";
 import {
   POOLED_ROLES_MAX,
   type PoolerChange,
@@ -35,7 +37,8 @@ export const pooler = section("pooler", {
   schema: orNull(PoolerSpecSchema),
   show: describePoolerSpec,
   check: requireAdminToAdmit,
-  read: (sent, { state }) => poolerSpecFrom(sent, isChoice(sent, state.spec.pooler), state),
+  read: (sent, { state }) => sentPoolerSpec(sent, state),
+  checkOnServers: async (target, call) => ({ notices: await modeNoticesOf(target, call) }),
 });
 
 export function describePoolerSpec(spec: PoolerSpec, { featureLevel }: Cluster): PoolerDocument["settings"] {
@@ -48,6 +51,23 @@ export function describePoolerSpec(spec: PoolerSpec, { featureLevel }: Cluster):
     pauseTimeout: formatDuration(pauseTimeoutMs),
     ...(roles === undefined ? {} : { roles }),
   };
+}
+
+/**
+ * A section that chooses no mode takes no choice back. Ansible and the Helm chart apply their file again and again, and one with only sizes would
+ * otherwise return roles to a mode in which their drivers lose commits.
+ */
+function sentPoolerSpec(sent: PoolerSpecBody, state: Cluster): PoolerSpec | null {
+  const present = poolerOf(state.spec);
+  const isChosen = isChoice(sent, state.spec.pooler);
+  if (sent.mode === "session" || (sent.mode !== undefined && isChosen))
+    return poolerSpecFrom(sent, true, state);
+  const {
+    mode = present.mode,
+    roles = Object.fromEntries(ownModesOf(present).map(([role, mode]) => [role, { mode }])),
+  } = sent;
+  const isKept = sent.mode === undefined && (sent.isModeChosen ?? isModeChosen(present));
+  return poolerSpecFrom({ ...sent, mode, roles }, isKept, state);
 }
 
 /** The section after `PATCH /v1/pooler`. Null: the defaults. @throws {ApiProblem} 422 */

@@ -54,11 +54,11 @@ export async function validateSpec(call: SpecCall, target: ClusterSpec): Promise
   return { change, after: withSections(spec, { declared }), notices, tried };
 }
 
-/** The change of a section's own route, with the checks of a whole spec. It makes a version even if nothing differs. */
-export async function changeSections(call: SpecCall, values: SectionValues): Promise<Prepared> {
+/** The change of a section's own route, with the checks of a whole spec. It makes a version even if nothing differs. Its result is the notices. */
+export async function changeSections(call: SpecCall, values: SectionValues): Promise<Prepared<string[]>> {
   const { state } = call;
-  const { change } = await validateSpec(call, withSections(state.spec, values));
-  return change === null ? toSpec(state, state.spec) : { change };
+  const { change, notices } = await validateSpec(call, withSections(state.spec, values));
+  return { ...(change === null ? toSpec(state, state.spec) : { change }), result: notices };
 }
 
 function changeTo(state: ClusterState, spec: ClusterSpec, declares: DeclaredChanges | null): Change | null {

@@ -28,6 +28,7 @@ import { describeReleases } from "../members/describe-releases.ts";
 import { describeMissedWindow } from "../members/describe-window.ts";
 import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
 import { describeUnconfirmed } from "../monitoring/describe-unconfirmed.ts";
+import { describeUnchosenMode } from "../pooler/describe-modes.ts";
 import { describePoolerTroubles } from "../pooler/describe-pooler.ts";
 import { describeTurnedAway } from "../pooler/describe-pooler-access.ts";
 import { describePoolerRules } from "../pooler/describe-pooler-rules.ts";
@@ -81,6 +82,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeCrowding(snapshot),
     ...describeDatabaseTroubles(snapshot),
     ...describePoolerTroubles(snapshot),
+    ...describeUnchosenMode(snapshot.state),
     ...describePoolerRules(snapshot.state),
     ...describeTurnedAway(snapshot),
     ...describeStopped(snapshot),

@@ -1,6 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { PoolerDocument } from "../../api/pooler/pooler-documents.ts";
-import { POOL_MODES } from "../../cluster/pooler/pooler-spec.ts";
+import { isModeNotice } from "../../cluster/pooler/mode-notices.ts";
+import { POOL_MODES, type PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import {
   askAndPrint,
   clientCommand,
@@ -16,14 +17,12 @@ import { numberFromOne, requireChange } from "../client/typed-values.ts";
 import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { admitCommand } from "./admit-command.ts";
+import { bodyOfChoice, foresee, type ModeChoice, renderMode, renderOwnModes } from "./pooler-modes.ts";
 
 type Host = PoolerDocument["hosts"][number];
 
 /** A healthy pooler needs about a second. */
 const TAKEN_MS_MAX = 15_000;
-
-const MODE_LOSS =
-  " Clients that are connected lose their prepared statements and the state of their sessions: have them connect again.";
 
 export const NO_POOLER =
   "A host gets one by the section [pooler] in its guacamole.toml, and a restart of guacamole there: see docs/pooler.md.";
@@ -53,15 +52,22 @@ function showCommand(ports: CliPorts) {
 
 function setCommand(ports: CliPorts) {
   const command = clientCommand("set")
-    .summary("change the mode or the sizes of all poolers")
+    .summary("choose the mode of pooling, for all roles or one; change the sizes")
     .description(
-      "Changes the options that are given, on all hosts. No pooler is restarted. After a change of the mode, clients that are connected should connect again.",
+      "Changes the options that are given, on all hosts. No pooler is restarted. Session pooling works with every driver, and a switchover ends its sessions. Transaction pooling keeps clients connected, and breaks some drivers. Another mode disconnects the clients that would not work on in it.",
     )
     .addOption(
       new Option(
         "--mode <mode>",
-        "for how long a client keeps a server connection (at first: transaction)",
-      ).choices(POOL_MODES),
+        "for how long a client keeps a server connection; 'default' takes a role's own mode back (until one is chosen: transaction)",
+      ).choices([...POOL_MODES, "default"] as const),
+    )
+    .addOption(
+      new Option("--role <name>", "choose the mode for this role only").conflicts([
+        "poolSize",
+        "maxClients",
+        "pauseTimeout",
+      ]),
     )
     .option(
       "--pool-size <count>",
@@ -75,19 +81,30 @@ function setCommand(ports: CliPorts) {
     );
   return withWait(command, "each pooler that runs has read it", COMMITTED)
     .option(...YES)
-    .addHelpText("after", "\nExample:\n  guacamole pooler set --pool-size 30 --pause-timeout 5s")
+    .addHelpText(
+      "after",
+      `
+Examples:
+  guacamole pooler set --mode session
+  guacamole pooler set --role web --mode transaction
+  guacamole pooler set --pool-size 30 --pause-timeout 5s`,
+    )
     .action(async (options) => {
       const { mode, poolSize, maxClients, pauseTimeout } = options;
-      const body = { mode, poolSize, maxClients, pauseTimeout };
-      requireChange(body, "See 'guacamole pooler set --help'.");
+      const sizes = { poolSize, maxClients, pauseTimeout };
+      requireChange({ mode, ...sizes }, "See 'guacamole pooler set --help'.");
+      const choice = mode === undefined ? null : choiceOf(mode, options.role);
       const client = await openClient(ports, options);
-      if (mode !== undefined && mode !== (await client.get("/v1/pooler")).settings.mode)
-        await warnFirst(ports, options, `This changes all poolers to ${mode} pooling.`, MODE_LOSS);
-      const committed = await client.patch("/v1/pooler", { body });
-      const isTaken = ({ hosts }: PoolerDocument) => !hosts.some(isLate);
       const read = () => client.get("/v1/pooler");
+      const chosen = choice === null ? {} : await announce(ports, options, choice, await read());
+      const committed = await client.patch("/v1/pooler", { body: { ...chosen, ...sizes } });
+      const isTaken = ({ hosts }: PoolerDocument) => !hosts.some(isLate);
       const seen = options.wait ? await waitUntil(ports, TAKEN_MS_MAX, read, isTaken) : committed;
-      printResult(ports, options.output, seen, renderPoolers);
+      const notices = [...new Set([...committed.notices, ...seen.notices])];
+      const untold = notices.filter((each) => !isModeNotice(each));
+      printResult(ports, options.output, { ...seen, notices }, () =>
+        renderPoolers({ ...seen, notices: untold }),
+      );
       if (!options.wait || isTaken(seen)) return;
       const late = seen.hosts.filter(isLate).map(({ member }) => member);
       throw new CliError(
@@ -96,6 +113,24 @@ function setCommand(ports: CliPorts) {
         "It is tried again by itself. 'guacamole pooler show' says what is in the way.",
       );
     });
+}
+
+function choiceOf(mode: PoolMode | "default", role: string | undefined): ModeChoice {
+  if (role !== undefined) return { role, mode: mode === "default" ? null : mode };
+  if (mode !== "default") return { mode };
+  throw new CliError(EXIT.usage, "--mode default takes back the mode of one role.", "Name it with --role.");
+}
+
+/** Says what the choice does, and on a terminal leaves time to cancel. @returns its part of the request. */
+async function announce(
+  ports: CliPorts,
+  options: { readonly yes?: true | undefined },
+  choice: ModeChoice,
+  present: PoolerDocument,
+) {
+  const notices = foresee(choice, present);
+  if (notices.length > 0) await warnFirst(ports, options, "", renderLines(notices).trimEnd());
+  return bodyOfChoice(choice, present.settings);
 }
 
 function stopCommand(ports: CliPorts) {
@@ -122,7 +157,7 @@ function isLate({ hasSettings, version }: Host): boolean {
 }
 
 function renderPoolers({ settings, hosts, unheard, notices }: PoolerDocument): string {
-  const { mode, poolSize, maxClients, pauseTimeout } = settings;
+  const { poolSize, maxClients, pauseTimeout } = settings;
   const cell = (value: string | number | null) => String(value ?? "-");
   const pools = hosts.flatMap(({ member, pools }) =>
     (pools ?? []).map(({ database, role, activeClients, waitingClients, activeServers, idleServers }) =>
@@ -150,7 +185,8 @@ function renderPoolers({ settings, hosts, unheard, notices }: PoolerDocument): s
   ];
   return [
     renderLines([
-      `${mode} pooling · pool size ${poolSize} · max clients ${maxClients} · pause timeout ${pauseTimeout}`,
+      `${renderMode(settings)} · pool size ${poolSize} · max clients ${maxClients} · pause timeout ${pauseTimeout}`,
+      ...renderOwnModes(settings),
     ]),
     rows.length > 0 &&
       renderTable(

@@ -1,8 +1,10 @@
 import type { SpecBody } from "../../api/spec/spec-body.ts";
 import type { SpecAppliedDocument, SpecChangeDocument } from "../../api/spec/spec-documents.ts";
+import { isModeNotice } from "../../cluster/pooler/mode-notices.ts";
 import { clientCommand, openClient, printResult, REASON } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
+import { renderLines } from "../client/render-table.ts";
 import { checkedByServer, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
@@ -49,7 +51,7 @@ Examples:
           reason: options.reason,
           deadlineMs: TRIAL_DEADLINE_MS,
         });
-      if (!isDry) await warnOfDrops(ports, options, async () => (await put(true)).changes);
+      if (!isDry) await warnOfLosses(ports, options, () => put(true));
       const applied = await put(options.dryRun);
       printResult(ports, options.output, applied, renderApplied);
       if (isDry && applied.changes.length > 0) finish(EXIT.differs);
@@ -58,18 +60,25 @@ Examples:
 
 const DROPPED = /^declared\.databases\.(.+)\.isAbsent$/;
 
-/** Warns if a spec would drop databases. */
-export async function warnOfDrops(
+/** Warns if a spec would drop databases, or disconnect clients of the poolers. */
+export async function warnOfLosses(
   ports: CliPorts,
   options: { readonly yes?: true | undefined },
-  changesOf: () => Promise<readonly SpecChangeDocument[]>,
+  foresee: () => Promise<{
+    readonly changes: readonly SpecChangeDocument[];
+    readonly notices?: readonly string[];
+  }>,
 ): Promise<void> {
   if (options.yes === true || !ports.terminal.isInteractive) return;
-  const dropped = (await changesOf()).flatMap(({ path, after }) =>
+  const { changes, notices = [] } = await foresee();
+  const dropped = changes.flatMap(({ path, after }) =>
     after === true ? (DROPPED.exec(path)?.[1] ?? []) : [],
   );
-  if (dropped.length === 0) return;
-  await warnFirst(ports, options, `This drops databases with everything in them: ${dropped.join(", ")}.`);
+  const losses = [
+    ...(dropped.length === 0 ? [] : [`This drops databases with everything in them: ${dropped.join(", ")}.`]),
+    ...notices.filter(isModeNotice),
+  ];
+  if (losses.length > 0) await warnFirst(ports, options, renderLines(losses).trimEnd());
 }
 
 /** `guacamole spec edit`, or for a single section `guacamole config edit`. */
@@ -96,7 +105,7 @@ export function editCommand(ports: CliPorts, only?: readonly (keyof SpecBody)[])
             reason: options.reason,
             deadlineMs: TRIAL_DEADLINE_MS,
           });
-        await warnOfDrops(ports, {}, async () => (await put(true)).changes);
+        await warnOfLosses(ports, {}, () => put(true));
         return put();
       });
       if (applied === null) ports.terminal.err("Nothing was changed.\n");

@@ -5,7 +5,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { type Client, TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 import { numberFromOne } from "../client/typed-values.ts";
 import { YES } from "../client/warn-first.ts";
-import { editCommand, warnOfDrops } from "./apply-command.ts";
+import { editCommand, warnOfLosses } from "./apply-command.ts";
 import { renderBlame, renderChanges, renderHistory } from "./render-spec.ts";
 import { renderSpecFile } from "./spec-file.ts";
 
@@ -129,9 +129,9 @@ function rollbackCommand(ports: CliPorts) {
     .addHelpText("after", '\nExample:\n  guacamole spec rollback 11 --reason "INC-4711: too little work_mem"')
     .action(async (generation, options) => {
       const client = await openClient(ports, options);
-      await warnOfDrops(ports, options, async () => {
+      await warnOfLosses(ports, options, async () => {
         const { generation: present } = await client.get("/v1/spec");
-        return (await client.get("/v1/spec/diff", { query: { from: present, to: generation } })).changes;
+        return client.get("/v1/spec/diff", { query: { from: present, to: generation } });
       });
       const made = await client.post("/v1/spec/history/:generation/rollback", {
         params: { generation },

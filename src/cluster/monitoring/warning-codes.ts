@@ -165,6 +165,10 @@ export const STATUS_WARNINGS = {
     "A host's pooler does not run, queries through it fail, or it has not taken its settings. PostgreSQL is not affected.",
     "`guacamole pooler show` has the cause. On that host, `guacamole doctor` checks the program and the port, and PgBouncer's log is `pooler.log` in `<data-dir>.guacamole`. It is tried again by itself.",
   ),
+  "pooler-mode-unchosen": warning(
+    "Nobody has chosen the poolers' mode, so they pool by transaction. Drivers of PHP and Perl then report commits that were rolled back.",
+    "`guacamole pooler set --mode session` works with every driver, but a switchover then ends the sessions. `guacamole status` lists what transaction pooling breaks, with the cures. If your applications fit, choose `--mode transaction`, for all or with `--role` for one.",
+  ),
   "pooler-host-refused": warning(
     "The rules for connections do not admit a pooler's own host, so PostgreSQL refuses the logins that come through it.",
     "`guacamole status` has the command that admits the poolers, and nobody who lacks a trusted certificate.",

@@ -1,4 +1,6 @@
 /** The spec's section `pooler`: how every host's PgBouncer pools (`roadmap/0023-pooler.md`). */
+import type { DeclaredSpec } from "../roles/declared.ts";
+import { loginName } from "../roles/login-pair.ts";
 
 export const POOL_MODES = ["transaction", "session"] as const;
 /** For how long a client keeps a server connection. */
@@ -70,8 +72,26 @@ export function ownModesOf({ roles = {} }: PoolerSpec): readonly (readonly [role
     .flatMap((role) => (roles[role]?.mode === undefined ? [] : [[role, roles[role].mode] as const]));
 }
 
+type PooledSpec = { readonly pooler?: PoolerSpec; readonly declared?: DeclaredSpec };
+
+/** The section by the names under which clients log in: the two logins of a role whose password is rotated have that role's mode. */
+export function byLoginOf(spec: PooledSpec): PoolerSpec {
+  const pooler = poolerOf(spec);
+  const inherited = ownModesOf(pooler)
+    .filter(([role]) => spec.declared?.roles?.[role]?.logins !== undefined)
+    .flatMap(([role, mode]) =>
+      [loginName(role, "a"), loginName(role, "b")].map((name) => [
+        name,
+        { mode, ...pooledRoleOf(pooler, name) },
+      ]),
+    );
+  return inherited.length === 0
+    ? pooler
+    : { ...pooler, roles: { ...pooler.roles, ...Object.fromEntries(inherited) } };
+}
+
 /** The section as supervisors are told it, and report it back. A choice alone changes no pooler, and older supervisors would drop it. */
-export function poolingOf(spec: { readonly pooler?: PoolerSpec }): PoolerSpec {
-  const { isChosen, ...pooling } = poolerOf(spec);
+export function poolingOf(spec: PooledSpec): PoolerSpec {
+  const { isChosen, ...pooling } = byLoginOf(spec);
   return pooling;
 }

@@ -1,3 +1,4 @@
+import type { PoolerDocument } from "../../api/pooler/pooler-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { useRead } from "../client/use-read.ts";
 import { Card, Loaded, Note, Status } from "../parts/blocks.tsx";
@@ -113,13 +114,23 @@ function Slots({ cluster }: Props) {
   );
 }
 
+function describeModes({ mode, isModeChosen, roles = {} }: PoolerDocument["settings"]): string {
+  const others = Object.entries(roles).flatMap(([role, own]) => ((own.mode ?? mode) === mode ? [] : [role]));
+  const but =
+    others.length === 0
+      ? ""
+      : `, but by ${mode === "session" ? "transaction" : "session"} for ${listed(others)}`;
+  return `They pool by ${mode}${isModeChosen === false ? " (not chosen)" : ""}${but}.`;
+}
+
 function Poolers() {
   const read = useRead("GET /v1/pooler", {}, { everyMs: 5_000 });
   return (
     <Card title="Poolers">
       <Loaded read={read}>
-        {({ hosts, notices, unheard }) => (
+        {({ settings, hosts, notices, unheard }) => (
           <>
+            <p>{describeModes(settings)}</p>
             {notices.map((notice) => (
               <Note key={notice} tone="warn">
                 <Advice text={notice} />

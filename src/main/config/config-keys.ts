@@ -43,6 +43,7 @@ export const KEYS: Readonly<Record<string, Kind>> = {
   "pooler.listen": "string",
   "pooler.advertise": "string",
   "pooler.program": "string",
+  "pooler.first-mode": "string",
   "kubernetes.pod-ip": "string",
   "kubernetes.primary-service": "string",
   "kubernetes.standby-service": "string",

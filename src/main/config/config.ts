@@ -7,6 +7,7 @@ import { shortened } from "../../base/shortened.ts";
 import type { BackupTool } from "../../cluster/backup/backup-tool.ts";
 import { DEFAULT_TAGS, type MemberTags, ZONE } from "../../cluster/member.ts";
 import type { PoolerHost } from "../../cluster/pooler/pooler.ts";
+import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { type Balancing, parseCustomTags } from "../../cluster/status/balancing.ts";
 import type { FoundingConfig } from "../../founding/founder.ts";
 import type { Route } from "../../outside/http.ts";
@@ -22,7 +23,7 @@ import {
   type CertificateFiles,
   type OwnTlsConfig,
 } from "../own-tls/config.ts";
-import { buildPooler } from "../pooler/pooler-config.ts";
+import { buildFirstMode, buildPooler } from "../pooler/pooler-config.ts";
 import { findKeyLine, hintFor, nearest } from "./config-diagnostics.ts";
 import { KEYS, type Kind, SECTIONS } from "./config-keys.ts";
 import { formatHostPort, type HostPort, isHostName, parseHostPort } from "./host-port.ts";
@@ -46,6 +47,8 @@ export interface MemberConfig {
   readonly postgres: PostgresConfig | null;
   /** Null: this host has none. */
   readonly pooler: PoolerHost | null;
+  /** Absent: this host chooses no mode. */
+  readonly firstPoolMode?: PoolMode;
   /** Null: it keeps nothing there. */
   readonly kubernetes: KubernetesConfig | null;
   readonly supervisorSocket: string;
@@ -408,6 +411,7 @@ function build(
   const certificateListen = reader.hostPort("api.certificate-listen", "0.0.0.0:8010");
   const healthListen = reader.hostPort("api.health-listen", "0.0.0.0:8007");
   const pooler = buildPooler(reader, postgres);
+  const firstPoolMode = buildFirstMode(reader);
   refuseSharedPorts(reader, {
     "api.listen": api.listen,
     "peer.listen": peer.listen,
@@ -429,6 +433,7 @@ function build(
     peer,
     postgres,
     pooler,
+    ...(firstPoolMode === null ? {} : { firstPoolMode }),
     kubernetes: buildKubernetes(reader, env),
     supervisorSocket: reader.path("supervisor.socket", supervisorSocketPath(dataDir, postgres)),
     watchdog: buildWatchdog(reader),

@@ -8,7 +8,7 @@ const HARMLESS = new RegExp(
   `^(?:${[
     "name|data-dir|init|cluster\\.(?:name|members|size|backup)|supervisor\\.socket|watchdog\\.(?:mode|device)",
     "(?:api|peer|postgres)\\.(?:listen|advertise|(?:certificate|health)-listen|certificate-names|user|[a-z-]+-(?:dir|file))",
-    "pooler\\.(?:enabled|listen|advertise|program)|site\\.use-proxy",
+    "pooler\\.(?:enabled|listen|advertise|program|first-mode)|site\\.use-proxy",
     "hooks\\.(?:timeout-seconds|attempts)|audit\\.syslog(?:-facility|-ca-file)?",
     "notify\\.(?:events|min-severity|webhook-(?:secret|ca)-file)",
     "tags\\.(?:witness|failover-priority|no-failover|no-sync|clone-source|zone|no-load-balance)",

@@ -74,6 +74,19 @@ export class PoolerConsole {
       }));
   }
 
+  /** The applications' roles that it pools by session now. */
+  async sessionRoles(): Promise<readonly string[]> {
+    const rows = await this.#ask("SHOW POOLS");
+    return rows.flatMap(({ user = "", pool_mode: mode }) =>
+      mode === "session" && user !== POOLER_ROLE ? [user] : [],
+    );
+  }
+
+  /** Each server connection ends as soon as no client has it. */
+  async reconnect(): Promise<void> {
+    await this.#ask("RECONNECT");
+  }
+
   /**
    * A pause, and a reload with another server, cut off logins to the server. PgBouncer takes that for a failure, and then refuses the
    * pool's queries until a login has worked. So pools are kept from growing, until the next reload, and their logins are waited for.
@@ -121,10 +134,15 @@ export class PoolerConsole {
   }
 
   /** The ids of some clients. */
-  async clientsWhere(isMeant: (role: string, database: string) => boolean): Promise<readonly string[]> {
+  async clientsWhere(
+    isMeant: (role: string, database: string, hasPrepared: boolean) => boolean,
+  ): Promise<readonly string[]> {
     const rows = await this.#ask("SHOW CLIENTS");
     return rows
-      .filter(({ user = "", database = "" }) => isMeant(user, database) && database !== "pgbouncer")
+      .filter(
+        ({ user = "", database = "", prepared_statements: count }) =>
+          isMeant(user, database, Number(count) > 0) && database !== "pgbouncer",
+      )
       .map(({ id = "" }) => id);
   }
 

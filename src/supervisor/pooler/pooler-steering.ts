@@ -20,6 +20,7 @@ import { AccessWatch } from "./access-watch.ts";
 import { CrashWatch } from "./crash-watch.ts";
 import { FailedLogins } from "./failed-logins.ts";
 import { canBeAskedFor, LoginWatch } from "./login-watch.ts";
+import { ModeChange } from "./mode-change.ts";
 import type { PauseClock } from "./pause-clock.ts";
 import { PoolerCheck } from "./pooler-check.ts";
 import { leadsTo, PoolerConsole, takesConnections } from "./pooler-console.ts";
@@ -63,6 +64,7 @@ export class PoolerSteering {
   readonly #options: SteeringOptions;
   readonly #console: PoolerConsole;
   readonly #watch: CrashWatch;
+  readonly #modes: ModeChange;
   readonly #logins = new LoginWatch();
   readonly #failedLogins: FailedLogins;
   #unanswered = 0;
@@ -80,6 +82,7 @@ export class PoolerSteering {
     const socketPath = `/proc/${process.pid}/cwd/.s.PGSQL.${port}`;
     this.#options = options;
     this.#console = new PoolerConsole(socketPath, clock);
+    this.#modes = new ModeChange(this.#console, (ids, why) => this.#endClients(ids, why));
     this.#watch = new CrashWatch(socketPath, clock, options.onPrimaryLost);
     this.check = new PoolerCheck(socketPath, clock);
     this.#failedLogins = new FailedLogins(options.logFile);
@@ -241,12 +244,14 @@ export class PoolerSteering {
     this.#mark ??= await this.#console.mark();
     if (this.#mark !== mark && !this.isPaused) await this.#finishLogins();
     if (this.#mark !== mark || this.#isReloadOwed) {
+      await this.#modes.beforeReload(this.leads?.spec, settings.spec);
       await this.#console.reload();
       this.#isReloadOwed = false;
       // Before 1.25 a reload that has failed is answered like any other.
       this.#mark = await this.#console.mark();
     }
     if (this.#mark !== mark) throw new Error(`PgBouncer has not taken its new settings: see ${logFile}`);
+    await this.#modes.afterReload(this.leads?.spec, settings.spec);
     if (this.leads?.primary.member !== settings.primary.member) {
       pause.endOwn();
       this.#watch.close();

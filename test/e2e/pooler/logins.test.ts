@@ -71,6 +71,7 @@ describeLife(
       await run(life, "CREATE DATABASE orders OWNER app");
       expect(await life.primary()).not.toBe(host(life));
       expect(await life.sql(await life.primary(), ITS_OWN)).toBe("0|0|0");
+      await life.command("pooler", "set", "--mode", "transaction");
       life.cluster.addPooler(host(life), nextPort(), pgBouncerProgram());
       await restartMember(life);
       await untilPooled(life, [host(life)]);

@@ -20,7 +20,7 @@ describeLife(
   "planned changes through poolers",
   () => makePooledCluster(),
   (part) => {
-    part("[pooler] is all it takes", (life) => bringUpPooled(life));
+    part("[pooler] and a mode are all it takes", (life) => bringUpPooled(life));
 
     part(`${SWITCHOVERS} switchovers`, (life) =>
       unnoticed(life, async () => {

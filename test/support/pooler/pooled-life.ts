@@ -1,5 +1,6 @@
 /** A cluster with a real PgBouncer on each host. */
 import { join } from "node:path";
+import type { PoolMode } from "../../../src/cluster/pooler/pooler-spec.ts";
 import type { LocalCluster, LocalMember, MemberHost } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, makeCluster, newestPostgres } from "../cluster-life.ts";
 import { nextPort } from "../ports-in-turn.ts";
@@ -56,9 +57,14 @@ export async function untilPooled(life: ClusterLife, members = life.cluster.memb
     });
 }
 
-/** From nothing to poolers that serve `APP`. */
-export async function bringUpPooled(life: ClusterLife, name = "pooled"): Promise<void> {
+/** From nothing to poolers that serve `APP`. @param mode null: nobody chooses one. */
+export async function bringUpPooled(
+  life: ClusterLife,
+  name = "pooled",
+  mode: PoolMode | null = "transaction",
+): Promise<void> {
   await life.bringUp(name);
+  if (mode !== null) await life.command("pooler", "set", "--mode", mode, "--no-wait");
   const primary = await life.primary();
   await life.sql(primary, `CREATE ROLE ${APP.user} LOGIN PASSWORD '${APP.password}'`);
   await life.sql(primary, `CREATE DATABASE ${APP.database} OWNER ${APP.user}`);

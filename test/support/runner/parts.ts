@@ -245,6 +245,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "copies-and-cancels",
     "random-rules",
     "changed-names",
+    "changed-modes",
     "borne-pauses",
   ).map((lane, at) => (at === 0 ? lane : [...lane, { path: DEMO, only: POOLED_DEMO }])),
   replication: [

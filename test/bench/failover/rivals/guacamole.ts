@@ -103,6 +103,8 @@ export class GuacamoleServers implements Rival {
     await Promise.all(members.map((member) => this.#cluster.start(member)));
     this.#token = await this.#cluster.form("bench");
     await this.#initialize();
+    if (this.#member(0).poolerPort !== undefined)
+      await this.#cluster.chooseTransactionPooling(this.#member(0));
     if (this.tuning === "lan") await members[0]?.api.patch("/v1/topology", { timing: { profile: "lan" } });
     if (this.mode === "async") {
       await members[0]?.api.patch<ClusterDocument>("/v1/topology", { durability: { mode: "async" } });

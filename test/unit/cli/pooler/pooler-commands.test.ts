@@ -36,7 +36,9 @@ test("set changes what is given, and ends when the poolers have it", async () =>
   member.onSleep = () => {
     for (const id of [M1, M2, M3]) setPooler(member.fake, id, { spec: stored() });
   };
-  expect((await run("pooler set --mode session --pause-timeout 5s")).err).toContain("lose their prepared");
+  expect((await run("pooler set --mode session --pause-timeout 5s")).err).toContain(
+    "This moves all roles to session",
+  );
   expect((await run("pooler set --mode session")).err).toBe("");
   const { code, out } = await run("pooler set --pool-size 7");
   expect(stored()).toEqual({ mode: "session", poolSize: 7, maxClients: 1_000, pauseTimeoutMs: 5_000 });
@@ -70,6 +72,9 @@ test.each([
   ["--pool-size 0", "from 1"],
   ["--pool-size 10001", "poolSize"],
   ["--mode statement", "transaction, session"],
+  ["--mode default", "Name it with --role"],
+  ["--role app", "name something to change"],
+  ["--role app --mode session --pool-size 5", "cannot be used with"],
   ["--no-wait", "name something to change"],
 ])("set %s is refused", async (words, why) => {
   const { code, err } = await run(`pooler set ${words}`);

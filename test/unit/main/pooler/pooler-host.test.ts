@@ -43,6 +43,7 @@ test.each([
   ["[pooler]\nlisten = '0.0.0.0:5432'", "pooler.listen"],
   ["listen = '0.0.0.0:6432'\n[pooler]", "pooler.listen"],
   ["[pooler]\nlisten = '6432'", "pooler.listen"],
+  ["[pooler]\nfirst-mode = 'statement'", "must be session or transaction"],
   ["[pooler]\npool-size = 5", "pool-size"],
 ])("%j is refused", (text, why) => {
   const config = parse(text);

@@ -1,0 +1,42 @@
+/** The modes of pooling in answers: what a change of them does, and the warning while nobody has chosen one. */
+import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
+import { describeModeChange, TRANSACTION_POOLING_BREAKS } from "../../cluster/pooler/mode-notices.ts";
+import { byLoginOf, CHOICE_FEATURE_LEVEL, isModeChosen, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import type { SpecCall } from "../spec/section.ts";
+import type { Warning } from "../status/warning.ts";
+
+/** The hosts are asked for their clients only if there is something to say. */
+export async function modeNoticesOf(
+  target: ClusterSpec,
+  { snapshot, state, ports }: SpecCall,
+): Promise<string[]> {
+  const [before, after] = [byLoginOf(state.spec), byLoginOf(target)];
+  const notices = describeModeChange(before, after, []);
+  if (notices.length === 0) return notices;
+  const heard = state.members.filter(
+    ({ id }) => statusOf(snapshot, id)?.pooler !== undefined && !isUnreachable(snapshot, id),
+  );
+  const answers = await Promise.all(heard.map(({ id }) => ports.ask(id, DESCRIBE_POOLER, {})));
+  return describeModeChange(
+    before,
+    after,
+    answers.flatMap((each) => (each.ok ? (each.value?.pools ?? []) : [])),
+  );
+}
+
+/** Not below the level of choices, where choosing transaction pooling could not end it. */
+export function describeUnchosenMode({ spec, members, featureLevel }: ClusterState): Warning[] {
+  const hasPoolers = members.some(({ hasPooler }) => hasPooler === true);
+  if (!hasPoolers || featureLevel < CHOICE_FEATURE_LEVEL || isModeChosen(poolerOf(spec))) return [];
+  return [
+    {
+      code: "pooler-mode-unchosen",
+      reporters: [],
+      text: `Nobody has chosen the poolers' mode, so they pool by transaction. ${TRANSACTION_POOLING_BREAKS}`,
+      hint: "'guacamole pooler set --mode session' works with every driver, but a switchover then ends the sessions. If your applications fit, choose --mode transaction, for all or with --role for one.",
+    },
+  ];
+}

@@ -1,0 +1,68 @@
+/** What people are told of the modes of pooling. The command line, the API and the warning have the same words. */
+import type { Pool } from "./pooler.ts";
+import {
+  isModeChosen,
+  modeOf,
+  ownModesOf,
+  POOL_MODES,
+  type PoolerSpec,
+  type PoolMode,
+} from "./pooler-spec.ts";
+
+export const TRANSACTION_POOLING_BREAKS = [
+  "Transaction pooling breaks some drivers, and those of PHP and Perl then report commits that were rolled back, without any error.",
+  "PHP's PDO needs PDO::PGSQL_ATTR_DISABLE_PREPARES => true, Perl's DBD::Pg needs pg_server_prepare => 0, and psycopg 3 needs prepare_threshold=None.",
+  "With every driver, nothing of a session lasts beyond a transaction: SET, LISTEN, advisory locks, temporary tables and SQL's PREPARE.",
+].join(" ");
+
+/** The supervisor's `ModeChange` ends the clients. */
+const CONSEQUENCES: Readonly<Record<PoolMode, string>> = {
+  session:
+    "Connected clients that have prepared statements are disconnected. From then on each client needs a server connection of its own, and is disconnected when the primary changes.",
+  transaction: "Connected clients are disconnected, because they would lose the state of their sessions.",
+};
+
+const NAMED_MAX = 10;
+
+/**
+ * Whom a change of the section moves to another mode, and what transaction pooling breaks if the change chooses it. Empty: neither.
+ *
+ * @param pools of all hosts that have answered.
+ */
+export function describeModeChange(before: PoolerSpec, after: PoolerSpec, pools: readonly Pool[]): string[] {
+  const named = [...new Set([...ownModesOf(before), ...ownModesOf(after)].map(([role]) => role))];
+  const moves = POOL_MODES.flatMap((mode) => {
+    const isMoved = (role: string) => modeOf(before, role) !== mode && modeOf(after, role) === mode;
+    const others = named.length === 0 ? "all roles" : "all roles without a mode of their own";
+    const isClusterMoved = before.mode !== mode && after.mode === mode;
+    const who = [...(isClusterMoved ? [others] : []), ...named.filter(isMoved)];
+    if (who.length === 0) return [];
+    const clients = describeClients(pools.filter(({ role }) => isMoved(role)));
+    return [`This moves ${listed(who)} to ${mode} pooling. ${CONSEQUENCES[mode]} ${clients}`];
+  });
+  const isTaken = (role?: string) => {
+    const [was, is] = [before, after].map((spec) => (role === undefined ? spec.mode : modeOf(spec, role)));
+    return is === "transaction" && (was !== is || (isModeChosen(after, role) && !isModeChosen(before, role)));
+  };
+  return isTaken() || named.some(isTaken) ? [...moves, TRANSACTION_POOLING_BREAKS] : moves;
+}
+
+/** Whether a notice is one of `describeModeChange`. */
+export function isModeNotice(notice: string): boolean {
+  return (
+    notice === TRANSACTION_POOLING_BREAKS || POOL_MODES.some((mode) => notice.includes(CONSEQUENCES[mode]))
+  );
+}
+
+function describeClients(pools: readonly Pool[]): string {
+  const counts = [...Map.groupBy(pools, ({ role }) => role)].flatMap(([role, own]) => {
+    const count = own.reduce((sum, pool) => sum + pool.activeClients + pool.waitingClients, 0);
+    return count === 0 ? [] : [`${count} of ${role}`];
+  });
+  return counts.length === 0 ? "No pooler reports such a client now." : `Clients now: ${listed(counts)}.`;
+}
+
+function listed(items: readonly string[]): string {
+  const more = items.length > NAMED_MAX ? ` and ${items.length - NAMED_MAX} more` : "";
+  return `${items.slice(0, NAMED_MAX).join(", ")}${more}`;
+}

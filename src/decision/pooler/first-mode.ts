@@ -1,0 +1,30 @@
+/** `[pooler] first-mode`: how the Helm chart and the Ansible role give new poolers a mode, and leave that of running ones alone. */
+import type { Change } from "../../cluster/command.ts";
+import {
+  CHOICE_FEATURE_LEVEL,
+  isModeChosen,
+  type PoolMode,
+  poolerOf,
+} from "../../cluster/pooler/pooler-spec.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+
+export type FirstMode =
+  | { readonly reason: "first-pooler"; readonly change: Change }
+  | { readonly reason: "chosen" | "poolers-run" | "level-low" };
+
+/** For a host that is about to note its pooler. No client gets through a pooler before the first such note, so none changes its mode. */
+export function decideFirstMode(
+  { spec, members, generation, featureLevel }: ClusterState,
+  mode: PoolMode,
+): FirstMode {
+  if (isModeChosen(poolerOf(spec))) return { reason: "chosen" };
+  if (members.some(({ hasPooler }) => hasPooler === true)) return { reason: "poolers-run" };
+  if (mode === "transaction" && featureLevel < CHOICE_FEATURE_LEVEL) return { reason: "level-low" };
+  const pooler = { ...poolerOf(spec), mode, ...(mode === "transaction" ? { isChosen: true as const } : {}) };
+  const { declared, ...rest } = spec;
+  const kept = declared === undefined ? {} : { keepsDeclared: true as const };
+  return {
+    reason: "first-pooler",
+    change: { kind: "change-spec", generation, spec: { ...rest, pooler }, ...kept },
+  };
+}

@@ -1,0 +1,179 @@
+/** What is a choice of a mode and what is none, by command, request and file; and what each says. */
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describeUnchosenMode } from "../../../../src/api/pooler/describe-modes.ts";
+import type { PoolerDocument } from "../../../../src/api/pooler/pooler-documents.ts";
+import { defined } from "../../../../src/base/assert.ts";
+import { ok } from "../../../../src/base/result.ts";
+import { TRANSACTION_POOLING_BREAKS as BREAKS } from "../../../../src/cluster/pooler/mode-notices.ts";
+import {
+  DEFAULT_POOLER,
+  isModeChosen,
+  modeOf,
+  type PoolerSpec,
+  poolerOf,
+  poolingOf,
+} from "../../../../src/cluster/pooler/pooler-spec.ts";
+import type { DeclaredSpec } from "../../../../src/cluster/roles/declared.ts";
+import { decideFirstMode } from "../../../../src/decision/pooler/first-mode.ts";
+import { applyCommands, M1, read, request, stateOf } from "../../api/fixture.ts";
+import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+/** As release 0.4.0 stores and exports a pool size. */
+const STORED: PoolerSpec = { ...DEFAULT_POOLER, poolSize: 30 };
+const EXPORTED = "pooler: { mode: transaction, poolSize: 30, maxClients: 1000, pauseTimeout: 2s }";
+
+let member: FakeMember;
+let directory: string;
+beforeEach(async () => {
+  member = await startFakeMember();
+  directory = mkdtempSync(join(tmpdir(), "guacamole-modes-"));
+  applyCommands(member.fake);
+  begin(STORED);
+  setPooler(member.fake, M1);
+  member.fake.hosts["describe-pooler"] = () => ok(REPORT);
+});
+afterEach(async () => {
+  rmSync(directory, { recursive: true });
+  await member.close();
+});
+
+function begin(pooler: PoolerSpec | null, featureLevel = 7): void {
+  const { spec, members } = stateOf();
+  member.fake.state = stateOf({
+    featureLevel,
+    spec: pooler === null ? spec : { ...spec, pooler },
+    members: members.map((each) => ({ ...each, hasPooler: true })),
+  });
+}
+
+const state = () => defined(member.fake.state, "the state");
+const stored = () => poolerOf(state().spec);
+const isWarned = () => describeUnchosenMode(state()).length > 0;
+const run = (line: string) => member.guacamole(line.split(" "));
+const set = (words: string) => run(`pooler set --no-wait ${words}`);
+
+function apply(text: string, ...options: readonly string[]) {
+  writeFileSync(join(directory, "spec.yaml"), text);
+  return member.guacamole(["apply", "-f", join(directory, "spec.yaml"), ...options]);
+}
+
+test("status warns with the words of the command, until somebody chooses", async () => {
+  const before = await run("status");
+  expect(before.out).toContain(BREAKS);
+  expect((await run("pooler show")).out).toStartWith("transaction pooling (not chosen) ·");
+  const { err, out } = await set("--mode transaction");
+  expect([err, out.includes(BREAKS)]).toEqual([`${BREAKS}\n`, false]);
+  const after = await run("status");
+  expect([after.code, after.out.includes(BREAKS)]).toEqual([before.code, false]);
+  expect(poolingOf(state().spec)).toEqual(STORED);
+});
+
+test("no warning without poolers, with a stored session, or while the choice cannot be stored", async () => {
+  expect(describeUnchosenMode(stateOf({ featureLevel: 7 }))).toEqual([]);
+  begin({ ...STORED, mode: "session" });
+  expect(isWarned()).toBe(false);
+  begin(STORED, 6);
+  expect((await set("--mode transaction")).err).toContain(BREAKS);
+  expect([isWarned(), stored()]).toEqual([false, STORED]);
+  expect((await run("spec export")).out).not.toContain("isModeChosen");
+  expect((await set("--role app --mode session")).code).toBe(3);
+});
+
+test("sizes, exports and answers that are sent back choose nothing", async () => {
+  const exported = (await run("spec export")).out;
+  for (const text of [exported, EXPORTED]) expect((await apply(text, "--dry-run")).code).toBe(0);
+  await apply(exported.replace("poolSize: 30", "poolSize: 31"));
+  await apply(EXPORTED);
+  await set("--pool-size 32");
+  const { settings } = await read<PoolerDocument>(await request(member.fake, "GET", "/v1/pooler"));
+  for (const body of [settings, { ...settings, isModeChosen: undefined }])
+    await request(member.fake, "PATCH", "/v1/pooler", { ...body, poolSize: 33 });
+  expect(stored()).toEqual({ ...STORED, poolSize: 33 });
+  begin(null);
+  await apply(exported);
+  expect(stored()).toEqual(STORED);
+});
+
+test("a file, a request and a command that name transaction choose it, and the choice lasts", async () => {
+  expect((await apply("pooler: { mode: transaction, poolSize: 30 }")).out).toContain(BREAKS);
+  for (const text of [(await run("spec export")).out, EXPORTED])
+    expect((await apply(text, "--dry-run")).code).toBe(0);
+  await set("--pool-size 5");
+  expect(isModeChosen(stored())).toBe(true);
+  begin(null);
+  const answer = await request(member.fake, "PATCH", "/v1/pooler", { mode: "transaction" });
+  expect([(await read<PoolerDocument>(answer)).notices.includes(BREAKS), isWarned()]).toEqual([true, false]);
+  begin(STORED);
+  await set("--mode transaction --pool-size 5 --max-clients 9 --pause-timeout 3s");
+  expect(isWarned()).toBe(false);
+});
+
+test("a role gets a mode and gives it back, and the command says first whose clients it moves", async () => {
+  const { err, out } = await set("--role app --mode session");
+  expect(err).toMatch(/^This moves app to session pooling\. .* Clients now: 7 of app\.\n$/);
+  expect(out).toContain("\nsession pooling for app\n");
+  expect([isModeChosen(stored(), "app"), isModeChosen(stored(), "constructor"), isWarned()]).toEqual([
+    true,
+    false,
+    true,
+  ]);
+  expect((await set("--role app --mode session")).err).toBe("");
+  expect((await set("--mode session")).err).toMatch(
+    /all roles without a mode of their own .* No pooler reports/,
+  );
+  await set("--mode transaction");
+  expect((await set("--role app --mode default")).err).toMatch(
+    /^This moves app to transaction pooling.*\n.*PDO/,
+  );
+  expect(stored().roles).toBeUndefined();
+});
+
+test.each([
+  ["app@shop", "letters, digits"],
+  ["pgbouncer", "console"],
+  ["guacamole_pooler", "guacamole's own"],
+])("the role %s gets no mode", async (role, why) => {
+  expect((await set(`--role ${role} --mode session`)).err).toContain(why);
+  expect(stored()).toEqual(STORED);
+});
+
+test("a file that chooses no mode takes no choice back, and one that chooses says whom it moves", async () => {
+  await set("--role app --mode session");
+  await apply(EXPORTED);
+  expect(modeOf(stored(), "app")).toBe("session");
+  await set("--mode session");
+  await apply("pooler: { poolSize: 9 }");
+  expect(stored()).toMatchObject({ mode: "session", poolSize: 9, roles: { app: { mode: "session" } } });
+  const { out } = await apply(
+    "pooler: { mode: session, roles: { app: { mode: transaction } } }",
+    "--dry-run",
+  );
+  expect(out).toMatch(/This moves app to transaction pooling\. .* Clients now: 7 of app\.\n.*PDO/);
+});
+
+test("the logins of a rotated password have their role's mode", () => {
+  const logins = { newest: "a", previous: { login: "self", until: "" } } as const;
+  const declared: DeclaredSpec = { revision: 1, roles: { app: { since: 1, logins } } };
+  const roles = { app: { mode: "session" }, web: { mode: "session" } } as const;
+  const pooling = poolingOf({ declared, pooler: { ...STORED, roles } });
+  expect(["app_a", "app_b", "web_a"].map((name) => modeOf(pooling, name))).toEqual([
+    "session",
+    "session",
+    "transaction",
+  ]);
+});
+
+test("a host's first mode changes neither poolers that run, nor a choice", () => {
+  const fresh = stateOf({ featureLevel: 7 });
+  expect(decideFirstMode(fresh, "transaction")).toMatchObject({
+    change: { spec: { pooler: { isChosen: true } } },
+  });
+  expect(decideFirstMode({ ...fresh, featureLevel: 6 }, "transaction").reason).toBe("level-low");
+  expect(decideFirstMode(state(), "session").reason).toBe("poolers-run");
+  const chosen = { ...fresh.spec, pooler: { ...STORED, isChosen: true } } as const;
+  expect(decideFirstMode({ ...fresh, spec: chosen }, "session").reason).toBe("chosen");
+});
