@@ -209,6 +209,7 @@ describeStory(
       const pooler = story.service("orders-pooler");
       await story.until("the poolers' Service has all pods", async () => pooler.names.length === 3);
       for (const _ of pooler.names) expect(await query(pooler, "SELECT pg_is_in_recovery()")).toBe(false);
+      expect(await guacamole(story, "pooler", "show")).toStartWith("session pooling");
     });
 
     part("applies a changed spec without a restart, and says why one is refused", async (story) => {

@@ -3,6 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse, parseAllDocuments } from "yaml";
+import { TRANSACTION_POOLING_BREAKS } from "../../../src/cluster/pooler/mode-notices.ts";
 import { parseMemberConfig } from "../../../src/main/config/config.ts";
 import { CHART, programPath, whyNoKubernetes } from "../../support/kubernetes/programs.ts";
 import { ROOT } from "../../support/source-tree.ts";
@@ -45,6 +46,10 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
     expect(render({}, "1.orders").error).toContain("a letter first");
   });
 
+  test("says what transaction pooling breaks in the words of the command", () => {
+    expect(read("src/packaging/helm/guacamole/templates/NOTES.txt")).toContain(TRANSACTION_POOLING_BREAKS);
+  });
+
   test("passes a spec that is text as it is", () => {
     const spec = "postgres:\n  parameters: { cluster: { jit: off } } # {{ x }}\n";
     expect(atob(render({ spec }).find("Secret").data["spec.yaml"])).toBe(spec);
@@ -70,7 +75,12 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
       };
       const facts = { hostName: "pod", firstAddress: null };
       expect(parseMemberConfig("", { ...given, KUBERNETES_SERVICE_HOST: "fd00::1" }, facts)).toMatchObject({
-        value: { warnings: [], kubernetes: { apiAddress: "[fd00::1]:443" }, pooler: {} },
+        value: {
+          warnings: [],
+          kubernetes: { apiAddress: "[fd00::1]:443" },
+          pooler: {},
+          firstPoolMode: "session",
+        },
       });
       expect(parseMemberConfig("", given, facts)).toEqual({
         ok: false,

@@ -77,6 +77,10 @@ terminationGracePeriodSeconds: 180
 # PgBouncer in each pod, behind the Service NAME-pooler. The image needs it: make image PACKAGES=pgbouncer
 pooler:
   enabled: false
+  # The mode with which the poolers begin. session works with every driver, and a switchover ends its sessions. transaction keeps clients
+  # connected, but PHP's and Perl's drivers then lose commits: read docs/pooler.md first.
+  # Poolers that run keep their mode: change that with spec.pooler.mode.
+  firstMode: session
 
 # A PodMonitor for Prometheus' operator.
 monitoring:

@@ -4,6 +4,9 @@ guacamole_package_file: ""
 guacamole_package: guacamole
 # The keys and sections of guacamole.toml. The role adds init = "auto" and the secret.
 guacamole_config: {}
+# With a section pooler in guacamole_config: the mode with which the poolers begin. Those that run keep theirs.
+# session works with every driver. With transaction PHP's and Perl's drivers lose commits: read docs/pooler.md first.
+guacamole_pooler_first_mode: session
 # Required. The same on every host, 20 characters or more: openssl rand -hex 32
 guacamole_secret: ""
 # The spec, a file on the machine that runs Ansible. Empty: none is applied.

@@ -28,6 +28,15 @@
 - name: Install the package
   ansible.builtin.import_tasks: package.yml
 
+# Release 0.4.0 refuses the key first-mode, which came with this option.
+- name: Look whether this release lets poolers begin with a mode
+  ansible.builtin.command: guacamole pooler set --help
+  register: guacamole_pooler_help
+  check_mode: false
+  changed_when: false
+  failed_when: false
+  when: guacamole_config.pooler is defined
+
 - name: Write guacamole.toml
   ansible.builtin.template:
     src: guacamole.toml.j2

@@ -45,6 +45,9 @@ priorityClassName: {{ quote . }}
 - { name: GUACAMOLE_POSTGRES_ADVERTISE, value: "$(GUACAMOLE_NAME).{{ $domain }}:5432" }
 - { name: GUACAMOLE_POSTGRES_CERTIFICATE_NAMES, value: {{ include "guacamole.certificateNames" . | quote }} }
 - { name: GUACAMOLE_POOLER_ENABLED, value: {{ quote .Values.pooler.enabled }} }
+{{- if .Values.pooler.enabled }}
+- { name: GUACAMOLE_POOLER_FIRST_MODE, value: {{ .Values.pooler.firstMode | default "session" }} }
+{{- end }}
 - name: GUACAMOLE_KUBERNETES_POD_IP
   valueFrom:
     fieldRef: { fieldPath: status.podIP }
