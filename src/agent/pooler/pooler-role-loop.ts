@@ -5,8 +5,8 @@
 
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
-import { admittedNames } from "../../cluster/pooler/refusals.ts";
 import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
+import { admittedNames } from "../../cluster/pooler/refusals.ts";
 import { memberById } from "../../cluster/state.ts";
 import { decideFirstMode } from "../../decision/pooler/first-mode.ts";
 import { memberVerifierOf, poolerPasswordOf } from "../../postgres/member-password.ts";
