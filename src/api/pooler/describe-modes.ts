@@ -1,10 +1,16 @@
 /** The modes of pooling in answers: what a change of them does, and the warning while nobody has chosen one. */
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import { describeModeChange, TRANSACTION_POOLING_BREAKS } from "../../cluster/pooler/mode-notices.ts";
-import { byLoginOf, CHOICE_FEATURE_LEVEL, isModeChosen, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import {
+  byLoginOf,
+  CHOICE_FEATURE_LEVEL,
+  isModeChosen,
+  ownModesOf,
+  poolerOf,
+} from "../../cluster/pooler/pooler-spec.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import { isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { SpecCall } from "../spec/section.ts";
 import type { Warning } from "../status/warning.ts";
 
@@ -25,6 +31,17 @@ export async function modeNoticesOf(
     after,
     answers.flatMap((each) => (each.ok ? (each.value?.pools ?? []) : [])),
   );
+}
+
+/** The supervisor of release 0.4.0 drops the roles' settings, and a host keeps it until its long work has ended. */
+export function describeUnknownRoles(snapshot: ClusterSnapshot): string[] {
+  if (ownModesOf(poolerOf(snapshot.state.spec)).length === 0) return [];
+  return snapshot.state.members.flatMap(({ id, name }) => {
+    const { pooler, supervisor } = statusOf(snapshot, id) ?? {};
+    if (pooler?.spec === undefined || pooler.spec.roles !== undefined || supervisor?.whyKept === undefined)
+      return [];
+    return `The supervisor of ${name} is of release ${supervisor.release}, so all roles have the cluster's mode there until it is replaced: ${supervisor.whyKept}.`;
+  });
 }
 
 /** Not below the level of choices, where choosing transaction pooling could not end it. */

@@ -8,6 +8,7 @@ import { POOLER_FEATURE_LEVEL, poolerOf, poolingOf } from "../../cluster/pooler/
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import type { Warning } from "../status/warning.ts";
+import { describeUnknownRoles } from "./describe-modes.ts";
 import type { MemberPoolerDocument, PoolerDocument } from "./pooler-documents.ts";
 import { describePoolerSpec } from "./pooler-section.ts";
 
@@ -56,7 +57,7 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
     unheard: members
       .filter(({ id, kind }) => kind === "data" && statusOf(snapshot, id) === null)
       .map(({ name }) => name),
-    notices: describeExcess(snapshot),
+    notices: [...describeExcess(snapshot), ...describeUnknownRoles(snapshot)],
   };
 }
 

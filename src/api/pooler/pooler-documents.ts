@@ -28,7 +28,7 @@ export const PoolerSpecSchema = t.Object(
     isModeChosen: t.Optional(
       t.Boolean({
         description:
-          "False: `transaction` is only the default. Answers and exports have it, so that sending them back chooses nothing. Leave it out when you name a mode",
+          "Whether `transaction` is a choice, and not only the default. Naming the mode is enough, but beside all of `poolSize`, `maxClients` and `pauseTimeout` it is taken for an export or an answer that is sent back, which chooses nothing",
       }),
     ),
     roles: byRole(

@@ -35,7 +35,12 @@ type Cluster = Pick<ClusterState, "spec" | "featureLevel">;
 export const pooler = section("pooler", {
   scope: "operator",
   schema: orNull(PoolerSpecSchema),
-  show: describePoolerSpec,
+  show(stored, state) {
+    // An upgrade does not change the export.
+    const shown = describePoolerSpec(stored, state);
+    const { isModeChosen, ...released } = shown;
+    return isModeChosen === true ? shown : released;
+  },
   check: requireAdminToAdmit,
   read: (sent, { state }) => sentPoolerSpec(sent, state),
   checkOnServers: async (target, call) => ({ notices: await modeNoticesOf(target, call) }),
@@ -59,7 +64,8 @@ export function describePoolerSpec(spec: PoolerSpec, { featureLevel }: Cluster):
  */
 function sentPoolerSpec(sent: PoolerSpecBody, state: Cluster): PoolerSpec | null {
   const present = poolerOf(state.spec);
-  const isChosen = isChoice(sent, state.spec.pooler);
+  // An old export may well overwrite session pooling, and the warning then has to come back.
+  const isChosen = isChoice(sent, state.spec.pooler === undefined || present.isChosen === true);
   if (sent.mode === "session" || (sent.mode !== undefined && isChosen))
     return poolerSpecFrom(sent, true, state);
   const {
@@ -79,20 +85,22 @@ export function changedPoolerSpec(change: PoolerChange, state: Cluster): PoolerS
   });
   const roles = { ...present.roles, ...Object.fromEntries(changed) };
   const isChosen =
-    change.mode === undefined ? (change.isModeChosen ?? isModeChosen(present)) : isChoice(change, present);
+    change.mode === undefined
+      ? (change.isModeChosen ?? isModeChosen(present))
+      : isChoice(change, isModeChosen(present));
   return poolerSpecFrom({ ...describePoolerSpec(present, state), ...change, roles }, isChosen, state);
 }
 
 /**
- * Naming a mode chooses it, unless the sender only repeats what it was shown. Answers say so in `isModeChosen`. The exports of release 0.4.0,
- * and programs that know only its fields, lack that: they are known by having all of those fields.
+ * Naming a mode chooses it, unless the sender only repeats what it was shown. Exports, and programs that write back what they have read, are
+ * known by having all four fields of release 0.4.0.
  *
- * @param shown the section that the sender may have read.
+ * @param ifComplete whether such a section is a choice, where it does not say so itself.
  */
-function isChoice(sent: Omit<PoolerSpecBody, "roles">, shown: PoolerSpec | undefined): boolean {
+function isChoice(sent: Omit<PoolerSpecBody, "roles">, ifComplete: boolean): boolean {
   const { mode, poolSize, maxClients, pauseTimeout } = sent;
-  const isRepeated = shown !== undefined && ![poolSize, maxClients, pauseTimeout].includes(undefined);
-  return sent.isModeChosen ?? (mode !== undefined && (!isRepeated || isModeChosen(shown)));
+  const isComplete = ![poolSize, maxClients, pauseTimeout].includes(undefined);
+  return sent.isModeChosen ?? (mode !== undefined && (!isComplete || ifComplete));
 }
 
 /** Null: the defaults. Below the level of choices, `transaction` is stored as release 0.4.0 stores it. */

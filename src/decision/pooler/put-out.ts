@@ -4,7 +4,7 @@ import { groupsIn, withMembers } from "../../cluster/pooler/group-members.ts";
 import { rulesOfPoolers } from "../../cluster/pooler/pooled-rules.ts";
 import { type Pool, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import type { PooledRule } from "../../cluster/pooler/pooler-access.ts";
-import { modeOf, poolerOf } from "../../cluster/pooler/pooler-spec.ts";
+import { byLoginOf, modeOf } from "../../cluster/pooler/pooler-spec.ts";
 import { type JudgedChange, PASSWORD_CHANGED, type Refusal } from "../../cluster/pooler/refusals.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 
@@ -43,7 +43,7 @@ export function putOut(
     );
     if (shut.length > 0) return [out("rules", shut)];
     // A session keeps its server connection, and needs no password any more.
-    const isCut = next.password !== now.password && modeOf(poolerOf(after.spec), role) === "transaction";
+    const isCut = next.password !== now.password && modeOf(byLoginOf(after.spec), role) === "transaction";
     return [out(PASSWORD_CHANGED, own)].filter(({ clients }) => isCut && clients > 0);
   });
   return found.toSorted((a, b) => b.clients - a.clients);

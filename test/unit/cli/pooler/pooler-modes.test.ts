@@ -93,9 +93,11 @@ test("sizes, exports and answers that are sent back choose nothing", async () =>
   for (const body of [settings, { ...settings, isModeChosen: undefined }])
     await request(member.fake, "PATCH", "/v1/pooler", { ...body, poolSize: 33 });
   expect(stored()).toEqual({ ...STORED, poolSize: 33 });
-  begin(null);
-  await apply(exported);
+  await set("--mode session");
+  expect((await apply(exported)).out).toContain(BREAKS);
   expect(stored()).toEqual(STORED);
+  begin(STORED, 6);
+  expect((await run("spec export")).out).toBe(exported);
 });
 
 test("a file, a request and a command that name transaction choose it, and the choice lasts", async () => {
@@ -153,6 +155,14 @@ test("a file that chooses no mode takes no choice back, and one that chooses say
     "--dry-run",
   );
   expect(out).toMatch(/This moves app to transaction pooling\. .* Clients now: 7 of app\.\n.*PDO/);
+});
+
+test("show says that an older supervisor does not know a role's mode", async () => {
+  const { fake } = member;
+  setPooler(fake, M1, { spec: STORED });
+  fake.local = fake.local && { ...fake.local, supervisor: { release: "0.4.0", whyKept: "a backup runs" } };
+  expect((await run("pooler show")).out).not.toContain("supervisor");
+  expect((await set("--role app --mode session")).out).toContain("The supervisor of m1 is of release 0.4.0");
 });
 
 test("the logins of a rotated password have their role's mode", () => {
