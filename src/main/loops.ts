@@ -31,6 +31,7 @@ import type { Ask } from "../cluster/host-calls.ts";
 import { planBackup } from "../dispatch/plan-backup.ts";
 import { planRehearsal } from "../dispatch/plan-rehearsal.ts";
 import type { FounderOptions } from "../founding/founder.ts";
+import { isPortRefusing } from "../peer/port-refusal.ts";
 import { whyUnresolved } from "../postgres/resolve-name.ts";
 import { checkedWalFile } from "./backup/checked-wal-file.ts";
 import type { MemberConfig } from "./config/config.ts";
@@ -92,7 +93,10 @@ export function declareLoops(
   const host = config.pooler;
   const access = new AccessKeeper({ ...self, supervisor, dataDirectory: config.dataDir });
   const accessFor = (route: Route) => access.accessFor(route);
-  const pooler = host === null ? null : new PoolerLoop({ ...self, supervisor, host, accessFor });
+  const pooler =
+    host === null
+      ? null
+      : new PoolerLoop({ ...self, supervisor, host, accessFor, isRefusing: isPortRefusing });
   const archive = new ArchiveLoop({
     ...self,
     ask,

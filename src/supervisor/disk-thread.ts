@@ -69,6 +69,7 @@ export function serveDiskThread(clock: Clock, openLog: (settings: SupervisorSett
     listening: () => work().listening(),
     request: (asked) => work().request(asked),
     facts: ({ wantsExisting }) => work().facts(wantsExisting),
+    stopPooler: () => work().stopPooler(),
     removeSocket: () => work().removeSocket(),
     standBy: () => work().standBy(),
     end: () => work().end(),
@@ -235,6 +236,11 @@ class DiskWork {
       ...this.#supervisor.facts,
       ...(wantsExisting ? { existingServes: lookAtExisting(dataDirectory, "").serves } : {}),
     };
+  }
+
+  async stopPooler(): Promise<null> {
+    await this.#supervisor.pooler.stop();
+    return null;
   }
 
   removeSocket(): null {

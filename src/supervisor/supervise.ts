@@ -5,6 +5,7 @@
 import { dirname } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
+import { within } from "../base/within.ts";
 import { Front } from "./front/front.ts";
 import type { SupervisorSettings } from "./front/thread-protocol.ts";
 import { OrphanUndertaker } from "./process/orphans.ts";
@@ -59,10 +60,7 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
       await link.call("listening", null);
       const isGranted = (await Promise.race([ending, granted.promise])) === "granted";
       if (!isGranted) front.refuseWork();
-      const stopped =
-        !isGranted && settings.isContainer
-          ? front.handle({ kind: "stop", mode: "fast", deadlineMs: stopMs, whileAdvancing: true }, null)
-          : null;
+      const stopped = !isGranted && settings.isContainer ? stopServers(front, options) : null;
       // First: the runtime removes the file when it stops listening, and would wait for a disk that hangs.
       await link.call("removeSocket", null);
       listener.stop(true);
@@ -78,6 +76,23 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
   };
   await Promise.race([run(), link.broken]);
   undertaker.stop();
+}
+
+/** The pooler first, since its transactions may run on this PostgreSQL. */
+async function stopServers(
+  front: Front,
+  { clock, stopMs }: RunSupervisorOptions,
+): ReturnType<Front["handle"]> {
+  const { link } = front;
+  const beganAtMs = clock.nowMs();
+  await within(link.call("stopPooler", null), stopMs / 2, { clock, what: "the pooler's end" }).catch(
+    (error: unknown) => link.log.warn("supervisor.pooler.problem", { problem: messageOf(error) }),
+  );
+  const deadlineMs = Math.max(stopMs / 2, stopMs - (clock.nowMs() - beganAtMs));
+  return front.handle(
+    { kind: "stop", mode: "fast", deadlineMs: Math.round(deadlineMs), whileAdvancing: true },
+    null,
+  );
 }
 
 function listen(

@@ -275,10 +275,12 @@ export class Supervisor {
 
   /** For health checks without the member. */
   get facts(): DiskFacts {
+    const { state: pooler, closedFor } = this.pooler.report;
     return {
       hasStandbySignal: isStandby(this.#paths.dataDirectory),
       promises: this.#fencing.current,
-      pooler: this.pooler.report.state,
+      pooler,
+      ...(closedFor === undefined ? {} : { poolerClosedFor: closedFor }),
     };
   }
 

@@ -7,6 +7,7 @@ import type { Result } from "../../base/result.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import { accessInForce, givenAccess } from "../../cluster/hba/hba-own.ts";
 import type { DrainRequest, PauseRequest } from "../../cluster/pooler/calls.ts";
+import type { OtherPoolers } from "../../cluster/pooler/listening.ts";
 import type {
   PooledServer,
   PooledTransaction,
@@ -21,6 +22,7 @@ import { memberName } from "../../cluster/state.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { decidePooler, type PoolerDecision } from "../../decision/pooler/decide-pooler.ts";
+import { judgeOtherPoolers, laterPoolers } from "../../decision/pooler/other-poolers.ts";
 import { peersOf } from "../../decision/pooler/peers.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import { deadlineMsOf } from "../../supervisor/socket/messages.ts";
@@ -34,6 +36,8 @@ export interface PoolerLoopOptions extends OwnMember {
   readonly host: PoolerHost;
   /** Called at each turn, also in a failover. The error says why the pooler cannot run. */
   readonly accessFor: (route: Route) => Promise<Result<PoolerAccess, string>>;
+  /** Whether a host itself says that nothing listens at `host:port`. Never rejects. */
+  readonly isRefusing: (address: string) => Promise<boolean>;
 }
 
 export type Route = Pick<PoolerDecision, "primaryId" | "standbyId">;
@@ -57,6 +61,8 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
   #reportedAtMs = 0;
   /** This process has had all of the log once. Before that, its supervisor may know a later primary. */
   #isInformed = false;
+  /** As in `OtherPoolersView`. */
+  readonly #refusing = new Set<string>();
 
   /** Null: the supervisor has not answered lately. */
   get report(): PoolerReport | null {
@@ -86,7 +92,13 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
   wakesOn(): string {
     const { generation, authority, removed } = this.options.consensus.state;
     // The last two change how the pooler logs in.
-    return JSON.stringify([generation, this.#decide(), authority.certificatePem, removed?.at(-1)?.id]);
+    return JSON.stringify([
+      generation,
+      this.#decide(),
+      this.#isFenced,
+      authority.certificatePem,
+      removed?.at(-1)?.id,
+    ]);
   }
 
   /** Answers `DRAIN_POOLER`. */
@@ -102,6 +114,27 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
   resume(id: string): void {
     if (this.#asked?.id === id) this.#asked = null;
     this.driver.wake();
+  }
+
+  get #isFenced(): boolean {
+    return this.options.status()?.reason === "cut-off";
+  }
+
+  /** No turn waits for the ports that it asks: the next one has their answers. */
+  #judgeOthers(): OtherPoolers {
+    const { consensus, selfId, clock, isRefusing } = this.options;
+    const { state, observations, raft } = consensus;
+    const refusing = this.#refusing;
+    const view = { state, selfId, observations, nowMs: clock.nowMs(), refusing };
+    const others = judgeOtherPoolers({ ...view, hasLeader: raft.leaderId !== null, voterIds: raft.voterIds });
+    if (!others.startsWith("unheard")) refusing.clear();
+    else if (this.#report?.hasFailed === true)
+      for (const { id } of laterPoolers(state, selfId)) {
+        const address = observations.get(id)?.status.pooler?.address;
+        if (address !== undefined)
+          void isRefusing(address).then((isSo) => (isSo ? refusing.add(address) : refusing.delete(address)));
+      }
+    return others;
   }
 
   #decide(): PoolerDecision | null {
@@ -127,7 +160,9 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     if (!this.#isInformed) {
       await this.#keep({ kind: "describe-pooler" });
       this.#isInformed = (await consensus.barrier(BARRIER_MS)).kind === "reached";
-      if (!this.#isInformed && this.#report?.version !== undefined) return null;
+      // A closed pooler has no clients to lead astray, and needs settings to open again.
+      if (!this.#isInformed && this.#report?.version !== undefined && this.#report.state !== "closed")
+        return null;
     }
     if (consensus.state.featureLevel < POOLER_FEATURE_LEVEL)
       return "it starts when all members run this release, and the upgrade is finished ('guacamole upgrade')";
@@ -139,7 +174,8 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     if (!access.ok) return access.error;
     const settings = this.#settingsFor(decision, access.value);
     const settingsId = hashJson(settings);
-    const question = { kind: "keep-pooler", settingsId, pause: decision.pause } as const;
+    const known = { others: this.#judgeOthers(), ...(this.#isFenced ? ({ isFenced: true } as const) : {}) };
+    const question = { kind: "keep-pooler", settingsId, pause: decision.pause, ...known } as const;
     if (this.#report?.settingsId === settingsId) await this.#keep(question);
     if (this.#report?.settingsId !== settingsId) await this.#keep({ ...question, settings });
     return null;
@@ -160,6 +196,8 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
       peers: peersOf(state, this.options.consensus.observations, this.options.selfId),
       access,
       rulesRevision: givenAccess(state)?.revision ?? null,
+      clusterId: state.clusterId,
+      ...(laterPoolers(state, this.options.selfId).length > 0 ? { hasLaterPooler: true } : {}),
     };
   }
 

@@ -7,6 +7,7 @@ import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import { needsPoolerRole } from "../../cluster/pooler/pooler-access.ts";
 import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { admittedNames } from "../../cluster/pooler/refusals.ts";
+import { shownRulesOf } from "../../cluster/pooler/shown-rules.ts";
 import { memberById } from "../../cluster/state.ts";
 import { decideFirstMode } from "../../decision/pooler/first-mode.ts";
 import { memberVerifierOf, poolerPasswordOf } from "../../postgres/member-password.ts";
@@ -99,7 +100,13 @@ export class PoolerRoleLoop extends LoopBase<PoolerRoleLoopOptions> implements S
     const password = poolerPasswordOf(consensus.state);
     if (password !== this.#known?.password)
       this.#known = { password, verifier: await memberVerifierOf(password) };
-    if (await role.keep(this.#known.verifier, admittedNames(consensus.state.spec)))
+    if (
+      await role.keep(
+        this.#known.verifier,
+        admittedNames(consensus.state.spec),
+        shownRulesOf(consensus.state),
+      )
+    )
       log.info("pooler.role-made", {});
   }
 }

@@ -77,6 +77,13 @@ export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
   const { reign, featureLevel } = snapshot.state;
   return poolersOf(snapshot).flatMap(({ name, status: { state, problem } }) => {
     const isWaiting = state === "starting" && (reign?.lineage == null || featureLevel < POOLER_FEATURE_LEVEL);
+    if (state === "closed")
+      return {
+        code: "pooler-failing",
+        member: name,
+        text: `The pooler of ${name} has closed its port, so that clients try the next host: ${problem}.`,
+        hint: `It listens again by itself as soon as it can serve. Check the network from ${name} to the primary.`,
+      };
     const isBroken = state === "down" || state === "failing";
     if (!isBroken && (problem === undefined || isWaiting)) return [];
     const how = isBroken ? `is ${state}` : "has a problem";

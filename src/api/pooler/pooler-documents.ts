@@ -62,7 +62,7 @@ export const MemberPoolerSchema = t.Object(
   {
     state: t.String({
       description:
-        "`serving`: a query through it has reached the primary. `read-only`: the cluster follows a primary elsewhere, and a query has reached one of its standbys. `paused`: new transactions wait for a change of the primary. `starting`. `failing`: it runs, and queries fail. `down`: it does not run. `unknown`: its member or its supervisor does not answer",
+        "`serving`: a query through it has reached the primary. `read-only`: the cluster follows a primary elsewhere, and a query has reached one of its standbys. `paused`: new transactions wait for a change of the primary. `starting`. `failing`: it runs, and queries fail. `closed`: it cannot serve, and does not listen, so that clients try the next host. `down`: it does not run. `unknown`: its member or its supervisor does not answer",
     }),
     address: t.String({ description: "host:port for clients" }),
     problem: orNull(t.String({ description: "What is wrong, or what it waits for" })),

@@ -54,6 +54,9 @@ export class HealthObserver {
       ...(keepsAllOut(selfStatus?.checks?.refusal) ? { isRefusing: true } : {}),
       ...(leavesReadersToOthers(snapshot, selfStatus) ? { isUnfit: true } : {}),
       ...(selfStatus?.pooler === undefined ? {} : { pooler: selfStatus.pooler.state }),
+      ...(selfStatus?.pooler?.closedFor === undefined
+        ? {}
+        : { poolerClosedFor: selfStatus.pooler.closedFor }),
       balancing: balancingOf(this.#ports.balancing, memberById(state, selfId)?.tags, existing?.balancing),
     };
   }

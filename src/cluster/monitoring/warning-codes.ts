@@ -162,7 +162,7 @@ export const STATUS_WARNINGS = {
     "Wait for the end of the `VACUUM FULL`, `REINDEX` or transaction, or end the process that `guacamole status` names.",
   ),
   "pooler-failing": warning(
-    "A host's pooler does not run, queries through it fail, or it has not taken its settings. PostgreSQL is not affected.",
+    "A host's pooler does not run, queries through it fail, it has closed its port for that, or it has not taken its settings. PostgreSQL is not affected.",
     "`guacamole pooler show` has the cause. On that host, `guacamole doctor` checks the program and the port, and PgBouncer's log is `pooler.log` in `<data-dir>.guacamole`. It is tried again by itself.",
   ),
   "pooler-mode-unchosen": warning(

@@ -2,6 +2,7 @@
 
 import type { Upstream } from "../managed-settings.ts";
 import type { BudgetUse } from "./budget.ts";
+import type { ClosedFor } from "./listening.ts";
 import type { PoolerAccess } from "./pooler-access.ts";
 import type { PoolerSpec } from "./pooler-spec.ts";
 import type { TurnedAway } from "./refusals.ts";
@@ -57,6 +58,10 @@ export interface PoolerSettings {
   readonly access: PoolerAccess;
   /** Of the rules that `access` follows. Null: the default ones. */
   readonly rulesRevision: number | null;
+  /** Whose rules they are. Absent: an older release. */
+  readonly clusterId?: string;
+  /** Another one follows it in the connection string. Absent: none does. */
+  readonly hasLaterPooler?: true;
 }
 
 /** New transactions wait. The supervisor ends it `ms` after it first heard of `id`, whatever it is told later. */
@@ -69,17 +74,29 @@ export interface PoolerPause {
 
 /**
  * `serving`: a query through it has reached a primary that is not read-only. `paused`: clients wait for a primary. `failing`: it runs, and that has not worked for some seconds.
- * `read-only`: the same query has reached a standby of a cluster that follows. `down`: it does not run. `unknown`: the supervisor has not said, or not for some seconds.
+ * `read-only`: the same query has reached a standby of a cluster that follows. `closed`: it does not listen, so that clients go to another. `down`: it does not run. `unknown`: the supervisor has not said, or not for some seconds.
  */
-export type PoolerState = "starting" | "serving" | "read-only" | "paused" | "failing" | "down" | "unknown";
+export type PoolerState =
+  | "starting"
+  | "serving"
+  | "read-only"
+  | "paused"
+  | "failing"
+  | "closed"
+  | "down"
+  | "unknown";
 
 /** Part of a member's status. */
 export interface PoolerStatus {
   readonly state: PoolerState;
   /** host:port */
   readonly address: string;
-  /** Why it is `failing` or `down`, with the way out; or why it runs with older settings. Absent: nothing is wrong. */
+  /** Why it is `failing`, `closed` or `down`, with the way out; or why it runs with older settings. Absent: nothing is wrong. */
   readonly problem?: string;
+  /** Absent: it is not `closed`. */
+  readonly closedFor?: ClosedFor;
+  /** The last query through it has failed, though its state may not say so yet. Absent: it has not. */
+  readonly hasFailed?: true;
   /** PgBouncer's. Absent: not known. */
   readonly version?: string;
   /** The members that it leads to, as PgBouncer shows it. Absent: not known. */

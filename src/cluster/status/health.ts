@@ -3,6 +3,7 @@ import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Member } from "../member.ts";
 import { type MemberStatus, type PostgresStatus, servedAs } from "../observation.ts";
+import { type ClosedFor, WHY_CLOSED } from "../pooler/listening.ts";
 import type { PoolerState } from "../pooler/pooler.ts";
 import { type ClusterSpec, refusesStaleReads } from "../spec/spec.ts";
 import { type ClusterState, rulesOf } from "../state.ts";
@@ -53,6 +54,8 @@ export interface HealthView {
   readonly isHead?: true;
   /** Absent: the host has none. */
   readonly pooler?: PoolerState;
+  /** Absent: it is not `closed`, or an older release. */
+  readonly poolerClosedFor?: ClosedFor;
   readonly balancing: Balancing;
 }
 
@@ -281,6 +284,8 @@ function pooling(view: HealthView | null, query: URLSearchParams): Verdict {
   if (pooler === undefined) return no("this member knows of no pooler on its host");
   if (pooler === "read-only")
     return no("this cluster follows a primary elsewhere, so its poolers serve only reads");
+  if (pooler === "closed" && view.poolerClosedFor !== undefined)
+    return no(`the pooler has closed its port: ${WHY_CLOSED[view.poolerClosedFor]}`);
   if (pooler !== "serving" && pooler !== "paused")
     return no(`the pooler's state is ${pooler}: 'guacamole pooler show' says why`);
   if (memberOf(view)?.stopped?.isHostAway !== true) return yes(`the pooler is ${pooler}`);

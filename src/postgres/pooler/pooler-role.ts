@@ -5,6 +5,7 @@ import { within } from "../../base/within.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
 import { openAsSuperuser, type SuperuserAccess } from "../own-session.ts";
+import { literal } from "../quote-sql.ts";
 import { superuserSession } from "../session-settings.ts";
 import {
   ADMISSIONS,
@@ -63,11 +64,12 @@ export class PoolerRole {
    * Makes them, or makes them what they are to be.
    *
    * @param admitted the names that may come although they are powerful.
+   * @param shownRules as `shownRulesOf` words them.
    * @returns whether anything had to be done. Rejects if it cannot be.
    */
-  async keep(verifier: string, admitted: readonly string[] = []): Promise<boolean> {
+  async keep(verifier: string, admitted: readonly string[] = [], shownRules = ""): Promise<boolean> {
     try {
-      return await this.#inTime(this.#keep(verifier, JSON.stringify(admitted)));
+      return await this.#inTime(this.#keep(verifier, JSON.stringify(admitted), shownRules));
     } catch (error) {
       await this.close();
       throw error;
@@ -101,8 +103,12 @@ export class PoolerRole {
     await sql?.end({ timeout: 0 });
   }
 
-  async #keep(verifier: string, admitted: string): Promise<boolean> {
-    const statements = statementsFor(verifier, this.#options.home().major);
+  async #keep(verifier: string, admitted: string, shownRules: string): Promise<boolean> {
+    const statements = [
+      ...statementsFor(verifier, this.#options.home().major),
+      // Where the poolers' check reads it.
+      `COMMENT ON SCHEMA public IS ${literal(shownRules)}`,
+    ];
     const version = `${hashJson(statements).slice(0, 16)} `;
     this.#sql ??= this.#open(POOLER_DATABASE);
     const sql = this.#sql;

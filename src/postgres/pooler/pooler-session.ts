@@ -11,6 +11,8 @@ export interface SessionPlace {
   readonly socketPath: string;
   readonly user: string;
   readonly database: string;
+  /** More parameters of the login. */
+  readonly settings?: Readonly<Record<string, string>>;
 }
 
 interface Awaited extends PromiseWithResolvers<readonly Row[]> {
@@ -68,7 +70,10 @@ class Connection {
   #login: Promise<unknown> = Promise.resolve();
   #whyClosed: string | null = null;
 
-  static async open({ socketPath, user, database }: SessionPlace, onClose: () => void): Promise<Connection> {
+  static async open(
+    { socketPath, user, database, settings }: SessionPlace,
+    onClose: () => void,
+  ): Promise<Connection> {
     const connection = new Connection();
     const close = () => {
       connection.#close("PgBouncer has closed the connection");
@@ -78,7 +83,8 @@ class Connection {
       unix: socketPath,
       socket: { data: (_socket, chunk) => connection.#read(chunk), close, error: close },
     });
-    const body = Buffer.from(`\0\0\0\0user\0${user}\0database\0${database}\0application_name\0guacamole\0\0`);
+    const parameters = Object.entries({ user, database, application_name: "guacamole", ...settings });
+    const body = Buffer.from(`\0\0\0\0${parameters.flat().join("\0")}\0\0`);
     body.writeInt32BE(PROTOCOL);
     connection.#login = connection.#send("", body);
     return connection;

@@ -93,14 +93,14 @@ export function renderPooler(
   const users = userLines(settings, formerRoles);
   const ini = [
     "; Written by guacamole, which replaces every change.",
+    "[peers]",
+    ...(settings.peers?.others ?? []).map((peer) => `${peer.id} = ${target(peer, { pool_size: "20" })}`),
+    ...(users.length === 0 ? [] : ["[users]", ...users]),
     "[pgbouncer]",
     ...Object.entries({ ...settingsOf(settings), ...accessSettingsOf(settings, places) }).map(
       ([name, value]) => `${name} = ${value}`,
     ),
     `peer_id = ${settings.peers?.ownId ?? 0}`,
-    "[peers]",
-    ...(settings.peers?.others ?? []).map((peer) => `${peer.id} = ${target(peer, { pool_size: "20" })}`),
-    ...(users.length === 0 ? [] : ["[users]", ...users]),
     "[databases]",
     ...databaseLines(settings, names),
   ];

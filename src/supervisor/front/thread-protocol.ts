@@ -26,7 +26,8 @@ export interface SupervisorSettings {
 }
 
 /** What answers for load balancers depend on, and only the disk thread can find out. */
-export interface DiskFacts extends Pick<KnownAlone, "hasStandbySignal" | "promises" | "pooler"> {
+export interface DiskFacts
+  extends Pick<KnownAlone, "hasStandbySignal" | "promises" | "pooler" | "poolerClosedFor"> {
   /** Absent: not asked for. */
   readonly existingServes?: ReturnType<NonNullable<KnownAlone["existingServes"]>>;
 }
@@ -52,6 +53,8 @@ export interface DiskCalls {
     readonly event: string;
     readonly fields: LogFields;
   }) => null;
+  /** PgBouncer ends with the container: it stops listening, and its transactions get some seconds. */
+  readonly stopPooler: (nothing: null) => null;
   readonly removeSocket: (nothing: null) => null;
   /** Gives the lock to the next supervisor. It is answered only if that one does not come up. */
   readonly standBy: (nothing: null) => null;

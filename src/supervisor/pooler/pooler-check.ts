@@ -3,6 +3,7 @@
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { GroupMembers, GroupsQuestion } from "../../cluster/pooler/group-members.ts";
+import type { ListeningView, PoolerFailure } from "../../cluster/pooler/listening.ts";
 import type { PooledDatabase, PooledServer, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { groupQuery, parseGroups } from "../../postgres/pooler/group-query.ts";
@@ -15,6 +16,7 @@ import {
 import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
 import { loginEnvironment, OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import { psql } from "../../postgres/psql.ts";
+import { FenceWatch } from "./fence-watch.ts";
 import type { Logins } from "./login-watch.ts";
 
 const ANSWER_MS = 3_000;
@@ -24,20 +26,32 @@ const FAILING_MS = 5_000;
 const NEXT_CHECK_MS = ANSWER_MS + 1_000;
 
 const IS_WRITABLE = "pg_catalog.current_setting('transaction_read_only') OPERATOR(pg_catalog.=) 'off'";
-/** It fails if clients' logins would. */
-const CHECK = `SELECT datname, oid, datallowconn, ${IS_WRITABLE} AS writable,
+/** It fails if clients' logins would. PgBouncer may have restored an earlier default for this session, which would hide the server's. */
+const CHECK = `RESET default_transaction_read_only;
+  SELECT datname, oid, datallowconn, pg_catalog.pg_is_in_recovery() AS standby,
+    pg_catalog.current_setting('default_transaction_read_only') AS fence,
+    (SELECT pg_catalog.obj_description('public'::pg_catalog.regnamespace, 'pg_namespace')) AS rules,
     to_regprocedure('${STANDING_SIGNATURE}') IS NOT NULL AS has_standing
-  FROM pg_catalog.pg_database WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
+  FROM pg_catalog.pg_database
+  WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
+
+const READ_ONLY = "the server that it leads to is read-only";
+const REFUSED = /authentication failed|certificate|unknown ca/;
+const CROWDED = /too many (clients|connections)|connection slots/;
 
 export class PoolerCheck {
+  readonly fence = new FenceWatch();
+  /** As in `shownRulesOf`. Null: no server has answered. */
+  shownRules: string | null = null;
   readonly #session: PoolerSession;
   readonly #clock: Clock;
   #found: "starting" | "serving" | "read-only" = "starting";
-  #failure: { readonly why: string; readonly sinceMs: number; readonly borneMs: number } | null = null;
+  #failure: (PoolerFailure & { readonly why: string }) | null = null;
   /** Changes when the result of a check that is under way says nothing any more. */
   #round = 0;
   #isUnderWay = false;
   #hasStanding = false;
+  #hasPassed = false;
 
   constructor(socketPath: string, clock: Clock) {
     this.#session = new PoolerSession({ socketPath, user: POOLER_ROLE, database: OWN_NAMES.primary }, clock);
@@ -47,6 +61,15 @@ export class PoolerCheck {
   /** The last one has failed, however lately. */
   get hasFailed(): boolean {
     return this.#failure !== null;
+  }
+
+  /** Null: the last one has not failed. */
+  get whyFailed(): string | null {
+    return this.#failure?.why ?? null;
+  }
+
+  get outcome(): ListeningView["check"] {
+    return this.#failure ?? (this.#hasPassed ? "passed" : "none-yet");
   }
 
   get verdict(): {
@@ -62,6 +85,7 @@ export class PoolerCheck {
   /** The pooler pauses, or leads to another server: earlier failures say nothing of the time after that. */
   beginAnew(): void {
     this.#round += 1;
+    this.#hasPassed = false;
     if (this.verdict.state === "failing") this.#found = "starting";
     this.#failure = null;
   }
@@ -84,8 +108,12 @@ export class PoolerCheck {
     this.#isUnderWay = true;
     try {
       const rows = await this.#session.query(CHECK, ANSWER_MS);
-      if (!isReadOnly && rows[0]?.["writable"] !== "t")
-        throw new Error("the server that it leads to is read-only");
+      const { standby, fence, rules = "" } = rows[0] ?? {};
+      this.shownRules = rules;
+      if (fence === "on") this.fence.noteFenced(this.#clock.nowMs());
+      else this.fence.noteClear(beganAtMs);
+      if (!isReadOnly && (standby !== "f" || fence !== "off")) throw new Error(READ_ONLY);
+      this.#hasPassed = true;
       this.#found = isReadOnly ? "read-only" : "serving";
       this.#failure = null;
       this.#hasStanding = rows[0]?.["has_standing"] === "t";
@@ -102,7 +130,7 @@ export class PoolerCheck {
       const isSilent = this.#clock.nowMs() - beganAtMs >= 0.9 * ANSWER_MS;
       const borneMs = Math.max(FAILING_MS, isSilent ? patienceMs + NEXT_CHECK_MS : 0);
       if (round === this.#round)
-        this.#failure = { why, sinceMs: this.#failure?.sinceMs ?? beganAtMs, borneMs };
+        this.#failure = { why, sinceMs: this.#failure?.sinceMs ?? beganAtMs, borneMs, kind: kindOf(why) };
       return null;
     } finally {
       this.#isUnderWay = false;
@@ -134,6 +162,13 @@ export class PoolerCheck {
   }
 }
 
+/** PgBouncer passes on the server's words. */
+function kindOf(why: string): PoolerFailure["kind"] {
+  if (why.endsWith(READ_ONLY)) return "read-only";
+  if (CROWDED.test(why)) return "crowded";
+  return REFUSED.test(why) ? "refused" : "other";
+}
+
 /** Asks a server directly. `refuses`: it runs, and does not take the pooler's password, which changes when a member is removed. */
 export async function tryServer(
   settings: PoolerSettings,
@@ -143,5 +178,5 @@ export async function tryServer(
   const session = { kind: "pooler", login: loginEnvironment(settings, server, directory) } as const;
   const ran = await psql({ binDirectory, session, script: [`SELECT ${IS_WRITABLE}`], deadlineMs: ANSWER_MS });
   if (ran.ok) return ran.value.lines[0] === "t" ? "writable" : "other";
-  return /authentication failed|certificate|unknown ca/.test(ran.error.message) ? "refuses" : "other";
+  return REFUSED.test(ran.error.message) ? "refuses" : "other";
 }

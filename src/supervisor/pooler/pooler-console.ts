@@ -7,7 +7,7 @@ import { within } from "../../base/within.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { Pool, PooledTransaction } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { PoolerSession, type Row } from "../../postgres/pooler/pooler-session.ts";
+import { PoolerSession, type Row, type SessionPlace } from "../../postgres/pooler/pooler-session.ts";
 import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import type { PooledClient } from "./access-watch.ts";
 
@@ -25,12 +25,14 @@ export interface Link {
 }
 
 export class PoolerConsole {
+  readonly #place: SessionPlace;
   readonly #session: PoolerSession;
   readonly #clock: Clock;
 
   constructor(socketPath: string, clock: Clock) {
     // PgBouncer lets its own system user in under this name.
-    this.#session = new PoolerSession({ socketPath, user: "pgbouncer", database: "pgbouncer" }, clock);
+    this.#place = { socketPath, user: "pgbouncer", database: "pgbouncer" };
+    this.#session = new PoolerSession(this.#place, clock);
     this.#clock = clock;
   }
 
@@ -133,17 +135,37 @@ export class PoolerConsole {
       }));
   }
 
-  /** The ids of some clients. */
+  /** The ids of some clients. @param withinMs only of those that have sent something so lately. */
   async clientsWhere(
     isMeant: (role: string, database: string, hasPrepared: boolean) => boolean,
+    withinMs = Number.POSITIVE_INFINITY,
   ): Promise<readonly string[]> {
     const rows = await this.#ask("SHOW CLIENTS");
+    // The times are in PgBouncer's zone, and the latest is that of this question.
+    const sentMs = ({ request_time: time = "" }: Row) =>
+      Date.parse(`${time.slice(0, 19).replace(" ", "T")}Z`);
+    const nowMs = rows.reduce((latest, row) => Math.max(latest, sentMs(row)), 0);
     return rows
+      .filter((row) => !(nowMs - sentMs(row) > withinMs))
       .filter(
         ({ user = "", database = "", prepared_statements: count }) =>
           isMeant(user, database, Number(count) > 0) && database !== "pgbouncer",
       )
       .map(({ id = "" }) => id);
+  }
+
+  /** Whether PgBouncer keeps this boolean setting for each client. It refuses any other at a login, whatever its release or its build. */
+  async keepsForClients(setting: string): Promise<boolean> {
+    const session = new PoolerSession({ ...this.#place, settings: { [setting]: "off" } }, this.#clock);
+    try {
+      await session.query("SHOW VERSION", ANSWER_MS);
+      return true;
+    } catch (error) {
+      if (String(error).includes("unsupported startup parameter")) return false;
+      throw error;
+    } finally {
+      session.close();
+    }
   }
 
   /** It may have left meanwhile. */

@@ -65,6 +65,8 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
   servers: listOf(pooledServer),
   peers: optional(object({ ownId: whole, others: listOf(object({ id: whole, host: text, port: whole })) })),
   rulesRevision: nullable(whole),
+  clusterId: optional(text),
+  hasLaterPooler: flag,
   access: object({
     password: text,
     certificatePem: lines,

@@ -18,7 +18,10 @@ import { readJson } from "../json-file.ts";
 const NOTE_FILE = "note.json";
 
 /** A reload changes none of this. */
-export type Start = Pick<PoolerHost, "program" | "listen">;
+export interface Start extends Pick<PoolerHost, "program" | "listen"> {
+  /** It has only its Unix socket. Absent: it listens. */
+  readonly isClosed?: true;
+}
 
 /** For the next supervisor. */
 interface Note {
@@ -85,8 +88,8 @@ export class PoolerFiles {
   }
 
   /** The next `write` looks at every file. */
-  noteStart({ host: { program, listen }, peers }: PoolerSettings): void {
-    this.#note = { names: this.#note.names, start: { program, listen }, peerId: peers?.ownId ?? 0 };
+  noteStart(start: Start, { peers }: PoolerSettings): void {
+    this.#note = { names: this.#note.names, start, peerId: peers?.ownId ?? 0 };
   }
 
   /**
@@ -101,7 +104,8 @@ export class PoolerFiles {
     const note = this.#note;
     const peers = { ownId: note.peerId ?? 0, others: settings.peers?.others ?? [] };
     const access = accessWithMembers(settings.access, this.groups);
-    const { files, mark } = renderPooler({ ...settings, peers, access }, note.names, this.#places, roles);
+    const started = note.start?.isClosed === true ? asClosed(settings) : settings;
+    const { files, mark } = renderPooler({ ...started, peers, access }, note.names, this.#places, roles);
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
     const all = [...files, [NOTE_FILE, JSON.stringify(note)] as const];
     await Promise.all(all.map(([name, text]) => overwrite(join(this.directory, name), text)));
@@ -114,6 +118,12 @@ export class PoolerFiles {
     this.#note = { start: null, names: [] };
     return rm(this.directory, { recursive: true, force: true });
   }
+}
+
+/** It has no clients to be patient for, and a new attempt finds a server that is back sooner than TCP's next one. */
+function asClosed(settings: PoolerSettings): PoolerSettings {
+  const { host } = settings;
+  return { ...settings, host: { ...host, listen: { ...host.listen, host: "" } }, patienceMs: 0 };
 }
 
 async function overwrite(path: string, text: string): Promise<void> {

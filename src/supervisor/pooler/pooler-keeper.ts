@@ -3,6 +3,7 @@ import type { Clock } from "../../base/clock.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { type OtherPoolers, WHY_CLOSED } from "../../cluster/pooler/listening.ts";
 import {
   POOLS_MAX,
   type Pool,
@@ -16,7 +17,8 @@ import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { PauseClock } from "./pause-clock.ts";
 import { tryServer } from "./pooler-check.ts";
-import { PoolerFiles } from "./pooler-files.ts";
+import { PoolerFiles, type Start } from "./pooler-files.ts";
+import { PoolerPort } from "./pooler-port.ts";
 import { PoolerProcess } from "./pooler-process.ts";
 import { PoolerSteering } from "./pooler-steering.ts";
 
@@ -38,10 +40,14 @@ export class PoolerKeeper {
   readonly #files: PoolerFiles;
   readonly #process: PoolerProcess;
   readonly #pause: PauseClock;
+  readonly #port: PoolerPort;
   readonly #counts = { pauses: 0, expiredPauses: 0, crashes: 0 };
   #settings: PoolerSettings | null = null;
   #settingsId: string | null = null;
   #toldAtMs = 0;
+  /** The member's last word. */
+  #others: OtherPoolers = "fail";
+  #isFenced = false;
   /** Null: PgBouncer does not run. */
   #steering: PoolerSteering | null = null;
   /** Why the last turn has failed, and why the last start has. */
@@ -60,14 +66,18 @@ export class PoolerKeeper {
     const { poolerDirectory: directory, poolerLogFile: logFile } = paths;
     this.#options = options;
     this.#files = new PoolerFiles(paths);
-    this.#pause = new PauseClock(clock);
     this.#process = new PoolerProcess({
       directory,
       logFile,
       clock,
       onCrash: (words) => this.#crashed(words),
     });
+    this.#pause = new PauseClock(clock);
     this.#process.adopt();
+    this.#port = new PoolerPort(
+      this.#process.running !== null && this.#files.start?.isClosed === true,
+      options,
+    );
     this.#wake();
   }
 
@@ -80,6 +90,8 @@ export class PoolerKeeper {
     return {
       ...(isPaused ? { state: "paused" } : verdict),
       ...(problem === null ? {} : { problem }),
+      ...this.#closure(problem),
+      ...(check?.hasFailed === true ? { hasFailed: true } : {}),
       ...(version === null ? {} : { version }),
       ...(turnedAway.length === 0 ? {} : { turnedAway }),
       ...(leads === null
@@ -98,13 +110,25 @@ export class PoolerKeeper {
     };
   }
 
+  /** What the report says instead while the port is closed. */
+  #closure(problem: string | null): Partial<PoolerReport> {
+    const isDown = this.#process.running === null && problem !== null;
+    if (this.#files.start?.isClosed !== true || isDown) return {};
+    const { closedFor } = this.#port;
+    if (closedFor === null) return { state: problem === null ? "starting" : "down" };
+    const causes = [WHY_CLOSED[closedFor], problem ?? this.#steering?.check.whyFailed];
+    return { state: "closed", closedFor, problem: causes.filter((each) => each != null).join("; ") };
+  }
+
   /** Returns at once: the report shows what came of it. */
-  keep({ settings, settingsId, pause }: SupervisorRequest<"keep-pooler">): void {
+  keep({ settings, settingsId, pause, others = "fail", isFenced }: SupervisorRequest<"keep-pooler">): void {
     if (settings === undefined && settingsId !== this.#settingsId) return;
     const before = this.#pause.wanted;
     if (settings !== undefined) this.#settings = settings;
     this.#settingsId = settingsId;
     this.#toldAtMs = this.#options.clock.nowMs();
+    if (isFenced === true && !this.#isFenced) this.#steering?.check.fence.noteFenced(this.#toldAtMs);
+    [this.#others, this.#isFenced] = [others, isFenced === true];
     this.#pause.ask(pause);
     const { wanted } = this.#pause;
     if (before === null && wanted !== null && wanted.isPlanned !== true) this.#steering?.pauseAtOnce();
@@ -188,15 +212,37 @@ export class PoolerKeeper {
     const steering = this.#steering;
     await steering.step();
     if (steering === this.#steering && this.#runsAsWanted) this.#startProblem = null;
-    if (this.#settings !== null) this.#followAlone(steering, this.#settings);
+    if (this.#settings === null || steering !== this.#steering) return;
+    this.#followAlone(steering, this.#settings);
+    await this.#keepPort(steering, this.#settings);
+  }
+
+  async #keepPort(steering: PoolerSteering, settings: PoolerSettings): Promise<void> {
+    const { check } = steering;
+    const isPaused = steering.isPaused || this.#pause.wanted !== null;
+    const others = this.#isAlone(settings) ? null : this.#others;
+    const wasClosed = this.#port.closedFor !== null;
+    const decided = this.#port.decide({ settings, check, isPaused, others });
+    if (decided?.listens === wasClosed) this.#wake();
+    // An error of a read-only server ends no connection, and a new one tries the other poolers first.
+    if (decided?.reason === "last" && typeof check.outcome === "object" && check.outcome.kind === "read-only")
+      await steering.endWriters("their server is read-only, and another pooler may serve");
+  }
+
+  #isAlone({ spec }: PoolerSettings): boolean {
+    return this.#options.clock.nowMs() - this.#toldAtMs > spec.pauseTimeoutMs + MEMBER_SILENT_MS;
+  }
+
+  #startFor({ host: { program, listen } }: PoolerSettings): Start {
+    return { program, listen, ...(this.#port.closedFor === null ? {} : { isClosed: true }) };
   }
 
   get #runsAsWanted(): boolean {
-    const { program, listen } = this.#settings?.host ?? this.#files.start ?? {};
-    return this.#process.running !== null && isSameJson({ program, listen }, this.#files.start);
+    const wanted = this.#settings === null ? this.#files.start : this.#startFor(this.#settings);
+    return this.#process.running !== null && wanted !== null && isSameJson(wanted, this.#files.start);
   }
 
-  /** Starts PgBouncer if it does not run, or if it has to listen elsewhere. */
+  /** Starts PgBouncer if it does not run, or if it has to listen elsewhere, or nowhere. */
   async #run(settings: PoolerSettings): Promise<void> {
     const { clock, log } = this.#options;
     const { program, listen } = settings.host;
@@ -205,9 +251,10 @@ export class PoolerKeeper {
       const found = await findPgBouncer(program, process.env["PATH"] ?? "");
       if (!found.ok) throw new Error(found.error);
       this.#letGo();
-      await this.#process.stop();
-      this.#files.noteStart(settings);
-      await this.#files.write(settings);
+      const hasClients = this.#files.start?.isClosed !== true;
+      this.#files.noteStart(this.#startFor(settings), settings);
+      await (hasClients ? this.#process.stop() : this.#process.stop(0));
+      await this.#files.write(this.#settings ?? settings);
       this.#process.start(found.value.program, listen);
       log.info("supervisor.pooler.started", { ...found.value });
     } catch (error) {
@@ -220,8 +267,8 @@ export class PoolerKeeper {
 
   /** Without its member nobody tells the pooler that a change is over, or where the primary is now. It chooses none: it finds the one. */
   #followAlone(steering: PoolerSteering, settings: PoolerSettings): void {
-    const { clock, log } = this.#options;
-    const isAlone = () => clock.nowMs() - this.#toldAtMs > settings.spec.pauseTimeoutMs + MEMBER_SILENT_MS;
+    const { log } = this.#options;
+    const isAlone = () => this.#isAlone(settings);
     if (this.#isSearching || !isAlone() || !(steering.isPaused || steering.check.hasFailed)) return;
     this.#isSearching = true;
     void this.#findPrimary(settings).then((primary) => {

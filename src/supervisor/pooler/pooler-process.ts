@@ -24,6 +24,8 @@ export interface PoolerProcessOptions {
   readonly onCrash: (lastWords: string) => void;
 }
 
+/** Idle clients cannot go on meanwhile, and a session keeps its server for all of it. */
+const FINISH_MS = 5_000;
 const STOP_MS = 1_000;
 const POLL_MS = 5;
 
@@ -64,15 +66,15 @@ export class PoolerProcess {
     }
   }
 
-  /** Its clients' connections end with it. */
-  async stop(): Promise<void> {
+  /** It stops listening at once, and running transactions get `withinMs`. Then its clients' connections end with it. */
+  async stop(withinMs = FINISH_MS): Promise<void> {
     const running = this.#running;
     if (running === null) return;
     this.release();
     const { clock } = this.#options;
-    for (const signal of ["SIGQUIT", "SIGKILL"] as const) {
+    for (const signal of ["SIGINT", "SIGQUIT", "SIGKILL"] as const) {
       signalProcess(running, signal);
-      const untilMs = clock.nowMs() + STOP_MS;
+      const untilMs = clock.nowMs() + (signal === "SIGINT" ? withinMs : STOP_MS);
       while (isSameProcess(running.pid, running.startTicks) && clock.nowMs() < untilMs)
         await clock.sleep(POLL_MS);
     }

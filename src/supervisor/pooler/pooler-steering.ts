@@ -104,6 +104,7 @@ export class PoolerSteering {
         this.#watch.open();
         this.#inBackground(this.#runCheck());
         await this.#endStranded();
+        await this.#undoFence();
       }
       this.pools = await this.#console.pools();
     } catch (error) {
@@ -151,6 +152,13 @@ export class PoolerSteering {
       await clock.sleep(Math.max(POLL_MS, waitedMs / 50));
     }
     return [];
+  }
+
+  /** @param withinMs only those that have sent something so lately. */
+  async endWriters(why: string, withinMs = Number.POSITIVE_INFINITY): Promise<void> {
+    const readers = readersOf(this.#options.files.names);
+    const isWriter = (role: string, name: string) => role !== POOLER_ROLE && !readers.has(name);
+    await this.#endClients(await this.#console.clientsWhere(isWriter, withinMs), why);
   }
 
   /** PgBouncer may go on, and is not left paused. */
@@ -261,13 +269,8 @@ export class PoolerSteering {
     if (primary?.member !== settings.primary.member || standby?.member !== settings.standby.member)
       this.strandedAtMs = clock.nowMs() + STRANDED_MS;
     // Writers would get errors here for as long as they stay, and find the other site when they connect again.
-    if (this.leads !== null && this.leads.isReadOnly !== true && settings.isReadOnly === true) {
-      const readers = readersOf(names);
-      const writers = await this.#console.clientsWhere(
-        (role, name) => role !== POOLER_ROLE && !readers.has(name),
-      );
-      await this.#endClients(writers, "this site has no primary any more");
-    }
+    if (this.leads !== null && this.leads.isReadOnly !== true && settings.isReadOnly === true)
+      await this.endWriters("this site has no primary any more");
     this.leads = settings;
     this.#names = names;
   }
@@ -278,6 +281,7 @@ export class PoolerSteering {
     const { names } = files;
     const databases = await this.check.run(this.leads ?? {});
     if (databases === null) return;
+    if (this.check.fence.isOver) wake();
     if (names === this.#names && names === files.names && files.noteDatabases(databases)) wake();
     await this.#followRoles();
     if (await this.#readGroups()) wake();
@@ -352,6 +356,20 @@ export class PoolerSteering {
     };
     for (const server of new Set(former.map((link) => link.server))) this.#inBackground(endIfDead(server));
     this.strandedAtMs = null;
+  }
+
+  /** New server connections give each pool a new greeting. Nothing but its end makes PgBouncer forget a client's setting. */
+  async #undoFence(): Promise<void> {
+    const { clock, wake } = this.#options;
+    const { fence } = this.check;
+    if (!fence.isOver) return;
+    await this.#finishLogins();
+    await this.#console.reconnect();
+    if (await this.#console.keepsForClients("default_transaction_read_only"))
+      await this.endWriters("PgBouncer would keep them read-only", fence.metWithinMs(clock.nowMs()));
+    fence.noteUndone();
+    // For the reload that lets pools grow again.
+    wake();
   }
 
   async #endClients(ids: readonly string[], why: string): Promise<void> {

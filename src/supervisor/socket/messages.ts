@@ -45,6 +45,7 @@ import {
 } from "../../cluster/messages/fields.ts";
 import { message } from "../../cluster/messages/message.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
+import { OTHER_POOLERS } from "../../cluster/pooler/listening.ts";
 import { LEAVE_MS_MIN, type PooledTransaction, type PoolerReport } from "../../cluster/pooler/pooler.ts";
 import type { WalRoom } from "../../cluster/replication/kept-wal.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
@@ -434,7 +435,15 @@ export const MESSAGES = {
 
   /** Without `settings` it counts only if those of `settingsId` are known. */
   "keep-pooler": message({
-    request: { settingsId: text, settings: optional(poolerSettings), pause: nullable(poolerPause) },
+    request: {
+      settingsId: text,
+      settings: optional(poolerSettings),
+      pause: nullable(poolerPause),
+      /** Absent: an older release. */
+      others: optional(oneOf(OTHER_POOLERS)),
+      /** This host's primary takes no writes, because it is cut off. */
+      isFenced: flag,
+    },
     answer: pooler,
     deadlineMs: 1_000,
   }),

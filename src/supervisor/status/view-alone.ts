@@ -1,5 +1,6 @@
 import type { Epoch } from "../../base/ids.ts";
 import { type FencingState, type PostgresStatus, servedAs } from "../../cluster/observation.ts";
+import type { ClosedFor } from "../../cluster/pooler/listening.ts";
 import type { PoolerState } from "../../cluster/pooler/pooler.ts";
 import { type HealthView, reignsUnderLease } from "../../cluster/status/health.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
@@ -23,6 +24,7 @@ export interface KnownAlone {
   readonly existingServes?: () => ExistingData["serves"];
   /** Absent: that is not known. */
   readonly pooler?: PoolerState;
+  readonly poolerClosedFor?: ClosedFor;
 }
 
 /**
@@ -50,6 +52,7 @@ export function viewAlone(told: HealthView, known: KnownAlone): HealthView {
     self: { ...self, postgres, promises: known.promises },
     isPrimarySeen: false,
     ...(told.pooler === undefined ? {} : { pooler: known.pooler ?? "unknown" }),
+    ...(known.poolerClosedFor === undefined ? {} : { poolerClosedFor: known.poolerClosedFor }),
     mayBeOver: !isWritable(state, told.selfId, postgres),
   };
 }

@@ -11,7 +11,7 @@ import type { Host } from "./host.ts";
 import type { MemberProcess } from "./member-process.ts";
 import type { World } from "./world.ts";
 
-type Parts = Omit<PoolerLoopOptions, "host" | "accessFor">;
+type Parts = Omit<PoolerLoopOptions, "host" | "accessFor" | "isRefusing">;
 type Answer = Result<unknown, string>;
 
 export class MemberPooling {
@@ -31,6 +31,7 @@ export class MemberPooling {
       host: { program: null, listen: { host: "*", port: 6432 }, advertise: `${host.address}:6432` },
       // Nobody logs in to a model.
       accessFor: async () => ok({} as PoolerAccess),
+      isRefusing: async () => false,
     });
   }
 

@@ -1,7 +1,8 @@
 /**
  * A model of one host's PgBouncer, of its keeper in the supervisor (`supervisor/pooler/pooler-keeper.ts`), and of its clients. The clock that
- * ends a pause is production code. PgBouncer outlives the supervisor; what the keeper was told does not.
+ * ends a pause, and the decision whether it listens, are production code. PgBouncer outlives the supervisor; what the keeper was told does not.
  */
+import type { OtherPoolers, PoolerFailure } from "../../../src/cluster/pooler/listening.ts";
 import {
   PAUSE_MS_MAX,
   type PooledServer,
@@ -11,6 +12,7 @@ import {
 import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
 import { plannedStopOf } from "../../../src/decision/pooler/planned-stop.ts";
 import { PauseClock } from "../../../src/supervisor/pooler/pause-clock.ts";
+import { PoolerPort } from "../../../src/supervisor/pooler/pooler-port.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../../src/supervisor/socket/protocol.ts";
 import type { Host } from "./host.ts";
 import type { ModelPostgres } from "./model-postgres.ts";
@@ -19,6 +21,8 @@ import type { World } from "./world.ts";
 const TURN_MS_MAX = 30;
 const POLL_MS = 10;
 const START_MS = 100;
+const FAILING_MS = 5_000;
+const NO_LOG = { debug() {}, info() {}, warn() {}, error() {} };
 const MEMBER_SILENT_MS = 2_000;
 /** Both end well within the pause's timeout. */
 const TRANSACTION_MS_MAX = { usual: 30, slow: 600 };
@@ -50,12 +54,19 @@ export class ModelPooler {
   #told: { readonly settings: PoolerSettings; readonly id: string | null; readonly atMs: number } | null =
     null;
   #pause: PauseClock | null = null;
+  #port: PoolerPort | null = null;
+  #others: OtherPoolers = "fail";
+  #failure: PoolerFailure | null = null;
   #turnAtMs = 0;
   #cause = { text: "", sinceMs: 0 };
 
   constructor(world: World, host: Host) {
     this.#world = world;
     this.#host = host;
+  }
+
+  get isClosed(): boolean {
+    return this.#port?.closedFor != null;
   }
 
   // --- The keeper ----------------------------------------------------------------------------------------------------
@@ -71,14 +82,17 @@ export class ModelPooler {
     return true;
   }
 
-  #keep({ settings: sent, settingsId, pause }: SupervisorRequest<"keep-pooler">): void {
+  #keep({ settings: sent, settingsId, pause, others = "fail" }: SupervisorRequest<"keep-pooler">): void {
     const world = this.#world;
     const settings = sent ?? (settingsId === this.#told?.id ? this.#told.settings : null);
     if (settings === null) return;
     this.#told = { settings, id: settingsId, atMs: world.nowMs };
     const nowMs = () => world.hostMs(this.#host);
+    const clock = { nowMs, wallMs: nowMs, sleep: () => Promise.resolve() };
+    this.#port ??= new PoolerPort(false, { clock, log: NO_LOG });
+    this.#others = others;
     if (this.#pause === null || world.sabotage === "count-a-pause-from-its-last-request")
-      this.#pause = new PauseClock({ nowMs, wallMs: nowMs, sleep: () => Promise.resolve() });
+      this.#pause = new PauseClock(clock);
     this.#pause.ask(pause);
     this.#turnAtMs = Math.max(this.#turnAtMs, world.nowMs + world.chance.share() * TURN_MS_MAX);
   }
@@ -88,7 +102,10 @@ export class ModelPooler {
     const seen = { clients: 0, waiting: 0, settingsId: this.#told?.id ?? null, pools: [], counts };
     if (leads === null) return { ...seen, state: "starting" };
     const members = { primary: leads.primary.member, standby: leads.standby.member };
-    return { ...seen, ...members, state: isPaused ? "paused" : "serving", version: "model" };
+    const failed = this.#failure === null ? {} : ({ hasFailed: true } as const);
+    const working = this.#failure === null ? "serving" : "failing";
+    const state = this.isClosed ? "closed" : isPaused ? "paused" : working;
+    return { ...seen, ...members, ...failed, state, version: "model" };
   }
 
   #drain(
@@ -146,6 +163,16 @@ export class ModelPooler {
     this.leads = this.#told.settings;
     if (this.isPaused && this.#pause.isExpired) this.counts.expiredPauses += 1;
     this.#setPaused(this.#pause.wanted !== null);
+    this.#keepPort(this.#told.settings, isAlone);
+  }
+
+  #keepPort(settings: PoolerSettings, isAlone: boolean): void {
+    const { isPaused } = this;
+    const begun = { sinceMs: this.#world.hostMs(this.#host), borneMs: FAILING_MS, kind: "other" } as const;
+    this.#failure = isPaused || this.#takesWrites(settings.primary) ? null : (this.#failure ?? begun);
+    const check = { outcome: this.#failure ?? ("passed" as const), shownRules: null, whyFailed: null };
+    this.#port?.decide({ settings, check, isPaused, others: isAlone ? null : this.#others });
+    if (this.isClosed) this.#fail("finds the port closed");
   }
 
   #setPaused(isPaused: boolean): void {
@@ -185,7 +212,7 @@ export class ModelPooler {
 
   /** @returns the transaction's pid. Null: its client waits, or gets an error. */
   begin(name: "primary" | "standby", lastsMs: number): number | null {
-    if (this.leads === null || this.isPaused || this.isHanging) return null;
+    if (this.leads === null || this.isPaused || this.isHanging || this.isClosed) return null;
     const target = this.leads[name];
     const postgres = this.#at(target);
     if (postgres?.isOpen !== true || (name === "primary" && !this.#takesWrites(target))) {

@@ -57,9 +57,14 @@ class History {
   untilPooled(): void {
     const { world } = this;
     const leadsRight = (host: Host): boolean => {
-      const { isPaused, leads } = poolerOf(host);
+      const { isPaused, isClosed, leads } = poolerOf(host);
       const primary = memberName(world.latest, this.primary.id);
-      return !isPaused && leads?.primary.member === primary && leads.primary.host === this.primary.address;
+      return (
+        !isPaused &&
+        !isClosed &&
+        leads?.primary.member === primary &&
+        leads.primary.host === this.primary.address
+      );
     };
     this.until("the cluster is whole, and every pooler serves and leads to the primary", () => {
       return (
@@ -173,6 +178,31 @@ test("a long transaction fails a planned change, which names it and leaves the p
 });
 
 test("a pause ends though the failover does not", () => strand(3));
+
+test("a host that is cut off closes its port, and of hosts that are all cut off the last stays open", () => {
+  const history = new History(1);
+  const { hosts, latest, network } = history.world;
+  const ordered = latest.members.flatMap(({ id }) => hosts.filter((host) => host.id === id));
+  const closed = () => ordered.map((host) => poolerOf(host).isClosed);
+  const cutOff = (one: Host) => {
+    for (const { name } of hosts.filter((other) => other !== one)) {
+      network.cut(one.name, name);
+      network.cut(name, one.name);
+    }
+  };
+  history.simulation.heal();
+  for (const { id: memberId } of hosts)
+    history.simulation.agree({ kind: "note-pooler", memberId, hasPooler: true });
+  history.pass(1_000);
+  cutOff(defined(ordered[0], "there are hosts"));
+  history.pass(25_000);
+  expect(closed()).toEqual([true, false, false]);
+  hosts.forEach(cutOff);
+  history.pass(25_000);
+  expect(closed()).toEqual([true, true, false]);
+  history.simulation.heal();
+  history.untilPooled();
+});
 
 test("among all faults no pause outlasts its bound, and afterwards every pooler leads to the primary", () => {
   let pauses = 0;

@@ -242,6 +242,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   s3: withBothPgBackRests(IN_STORES),
   pooler: lives(
     ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],
+    "closed-ports",
     "copies-and-cancels",
     "random-rules",
     "changed-names",

@@ -40,6 +40,7 @@ function startLoop(): (said: PoolerState | null) => Promise<PoolerState> {
     ...ownMember(defined(fake.ports.consensus(), "it is formed")),
     supervisor: { request } as unknown as SupervisorPort,
     host: { program: null, listen: { host: "m1", port: 6432 }, advertise: "m1:6432" },
+    isRefusing: async () => false,
     accessFor: async () => err("not needed"),
     clock,
     log: fake.ports.log,

@@ -1,0 +1,84 @@
+/**
+ * Decides whether a host's pooler listens (`roadmap/0023-pooler.md`). A driver tries its next host after a refused connection, and not after
+ * an error. The supervisor decides, also without its member, and so this is no part of `decision`.
+ */
+
+/**
+ * The other poolers, as this host knows them. `serve`: one does. `wait`: one starts, holds its clients, or has just begun to fail. `fail`: none
+ * can serve. `unheard`: one that comes later in the connection string may. `unheard-before`: only earlier ones may.
+ */
+export const OTHER_POOLERS = ["serve", "wait", "fail", "unheard", "unheard-before"] as const;
+export type OtherPoolers = (typeof OTHER_POOLERS)[number];
+
+/** Why a port is closed, as a clause. */
+export const WHY_CLOSED = {
+  "another-serves": "it cannot serve, and another pooler does",
+  "cut-off": "it cannot serve, and another pooler that this host does not hear of may",
+  "login-refused": "PostgreSQL refuses its login, and its member has not given it another",
+  "stale-rules":
+    "the cluster has replaced its rules for connections, and its member has not given it the new ones",
+} as const;
+export type ClosedFor = keyof typeof WHY_CLOSED;
+
+/** Queries through a pooler fail. */
+export interface PoolerFailure {
+  readonly sinceMs: number;
+  /** A load balancer is told after so long. */
+  readonly borneMs: number;
+  /** `crowded`: PostgreSQL has no connection left. `refused`: it does not take the pooler's own password or certificate. */
+  readonly kind: "read-only" | "crowded" | "refused" | "other";
+}
+
+export interface ListeningView {
+  /** Null: it listens. */
+  readonly closedFor: ClosedFor | null;
+  /** It holds clients for the next primary. */
+  readonly isPaused: boolean;
+  /** Of the last query through it, which needs no port. `passed` is also one that has reached a standby of a site that follows. */
+  readonly check: PoolerFailure | "passed" | "none-yet";
+  readonly others: OtherPoolers;
+  /** When `others` was last `fail` or `wait`. After a cause that was common to all, one pooler is the first to serve again. */
+  readonly othersFailedAtMs: number;
+  /** Since when the primary shows later rules than the pooler has. Null: it does not. */
+  readonly staleSinceMs: number | null;
+  readonly patienceMs: number;
+  readonly nowMs: number;
+}
+
+export type Listening =
+  | { readonly listens: false; readonly reason: ClosedFor }
+  | {
+      readonly listens: true;
+      readonly reason: "serves" | "holds-clients" | "borne" | "none-better" | "last";
+    };
+
+/** A member that is restarted, or upgraded, is back by then. */
+const STALE_MS_MIN = 5_000;
+
+/** Closing ends the clients that are connected, so each cause is borne for the patience. */
+export function decideListening(view: ListeningView): Listening {
+  const { closedFor, check, others, staleSinceMs, patienceMs, nowMs } = view;
+  const isClosed = closedFor !== null;
+  const isOver = (sinceMs: number, borneMs: number) => nowMs - sinceMs >= Math.max(borneMs, patienceMs);
+  if (view.isPaused) return isClosed ? closed(closedFor) : open("holds-clients");
+  if (staleSinceMs !== null && (isClosed || isOver(staleSinceMs, STALE_MS_MIN))) return closed("stale-rules");
+  if (check === "passed") return open("serves");
+  // Its readers, and writers that wait for a primary, have nowhere else to go.
+  if (others === "fail") return open("none-better");
+  if (check === "none-yet") return isClosed ? closed(closedFor) : open("borne");
+  if (others === "wait") return isClosed ? closed(closedFor) : open("none-better");
+  if (!isClosed && !isOver(Math.max(check.sinceMs, view.othersFailedAtMs), check.borneMs))
+    return open("borne");
+  // Another pooler would meet the same limit, and this one serves on the connections that it has.
+  if (!isClosed && check.kind === "crowded") return open("none-better");
+  if (others === "serve") return closed("another-serves");
+  if (check.kind === "refused") return closed("login-refused");
+  // If all hosts are cut from each other, readers end up at the last. It keeps nobody from another pooler.
+  return others === "unheard" ? closed("cut-off") : open("last");
+}
+
+const closed = (reason: ClosedFor): Listening => ({ listens: false, reason });
+const open = (reason: Extract<Listening, { listens: true }>["reason"]): Listening => ({
+  listens: true,
+  reason,
+});

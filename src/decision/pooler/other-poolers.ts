@@ -1,0 +1,44 @@
+/** What a member knows of the other hosts' poolers, for the decision whether its own listens (`cluster/pooler/listening.ts`). */
+
+import type { MemberId } from "../../base/ids.ts";
+import type { Member } from "../../cluster/member.ts";
+import type { OtherPoolers } from "../../cluster/pooler/listening.ts";
+import type { PoolerStatus } from "../../cluster/pooler/pooler.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { isUnreachable } from "../cluster-snapshot.ts";
+import { isSilent, type ReaderView } from "../replication/serves-readers.ts";
+
+export interface OtherPoolersView extends ReaderView {
+  readonly hasLeader: boolean;
+  readonly voterIds: readonly MemberId[];
+  /** The addresses of poolers whose hosts have answered that nothing listens there. */
+  readonly refusing: ReadonlySet<string>;
+}
+
+/** The members with poolers that follow this one in the string of `dsn --pooler`. */
+export function laterPoolers({ members }: ClusterState, selfId: MemberId): readonly Member[] {
+  return members.slice(members.findIndex(({ id }) => id === selfId) + 1).filter(({ hasPooler }) => hasPooler);
+}
+
+/** With a leader only the poolers that are heard count: this host is then on the side that may have a primary. */
+export function judgeOtherPoolers(view: OtherPoolersView): OtherPoolers {
+  const { state, selfId, observations, voterIds } = view;
+  const isUnheard = (id: MemberId) =>
+    id !== selfId && (!observations.has(id) || isUnreachable(view, id) || isSilent(view, id));
+  const statusOf = (id: MemberId) => observations.get(id)?.status.pooler;
+  const others = state.members.filter(({ id, hasPooler }) => hasPooler === true && id !== selfId);
+  const heard = others.flatMap(({ id }) => (isUnheard(id) ? [] : (statusOf(id) ?? [])));
+  if (heard.some((status) => isWorking(status) && status.hasFailed !== true)) return "serve";
+  if (heard.some((status) => isWorking(status) || ["starting", "paused"].includes(status.state)))
+    return "wait";
+
+  const primaryId = state.reign?.primaryId ?? selfId;
+  const mayHavePrimary = isUnheard(primaryId) || 2 * voterIds.filter(isUnheard).length > voterIds.length;
+  if (view.hasLeader || !mayHavePrimary || !others.some(({ id }) => isUnheard(id))) return "fail";
+  const mayServe = ({ id }: Member) => isUnheard(id) && !view.refusing.has(statusOf(id)?.address ?? "");
+  return laterPoolers(state, selfId).some(mayServe) ? "unheard" : "unheard-before";
+}
+
+function isWorking({ state }: PoolerStatus): boolean {
+  return state === "serving" || state === "read-only";
+}

@@ -1,0 +1,76 @@
+/**
+ * Keeps the facts by which the pooler's port is open or closed (`cluster/pooler/listening.ts`). PgBouncer cannot close its port and open it
+ * again, so a closed pooler is another process with only its Unix socket. The same check as ever then shows that it could serve.
+ */
+import type { Clock } from "../../base/clock.ts";
+import type { Log } from "../../base/log.ts";
+import {
+  type ClosedFor,
+  decideListening,
+  type Listening,
+  type OtherPoolers,
+  WHY_CLOSED,
+} from "../../cluster/pooler/listening.ts";
+import type { PoolerSettings } from "../../cluster/pooler/pooler.ts";
+import { areRulesStale } from "../../cluster/pooler/shown-rules.ts";
+import type { PoolerCheck } from "./pooler-check.ts";
+
+export interface PortFacts {
+  readonly settings: PoolerSettings;
+  readonly check: Pick<PoolerCheck, "outcome" | "shownRules" | "whyFailed">;
+  readonly isPaused: boolean;
+  /** As the member says. Null: it is silent. */
+  readonly others: OtherPoolers | null;
+}
+
+export class PoolerPort {
+  readonly #clock: Clock;
+  readonly #log: Log;
+  #decided: Listening;
+  /** It outlasts a process of PgBouncer, whose successor may reach no primary. */
+  #shownRules = "";
+  #staleSinceMs: number | null = null;
+  #othersFailedAtMs = Number.NEGATIVE_INFINITY;
+
+  /** @param isClosed an earlier supervisor has left it so. */
+  constructor(isClosed: boolean, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
+    this.#clock = clock;
+    this.#log = log;
+    this.#decided = isClosed ? { listens: false, reason: "cut-off" } : { listens: true, reason: "borne" };
+  }
+
+  /** Null: it is to listen. */
+  get closedFor(): ClosedFor | null {
+    return this.#decided.listens ? null : this.#decided.reason;
+  }
+
+  /** @returns the decision, if it is another than before. */
+  decide({ settings, check, isPaused, others }: PortFacts): Listening | null {
+    const nowMs = this.#clock.nowMs();
+    this.#shownRules = check.shownRules ?? this.#shownRules;
+    this.#staleSinceMs = areRulesStale(this.#shownRules, settings, others === null)
+      ? (this.#staleSinceMs ?? nowMs)
+      : null;
+    if (others === "fail" || others === "wait") this.#othersFailedAtMs = nowMs;
+    const before = this.#decided;
+    const decided = decideListening({
+      closedFor: this.closedFor,
+      isPaused,
+      check: check.outcome,
+      others: others ?? (settings.hasLaterPooler === true ? "unheard" : "unheard-before"),
+      othersFailedAtMs: this.#othersFailedAtMs,
+      staleSinceMs: this.#staleSinceMs,
+      patienceMs: settings.patienceMs ?? 0,
+      nowMs,
+    });
+    this.#decided = decided;
+    if (decided.reason === before.reason) return null;
+    if (!decided.listens)
+      this.#log.warn("supervisor.pooler.port-closed", {
+        why: WHY_CLOSED[decided.reason],
+        problem: check.whyFailed,
+      });
+    else if (!before.listens) this.#log.info("supervisor.pooler.port-opened", { reason: decided.reason });
+    return decided;
+  }
+}

@@ -1,0 +1,168 @@
+/** A pooler that cannot serve does not listen, nobody stays read-only, and PgBouncer's end lets transactions finish. */
+
+import { afterAll, expect } from "bun:test";
+import { chmodSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { WHY_CLOSED } from "../../../src/cluster/pooler/listening.ts";
+import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
+import { statePaths } from "../../../src/supervisor/state-directory.ts";
+import { type ClusterLife, describeLife, stateDirectoryOf } from "../../support/cluster-life.ts";
+import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
+import { OpenSession } from "../../support/pooler/open-session.ts";
+import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import { bringUpPooled, makePooledCluster, through, untilPooled } from "../../support/pooler/pooled-life.ts";
+import { bareEnvironment, testedBinary } from "../../support/tested-binary.ts";
+
+const refusal = NamespaceNetwork.refusal() ?? whyNoPgBouncer();
+const network = refusal === null ? new NamespaceNetwork(3) : null;
+afterAll(() => network?.remove());
+
+const WRITE = "CREATE TEMPORARY TABLE written () ON COMMIT DROP";
+const TRACKING = "track_extra_parameters = IntervalStyle,default_transaction_read_only";
+
+/** The PgBouncer of m3 keeps the read-only default for each client, as 1.26 does. It reads that setting only at its start. */
+function makeCluster(): LocalCluster {
+  const cluster = makePooledCluster(3, network?.hosts);
+  const [program, { configPath }] = [join(cluster.root, "tracking-pgbouncer"), cluster.member("m3")];
+  const edit = `[ -f "$1" ] && sed -i '/^\\[pgbouncer\\]/a ${TRACKING}' "$1"`;
+  writeFileSync(program, `#!/bin/sh\n${edit}\nexec '${pgBouncerProgram()}' "$@"\n`);
+  chmodSync(program, 0o755);
+  writeFileSync(configPath, readFileSync(configPath, "utf8").replace(pgBouncerProgram(), program));
+  return cluster;
+}
+
+function untilClosed(life: ClusterLife, member: LocalMember): Promise<void> {
+  return life.until(`the port of ${member.name} is closed`, async () =>
+    (await through(life, member, "SELECT", { more: "connect_timeout=2" })).stderr.includes(
+      "Connection refused",
+    ),
+  );
+}
+
+describeLife(
+  "poolers that cannot serve",
+  makeCluster,
+  (part) => {
+    part(
+      "a read-only primary closes no port, and only clients that would stay read-only are ended",
+      async (life) => {
+        await bringUpPooled(life);
+        const [m2, m3] = [life.cluster.member("m2"), life.cluster.member("m3")];
+        const [plain, tracked, idle] = [new OpenSession(m2), new OpenSession(m3), new OpenSession(m3)];
+        await idle.ask("SELECT");
+        // PgBouncer tells the time of a client's last query in seconds.
+        await Bun.sleep(4_000);
+        await life.command("config", "set", "default_transaction_read_only=on", "--yes");
+        await life.seen("all fail", ({ members }) =>
+          members.every(({ pooler }) => pooler?.state === "failing"),
+        );
+        const first = { database: "postgres", more: "target_session_attrs=read-write" };
+        for (const member of [m2, m3])
+          expect((await through(life, member, WRITE, first)).stderr).toContain("read-only");
+        for (const session of [plain, tracked]) await session.ask("SELECT");
+        await Bun.sleep(4_000);
+        await life.command("config", "reset", "default_transaction_read_only", "--yes");
+        await life.until("the tracked client is ended", async () => tracked.hasEnded);
+        for (const member of [m2, m3])
+          await life.until(
+            "a new client writes",
+            async () => (await through(life, member, WRITE, first)).exitCode === 0,
+          );
+        expect([await plain.ask(WRITE), await idle.ask(WRITE), plain.hasEnded, idle.hasEnded]).toEqual([
+          "",
+          "",
+          false,
+          false,
+        ]);
+        expect(
+          life.cluster.members.map((each) => life.countEvents(each, "supervisor.pooler.port-closed")),
+        ).toEqual([0, 0, 0]);
+        await Promise.all([plain.end(), tracked.end(), idle.end()]);
+      },
+    );
+
+    part("a host that is cut off closes its port, says why, and listens again", async (life) => {
+      const [m2, [one, two, three] = []] = [life.cluster.member("m2"), network?.hosts];
+      if (one === undefined || two === undefined || three === undefined) throw new Error("no hosts");
+      for (const other of [one, three]) network?.cutBothWays(two, other);
+      await untilClosed(life, m2);
+      await life.until("it says so", async () =>
+        (await life.ask(m2, "status")).stdout.includes("The pooler of m2 has closed its port"),
+      );
+      network?.mend();
+      await life.untilWhole();
+      await untilPooled(life);
+      expect(life.countEvents(m2, "supervisor.pooler.ended")).toBe(0);
+    });
+
+    part(
+      "without its member it serves until the rules change, and running transactions finish",
+      async (life) => {
+        const m3 = life.cluster.member("m3");
+        await life.cluster.killMemberProcess(m3);
+        const session = new OpenSession(m3);
+        const pid = await session.begin();
+        await life.command("hba", "add", ..."host all nobody all reject --no-wait".split(" "));
+        await untilClosed(life, m3);
+        expect([await session.ask("SELECT pg_backend_pid()"), await session.ask("COMMIT")]).toEqual([
+          `${pid}`,
+          "",
+        ]);
+        await life.until("its client is ended", async () => session.hasEnded);
+        await session.end();
+        expect(life.countEvents(m3, WHY_CLOSED["stale-rules"])).toBe(1);
+        await life.cluster.start(m3);
+        await untilPooled(life);
+      },
+    );
+
+    part("the end of a container lets transactions on its own PostgreSQL finish", async (life) => {
+      const m2 = life.cluster.member("m2");
+      const { dataDirectory, host } = m2;
+      const { uid, gid } = statSync(dataDirectory);
+      await life.cluster.killEverything(m2);
+      const user =
+        process.getuid?.() === uid ? [] : ["setpriv", `--reuid=${uid}`, `--regid=${gid}`, "--clear-groups"];
+      const { socketFile } = statePaths(dataDirectory);
+      const places = ["--socket", socketFile, "--data-dir", dataDirectory, "--bin-dir", life.binDirectory];
+      const supervisor = Bun.spawn(
+        [...host.enter, ...user, testedBinary(), "supervise", "--container", ...places],
+        {
+          env: bareEnvironment(),
+          cwd: stateDirectoryOf(m2),
+        },
+      );
+      await life.until("it has the directory", async () => life.cluster.supervisorPid(m2) === supervisor.pid);
+      await life.cluster.start(m2);
+      await life.until("its readers use its standby", async () => {
+        const { stdout } = await through(life, m2, "SELECT host(inet_server_addr())", {
+          database: "orders_ro",
+        });
+        return stdout === host.address;
+      });
+      const reader = new OpenSession(m2, "orders_ro");
+      const pid = await reader.begin();
+      supervisor.kill("SIGTERM");
+      await untilClosed(life, m2);
+      expect([await reader.ask("SELECT pg_backend_pid()"), await reader.ask("COMMIT")]).toEqual([
+        `${pid}`,
+        "",
+      ]);
+      expect(await supervisor.exited).toBe(0);
+      await reader.end();
+    });
+
+    part(
+      "a host that is removed while its member is down closes its port, though it is the last",
+      async (life) => {
+        const m3 = life.cluster.member("m3");
+        await life.untilWhole();
+        await life.cluster.killMemberProcess(m3);
+        await life.command("member", "remove", "m3", "--yes");
+        await untilClosed(life, m3);
+        expect(life.countEvents(m3, WHY_CLOSED["login-refused"])).toBe(1);
+      },
+    );
+  },
+  refusal,
+);

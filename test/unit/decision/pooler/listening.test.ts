@@ -1,0 +1,115 @@
+/** When a pooler closes its port, and what it goes by. */
+
+import { expect, test } from "bun:test";
+import { decideListening, type ListeningView } from "../../../../src/cluster/pooler/listening.ts";
+import { areRulesStale } from "../../../../src/cluster/pooler/shown-rules.ts";
+import { judgeOtherPoolers, type OtherPoolersView } from "../../../../src/decision/pooler/other-poolers.ts";
+import { FenceWatch } from "../../../../src/supervisor/pooler/fence-watch.ts";
+
+const FAILURE = { sinceMs: 0, borneMs: 5_000, kind: "other" } as const;
+const FAILED: ListeningView = {
+  closedFor: null,
+  isPaused: false,
+  check: FAILURE,
+  others: "serve",
+  othersFailedAtMs: Number.NEGATIVE_INFINITY,
+  staleSinceMs: null,
+  patienceMs: 6_500,
+  nowMs: 6_500,
+};
+const CLOSED = { closedFor: "cut-off" } as const;
+
+test.each<[string, Partial<ListeningView>, boolean, string]>([
+  ["it has failed for the patience", {}, false, "another-serves"],
+  ["for less", { nowMs: 6_499 }, true, "borne"],
+  ["a silence is borne for longer", { check: { ...FAILURE, borneMs: 10_500 } }, true, "borne"],
+  ["it holds clients", { isPaused: true, staleSinceMs: 0 }, true, "holds-clients"],
+  ["all fail alike", { others: "fail" }, true, "none-better"],
+  ["the others wait for a primary", { others: "wait" }, true, "none-better"],
+  ["another is the first to recover", { othersFailedAtMs: 5_000 }, true, "borne"],
+  ["the server is full", { check: { ...FAILURE, kind: "crowded" } }, true, "none-better"],
+  ["it is cut off", { others: "unheard" }, false, "cut-off"],
+  ["the last is cut off", { others: "unheard-before" }, true, "last"],
+  [
+    "its password is old",
+    { others: "unheard-before", check: { ...FAILURE, kind: "refused" } },
+    false,
+    "login-refused",
+  ],
+  ["its rules are old", { check: "passed", others: "fail", staleSinceMs: 0 }, false, "stale-rules"],
+  ["its member restarts as the rules change", { check: "passed", staleSinceMs: 1_000 }, true, "serves"],
+  ["its member is merely down", { check: "passed", others: "unheard" }, true, "serves"],
+  ["closed, and a query passes", { ...CLOSED, check: "passed" }, true, "serves"],
+  ["closed, and no query has ended", { ...CLOSED, check: "none-yet" }, false, "cut-off"],
+  ["closed, and its new process fails", { ...CLOSED, nowMs: 1 }, false, "another-serves"],
+  ["closed in a switchover", { ...CLOSED, others: "wait" }, false, "cut-off"],
+  ["closed, and no other can serve", { ...CLOSED, others: "fail" }, true, "none-better"],
+  ["closed, with old rules", { ...CLOSED, others: "fail", staleSinceMs: 6_000 }, false, "stale-rules"],
+])("%s", (_, view, listens, reason) => {
+  expect<unknown>(decideListening({ ...FAILED, ...view })).toEqual({ listens, reason });
+});
+
+/** For each of m1, m2, …: `self`, `none` without a pooler, `silent`, `refusing`, `doubtful`, or its pooler's state. m1 is the primary. */
+function viewOf(hosts: string, hasLeader: boolean): OtherPoolersView {
+  const all = hosts.split(" ").map((word, at) => ({ id: `m${at + 1}`, word }));
+  const observationOf = ({ id, word }: (typeof all)[number]) => {
+    const state = word === "doubtful" ? { state: "serving", hasFailed: true } : { state: word };
+    const isConnected = !["silent", "refusing", "none"].includes(word);
+    return [id, { isConnected, heardAtMs: 0, status: { pooler: { address: id, ...state } } }] as const;
+  };
+  const members = all.map(({ id, word }) => ({ id, hasPooler: word !== "none" }));
+  return {
+    state: { members, reign: { primaryId: "m1" }, spec: { timing: { suspectMs: 1_000 } } },
+    selfId: all.find(({ word }) => word === "self")?.id,
+    observations: new Map(all.map(observationOf)),
+    voterIds: all.map(({ id }) => id),
+    refusing: new Set(all.filter(({ word }) => word === "refusing").map(({ id }) => id)),
+    hasLeader,
+    nowMs: 0,
+  } as never;
+}
+
+test.each([
+  ["self failing serving", true, "serve"],
+  ["self read-only closed", true, "serve"],
+  ["self doubtful failing", true, "wait"],
+  ["self paused down", true, "wait"],
+  ["self failing closed", true, "fail"],
+  ["silent self failing", true, "fail"],
+  ["self silent silent", false, "unheard"],
+  ["silent self silent", false, "unheard"],
+  ["silent silent self", false, "unheard-before"],
+  ["self refusing refusing", false, "unheard-before"],
+  ["self none none", false, "fail"],
+  ["self silent", false, "fail"],
+])("the others of %s, with a leader: %p", (hosts, hasLeader, others) => {
+  expect<string>(judgeOtherPoolers(viewOf(hosts, hasLeader))).toBe(others);
+});
+
+test("only later rules of the same cluster make a pooler's stale", () => {
+  const shown = [
+    "rules 8 of ours",
+    "rules 7 of ours",
+    "rules 6 of ours",
+    "rules 8 of theirs",
+    "standard public schema",
+  ];
+  const own = { clusterId: "ours", rulesRevision: 7 };
+  expect(shown.map((text) => areRulesStale(text, own, true))).toEqual([true, false, false, false, false]);
+  expect([true, false].map((isAlone) => areRulesStale("rules 0 of ours", own, isAlone))).toEqual([
+    true,
+    false,
+  ]);
+});
+
+test("a fence is over by a check that began after it, and counts from the last one before it", () => {
+  const fence = new FenceWatch();
+  fence.noteClear(1_000);
+  fence.noteFenced(1_500);
+  fence.noteClear(1_400);
+  expect(fence.isOver).toBe(false);
+  fence.noteClear(2_000);
+  expect([fence.isOver, fence.metWithinMs(2_100)]).toEqual([true, 2_100]);
+  fence.noteUndone();
+  expect(fence.isOver).toBe(false);
+});
