@@ -113,6 +113,8 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "change-spec", field: ["spec", "timing", "isPatient"], level: 7 },
   { kind: "change-spec", field: ["spec", "pooler", "isChosen"], level: 7 },
   { kind: "change-spec", field: ["spec", "pooler", "roles"], level: 7 },
+  { kind: "change-spec", field: ["spec", "pooler", "reset"], level: 7 },
+  { kind: "change-spec", field: ["spec", "pooler", "readFallback"], level: 7 },
 ];
 
 /** Whether every member can apply this change. Raising the level itself is for the leader, who has asked them all. */

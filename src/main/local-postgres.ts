@@ -5,6 +5,7 @@ import type { LocalPostgres } from "../agent/ports.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import type { UnloggedTables } from "../cluster/failover/unlogged-tables.ts";
+import type { EndedSessions } from "../cluster/roles/calls.ts";
 import type { IdAges } from "../cluster/status/obstacles.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
 import { askForSign } from "../peer/sign-of-life.ts";
@@ -18,6 +19,7 @@ import { Probe, type ProbeOptions } from "../postgres/probe.ts";
 import { releaseHorizon } from "../postgres/replication/release-horizon.ts";
 import { BreakGlassRoles } from "../postgres/roles/break-glass-roles.ts";
 import { Catalog } from "../postgres/roles/catalog.ts";
+import { endSessionsOf } from "../postgres/roles/end-sessions.ts";
 import { LinkRole } from "../postgres/site/link-role.ts";
 import { readIdAges } from "../postgres/status/id-ages.ts";
 import { ownSettingsOf } from "../postgres/takeover/own-settings.ts";
@@ -95,6 +97,7 @@ export interface OwnPostgres extends LocalPostgres {
   readonly releaseHorizon: (slot: string) => Promise<void>;
   readonly unloggedTables: (deadlineMs: number) => Promise<UnloggedTables>;
   readonly codeAuthors: (deadlineMs: number) => Promise<readonly string[]>;
+  readonly endSessionsOf: (roles: readonly string[], deadlineMs: number) => Promise<EndedSessions>;
   readonly backupTool: BackupTool | null;
 }
 
@@ -120,6 +123,7 @@ export function ownPostgres(
     releaseHorizon: (slot) => releaseHorizon(place, probe.home, slot),
     unloggedTables: (deadlineMs) => readUnloggedTables(place, probe.home, deadlineMs),
     codeAuthors: (deadlineMs) => readCodeAuthors(place, probe.home, deadlineMs),
+    endSessionsOf: (roles, deadlineMs) => endSessionsOf(place, probe.home, roles, deadlineMs),
     settings,
     hashSettings,
     askForSign,

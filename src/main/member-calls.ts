@@ -22,6 +22,7 @@ import {
 import type { SupportFile, SupportFileName } from "../cluster/monitoring/support-files.ts";
 import { isOpen } from "../cluster/observation.ts";
 import { restoreCommandOf } from "../cluster/parameters/parameters.ts";
+import { NONE_ENDED } from "../cluster/pooler/renewal.ts";
 import { judgeSource } from "../cluster/site/judge-source.ts";
 import { ask } from "../supervisor/socket/ask.ts";
 import type { MessageKind } from "../supervisor/socket/messages.ts";
@@ -142,6 +143,10 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
     pooler?.resume(id);
     return {};
   },
+  "reconnect-pooler": async (called, { database }) =>
+    (await askSupervisor(called, { kind: "reconnect-pooler", database })).connections,
+  "end-pooled-clients": async (called, { roles }) =>
+    (await askSupervisor(called, { kind: "end-pooled-clients", roles })).connections,
 
   "survey-source": async (called, { source }) => {
     const { state } = called.consensus;
@@ -200,6 +205,10 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
 
   "replication-report": ({ catalogLoop }) => requirePostgres(catalogLoop).replication(),
   "declared-report": async ({ catalogLoop }) => requirePostgres(catalogLoop).report,
+  "end-sessions": async ({ local, status }, { roles }, deadlineMs) =>
+    status()?.postgres.kind === "stopped"
+      ? { ...NONE_ENDED, isKnown: null }
+      : requirePostgres(local).endSessionsOf(roles, deadlineMs - WAY_BACK_MS),
 
   "describe-host": async (called, needs) => {
     const { host } = await askSupervisor(called, { ...needs, kind: "describe-host" });

@@ -136,6 +136,7 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
     linkRole: counted(clock, "SQL", { drop: false }),
     unloggedTables: () => Promise.reject(new Error("nobody asks at rest")),
     codeAuthors: async () => [],
+    endSessionsOf: async () => ({ isKnown: true, ended: 0, left: 0 }),
     idleAmong: async () => [],
     idAges: async () => {
       clock.count("SQL idAges");

@@ -53,6 +53,18 @@ export const PoolerSpecSchema = t.Object(
           "How long a planned change waits for running transactions: from 100ms to 30s. Default: 2s",
       }),
     ),
+    reset: t.Optional(
+      t.Boolean({
+        description:
+          "Transaction pooling resets a server connection after each transaction. False is faster, but a client's settings, role, temporary tables and locks reach the next, and migrations need `pooler reconnect`. Default, which answers leave out: true",
+      }),
+    ),
+    readFallback: t.Optional(
+      t.Union([t.Literal("primary"), t.Literal("none")], {
+        description:
+          "Where `NAME_ro` leads while no standby serves. `none`: its clients are disconnected and refused. Default, which answers leave out: primary",
+      }),
+    ),
   },
   { ...closed, title: "PoolerSpec", description: "How the hosts with `[pooler]` in their files pool" },
 );
@@ -89,11 +101,17 @@ const PoolSchema = t.Object(
   { title: "Pool" },
 );
 
-const { isModeChosen, roles, ...alwaysShown } = PoolerSpecSchema.properties;
+const { isModeChosen, roles, reset, readFallback, ...alwaysShown } = PoolerSpecSchema.properties;
 
 export const PoolerSchema = t.Object(
   {
-    settings: t.Object({ ...t.Required(t.Object(alwaysShown)).properties, isModeChosen, roles }),
+    settings: t.Object({
+      ...t.Required(t.Object(alwaysShown)).properties,
+      isModeChosen,
+      roles,
+      reset,
+      readFallback,
+    }),
     hosts: t.Array(
       t.Object({
         member: t.String(),

@@ -109,7 +109,7 @@ function poolerSpecFrom(
   isChosen: boolean,
   { featureLevel }: Cluster,
 ): PoolerSpec | null {
-  const { pauseTimeout, isModeChosen: _, roles: sentRoles = {}, ...rest } = sent;
+  const { pauseTimeout, isModeChosen: _, roles: sentRoles = {}, reset, readFallback, ...rest } = sent;
   const parsed = parseDuration(pauseTimeout ?? formatDuration(DEFAULT_POOLER.pauseTimeoutMs));
   if (!parsed.ok) throw contradiction("pooler.pauseTimeout", parsed.error);
   if (parsed.value < PAUSE_TIMEOUT_MS_MIN || parsed.value > PAUSE_TIMEOUT_MS_MAX)
@@ -120,6 +120,8 @@ function poolerSpecFrom(
     ...DEFAULT_POOLER,
     ...rest,
     pauseTimeoutMs: parsed.value,
+    ...(reset === false ? { reset } : {}),
+    ...(readFallback === "none" ? { readFallback } : {}),
     ...(isMarked ? { isChosen: true } : {}),
     ...(roles.length === 0 ? {} : { roles: Object.fromEntries(roles) }),
   };

@@ -40,6 +40,7 @@ import { notificationRoutes } from "../monitoring/notification-routes.ts";
 import { supportRoutes } from "../monitoring/support-routes.ts";
 import { parameterRoutes } from "../parameters/parameter-routes.ts";
 import { suggestRoutes } from "../parameters/suggest-routes.ts";
+import { connectionRoutes } from "../pooler/connection-routes.ts";
 import { pooledRoleRoutes } from "../pooler/pooled-role-routes.ts";
 import { poolerRoutes } from "../pooler/pooler-routes.ts";
 import { consumerRoutes, publicationRoutes, subscriptionRoutes } from "../replication/logical-routes.ts";
@@ -100,6 +101,7 @@ export function endpointsOf({ tokenUse, watch, gate, tickets, observer }: Servic
     stopRoutes,
     poolerRoutes,
     pooledRoleRoutes,
+    connectionRoutes,
     slotRoutes,
     publicationRoutes,
     subscriptionRoutes,

@@ -17,6 +17,8 @@ import { numberFromOne, requireChange } from "../client/typed-values.ts";
 import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { admitCommand } from "./admit-command.ts";
+import { reconnectCommand } from "./connection-commands.ts";
+import { announceGuards, guardsOf, readFallbackOption, renderGuards, resetOption } from "./pooler-guards.ts";
 import { bodyOfChoice, foresee, type ModeChoice, renderMode, renderOwnModes } from "./pooler-modes.ts";
 
 type Host = PoolerDocument["hosts"][number];
@@ -37,6 +39,7 @@ export function poolerCommand(ports: CliPorts) {
     .addCommand(showCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports))
     .addCommand(admitCommand(ports))
+    .addCommand(reconnectCommand(ports))
     .addCommand(stopCommand(ports));
 }
 
@@ -78,7 +81,9 @@ function setCommand(ports: CliPorts) {
     .option(
       "--pause-timeout <duration>",
       "how long a planned change waits for running transactions: 100ms to 30s (at first: 2s)",
-    );
+    )
+    .addOption(resetOption())
+    .addOption(readFallbackOption());
   return withWait(command, "each pooler that runs has read it", COMMITTED)
     .option(...YES)
     .addHelpText(
@@ -91,12 +96,13 @@ Examples:
     )
     .action(async (options) => {
       const { mode, poolSize, maxClients, pauseTimeout } = options;
-      const sizes = { poolSize, maxClients, pauseTimeout };
+      const sizes = { poolSize, maxClients, pauseTimeout, ...guardsOf(options) };
       requireChange({ mode, ...sizes }, "See 'guacamole pooler set --help'.");
       const choice = mode === undefined ? null : choiceOf(mode, options.role);
       const client = await openClient(ports, options);
       const read = () => client.get("/v1/pooler");
       const chosen = choice === null ? {} : await announce(ports, options, choice, await read());
+      await announceGuards(ports, options, () => client.get("/v1/pooler"));
       const committed = await client.patch("/v1/pooler", { body: { ...chosen, ...sizes } });
       const isTaken = ({ hosts }: PoolerDocument) => !hosts.some(isLate);
       const seen = options.wait ? await waitUntil(ports, TAKEN_MS_MAX, read, isTaken) : committed;
@@ -185,7 +191,7 @@ function renderPoolers({ settings, hosts, unheard, notices }: PoolerDocument): s
   ];
   return [
     renderLines([
-      `${renderMode(settings)} · pool size ${poolSize} · max clients ${maxClients} · pause timeout ${pauseTimeout}`,
+      `${renderMode(settings)} · pool size ${poolSize} · max clients ${maxClients} · pause timeout ${pauseTimeout}${renderGuards(settings)}`,
       ...renderOwnModes(settings),
     ]),
     rows.length > 0 &&

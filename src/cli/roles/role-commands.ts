@@ -9,6 +9,7 @@ import { readPipedLine } from "../client/read-text.ts";
 import { withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { each, given, list, settings, wholeNumber } from "../client/typed-values.ts";
+import { disconnectCommand } from "../pooler/connection-commands.ts";
 import { ABSENT, type ChangeBy, declaredCommands } from "./declared-commands.ts";
 import { roleCertificateCommand, warnOfValidCertificates } from "./role-certificate-command.ts";
 import { overlapCommand, renderLogins, rotateCommand } from "./rotation-commands.ts";
@@ -44,6 +45,7 @@ export function roleCommand(ports: CliPorts) {
     .addCommand(rotateCommand(ports))
     .addCommand(overlapCommand(ports))
     .addCommand(roleCertificateCommand(ports))
+    .addCommand(disconnectCommand(ports))
     .addCommand(roles.drop)
     .addCommand(roles.forget);
 }

@@ -69,7 +69,7 @@ const SPEC: Fields = {
     rehearsal: { schedule: "text", checks: texts("database") },
   },
   maintenance: texts("schedule", "timeZone"),
-  pooler: { mode: "text", roles: byName(texts("mode")) },
+  pooler: { ...texts("mode", "readFallback"), roles: byName(texts("mode")) },
   access: {
     hba: {
       ...texts("name", "type", "databases", "users", "address", "method", "roles", "members"),

@@ -3,6 +3,7 @@ import { hostCall, trusted } from "../host-call.ts";
 import type { PooledTransaction, PoolerReport } from "./pooler.ts";
 import { PAUSE_TIMEOUT_MS_MAX } from "./pooler-spec.ts";
 import type { JudgedChange, RolesQuestion } from "./refusals.ts";
+import { ENDING_MS_MAX, type Ended } from "./renewal.ts";
 
 /** A primary asks for a pause before it stops. */
 export interface PauseRequest {
@@ -55,4 +56,20 @@ export const JUDGE_ROLES = hostCall({
   request: trusted<RolesQuestion>,
   answer: trusted<readonly JudgedChange[]>,
   answerField: "roles",
+});
+
+/** Has a host's pooler replace its server connections to a database. Null: to all. */
+export const RECONNECT_POOLER = hostCall({
+  method: "reconnect-pooler",
+  deadlineMs: ENDING_MS_MAX + 3_000,
+  request: trusted<{ readonly database: string | null }>,
+  answer: trusted<Ended>,
+});
+
+/** Ends the clients that some roles have on a host's pooler. */
+export const END_POOLED_CLIENTS = hostCall({
+  method: "end-pooled-clients",
+  deadlineMs: ENDING_MS_MAX + 3_000,
+  request: trusted<{ readonly roles: readonly string[] }>,
+  answer: trusted<Ended>,
 });

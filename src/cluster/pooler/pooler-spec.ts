@@ -27,6 +27,10 @@ export interface PoolerSpec {
   readonly maxClients: number;
   /** How long a planned change waits for running transactions, while new ones are held. */
   readonly pauseTimeoutMs: number;
+  /** In transaction mode a server connection goes to the next client as it is. Absent: it is reset. */
+  readonly reset?: false;
+  /** `NAME_ro` is refused while no standby serves. Absent: it leads to the primary then. */
+  readonly readFallback?: "none";
 }
 
 export const DEFAULT_POOLER: PoolerSpec = {

@@ -1,4 +1,5 @@
 /** The files of a host's PgBouncer. */
+
 import { join } from "node:path";
 import { hashJson } from "../../base/json-hash.ts";
 import {
@@ -12,6 +13,7 @@ import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access
 import { authQuery } from "./login-function.ts";
 import { renderPoolerHba } from "./render-pooler-hba.ts";
 import { userLines } from "./render-pooler-users.ts";
+import { RESET_QUERY, readerSetup } from "./reset-query.ts";
 
 export const INI_FILE = "pgbouncer.ini";
 /** Under these names the pooler's own role reaches the two servers, and keeps a session on the primary. `mark` leads nowhere. */
@@ -85,11 +87,13 @@ export interface PoolerFiles {
 /** PgBouncer reads them at its start and at each reload. `formerRoles`: see `userLines`. */
 export function renderPooler(
   settings: PoolerSettings,
-  names: readonly PooledName[],
+  allNames: readonly PooledName[],
   places: PoolerPlaces,
   formerRoles: readonly string[] = [],
 ): PoolerFiles {
   const { access } = settings;
+  const withheld = withholdsReaders(settings) ? [...readersOf(allNames).keys()] : [];
+  const names = allNames.filter(({ name }) => !withheld.includes(name));
   const users = userLines(settings, formerRoles);
   const ini = [
     "; Written by guacamole, which replaces every change.",
@@ -106,7 +110,7 @@ export function renderPooler(
   ];
   const others = [
     [FILES.users, `"${POOLER_ROLE}" "${access.password}"\n`],
-    [FILES.hba, renderPoolerHba(access, readersOf(names), RESERVED)],
+    [FILES.hba, renderPoolerHba(access, readersOf(names), [...RESERVED, ...withheld])],
     [FILES.key, access.privateKeyPem],
     [FILES.certificate, access.certificatePem],
     // PgBouncer reads it at each connection, so it stays while the running one may still verify by it.
@@ -115,6 +119,11 @@ export function renderPooler(
   const mark = hashJson([ini, others, access.shownId]).slice(0, 16);
   const last = `${OWN_NAMES.mark} = host=/nonexistent dbname=${mark}`;
   return { files: new Map([...others, [INI_FILE, `${[...ini, last].join("\n")}\n`]]), mark };
+}
+
+/** No standby serves, and readers are not to reach the primary. PgBouncer cuts off the clients of a name that it loses. */
+function withholdsReaders({ spec, primary, standby, isReadOnly }: PoolerSettings): boolean {
+  return spec.readFallback === "none" && standby.member === primary.member && isReadOnly !== true;
 }
 
 /** How `psql` logs in to a server as the pooler's role. */
@@ -140,7 +149,7 @@ export function loginEnvironment(
 }
 
 function databaseLines({ primary, standby }: PoolerSettings, names: readonly PooledName[]): string[] {
-  const own = { dbname: POOLER_DATABASE, pool_mode: "transaction" };
+  const own = { dbname: POOLER_DATABASE, pool_mode: "transaction", server_lifetime: "3600" };
   return [
     `${OWN_NAMES.primary} = ${target(primary, own)}`,
     `${OWN_NAMES.watch} = ${target(primary, { ...own, pool_mode: "session" })}`,
@@ -149,26 +158,14 @@ function databaseLines({ primary, standby }: PoolerSettings, names: readonly Poo
       // Only a line of its own can tell the function which database a client asks for.
       const auth = { auth_query: authQuery(dbname) };
       if (name === dbname) return `${name} = ${target(primary, { auth_dbname: OWN_NAMES.primary, ...auth })}`;
-      // The lifetime limits how long readers stay on a renamed database if no supervisor notices it.
       const reading = {
         auth_dbname: OWN_NAMES.standby,
         connect_query: readerSetup(oid),
-        server_lifetime: "60",
       };
       return `${name} = ${target(standby, { dbname, ...reading, ...auth })}`;
     }),
     `* = ${target(primary, { auth_dbname: OWN_NAMES.primary })}`,
   ];
-}
-
-/**
- * Read-only by default, also on the primary. A rename ends no session on a standby, and reaches it late: so a connection that has come to
- * another database of that name ends itself.
- */
-function readerSetup(oid: number): string {
-  const other = `pg_catalog.pg_database WHERE datname = pg_catalog.current_database() AND oid <> ${oid}`;
-  const end = "pg_catalog.pg_terminate_backend(pg_catalog.pg_backend_pid())";
-  return `BEGIN; SET default_transaction_read_only = on; COMMIT; SELECT ${end} FROM ${other}`;
 }
 
 function target(
@@ -192,14 +189,19 @@ function settingsOf({ host, spec, patienceMs = 0 }: PoolerSettings) {
     unix_socket_mode: "0700",
     pool_mode: spec.mode,
     default_pool_size: spec.poolSize,
-    // The supervisor has three sessions.
-    max_client_conn: spec.maxClients + 3,
+    // The supervisor has up to four sessions.
+    max_client_conn: spec.maxClients + 4,
+    server_reset_query: RESET_QUERY,
+    // After a session it runs in any case.
+    server_reset_query_always: spec.reset === false ? 0 : 1,
     max_prepared_statements: 200,
     // After a failed login a pool refuses queries until another has worked. This has it try without a client's query, and soon.
     min_pool_size: 1,
     server_login_retry: 0.05,
     // PostgreSQL waits 5 s for the sessions of a database that is dropped, renamed or copied. `min_pool_size` spares a pool's last one.
     server_idle_timeout: 3,
+    // For the changes that the supervisor misses: it may be away, and a change may be undone between two of its looks.
+    server_lifetime: 60,
     // A login that fails ends the clients that wait for it, and TCP tries at doubling intervals. A new primary ends the attempt at once.
     server_connect_timeout: Math.max(5, 2 * patienceSeconds + 2),
     // A host without power refuses nothing. An outage may begin just before the first probe, so the last one comes after the patience.

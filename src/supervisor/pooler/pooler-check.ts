@@ -13,7 +13,7 @@ import {
   STANDING_FUNCTION,
   STANDING_SIGNATURE,
 } from "../../postgres/pooler/login-function.ts";
-import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
+import { PoolerSession, type Row } from "../../postgres/pooler/pooler-session.ts";
 import { loginEnvironment, OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import { psql } from "../../postgres/psql.ts";
 import { FenceWatch } from "./fence-watch.ts";
@@ -139,6 +139,11 @@ export class PoolerCheck {
 
   async groups(asked: GroupsQuestion): Promise<GroupMembers> {
     return parseGroups(asked, await this.#session.query(groupQuery(asked), ANSWER_MS));
+  }
+
+  /** Another query, in the same session. */
+  ask(sql: string): Promise<readonly Row[]> {
+    return this.#session.query(sql, ANSWER_MS);
   }
 
   /** What the primary says of these roles. A name goes there as its bytes, as in a login. */

@@ -9,6 +9,7 @@ import type { Pool, PooledTransaction } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { PoolerSession, type Row, type SessionPlace } from "../../postgres/pooler/pooler-session.ts";
 import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import { identifier } from "../../postgres/quote-sql.ts";
 import type { PooledClient } from "./access-watch.ts";
 
 const ANSWER_MS = 2_000;
@@ -22,6 +23,15 @@ export interface Link {
   /** host:port */
   readonly server: string;
   readonly transaction: PooledTransaction;
+}
+
+interface ServerConnection {
+  readonly id: string;
+  readonly database: string;
+  /** A client has it. */
+  readonly isLinked: boolean;
+  /** No other client will get it. */
+  readonly isClosing: boolean;
 }
 
 export class PoolerConsole {
@@ -54,6 +64,29 @@ export class PoolerConsole {
     await this.#ask("RELOAD");
   }
 
+  /**
+   * Each server connection ends as soon as no client has it, and its pool forgets the settings of its first login. It cuts off logins.
+   *
+   * @param names absent: all.
+   */
+  async reconnect(names?: readonly string[]): Promise<void> {
+    const words = names?.map(consoleWord) ?? [null];
+    for (const word of words.includes(null) ? [""] : words) await this.#ask(`RECONNECT ${word}`);
+  }
+
+  /** By name: how often its clients have got a server connection. */
+  async uses(): Promise<ReadonlyMap<string, string>> {
+    const rows = await this.#ask("SHOW STATS_TOTALS");
+    return new Map(rows.map((row) => [row["database"] ?? "", row["server_assignment_count"] ?? ""]));
+  }
+
+  async servers(): Promise<readonly ServerConnection[]> {
+    return (await this.#ask("SHOW SERVERS")).map(({ id = "", database = "", link = "", close_needed }) => ({
+      ...{ id, database },
+      ...{ isLinked: link !== "", isClosing: close_needed === "1" },
+    }));
+  }
+
   /** As in `PoolerFiles`. */
   async mark(): Promise<string | undefined> {
     const rows = await this.#ask("SHOW DATABASES");
@@ -82,11 +115,6 @@ export class PoolerConsole {
     return rows.flatMap(({ user = "", pool_mode: mode }) =>
       mode === "session" && user !== POOLER_ROLE ? [user] : [],
     );
-  }
-
-  /** Each server connection ends as soon as no client has it. */
-  async reconnect(): Promise<void> {
-    await this.#ask("RECONNECT");
   }
 
   /**
@@ -179,6 +207,12 @@ export class PoolerConsole {
   #ask(command: string): Promise<readonly Row[]> {
     return this.#session.query(command, ANSWER_MS);
   }
+}
+
+/** A name as a command's argument. Null: the console takes 63 bytes at most, quotes included; or the name was not UTF-8. */
+export function consoleWord(name: string): string | null {
+  const word = /^[0-9a-z_]+$/.test(name) ? name : identifier(name);
+  return Buffer.byteLength(word) <= 63 && !name.includes("\ufffd") ? word : null;
 }
 
 /** Tells by host:port whether a server connection leads to this server, whose host may be a name. */

@@ -57,6 +57,8 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
     poolSize: whole,
     maxClients: whole,
     pauseTimeoutMs: whole,
+    reset: (value) => (value === false ? value : undefined),
+    readFallback: optional(oneOf(["none"])),
   }),
   primary: pooledServer,
   standby: pooledServer,

@@ -1,4 +1,5 @@
 /** Keeps this host's PgBouncer running, and remembers what the member wants of it (`roadmap/0023-pooler.md`). Without a pooler it rests. */
+
 import type { Clock } from "../../base/clock.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Log } from "../../base/log.ts";
@@ -16,6 +17,7 @@ import { findPgBouncer } from "../../postgres/pooler/pgbouncer.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { PauseClock } from "./pause-clock.ts";
+import type { PoolRenewal } from "./pool-renewal.ts";
 import { tryServer } from "./pooler-check.ts";
 import { PoolerFiles, type Start } from "./pooler-files.ts";
 import { PoolerPort } from "./pooler-port.ts";
@@ -118,6 +120,13 @@ export class PoolerKeeper {
     if (closedFor === null) return { state: problem === null ? "starting" : "down" };
     const causes = [WHY_CLOSED[closedFor], problem ?? this.#steering?.check.whyFailed];
     return { state: "closed", closedFor, problem: causes.filter((each) => each != null).join("; ") };
+  }
+
+  /** Null: PgBouncer does not run. @throws {Error} if it does, and is not steered now. */
+  get renewal(): PoolRenewal | null {
+    if (this.#steering === null && this.#process.running !== null)
+      throw new Error("PgBouncer runs, and its supervisor does not steer it yet");
+    return this.#steering?.renewal ?? null;
   }
 
   /** Returns at once: the report shows what came of it. */

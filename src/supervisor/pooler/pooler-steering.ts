@@ -22,6 +22,7 @@ import { FailedLogins } from "./failed-logins.ts";
 import { canBeAskedFor, LoginWatch } from "./login-watch.ts";
 import { ModeChange } from "./mode-change.ts";
 import type { PauseClock } from "./pause-clock.ts";
+import { PoolRenewal } from "./pool-renewal.ts";
 import { PoolerCheck } from "./pooler-check.ts";
 import { leadsTo, PoolerConsole, takesConnections } from "./pooler-console.ts";
 import type { PoolerFiles } from "./pooler-files.ts";
@@ -52,6 +53,7 @@ const STRANDED_MS = 500;
 export class PoolerSteering {
   readonly check: PoolerCheck;
   readonly access = new AccessWatch();
+  readonly renewal: PoolRenewal;
   /** Null: it has not answered yet. */
   version: string | null = null;
   /** PgBouncer has said so, and was not told to go on since. */
@@ -86,6 +88,12 @@ export class PoolerSteering {
     this.#watch = new CrashWatch(socketPath, clock, options.onPrimaryLost);
     this.check = new PoolerCheck(socketPath, clock);
     this.#failedLogins = new FailedLogins(options.logFile);
+    this.renewal = new PoolRenewal({
+      ...{ socketPath, clock, console: this.#console, wake: options.wake },
+      askPrimary: (sql) => this.check.ask(sql),
+      readers: () => readersOf(options.files.names),
+      endClients: (ids, why) => this.#endClients(ids, why),
+    });
   }
 
   /** It pauses before it is led elsewhere, and is led elsewhere before it goes on. @throws {Error} that says what has not worked. */
@@ -107,6 +115,8 @@ export class PoolerSteering {
         await this.#undoFence();
       }
       this.pools = await this.#console.pools();
+      // A pause closes all server connections, and must not wait.
+      if (pause.wanted === null) await this.#renew();
     } catch (error) {
       if (this.#isClosed) return;
       if (pause.wanted === null) this.#resumeBlindly();
@@ -166,7 +176,7 @@ export class PoolerSteering {
     this.#isClosed = true;
     this.#options.pause.endOwn();
     this.#resumeBlindly();
-    for (const session of [this.#console, this.check, this.#watch]) session.close();
+    for (const session of [this.#console, this.check, this.#watch, this.renewal]) session.close();
   }
 
   async #look(): Promise<void> {
@@ -244,6 +254,15 @@ export class PoolerSteering {
     return this.#console.finishLogins();
   }
 
+  async #renew(): Promise<void> {
+    await this.renewal.closeUnused(this.pools);
+    if (!this.renewal.isDue) return;
+    await this.#finishLogins();
+    await this.renewal.renewDue();
+    await this.#console.reload();
+    this.#isReloadOwed = false;
+  }
+
   async #lead(settings: PoolerSettings): Promise<void> {
     const { files, pause, clock, logFile } = this.#options;
     const { names } = files;
@@ -285,6 +304,7 @@ export class PoolerSteering {
     if (names === this.#names && names === files.names && files.noteDatabases(databases)) wake();
     await this.#followRoles();
     if (await this.#readGroups()) wake();
+    await this.renewal.watchServers(this.pools);
   }
 
   /** A rule that refuses a group would refuse everybody until its members are known. No change of the primary waits for this. */
@@ -346,6 +366,11 @@ export class PoolerSteering {
       await idsAt((at, name) => !readers.has(name) && !isPrimary(at)),
       "their server is not the primary",
     );
+    if (this.leads.spec.readFallback === "none" && this.leads.isReadOnly !== true)
+      await this.#endClients(
+        await idsAt((at, name) => readers.has(name) && isPrimary(at)),
+        "their standby has become the primary",
+      );
     const former = await this.#console.links((at, name) => readers.has(name) && !isStandby(at));
     const endIfDead = async (server: string): Promise<void> => {
       if (await takesConnections(server, clock)) return;

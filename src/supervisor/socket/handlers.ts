@@ -2,6 +2,7 @@
 
 import { join } from "node:path";
 import { toolIn } from "../../cluster/backup/backup-tool.ts";
+import { NONE_ENDED } from "../../cluster/pooler/renewal.ts";
 import { formOf } from "../../postgres/control-data.ts";
 import { listForks } from "../../postgres/failover/forks.ts";
 import { tryOwnTls } from "../../postgres/hba/access-trial.ts";
@@ -229,5 +230,11 @@ export const HANDLERS = {
   },
   "describe-pooler": async ({ pooler }) => ({ pooler: pooler.report }),
   "drain-pooler": async ({ pooler }, request) => ({ running: await pooler.drain(request) }),
+  "reconnect-pooler": async ({ pooler }, { database }) => ({
+    connections: (await pooler.renewal?.reconnect(database)) ?? NONE_ENDED,
+  }),
+  "end-pooled-clients": async ({ pooler }, { roles }) => ({
+    connections: (await pooler.renewal?.disconnect(roles)) ?? NONE_ENDED,
+  }),
   "end-pooler": ({ pooler }) => pooler.end(),
 } satisfies Partial<Handlers>;

@@ -47,6 +47,7 @@ import { message } from "../../cluster/messages/message.ts";
 import type { MachineFacts } from "../../cluster/parameters/machine-facts.ts";
 import { OTHER_POOLERS } from "../../cluster/pooler/listening.ts";
 import { LEAVE_MS_MIN, type PooledTransaction, type PoolerReport } from "../../cluster/pooler/pooler.ts";
+import { ENDING_MS_MAX, type Ended } from "../../cluster/pooler/renewal.ts";
 import type { WalRoom } from "../../cluster/replication/kept-wal.ts";
 import type { LocalAccess } from "../../cluster/roles/local-access.ts";
 import type { Likeness } from "../../cluster/site/following.ts";
@@ -104,6 +105,7 @@ const ports = trusted<{ readonly sharedPorts: readonly number[] }>;
 const backups = trusted<{ readonly backups: BackupReport }>;
 const restore = trusted<{ readonly restore: RestoreReport | null }>;
 const rehearsal = trusted<{ readonly rehearsal: RehearsalReport | null }>;
+const connections = trusted<{ readonly connections: Ended }>;
 const pooler = trusted<{ readonly pooler: PoolerReport }>;
 
 export const MESSAGES = {
@@ -453,6 +455,17 @@ export const MESSAGES = {
     request: DRAIN,
     answer: trusted<{ readonly running: readonly PooledTransaction[] }>,
     deadlineMs: ({ withinMs }) => Math.max(withinMs, LEAVE_MS_MIN) + 1_000,
+  }),
+  /** Replaces the server connections to a database. Null: to all. */
+  "reconnect-pooler": message({
+    request: { database: nullable(text) },
+    answer: connections,
+    deadlineMs: ENDING_MS_MAX + 2_000,
+  }),
+  "end-pooled-clients": message({
+    request: { roles: texts },
+    answer: connections,
+    deadlineMs: ENDING_MS_MAX + 2_000,
   }),
   "end-pooler": message({ deadlineMs: 20_000 }),
 };

@@ -170,8 +170,11 @@ describeLife(
       const [primary, [standby]] = [await life.primary(), await life.standbys()];
       if (standby === undefined) throw new Error("no standby");
       await life.until("a session keeps its server", async () => {
-        await through(life, standby, "SET app.kept = 'by the server'");
-        return (await through(life, standby, "SELECT current_setting('app.kept', true)")).stdout === "";
+        const client = new OpenSession(standby);
+        await client.ask("SET app.kept = 'by the server'");
+        const kept = await client.ask("SELECT current_setting('app.kept', true)");
+        await client.end();
+        return kept === "by the server";
       });
       const session = new OpenSession(standby);
       await session.begin();

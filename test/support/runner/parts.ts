@@ -247,6 +247,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "random-rules",
     "changed-names",
     "changed-modes",
+    "server-connections",
     "borne-pauses",
   ).map((lane, at) => (at === 0 ? lane : [...lane, { path: DEMO, only: POOLED_DEMO }])),
   replication: [

@@ -53,6 +53,8 @@ const SAMPLES: readonly SupervisorRequest[] = [
   OFFER,
   TRY_TOOL,
   ...KEPT_WAL,
+  { kind: "reconnect-pooler", database: "orders" },
+  { kind: "end-pooled-clients", roles: ["app"] },
 ];
 
 describe("the declarations", () => {

@@ -140,6 +140,8 @@ const NEEDS: Readonly<Record<string, Need>> = {
   "get /v1/pooler": "viewer",
   "patch /v1/pooler": "operator",
   "get /v1/pooler/roles/{name}": "access",
+  "post /v1/pooler/reconnect": "operator",
+  "post /v1/access/roles/{name}/disconnect": "access",
   "get /v1/operations": "viewer",
   "get /v1/operations/{id}": "viewer",
   "get /v1/access/break-glass": "viewer",

@@ -27,6 +27,8 @@ test("only these writes are actions, which see to a repeated request themselves"
     "POST /v1/cluster/takeover",
     "POST /v1/notifications/test",
     "POST /v1/members/:name/reload",
+    "POST /v1/pooler/reconnect",
+    "POST /v1/access/roles/:name/disconnect",
     "POST /v1/backups/expiry",
     // Their answers have a secret, or a certificate that is not stored.
     "POST /v1/access/roles/:name/certificate",

@@ -1,0 +1,141 @@
+/** Ends connections on all hosts. Nothing is stored, so these work without a majority, and a host that does not answer is not asked later. */
+
+import { type Static, t } from "elysia";
+import type { MemberId } from "../../base/ids.ts";
+import type { Result } from "../../base/result.ts";
+import type { Member } from "../../cluster/member.ts";
+import { END_POOLED_CLIENTS, RECONNECT_POOLER } from "../../cluster/pooler/calls.ts";
+import type { Ended } from "../../cluster/pooler/renewal.ts";
+import { END_SESSIONS } from "../../cluster/roles/calls.ts";
+import { validateName, validateRoleName } from "../../cluster/roles/check-role.ts";
+import { roleSpecOf } from "../../cluster/roles/declared.ts";
+import { loginName } from "../../cluster/roles/login-pair.ts";
+import type { ClusterState } from "../../cluster/state.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
+import { dataMembers } from "../../decision/cluster-view.ts";
+import { mayDo } from "../http/access.ts";
+import { action } from "../http/endpoint.ts";
+import { invalidField, lacksScope, notFound } from "../http/problem.ts";
+import { readSnapshot } from "../http/read-snapshot.ts";
+import { closed, EmptyRequestSchema, orNull } from "../http/schema.ts";
+import { ROLE_PARAM } from "../roles/role-documents.ts";
+
+const UNCHANGED = "Nothing was changed.";
+
+const EndedSchema = t.Object(
+  {
+    member: t.String(),
+    ended: orNull(t.Integer({ description: "Connections that are gone. Null, here and below: not known" })),
+    left: orNull(t.Integer({ description: "Connections that were told to end, and are still there" })),
+    problem: orNull(t.String({ description: "Why the host has not answered" })),
+  },
+  { title: "EndedConnections" },
+);
+export type EndedDocument = Static<typeof EndedSchema>;
+
+const ReconnectedSchema = t.Object(
+  {
+    poolers: t.Array(EndedSchema, {
+      description:
+        "Their server connections. Those that are `left` close when their transaction or session ends",
+    }),
+  },
+  { title: "Reconnected" },
+);
+
+const DisconnectedSchema = t.Object(
+  {
+    logins: t.Array(t.String(), { description: "The role, and its two logins if its password is rotated" }),
+    poolers: t.Array(EndedSchema, { description: "Their clients" }),
+    servers: t.Array(EndedSchema, { description: "Their sessions, also those of poolers" }),
+  },
+  { title: "Disconnected" },
+);
+
+export const connectionRoutes = [
+  action("POST /v1/pooler/reconnect", {
+    scope: "operator",
+    group: "pooler",
+    summary: "Have all poolers replace their server connections",
+    description:
+      "Clients stay connected, and no transaction is interrupted. A host with a `problem` may still use its old connections.",
+    body: t.Object(
+      { database: t.Optional(t.String({ maxLength: 200, description: "Only this one, with `NAME_ro`" })) },
+      closed,
+    ),
+    answers: { 200: ReconnectedSchema },
+    takesKey: false,
+    async run({ ports, body: { database = null } }) {
+      const flaw = database === null ? null : validateName(database);
+      if (flaw !== null) throw invalidField("database", flaw, UNCHANGED);
+      const hosts = poolerHosts(readSnapshot(ports));
+      return { poolers: await onEach(hosts, (id) => ports.ask(id, RECONNECT_POOLER, { database })) };
+    },
+  }),
+  action("POST /v1/access/roles/:name/disconnect", {
+    scope: "access",
+    group: "roles",
+    summary: "End a role's connections to all poolers and servers",
+    description:
+      "Its open transactions are rolled back. It need not be declared, and can log in again. A role with the rights of a superuser needs the scope `admin`. A host with a `problem` may still have connections.",
+    params: ROLE_PARAM,
+    body: EmptyRequestSchema,
+    answers: { 200: DisconnectedSchema },
+    takesKey: false,
+    async run({ ports, caller, params: { name } }) {
+      const flaw = validateRoleName(name);
+      if (flaw !== null) throw invalidField("name", flaw, UNCHANGED);
+      const snapshot = readSnapshot(ports);
+      const { state } = snapshot;
+      const roles = loginsOf(state, name);
+      if (
+        !mayDo(caller.scopes, "admin") &&
+        roles.some((role) => Object.hasOwn(state.powerfulRoles ?? {}, role))
+      )
+        throw lacksScope(
+          `${name} has the rights of a superuser, so this needs the scope 'admin'. ${UNCHANGED}`,
+        );
+      // First, or they would open new sessions.
+      const poolers = await onEach(poolerHosts(snapshot), (id) =>
+        ports.ask(id, END_POOLED_CLIENTS, { roles }),
+      );
+      const known = new Map<MemberId, boolean>();
+      const servers = await onEach(dataMembers(state), async (id) => {
+        const answer = await ports.ask(id, END_SESSIONS, { roles });
+        if (answer.ok && answer.value.isKnown !== null) known.set(id, answer.value.isKnown);
+        return answer;
+      });
+      const isFound = [...known.values()].includes(true) || poolers.some(({ ended }) => (ended ?? 0) > 0);
+      // Only the primary knows that there is none.
+      if (isFound || state.reign === null || !known.has(state.reign.primaryId))
+        return { logins: roles, poolers, servers };
+      throw notFound("role-unknown", `There is no role '${name}'.`, "psql lists them with \\du.");
+    },
+  }),
+];
+
+function loginsOf({ spec }: ClusterState, name: string): string[] {
+  const isRotated = roleSpecOf(spec.declared, name)?.logins !== undefined;
+  return isRotated ? [name, loginName(name, "a"), loginName(name, "b")] : [name];
+}
+
+/** A member that was never heard may have one. */
+function poolerHosts(snapshot: ClusterSnapshot): readonly Member[] {
+  return dataMembers(snapshot.state).filter(({ id }) => {
+    const status = statusOf(snapshot, id);
+    return status === null || status.pooler !== undefined;
+  });
+}
+
+function onEach(
+  members: readonly Member[],
+  end: (id: MemberId) => Promise<Result<Ended, string>>,
+): Promise<EndedDocument[]> {
+  return Promise.all(
+    members.map(async ({ id, name: member }) => {
+      const answer = await end(id);
+      if (!answer.ok) return { member, ended: null, left: null, problem: answer.error };
+      return { member, ended: answer.value.ended, left: answer.value.left, problem: null };
+    }),
+  );
+}

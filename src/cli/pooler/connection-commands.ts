@@ -1,0 +1,99 @@
+/** The commands that end connections on all hosts. */
+import type { EndedDocument } from "../../api/pooler/connection-routes.ts";
+import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderLines, renderTable } from "../client/render-table.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+
+/** The poolers are asked, and then the servers. */
+const DEADLINE_MS = 30_000;
+
+/** `guacamole pooler reconnect` */
+export function reconnectCommand(ports: CliPorts) {
+  return clientCommand("reconnect")
+    .summary("have all poolers replace their server connections")
+    .description(
+      "Closes the poolers' connections to PostgreSQL, each when its transaction or session has ended. Clients stay connected, and get new ones. It fails if a host does not answer.",
+    )
+    .argument("[database]", "only those to this database, also under NAME_ro")
+    .addHelpText("after", "\nExample:\n  guacamole pooler reconnect orders")
+    .action(async (database, options) => {
+      const client = await openClient(ports, options);
+      const body = database === undefined ? {} : { database };
+      const answer = await client.post("/v1/pooler/reconnect", {
+        body,
+        takesKey: false,
+        deadlineMs: DEADLINE_MS,
+      });
+      printResult(ports, options.output, answer, ({ poolers }) => renderReconnected(poolers));
+      requireAll(
+        answer.poolers.flatMap((each) => unanswered("pooler", each)),
+        "Old connections may still be used",
+      );
+    });
+}
+
+/** `guacamole role disconnect` */
+export function disconnectCommand(ports: CliPorts) {
+  return clientCommand("disconnect")
+    .summary("end a role's connections to all poolers and servers")
+    .description(
+      "Ends the role's clients on each pooler, and its sessions on each server, also those of its two logins if its password is rotated. Open transactions are rolled back. The role can log in again: after a leak, change its password first. It fails if a host does not answer, or a session does not end.",
+    )
+    .argument("<role>", "the role's name; it need not be declared")
+    .option(...YES)
+    .addHelpText("after", "\nExample:\n  guacamole role disconnect app")
+    .action(async (name, options) => {
+      const client = await openClient(ports, options);
+      await warnFirst(
+        ports,
+        options,
+        `This ends all connections of ${name}, and rolls back their open transactions.`,
+      );
+      const answer = await client.post("/v1/access/roles/:name/disconnect", {
+        params: { name },
+        takesKey: false,
+        deadlineMs: DEADLINE_MS,
+      });
+      const places = [
+        ...answer.poolers.map((each) => ["pooler", each] as const),
+        ...answer.servers.map((each) => ["server", each] as const),
+      ];
+      const rows = places.map(([kind, each]) => [each.member, kind, ...counts(each)]);
+      printResult(ports, options.output, answer, () =>
+        renderTable(["member", "on its", "ended", "left"], rows),
+      );
+      const troubles = places.flatMap(([kind, each]) =>
+        (each.left ?? 0) > 0
+          ? [`the ${kind} of ${each.member} still has ${each.left}`]
+          : unanswered(kind, each),
+      );
+      requireAll(troubles, `${name} may still have connections`);
+    });
+}
+
+function renderReconnected(poolers: readonly EndedDocument[]): string {
+  if (poolers.length === 0) return "No host has a pooler.\n";
+  const rows = poolers.map((each) => [each.member, ...counts(each)]);
+  const table = renderTable(["member", "closed", "still in use"], rows);
+  if (poolers.every(({ left }) => (left ?? 0) === 0)) return table;
+  return `${table}\n${renderLines(["Those in use close when their transaction or session ends."])}`;
+}
+
+function counts({ ended, left }: EndedDocument): string[] {
+  return [ended, left].map((count) => String(count ?? "unknown"));
+}
+
+function unanswered(kind: string, { member, problem }: EndedDocument): string[] {
+  return problem === null ? [] : [`the ${kind} of ${member} has not answered (${problem})`];
+}
+
+function requireAll(troubles: readonly string[], outcome: string): void {
+  if (troubles.length === 0) return;
+  throw new CliError(
+    EXIT.unknown,
+    `${outcome}: ${troubles.join("; ")}.`,
+    "It is not tried again by itself. Repeat the command when 'guacamole status' shows those hosts well, and on this release.",
+  );
+}

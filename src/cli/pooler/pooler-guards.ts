@@ -1,0 +1,62 @@
+/** The options of `pooler set` that trade a guard for speed or for availability. */
+import { Option } from "@commander-js/extra-typings";
+import type { PoolerChange, PoolerDocument } from "../../api/pooler/pooler-documents.ts";
+import { yesOrNo } from "../client/client-command.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { warnFirst } from "../client/warn-first.ts";
+
+export const resetOption = () =>
+  yesOrNo(
+    "--reset <yes|no>",
+    "whether transaction pooling resets a server connection between two clients (at first: yes)",
+  ).conflicts("role");
+
+export const readFallbackOption = () =>
+  new Option("--read-fallback <server>", "where NAME_ro leads while no standby serves (at first: primary)")
+    .choices(["primary", "none"] as const)
+    .conflicts("role");
+
+interface GuardOptions {
+  readonly reset?: "yes" | "no" | undefined;
+  readonly readFallback?: "primary" | "none" | undefined;
+  readonly yes?: true | undefined;
+}
+
+const WITHOUT_RESET =
+  " Without the reset, a client's settings, role, temporary tables, LISTEN and advisory locks reach the next client of its pool. After a migration, prepared statements fail until 'guacamole pooler reconnect'.";
+
+/** Their part of the request. */
+export function guardsOf({
+  reset,
+  readFallback,
+}: GuardOptions): Pick<PoolerChange, "reset" | "readFallback"> {
+  return {
+    ...(reset === undefined ? {} : { reset: reset === "yes" }),
+    ...(readFallback === undefined ? {} : { readFallback }),
+  };
+}
+
+/** Says what is given up and who is put out, and on a terminal leaves time to cancel. */
+export async function announceGuards(
+  ports: CliPorts,
+  options: GuardOptions,
+  read: () => Promise<PoolerDocument>,
+): Promise<void> {
+  if (options.reset !== "no" && options.readFallback !== "none") return;
+  const { settings, hosts } = await read();
+  const onPrimary = hosts.filter(
+    ({ state, primary, standby }) => state !== "read-only" && primary !== null && standby === primary,
+  );
+  const losses = [
+    options.reset === "no" && settings.reset !== false ? WITHOUT_RESET : "",
+    options.readFallback === "none" && settings.readFallback !== "none" && onPrimary.length > 0
+      ? ` No standby serves readers on ${onPrimary.map(({ member }) => member).join(", ")} now, so the clients of NAME_ro are disconnected and refused there.`
+      : "",
+  ].join("");
+  if (losses !== "") await warnFirst(ports, options, "This changes all poolers.", losses);
+}
+
+/** For the line of settings: only those that are not the default. */
+export function renderGuards({ reset, readFallback }: PoolerDocument["settings"]): string {
+  return `${reset === false ? " · no reset between clients" : ""}${readFallback === "none" ? " · no readers on the primary" : ""}`;
+}

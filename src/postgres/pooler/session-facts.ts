@@ -1,0 +1,53 @@
+/** Asks a server what its sessions take at their login. The pooler's role may read all of it. */
+import type { Login, SessionFact } from "../../cluster/pooler/renewal.ts";
+import { literal } from "../quote-sql.ts";
+import type { Row } from "./pooler-session.ts";
+
+/**
+ * A setting may be a secret, so only a hash travels. A reload brings the server's own settings to every session, but PgBouncer sets
+ * these two back to the values of a pool's first login.
+ */
+const FACTS = `
+  SELECT 'identity', rolname, '', oid::text FROM pg_roles
+  UNION ALL SELECT 'identity', '', datname, oid::text FROM pg_database
+  UNION ALL SELECT 'settings', coalesce(rolname, ''), coalesce(datname, ''), hashtextextended(setconfig::text, 0)::text
+    FROM pg_db_role_setting LEFT JOIN pg_roles ON pg_roles.oid = setrole LEFT JOIN pg_database ON pg_database.oid = setdatabase
+  UNION ALL SELECT 'settings', '', '', name || reset_val FROM pg_settings WHERE name IN ('TimeZone', 'IntervalStyle')`;
+
+export interface ServerFacts {
+  readonly digest: string;
+  readonly facts: readonly SessionFact[];
+}
+
+/** The facts come only if they are not the known ones. @param logins are checked for `CONNECT`. */
+export function factsQuery(known: ServerFacts | null, logins: readonly Login[]): string {
+  const pairs = logins.map(({ role, database }) => `(${literal(role)}, ${literal(database)})`);
+  const refused = `UNION ALL SELECT 'refused', rolname, datname, '', ''
+    FROM (VALUES ${pairs.join(", ")}) AS login (role, database)
+      JOIN pg_roles ON rolname = role JOIN pg_database ON datname = database
+    WHERE NOT has_database_privilege(pg_roles.oid, pg_database.oid, 'CONNECT')`;
+  return `WITH fact (kind, role, database, value) AS (${FACTS}),
+      whole (digest) AS (SELECT sum(hashtextextended(fact::text, 0))::text FROM fact)
+    SELECT * FROM fact, whole WHERE digest <> ${literal(known?.digest ?? "")} ${pairs.length === 0 ? "" : refused}`;
+}
+
+/** `changed` is null if the facts are the known ones. `refused`: the logins without `CONNECT`. */
+export function readFacts(rows: readonly Row[]): {
+  readonly changed: ServerFacts | null;
+  readonly refused: readonly Login[];
+} {
+  const loginOf = ({ role = "", database = "" }: Row) => ({ role, database });
+  const sent = rows.filter(({ kind }) => kind !== "refused");
+  const facts = sent.map(
+    (row): SessionFact => ({
+      ...loginOf(row),
+      kind: row["kind"] === "identity" ? "identity" : "settings",
+      value: row["value"] ?? "",
+    }),
+  );
+  const digest = sent[0]?.["digest"];
+  return {
+    changed: digest === undefined ? null : { digest, facts },
+    refused: rows.filter(({ kind }) => kind === "refused").map(loginOf),
+  };
+}

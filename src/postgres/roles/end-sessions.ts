@@ -1,0 +1,32 @@
+/** Ends the sessions of some roles on the local server. */
+
+import { ENDING_MS_MAX } from "../../cluster/pooler/renewal.ts";
+import type { EndedSessions } from "../../cluster/roles/calls.ts";
+import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-session.ts";
+import { literal } from "../quote-sql.ts";
+
+const POLL_MS = 100;
+
+/** A session counts as ended when the server does not list it any more. Rejects if the server cannot be asked. */
+export async function endSessionsOf(
+  server: SuperuserServer,
+  home: SuperuserHome,
+  roles: readonly string[],
+  deadlineMs: number,
+): Promise<EndedSessions> {
+  const { clock } = server;
+  const query = queriesWithin(server, home, deadlineMs);
+  const names = roles.map(literal).join(", ");
+  // Workers of subscriptions and extensions are no logins, and would be started again.
+  const sessions = `pg_stat_activity WHERE usename IN (${names}) AND backend_type IN ('client backend', 'walsender')`;
+  const ask = <Row extends object>(sql: string) => query<Row>(home.database, sql);
+  const known = await ask(`SELECT FROM pg_roles WHERE rolname IN (${names})`);
+  const told = await ask<{ pid: number }>(`SELECT pid, pg_terminate_backend(pid) FROM ${sessions}`);
+  const pids = told.map(({ pid }) => pid);
+  let left = pids.length;
+  for (const untilMs = clock.nowMs() + ENDING_MS_MAX; left > 0 && clock.nowMs() < untilMs; ) {
+    await clock.sleep(POLL_MS);
+    left = (await ask(`SELECT pid FROM ${sessions} AND pid IN (${pids.join(", ")})`)).length;
+  }
+  return { isKnown: known.length > 0, ended: pids.length - left, left };
+}

@@ -1,0 +1,161 @@
+/**
+ * Has PgBouncer replace the server connections of a name: when nobody uses it, when its role or database has changed, and on request.
+ * No lifetime would do, because a pool also keeps some settings of its first login, until `RECONNECT`.
+ */
+import type { Clock } from "../../base/clock.ts";
+import type { Pool } from "../../cluster/pooler/pooler.ts";
+import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import {
+  changedLogins,
+  desertedNames,
+  ENDING_MS_MAX,
+  type Ended,
+  findUnused,
+  hasClients,
+  hasServers,
+  isAmong,
+  type Login,
+  type Rests,
+} from "../../cluster/pooler/renewal.ts";
+import { PoolerSession, type Row } from "../../postgres/pooler/pooler-session.ts";
+import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import { factsQuery, readFacts, type ServerFacts } from "../../postgres/pooler/session-facts.ts";
+import { consoleWord, type PoolerConsole } from "./pooler-console.ts";
+
+export interface RenewalOptions {
+  readonly socketPath: string;
+  readonly console: PoolerConsole;
+  readonly askPrimary: (sql: string) => Promise<readonly Row[]>;
+  /** The names that lead to the standby, each with its database. */
+  readonly readers: () => ReadonlyMap<string, string>;
+  readonly endClients: (ids: readonly string[], why: string) => Promise<void>;
+  /** Another step is due. */
+  readonly wake: () => void;
+  readonly clock: Clock;
+}
+
+/** What was last seen of a server. A standby has a change later than the primary, so each is asked for its own pools. */
+interface Seen {
+  known: ServerFacts | null;
+  refused: readonly Login[];
+  isAsked: boolean;
+}
+
+const ANSWER_MS = 3_000;
+const POLL_MS = 50;
+
+export class PoolRenewal {
+  readonly #options: RenewalOptions;
+  readonly #standbySession: PoolerSession;
+  readonly #primary: Seen = { known: null, refused: [], isAsked: false };
+  readonly #standby: Seen = { known: null, refused: [], isAsked: false };
+  readonly #due = new Set<string>();
+  #rests: Rests = new Map();
+
+  constructor(options: RenewalOptions) {
+    const { socketPath, clock } = options;
+    this.#options = options;
+    const place = { socketPath, user: POOLER_ROLE, database: OWN_NAMES.standby };
+    this.#standbySession = new PoolerSession(place, clock);
+  }
+
+  /** Some names wait for `renewDue`. */
+  get isDue(): boolean {
+    return this.#due.size > 0;
+  }
+
+  close(): void {
+    this.#standbySession.close();
+  }
+
+  /** It cuts off logins to the server: see `PoolerConsole.finishLogins`. */
+  async renewDue(): Promise<void> {
+    const names = [...this.#due];
+    // A change that is seen meanwhile needs a renewal of its own.
+    this.#due.clear();
+    await this.#options.console.reconnect(names).catch((error: unknown) => {
+      for (const name of names) this.#due.add(name);
+      throw error;
+    });
+  }
+
+  /** `min_pool_size` keeps a pool's last connection, also when its clients have left. @param pools as they are now. */
+  async closeUnused(pools: readonly Pool[]): Promise<void> {
+    const { console, clock } = this.#options;
+    const deserted = desertedNames(pools);
+    const uses = deserted.length === 0 ? [] : [...(await console.uses())];
+    const counted = new Map(uses.filter(([name]) => deserted.includes(name)));
+    const { rests, unused } = findUnused(this.#rests, counted, clock.nowMs());
+    this.#rests = rests;
+    // Without clients they have no logins. A name that the console does not take is renewed with all others, which may have some.
+    await console.reconnect(unused.filter((name) => consoleWord(name) !== null));
+    for (const name of unused) if (consoleWord(name) === null) this.#due.add(name);
+  }
+
+  /** A server is asked once at the start, and then only while applications use it. */
+  async watchServers(pools: readonly Pool[]): Promise<void> {
+    const readers = this.#options.readers();
+    const reading = pools.filter(({ database }) => readers.has(database));
+    const writing = pools.filter(({ database }) => !readers.has(database));
+    const isInUse = (pool: Pool) => hasClients(pool) || hasServers(pool);
+    if (this.#primary.known === null || writing.some(isInUse))
+      await this.#watch(this.#primary, writing, this.#options.askPrimary);
+    this.#standby.known ??= this.#primary.known;
+    if (reading.some(isInUse))
+      await this.#watch(this.#standby, reading, (sql) => this.#standbySession.query(sql, ANSWER_MS));
+    else if (!this.#standby.isAsked) this.#standbySession.close();
+  }
+
+  /**
+   * For `pooler reconnect`. Those that are `left` serve a transaction or a session, and close at its end.
+   *
+   * @param database null: all.
+   * @throws {Error} if PgBouncer would still use one again.
+   */
+  async reconnect(database: string | null): Promise<Ended> {
+    const { console, clock, wake, readers } = this.#options;
+    const all = (await console.pools()).map((pool) => pool.database);
+    const names = all.filter((name) => database === null || [name, readers().get(name)].includes(database));
+    const before = (await console.servers()).filter((server) => names.includes(server.database));
+    const ids = new Set(before.map(({ id }) => id));
+    for (const name of names) this.#due.add(name);
+    wake();
+    for (const untilMs = clock.nowMs() + ENDING_MS_MAX; clock.nowMs() < untilMs; await clock.sleep(POLL_MS)) {
+      const left = (await console.servers()).filter(({ id }) => ids.has(id));
+      if (!this.isDue && left.every(({ isClosing, isLinked }) => isClosing && isLinked))
+        return { ended: ids.size - left.length, left: left.length };
+    }
+    throw new Error("PgBouncer has not given up its server connections yet: it may be paused");
+  }
+
+  /** For `role disconnect`. */
+  async disconnect(roles: readonly string[]): Promise<Ended> {
+    const { console, endClients } = this.#options;
+    const clients = () => console.clientsWhere((role) => roles.includes(role));
+    const ids = new Set(await clients());
+    await endClients([...ids], "their role is disconnected on request");
+    const left = (await clients()).filter((id) => ids.has(id)).length;
+    return { ended: ids.size - left, left };
+  }
+
+  async #watch(seen: Seen, pools: readonly Pool[], ask: RenewalOptions["askPrimary"]): Promise<void> {
+    const { console, endClients, wake } = this.#options;
+    const readers = this.#options.readers();
+    const loginOf = ({ role, database }: Login) => ({ role, database: readers.get(database) ?? database });
+    if (seen.isAsked) return;
+    seen.isAsked = true;
+    const rows = await ask(factsQuery(seen.known, pools.filter(hasClients).map(loginOf))).finally(() => {
+      seen.isAsked = false;
+    });
+    const { changed, refused } = readFacts(rows);
+    const logins = changed === null ? [] : changedLogins(seen.known?.facts ?? changed.facts, changed.facts);
+    for (const pool of pools) if (isAmong(logins, loginOf(pool))) this.#due.add(pool.database);
+    // At two looks: a script may revoke CONNECT from all, and then grant it to some.
+    const closed = refused.filter((login) => isAmong(seen.refused, login));
+    [seen.known, seen.refused] = [changed ?? seen.known, refused];
+    if (this.isDue) wake();
+    if (closed.length === 0) return;
+    const ids = await console.clientsWhere((role, database) => isAmong(closed, loginOf({ role, database })));
+    await endClients(ids, "their role may not connect to the database");
+  }
+}

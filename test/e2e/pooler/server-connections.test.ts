@@ -1,0 +1,207 @@
+/** A server connection of a pooler carries nothing from one client to the next, and does not outlive what it was made for. */
+
+import { expect } from "bun:test";
+import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { OpenSession } from "../../support/pooler/open-session.ts";
+import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import {
+  APP,
+  bringUpPooled,
+  type Login,
+  makePooledCluster,
+  through,
+} from "../../support/pooler/pooled-life.ts";
+import { unnoticed } from "../../support/pooler/pooled-load.ts";
+
+/** It has no types. */
+const pg = import.meta.require("pg");
+
+const READERS = { database: `${APP.database}_ro` };
+const m2 = (life: ClusterLife) => life.cluster.member("m2");
+
+async function run(life: ClusterLife, ...statements: readonly string[]): Promise<void> {
+  for (const sql of statements) expect(await life.sql(await life.primary(), sql, APP.database)).toBe("");
+}
+
+/** The answer or the error that a new client gets. */
+async function ask(life: ClusterLife, sql: string, login?: Login): Promise<string> {
+  const { stdout, stderr } = await through(life, m2(life), sql, login);
+  return stdout + stderr;
+}
+
+function untilAnswers(life: ClusterLife, sql: string, answer: string, login?: Login): Promise<void> {
+  return life.until(`${sql} gives ${answer}`, async () => (await ask(life, sql, login)) === answer);
+}
+
+/** An idle client keeps its pool's one server connection open. */
+async function withClient(life: ClusterLife, database: string, use: (client: OpenSession) => Promise<void>) {
+  const client = new OpenSession(m2(life), database);
+  expect(await client.ask("SELECT 1")).toBe("1");
+  await use(client).finally(() => client.end());
+}
+
+/** The columns that a new client gets from a prepared statement. */
+async function preparedColumns(life: ClusterLife): Promise<number> {
+  const client = new pg.Client({ ...APP, host: m2(life).host.address, port: m2(life).poolerPort });
+  await client.connect();
+  const asked = client.query({ name: "all", text: "SELECT * FROM migrated" });
+  return (await asked.finally(() => client.end())).fields.length;
+}
+
+const LEAVE_BEHIND = `SET work_mem = '77MB'; CREATE TEMP TABLE left_behind (); LISTEN news; SELECT pg_advisory_lock(1);
+  PREPARE kept AS SELECT; DECLARE held CURSOR WITH HOLD FOR SELECT; SET ROLE team`;
+const LEFT_BEHIND = `SELECT current_setting('work_mem') = '77MB', to_regclass('left_behind') IS NOT NULL,
+  EXISTS (SELECT pg_listening_channels()), EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory'),
+  EXISTS (TABLE pg_prepared_statements), EXISTS (TABLE pg_cursors), current_user`;
+
+/** What a client finds on the server connection that another has used. A pool may be renewed just then. */
+async function leftBehind(life: ClusterLife, keeper: OpenSession): Promise<string> {
+  let found = "";
+  await life.until("two clients share a connection", async () => {
+    const pid = await keeper.ask("SELECT pg_backend_pid()");
+    await ask(life, LEAVE_BEHIND);
+    found = await ask(life, LEFT_BEHIND);
+    return pid === (await keeper.ask("SELECT pg_backend_pid()"));
+  });
+  return found;
+}
+
+describeLife(
+  "the server connections of poolers",
+  () => makePooledCluster(),
+  (part) => {
+    part(
+      "nothing of a client reaches the next on the same connection, unless the reset is off",
+      async (life) => {
+        await bringUpPooled(life);
+        await run(
+          life,
+          "CREATE ROLE team ROLE app",
+          "CREATE TABLE migrated (a int)",
+          "GRANT ALL ON migrated TO app",
+          "CREATE ROLE bob LOGIN PASSWORD 'one' IN ROLE team; ALTER ROLE bob SET role = team",
+        );
+        await life.command("pooler", "set", "--mode", "transaction", "--pool-size", "1", "--yes");
+        await withClient(life, APP.database, async (client) => {
+          expect(await leftBehind(life, client)).toBe("f|f|f|f|f|f|app");
+          expect(await preparedColumns(life)).toBe(1);
+          await run(life, "ALTER TABLE migrated ADD b int");
+          expect(await preparedColumns(life)).toBe(2);
+
+          await life.command("pooler", "set", "--reset", "no");
+          expect(await leftBehind(life, client)).toBe("t|t|t|t|t|t|team");
+          const { poolers } = JSON.parse(
+            await life.command("pooler", "reconnect", APP.database, "--output", "json"),
+          );
+          expect(poolers[1]).toMatchObject({ member: "m2", left: 0, problem: null });
+          expect(await ask(life, LEFT_BEHIND)).toBe("f|f|f|f|f|f|app");
+          expect(client.hasEnded).toBe(false);
+        });
+        await life.command("pooler", "set", "--reset", "yes", "--pool-size", "20");
+      },
+    );
+
+    part(
+      "settings of roles and databases reach busy pools, and no client notices a renewal",
+      async (life) => {
+        await unnoticed(life, async () => {
+          await run(life, "ALTER ROLE app SET timezone = 'Asia/Tokyo'");
+          for (const login of [{}, READERS]) await untilAnswers(life, "SHOW timezone", "Asia/Tokyo", login);
+          await run(life, "ALTER DATABASE orders SET work_mem = '5MB'");
+          for (const login of [{}, READERS]) await untilAnswers(life, "SHOW work_mem", "5MB", login);
+          await run(life, "ALTER ROLE app RESET timezone");
+          await life.command("config", "set", "timezone=Europe/Oslo");
+          await untilAnswers(life, "SHOW timezone", "Europe/Oslo");
+          for (let round = 0; round < 5; round += 1) await life.command("pooler", "reconnect");
+        });
+      },
+    );
+
+    part("a name that goes to another role does not get the connections of the first", async (life) => {
+      const bob = { user: "bob", password: "one" };
+      await withClient(life, APP.database, async () => {
+        for (const time of [1, 2])
+          expect(`${time} ${await ask(life, "SELECT current_user", bob)}`).toBe(`${time} team`);
+        await run(life, "ALTER ROLE bob RESET role");
+        await untilAnswers(life, "SELECT current_user", "bob", bob);
+        await run(life, "ALTER ROLE bob RENAME TO former; CREATE ROLE bob LOGIN PASSWORD 'two'");
+        await untilAnswers(life, "SELECT current_user", "bob", {
+          ...bob,
+          password: "two",
+        });
+      });
+    });
+
+    part("a database without clients is copied, renamed and dropped with SQL", async (life) => {
+      const primary = await life.primary();
+      const changes = [
+        ["brief", `CREATE DATABASE "it's a copy" TEMPLATE brief`],
+        ["it's a copy", `ALTER DATABASE "it's a copy" RENAME TO "${"Long".repeat(15)}er"`],
+        [`${"Long".repeat(15)}er`, `DROP DATABASE "${"Long".repeat(15)}er"`],
+      ] as const;
+      await run(life, "CREATE DATABASE brief");
+      for (const [database, change] of changes) {
+        await untilAnswers(life, "SELECT 1", "1", { database });
+        await life.until(change, async () => (await life.sql(primary, change)) === "");
+      }
+    });
+
+    part("a role that loses CONNECT loses its clients of that database only", async (life) => {
+      await untilAnswers(life, "SELECT 1", "1", { database: "brief_ro" });
+      await withClient(life, APP.database, (other) =>
+        withClient(life, "brief", (writer) =>
+          withClient(life, "brief_ro", async (reader) => {
+            await run(life, "REVOKE CONNECT ON DATABASE brief FROM PUBLIC");
+            await life.until("they are cut off", async () => writer.hasEnded && reader.hasEnded);
+            expect(other.hasEnded).toBe(false);
+          }),
+        ),
+      );
+    });
+
+    part("role disconnect ends pooled clients and direct sessions, and is recorded", async (life) => {
+      const direct = life.cluster.members.map(
+        (member) => new OpenSession({ ...member, poolerPort: member.postgresPort }),
+      );
+      const sessions = [...direct, ...life.cluster.members.map((member) => new OpenSession(member))];
+      for (const session of sessions) expect(await session.ask("SELECT 1")).toBe("1");
+      const { poolers, servers } = JSON.parse(
+        await life.command("role", "disconnect", "app", "--output", "json"),
+      );
+      expect(poolers).toMatchObject(Array(3).fill({ ended: 1, left: 0, problem: null }));
+      expect(servers).toMatchObject(Array(3).fill({ left: 0, problem: null }));
+      await life.until("all have ended", async () => sessions.every(({ hasEnded }) => hasEnded));
+      for (const session of sessions) await session.end();
+      expect(JSON.stringify(await life.trail(await life.primary()))).toContain(
+        "/v1/access/roles/app/disconnect",
+      );
+      expect((await life.ask(m2(life), "role", "disconnect", "it's nobody")).stderr).toContain(
+        "There is no role",
+      );
+    });
+
+    part("readers on the primary stay read-only in both modes, or are kept from it", async (life) => {
+      const where = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only')";
+      const balance = async (option: string) => {
+        for (const { name } of await life.standbys()) await life.command("member", "set", name, option);
+      };
+      await balance("--load-balance=no");
+      await untilAnswers(life, where, "f|on", READERS);
+      for (const mode of ["session", "transaction"]) {
+        await life.command("pooler", "set", "--mode", mode, "--yes");
+        await ask(life, "SET default_transaction_read_only = off", READERS);
+        expect(await ask(life, where, READERS)).toBe("f|on");
+        expect(await ask(life, where)).toBe("f|off");
+      }
+      await withClient(life, READERS.database, async (reader) => {
+        await life.command("pooler", "set", "--read-fallback", "none", "--yes");
+        await life.until("the reader is cut off", async () => reader.hasEnded);
+      });
+      expect(await ask(life, where, READERS)).toContain("login rejected");
+      expect(await ask(life, where)).toBe("f|off");
+      await balance("--load-balance=yes");
+      await untilAnswers(life, where, "t|on", READERS);
+    });
+  },
+  whyNoPgBouncer(),
+);

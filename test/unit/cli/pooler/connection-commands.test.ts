@@ -1,0 +1,68 @@
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { err, ok } from "../../../../src/base/result.ts";
+import { DEFAULT_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
+import { applyCommands, M1, M2, M3, stateOf } from "../../api/fixture.ts";
+import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
+import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+let member: FakeMember;
+beforeEach(async () => {
+  member = await startFakeMember();
+  const { fake } = member;
+  applyCommands(fake);
+  fake.state = stateOf({ featureLevel: 7 });
+  for (const id of [M1, M2]) setPooler(fake, id, { spec: DEFAULT_POOLER, standby: "m1" });
+  fake.hosts["describe-pooler"] = () => ok(REPORT);
+  fake.hosts["reconnect-pooler"] = () => ok({ ended: 4, left: 1 });
+  fake.hosts["end-pooled-clients"] = () => ok({ ended: 0, left: 0 });
+  fake.hosts["end-sessions"] = () => ok({ isKnown: true, ended: 2, left: 0 });
+});
+afterEach(() => member.close());
+
+const run = (line: string) => member.guacamole(line.split(" "));
+
+test("reconnect asks the hosts with a pooler, and fails with the name of one that does not answer", async () => {
+  const done = await run("pooler reconnect orders");
+  expect(done.code).toBe(0);
+  expect(done.out).toMatch(/^m1 +4 +1\nm2 +4 +1\n\nThose in use close/m);
+  member.fake.hosts["reconnect-pooler"] = (id) => (id === M2 ? err("away") : ok({ ended: 4, left: 0 }));
+  const partly = await run("pooler reconnect");
+  expect(partly).toMatchObject({ code: 6, out: expect.stringMatching(/^m2 +unknown +unknown$/m) });
+  expect(partly.err).toContain("the pooler of m2 has not answered (away)");
+});
+
+test("disconnect succeeds only if every host has counted none left", async () => {
+  expect((await run("role disconnect app")).code).toBe(0);
+  member.fake.hosts["end-sessions"] = (id) =>
+    id === M3 ? err("away") : ok({ isKnown: true, ended: 2, left: id === M2 ? 1 : 0 });
+  const { code, err: said } = await run("role disconnect app");
+  expect(code).toBe(6);
+  expect(said).toContain("the server of m2 still has 1; the server of m3 has not answered (away)");
+});
+
+test("only the primary can say that there is no such role, and guacamole's own stay", async () => {
+  const none = ok({ isKnown: false, ended: 0, left: 0 });
+  member.fake.hosts["end-sessions"] = () => none;
+  expect((await run("role disconnect ap")).err).toContain("There is no role 'ap'");
+  member.fake.hosts["end-sessions"] = (id) => (id === M1 ? err("away") : none);
+  expect((await run("role disconnect ap")).code).toBe(6);
+  for (const role of ["postgres", "guacamole_pooler"])
+    expect((await run(`role disconnect ${role}`)).err).toContain("guacamole");
+});
+
+test("the two guards are stored only while they differ from the default, and say what they cost", async () => {
+  const { out, err: said } = await run("pooler set --reset no --read-fallback none --no-wait");
+  expect(said).toContain("reach the next client");
+  expect(said).toContain("No standby serves readers on m1, m2 now");
+  expect(out).toContain("no reset between clients · no readers on the primary");
+  await run("pooler set --pool-size 5 --no-wait");
+  expect(member.fake.state?.spec.pooler).toMatchObject({ reset: false, readFallback: "none" });
+  await run("pooler set --pool-size 20 --reset yes --read-fallback primary --no-wait");
+  expect(member.fake.state?.spec.pooler).toBeUndefined();
+});
+
+test("they wait for the end of an upgrade", async () => {
+  member.fake.state = stateOf({ featureLevel: 6 });
+  for (const option of ["--reset no", "--read-fallback none"])
+    expect((await run(`pooler set ${option} --no-wait`)).code).toBe(3);
+});
