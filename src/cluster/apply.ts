@@ -67,6 +67,7 @@ import { beginWindowRestart, noteWindow } from "./members/apply-window.ts";
 import { recoverGroup } from "./members/recover-group.ts";
 import { noteDelivery, noteWarnings } from "./monitoring/apply-monitoring.ts";
 import { withoutUnconfirmed } from "./monitoring/apply-unconfirmed.ts";
+import { noteDeallocate } from "./pooler/apply-deallocate.ts";
 import { asRelease020 } from "./release-0-2-0/answers.ts";
 import { forgetSlots } from "./replication/apply-slots.ts";
 import {
@@ -214,6 +215,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "note-hook": noteHook,
   "note-drift": noteDrift,
   "note-replay-freed": noteReplayFreed,
+  "note-deallocate": noteDeallocate,
   "note-warnings": noteWarnings,
   "note-delivery": noteDelivery,
   confirm: (state, _command, { subjects }) => accept(withoutUnconfirmed(state, subjects)),

@@ -13,6 +13,7 @@ import type { PendingRestart } from "./members/window.ts";
 import type { BegunWarning, WarningKey } from "./monitoring/open-warnings.ts";
 import type { Subject } from "./monitoring/unconfirmed.ts";
 import type { ConfigDrift } from "./observation.ts";
+import type { FailedDeallocate } from "./pooler/failed-deallocate.ts";
 import type { FreedReplay } from "./replication/freed-replay.ts";
 import type { DroppedSlot } from "./replication/replication-slots.ts";
 import type { BreakGlassEnd } from "./roles/break-glass.ts";
@@ -296,6 +297,13 @@ export type Change =
   | ({ readonly kind: "note-drift"; readonly memberId: MemberId } & ConfigDrift)
   /** Records what a member has ended, because commits waited for its replay. */
   | ({ readonly kind: "note-replay-freed"; readonly memberId: MemberId } & FreedReplay)
+  /** Records failed `DEALLOCATE`s in a member's log. `moves`: their role gets session pooling, unless a mode was chosen. */
+  | {
+      readonly kind: "note-deallocate";
+      readonly memberId: MemberId;
+      readonly failure: FailedDeallocate;
+      readonly moves: boolean;
+    }
   /** Records that warnings have begun and ended. What is recorded already is passed over. */
   | {
       readonly kind: "note-warnings";

@@ -150,6 +150,8 @@ export interface MemberStatus extends FormersReport, KeptWalReport, StartReport 
   readonly obstacles?: Obstacles;
   /** Only from a primary. Absent: members have enough WAL senders and connections, or an older release. */
   readonly crowding?: Crowding;
+  /** Only from a primary: why it may miss a pooled client's failed `DEALLOCATE`. Absent: it does not, or does not look. */
+  readonly unwatched?: string;
   /** Side loops that have been failing for a while. Absent: there are none, or an older release. */
   readonly failingLoops?: readonly { readonly name: string; readonly problem: string }[];
   /** The state of the audit trail's copy in syslog. Absent: syslog is not configured. */

@@ -5,6 +5,7 @@ import type { LocalPostgres } from "../agent/ports.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import type { UnloggedTables } from "../cluster/failover/unlogged-tables.ts";
+import type { Backend } from "../cluster/pooler/failed-deallocate.ts";
 import type { EndedSessions } from "../cluster/roles/calls.ts";
 import type { IdAges } from "../cluster/status/obstacles.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
@@ -13,6 +14,7 @@ import { majorOfData } from "../postgres/data-directory.ts";
 import { readUnloggedTables } from "../postgres/failover/unlogged-tables.ts";
 import { readCodeAuthors } from "../postgres/major/code-authors.ts";
 import { hashSettings } from "../postgres/parameters/render-config.ts";
+import { readBackends } from "../postgres/pooler/backends.ts";
 import { idleAmong } from "../postgres/pooler/idle-sessions.ts";
 import { PoolerRole } from "../postgres/pooler/pooler-role.ts";
 import { Probe, type ProbeOptions } from "../postgres/probe.ts";
@@ -91,6 +93,7 @@ export interface OwnPostgres extends LocalPostgres {
   readonly newCatalog: () => Catalog;
   readonly breakGlassRoles: BreakGlassRoles;
   readonly poolerRole: PoolerRole;
+  readonly backends: (pids: readonly number[]) => Promise<readonly Backend[]>;
   readonly linkRole: LinkRole;
   readonly idleAmong: (pids: readonly number[]) => Promise<readonly number[]>;
   readonly idAges: () => Promise<IdAges>;
@@ -117,6 +120,7 @@ export function ownPostgres(
     newCatalog: () => new Catalog({ ...place, home }),
     breakGlassRoles: new BreakGlassRoles({ ...settings, home }),
     poolerRole: new PoolerRole({ ...place, home }),
+    backends: (pids) => readBackends(place, probe.home, pids),
     linkRole: new LinkRole({ ...place, home }),
     idleAmong: (pids) => idleAmong(place, probe.home, pids),
     idAges: () => readIdAges(place, probe.home),

@@ -8,6 +8,7 @@ import { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import { FormerMembers } from "../agent/former-members.ts";
 import { WarningWatch } from "../agent/monitoring/warning-watch.ts";
 import { type OwnMember, snapshotOf } from "../agent/own-member.ts";
+import { DeallocateWatch } from "../agent/pooler/deallocate-watch.ts";
 import { endLeftPooler } from "../agent/pooler/left-pooler.ts";
 import { PoolerLoop, type Route } from "../agent/pooler/pooler-loop.ts";
 import { PoolerRoleLoop } from "../agent/pooler/pooler-role-loop.ts";
@@ -40,6 +41,7 @@ import type { OwnPostgres } from "./local-postgres.ts";
 import type { CalledMember } from "./member-calls.ts";
 import { Notifier } from "./monitoring/notifier.ts";
 import { AccessKeeper } from "./pooler/access-keeper.ts";
+import { LogFollower } from "./pooler/log-follower.ts";
 import { OutageWatch } from "./status/outage-watch.ts";
 
 export interface LoopParts {
@@ -113,6 +115,13 @@ export function declareLoops(
       hasPooler: host !== null,
       firstMode: config.firstPoolMode,
       role: local.poolerRole,
+    }),
+    new DeallocateWatch({
+      ...self,
+      ask,
+      serverLog: new LogFollower(config, self.log),
+      settings: (names, deadlineMs) => probe.settings(names, deadlineMs),
+      backends: local.backends,
     }),
     new LinkRoleLoop({ ...self, role: local.linkRole }),
     new SourceWatch({ ...self, supervisor, onNews: wakeMember }),

@@ -135,6 +135,7 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
     poolerRole: counted(clock, "SQL", { keep: false, close: undefined }),
     linkRole: counted(clock, "SQL", { drop: false }),
     unloggedTables: () => Promise.reject(new Error("nobody asks at rest")),
+    backends: () => Promise.reject(new Error("nothing fails at rest")),
     codeAuthors: async () => [],
     endSessionsOf: async () => ({ isKnown: true, ended: 0, left: 0 }),
     idleAmong: async () => [],

@@ -116,6 +116,8 @@ export const EVENT_SENTENCES: Sentences = {
   "role.certificate-revoked": ({ role, unnamed, count, by }) =>
     `${by} revoked ${count === 1 ? "a certificate" : `${count} certificates`} of ${listText(role, unnamed)}`,
   "replay.freed": (fields) => `commits waited for the replay on ${fields.member}, so ${freedText(fields)}`,
+  "pooler.deallocate-failed": ({ member, role, statement, isMoved }) =>
+    `DEALLOCATE ${statement} of ${role === null ? "an unknown role" : `the pooled role ${role}`} has failed on ${member}, so commits may be lost${isMoved ? ": the role is moved to session pooling" : ""}`,
   "backup.expired": ({ backups, count, walBefore }) => {
     const named = count === 0 ? [] : [`the ${count === 1 ? "backup" : "backups"} ${backups}`];
     const wal = walBefore === null ? [] : [`the WAL before ${walBefore}`];

@@ -28,6 +28,7 @@ import { describeReleases } from "../members/describe-releases.ts";
 import { describeMissedWindow } from "../members/describe-window.ts";
 import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
 import { describeUnconfirmed } from "../monitoring/describe-unconfirmed.ts";
+import { adviceOnUnwatched, describeLostCommits } from "../pooler/describe-deallocate.ts";
 import { describeUnchosenMode } from "../pooler/describe-modes.ts";
 import { describePoolerTroubles } from "../pooler/describe-pooler.ts";
 import { describeTurnedAway } from "../pooler/describe-pooler-access.ts";
@@ -63,6 +64,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeDisks(snapshot),
     ...describeSiteTroubles(snapshot, Date.parse(now)),
     ...describeKubernetesTroubles(snapshot),
+    ...describeLostCommits(snapshot),
     ...describeUnguarded(snapshot),
     ...describeReadOnly(snapshot),
     ...describeObstacles(snapshot),
@@ -143,6 +145,7 @@ export function describeAdvice(snapshot: ClusterSnapshot): ClusterDocument["advi
     ...adviceOnConsumers(snapshot),
     ...adviceOnReadOnly(snapshot),
     ...adviceOnBackups(snapshot),
+    ...adviceOnUnwatched(snapshot),
   ];
 }
 

@@ -130,6 +130,13 @@ export interface EventFields {
   };
   /** `sessions`: the first few of `count`. */
   readonly "replay.freed": OfMember & { how: FreedReplay["how"]; sessions: string; count: number };
+  /** `role`: null if it is not known. `isMoved`: it has got session pooling. */
+  readonly "pooler.deallocate-failed": OfMember & {
+    role: string | null;
+    statement: string;
+    sinceMs: number;
+    isMoved: boolean;
+  };
   /** `backups`: their names. `walBefore`: null if no WAL was removed. */
   readonly "backup.expired": { backups: string; count: number; walBefore: string | null };
   readonly "warning.begun": WarningFields & { hint: string };

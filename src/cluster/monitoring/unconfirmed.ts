@@ -1,4 +1,5 @@
 /** Facts that stay a warning until an `admin` confirms them. They are in the cluster state, so they outlast restarts and failovers. */
+import type { FailedDeallocate } from "../pooler/failed-deallocate.ts";
 
 /** Their ends are recorded by `backup/protections.ts`. */
 export const PROTECTIONS = [
@@ -12,7 +13,7 @@ export const PROTECTIONS = [
 export type Protection = (typeof PROTECTIONS)[number];
 
 /** The names that `guacamole confirm` takes. A cluster from a backup begins with the last two (`members/recover-group.ts`). */
-export const SUBJECTS = [...PROTECTIONS, "recovered-tokens", "recovered-retention"] as const;
+export const SUBJECTS = [...PROTECTIONS, "lost-commits", "recovered-tokens", "recovered-retention"] as const;
 export type Subject = (typeof SUBJECTS)[number];
 
 export interface Unconfirmed {
@@ -20,4 +21,6 @@ export interface Unconfirmed {
   /** Of the command that has caused it. */
   readonly atMs: number;
   readonly by: string;
+  /** Only of `lost-commits`, which is there once for each role. */
+  readonly deallocate?: FailedDeallocate;
 }

@@ -161,6 +161,10 @@ export const STATUS_WARNINGS = {
     "Logins on the primary wait for a lock on a catalog. The server works, and is not replaced.",
     "Wait for the end of the `VACUUM FULL`, `REINDEX` or transaction, or end the process that `guacamole status` names.",
   ),
+  "commits-lost": critical(
+    "`DEALLOCATE` of a client with transaction pooling has failed. Its transaction was rolled back, and PHP's PDO and Perl's DBD::Pg report that as a commit.",
+    "`guacamole status` names the role and the time, and says whether the role was moved to session pooling. If not, move it with the command there, or turn off the driver's prepared statements. Have the application's writes of that time checked, then run `guacamole confirm lost-commits`.",
+  ),
   "pooler-failing": warning(
     "A host's pooler does not run, queries through it fail, it has closed its port for that, or it has not taken its settings. PostgreSQL is not affected.",
     "`guacamole pooler show` has the cause. On that host, `guacamole doctor` checks the program and the port, and PgBouncer's log is `pooler.log` in `<data-dir>.guacamole`. It is tried again by itself.",

@@ -9,9 +9,12 @@ import {
   type PoolMode,
 } from "./pooler-spec.ts";
 
+export const DRIVERS_CURES =
+  "PHP's PDO needs PDO::PGSQL_ATTR_DISABLE_PREPARES => true, Perl's DBD::Pg needs pg_server_prepare => 0, and psycopg 3 needs prepare_threshold=None.";
+
 export const TRANSACTION_POOLING_BREAKS = [
   "Transaction pooling breaks some drivers, and those of PHP and Perl then report commits that were rolled back, without any error.",
-  "PHP's PDO needs PDO::PGSQL_ATTR_DISABLE_PREPARES => true, Perl's DBD::Pg needs pg_server_prepare => 0, and psycopg 3 needs prepare_threshold=None.",
+  DRIVERS_CURES,
   "With every driver, nothing of a session lasts beyond a transaction: SET, LISTEN, advisory locks, temporary tables and SQL's PREPARE.",
 ].join(" ");
 

@@ -2,13 +2,13 @@
 
 import { existsSync } from "node:fs";
 import { availableParallelism, freemem, hostname, loadavg, release, totalmem, uptime } from "node:os";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { ok, type Result } from "../../base/result.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
 import { poolerMessages } from "../../cluster/monitoring/pooler-messages.ts";
-import { type LogFormat, serverMessages } from "../../cluster/monitoring/server-messages.ts";
+import { serverMessages } from "../../cluster/monitoring/server-messages.ts";
 import { FILE_BYTES_MAX, type MemberFiles } from "../../cluster/monitoring/support-files.ts";
 import { runProgram } from "../../outside/program.ts";
 import { majorOfData } from "../../postgres/data-directory.ts";
@@ -18,7 +18,7 @@ import { type StatePaths, statePaths } from "../../supervisor/state-directory.ts
 import type { Environment, MemberConfig, PostgresConfig } from "../config/config.ts";
 import { loadMemberConfig, USUAL_CONFIG } from "../config/config-file.ts";
 import { RELEASE } from "../version.ts";
-import { collectorFiles, type LogEnd, readLogEnd } from "./log-ends.ts";
+import { collectedLogs, collectorFiles, type LogEnd, readLogEnd } from "./log-ends.ts";
 import { shownConfig } from "./shown-config.ts";
 import { type Content, type Source, supportFile } from "./support-file.ts";
 
@@ -170,10 +170,10 @@ async function readControl(
 
 /** Each format has the same messages, so the first one is enough. */
 async function readCollected({ dataDir }: PostgresConfig): Promise<Content> {
-  const list = await readLogEnd([join(dataDir, "current_logfiles")], FILE_BYTES_MAX);
-  const [, format, path] = /^(stderr|csvlog|jsonlog) (.+)$/m.exec(list?.text ?? "") ?? [];
-  if (path === undefined) return { none: "PostgreSQL names no file of a logging collector" };
-  const end = await readLogEnd(await collectorFiles(resolve(dataDir, path)), POSTGRES_LOG_BYTES);
+  const [first] = await collectedLogs(dataDir);
+  if (first === undefined) return { none: "PostgreSQL names no file of a logging collector" };
+  const { path, format } = first;
+  const end = await readLogEnd(await collectorFiles(path), POSTGRES_LOG_BYTES);
   if (end === null) throw new Error(`${path} does not exist`);
-  return { text: serverMessages(end.text, format as LogFormat), note: noteOf(end.isCut) };
+  return { text: serverMessages(end.text, format), note: noteOf(end.isCut) };
 }

@@ -1,7 +1,10 @@
 /** Reads the ends of log files. */
 import { constants } from "node:fs";
 import { lstat, open, readdir } from "node:fs/promises";
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
+import type { LogFormat } from "../../cluster/monitoring/server-messages.ts";
+
+const LIST_BYTES_MAX = 8_192;
 
 export interface LogEnd {
   /** Whole lines. */
@@ -54,7 +57,20 @@ export async function collectorFiles(current: string): Promise<readonly string[]
   return files.toSorted((a, b) => b.atMs - a.atMs).map(({ path }) => path);
 }
 
-function nullIfAbsent(error: NodeJS.ErrnoException): null {
+/** The files that the logging collector writes now: plain text first, JSON last. None: it does not run. */
+export async function collectedLogs(
+  dataDirectory: string,
+): Promise<readonly { readonly format: LogFormat; readonly path: string }[]> {
+  const list = await readLogEnd([join(dataDirectory, "current_logfiles")], LIST_BYTES_MAX);
+  return [...(list?.text ?? "").matchAll(/^(stderr|csvlog|jsonlog) (.+)$/gm)].map(
+    ([, format, path = ""]) => ({
+      format: format as LogFormat,
+      path: resolve(dataDirectory, path),
+    }),
+  );
+}
+
+export function nullIfAbsent(error: NodeJS.ErrnoException): null {
   if (error.code === "ENOENT") return null;
   throw error;
 }

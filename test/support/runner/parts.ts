@@ -249,6 +249,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "changed-modes",
     "server-connections",
     "borne-pauses",
+    "lost-commits",
   ).map((lane, at) => (at === 0 ? lane : [...lane, { path: DEMO, only: POOLED_DEMO }])),
   replication: [
     [

@@ -1,0 +1,93 @@
+/** The warning of commits that a failed `DEALLOCATE` may have lost, and the advice where guacamole cannot see such failures. */
+import { failedDeallocates } from "../../cluster/pooler/apply-deallocate.ts";
+import { type FailedDeallocate, roleOfLogin } from "../../cluster/pooler/failed-deallocate.ts";
+import { DRIVERS_CURES } from "../../cluster/pooler/mode-notices.ts";
+import { byLoginOf, CHOICE_FEATURE_LEVEL, modeOf } from "../../cluster/pooler/pooler-spec.ts";
+import { memberName } from "../../cluster/state.ts";
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
+import { hindranceOf, poolsTransactions } from "../../decision/pooler/decide-deallocate.ts";
+import { toInstant } from "../http/instant.ts";
+import type { ClusterDocument } from "../status/cluster-documents.ts";
+import type { Warning } from "../status/warning.ts";
+
+const CONFIRM =
+  "Have the application's writes of that time checked, then run 'guacamole confirm lost-commits'.";
+const ALL_TO_SESSIONS = "'guacamole pooler set --mode session'";
+
+/** Lost commits stay lost, so each stays until somebody confirms it. */
+export function describeLostCommits(snapshot: ClusterSnapshot): Warning[] {
+  return failedDeallocates(snapshot.state).map((failure) => {
+    const { role, statement, sinceMs, untilMs } = failure;
+    const whose = role === null ? "a client" : `a pooled client of the role ${role}`;
+    const { now, remedy } = describeNow(snapshot, failure);
+    return {
+      code: "commits-lost",
+      about: role ?? "",
+      reporters: [],
+      text: `Commits may be lost: DEALLOCATE ${statement} of ${whose} has failed, between ${toInstant(sinceMs)} and ${toInstant(untilMs)}. Each transaction with such a failure was rolled back, and PHP and Perl report that as a commit. ${now}`,
+      hint: `${remedy}${CONFIRM}`,
+    };
+  });
+}
+
+/** Whether it can go on, by the spec and by the poolers' own word. */
+function describeNow(snapshot: ClusterSnapshot, { role, excess, isMoved }: FailedDeallocate) {
+  const { spec, members } = snapshot.state;
+  const orCure = (command: string) =>
+    `${command} ends it, and so does a setting of the driver: ${DRIVERS_CURES} `;
+  if (role === null)
+    return {
+      now: "Its connection had ended when guacamole read the log, so the role is not known, and none was moved.",
+      remedy: `Look for that statement in PostgreSQL's log. If the client uses a pooler, ${orCure(ALL_TO_SESSIONS)}`,
+    };
+  if (modeOf(byLoginOf(spec), role) === "session") {
+    const behind = members.filter(({ id }) => {
+      const read = statusOf(snapshot, id)?.pooler?.spec;
+      return read !== undefined && modeOf(read, role) !== "session";
+    });
+    const how = isMoved === true ? "guacamole has moved the role to" : "The role now has";
+    const rest =
+      behind.length === 0
+        ? "which ends such failures"
+        : `but they can go on through ${behind.map(({ name }) => name).join(", ")}, whose pooler has not confirmed that`;
+    const choice = isMoved === true ? "Put that mode into your own file of the spec, if you apply one. " : "";
+    return { now: `${how} session pooling, ${rest}.`, remedy: choice };
+  }
+  const hindrance = hindranceOf(spec, role);
+  const tooMany = `its ${excess?.clients} clients do not fit the ${excess?.room} connections that the poolers' budget has left`;
+  const why = {
+    "mode-chosen": "transaction pooling was chosen for it",
+    "name-unwritable": "PgBouncer has no mode for a single role of such a name",
+    none: excess === undefined ? "its mode was taken out of the spec" : tooMany,
+  }[hindrance ?? "none"];
+  const command =
+    hindrance === "name-unwritable"
+      ? ALL_TO_SESSIONS
+      : `'guacamole pooler set --role=${roleOfLogin(spec, role)} --mode session'`;
+  const room =
+    hindrance === null && excess !== undefined ? "With fewer clients or a higher max_connections, " : "";
+  return {
+    now: `This can go on: the role is not moved to session pooling, because ${why}.`,
+    remedy: `${room}${orCure(command)}`,
+  };
+}
+
+/** No warning: a log that is set up otherwise may be meant. */
+export function adviceOnUnwatched(snapshot: ClusterSnapshot): ClusterDocument["advice"] {
+  const { state } = snapshot;
+  if (state.reign === null || !poolsTransactions(snapshot)) return [];
+  const text =
+    "With transaction pooling a failed DEALLOCATE loses commits of PHP and Perl, and guacamole may not notice it";
+  if (state.featureLevel < CHOICE_FEATURE_LEVEL)
+    return [
+      { text: `${text} until the upgrade is finished.`, hint: "'guacamole upgrade' says what is missing." },
+    ];
+  const why = statusOf(snapshot, state.reign.primaryId)?.unwatched;
+  if (why === undefined) return [];
+  return [
+    {
+      text: `${text} in PostgreSQL's log on ${memberName(state, state.reign.primaryId)}: ${why}.`,
+      hint: `Have PostgreSQL log errors to a file (docs/pooler-lost-commits.md), or use session pooling: ${ALL_TO_SESSIONS}.`,
+    },
+  ];
+}

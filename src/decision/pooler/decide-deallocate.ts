@@ -1,0 +1,124 @@
+/** Whose failed `DEALLOCATE`s may have lost commits, and whether such a role is moved to session pooling. */
+
+import { failedDeallocates } from "../../cluster/pooler/apply-deallocate.ts";
+import { budgetOf, budgetUseOf, sessionsFit } from "../../cluster/pooler/budget.ts";
+import {
+  type Backend,
+  DRIVERS_NAME,
+  type FailedDeallocate,
+  type LoggedFailure,
+  roleOfLogin,
+} from "../../cluster/pooler/failed-deallocate.ts";
+import { type Pool, WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
+import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
+import {
+  byLoginOf,
+  isModeChosen,
+  modeOf,
+  ownModesOf,
+  type PoolerSpec,
+} from "../../cluster/pooler/pooler-spec.ts";
+import type { ClusterSpec } from "../../cluster/spec/spec.ts";
+import { type ClusterSnapshot, statusOf } from "../cluster-snapshot.ts";
+
+/** A pooler keeps an idle server connection for longer. So a session that has ended within this time was a direct client's. */
+const PROMPT_MS = 2_000;
+/** After a longer time a process id may belong to another session. */
+const SAME_PID_MS = 60_000;
+
+/** The spec, and what each pooler has last said that it runs with. */
+function specsInUse(snapshot: ClusterSnapshot): readonly PoolerSpec[] {
+  const { members, spec } = snapshot.state;
+  return [byLoginOf(spec), ...members.flatMap(({ id }) => statusOf(snapshot, id)?.pooler?.spec ?? [])];
+}
+
+/** Whether a writer can fail so. Those of a site that follows write nothing. */
+export function poolsTransactions(snapshot: ClusterSnapshot): boolean {
+  if (!hasPoolers(snapshot.state) || snapshot.state.following != null) return false;
+  return specsInUse(snapshot).some(
+    (spec) => spec.mode === "transaction" || ownModesOf(spec).some(([, mode]) => mode === "transaction"),
+  );
+}
+
+export interface Sighting {
+  readonly failures: readonly LoggedFailure[];
+  /** Those of their processes that still run. Null: PostgreSQL has not said, or has ended its sessions. */
+  readonly backends: readonly Backend[] | null;
+  /** The log was read up to them at this time. */
+  readonly sinceMs: number;
+}
+
+/** One for each role that has transaction pooling. A failure of an unknown session counts only under a driver's name. */
+export function pooledFailures(
+  snapshot: ClusterSnapshot,
+  { failures, backends, sinceMs }: Sighting,
+  nowMs: number,
+): readonly FailedDeallocate[] {
+  const lateMs = nowMs - sinceMs;
+  const trusted = backends?.filter(({ ageMs }) => lateMs < SAME_PID_MS || ageMs >= lateMs);
+  const byPid = new Map<number | null, Backend>(trusted?.map((each) => [each.pid, each]));
+  const found = new Map<string | null, FailedDeallocate>();
+  for (const { pid, statement } of failures) {
+    const backend = byPid.get(pid);
+    const isDrivers = DRIVERS_NAME.test(statement);
+    const counts =
+      backend === undefined
+        ? isDrivers && (pid === null || backends === null || lateMs > PROMPT_MS)
+        : backend.isPooled && mayHaveTransactions(snapshot, backend.role, isDrivers);
+    const role = backend?.role ?? null;
+    if (counts && (isDrivers || !found.has(role)))
+      found.set(role, { role, statement, sinceMs, untilMs: nowMs });
+  }
+  return [...found.values()];
+}
+
+/** The last failures before a move are read after it, and belong to the time in the warning. */
+function mayHaveTransactions(snapshot: ClusterSnapshot, role: string, isDrivers: boolean): boolean {
+  if (isDrivers && failedDeallocates(snapshot.state).some((each) => each.role === role)) return true;
+  return specsInUse(snapshot).some((spec) => modeOf(spec, role) === "transaction");
+}
+
+export type Hindrance = "mode-chosen" | "name-unwritable";
+
+/** Why guacamole does not move the role, however few clients it has. Null: it may. */
+export function hindranceOf(spec: ClusterSpec, role: string): Hindrance | null {
+  if (isModeChosen(byLoginOf(spec), role)) return "mode-chosen";
+  return new RegExp(WRITABLE_NAME).test(role) ? null : "name-unwritable";
+}
+
+/** PostgreSQL's defaults, for as long as neither a pooler nor the primary has said more. */
+const USUAL_SLOTS = { maxConnections: 100, privileged: 3 };
+
+/**
+ * Whether each of the role's clients can have a server connection of its own. Once they were too many, a quiet moment moves nobody.
+ *
+ * @param pools of all hosts that have answered.
+ * @returns why not. Null: they can.
+ */
+export function excessOf(
+  snapshot: ClusterSnapshot,
+  role: string,
+  pools: readonly Pool[],
+): NonNullable<FailedDeallocate["excess"]> | null {
+  const { state } = snapshot;
+  const own = pools.filter((pool) => roleOfLogin(state.spec, pool.role) === roleOfLogin(state.spec, role));
+  const sum = (all: readonly Pool[], of: (pool: Pool) => number) =>
+    all.reduce((total, pool) => total + of(pool), 0);
+  const serversOf = (pool: Pool) => pool.activeServers + pool.idleServers;
+  const before = failedDeallocates(state).find((each) => each.role === role)?.excess?.clients ?? 0;
+  const clients = Math.max(
+    1,
+    before,
+    sum(own, (pool) => pool.activeClients + pool.waitingClients),
+  );
+  const poolers = state.members.flatMap(({ id }) => statusOf(snapshot, id)?.pooler ?? []);
+  const { maxConnections: usual } = USUAL_SLOTS;
+  const maxConnections = snapshot.selfStatus?.limits?.max_connections.running ?? usual;
+  const use = budgetUseOf(poolers) ?? {
+    available: budgetOf({ ...USUAL_SLOTS, maxConnections }, poolers.length).connections,
+    used: sum(pools, serversOf),
+  };
+  const held = sum(own, serversOf);
+  if (sessionsFit(use, clients, held)) return null;
+  return { clients, room: Math.max(0, use.available - Math.max(0, use.used - held)) };
+}

@@ -1,0 +1,127 @@
+/** Real PHP loses commits through transaction pooling. guacamole says so, and moves its role. */
+import { expect } from "bun:test";
+import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import {
+  APP,
+  bringUpPooled,
+  conninfoOf,
+  makePooledCluster,
+  through,
+} from "../../support/pooler/pooled-life.ts";
+
+function whyNoPhp(): string | null {
+  if (Bun.which("php") === null) return "PHP is not installed";
+  const { stdout } = Bun.spawnSync(["php", "-r", "echo extension_loaded('pdo_pgsql') ? 'yes' : '';"]);
+  return stdout.toString() === "yes" ? null : "PHP lacks pdo_pgsql";
+}
+
+/** Prints how many of five commits were reported. */
+const COMMITS = `$db = new PDO('pgsql:' . $argv[1]); $done = 0;
+  for ($i = 0; $i < 5; $i++) { $db->beginTransaction(); $db->prepare('INSERT INTO t VALUES (?)')->execute([$i]); $done += $db->commit(); }
+  echo $done;`;
+/** Holds a statement until a line comes, and frees it in a transaction. */
+const HOLDS = `$db = new PDO('pgsql:' . $argv[1]); $held = $db->prepare('SELECT 1'); $held->execute(); echo 'ready'; fgets(STDIN);
+  try { $db->beginTransaction(); $db->exec('INSERT INTO t VALUES (0)'); $held = null; $db->commit(); echo 'committed'; }
+  catch (PDOException $e) { echo 'error'; }`;
+
+const m2 = (life: ClusterLife) => life.cluster.member("m2");
+const php = (life: ClusterLife, code: string) =>
+  Bun.spawn(["php", "-r", code, conninfoOf(m2(life))], { stdin: "pipe", stdout: "pipe" });
+
+/** The commits that were reported, and the rows that are there. */
+async function commit(life: ClusterLife): Promise<string> {
+  const primary = await life.primary();
+  await life.sql(primary, "TRUNCATE t", APP.database);
+  const reported = await php(life, COMMITS).stdout.text();
+  return `${reported} ${await life.sql(primary, "SELECT count(*) FROM t", APP.database)}`;
+}
+
+async function warnings(life: ClusterLife): Promise<string> {
+  const { warnings = [] } = (await life.seenByAny()) ?? {};
+  return warnings.flatMap(({ code, text }) => (code === "commits-lost" ? text : [])).join("\n");
+}
+
+const untilWarned = (life: ClusterLife, words: string) =>
+  life.until(`the warning says: ${words}`, async () => (await warnings(life)).includes(words));
+
+/** A new role's pooled client fails, and its role is moved. The log up to there has then been read. */
+async function failAs(life: ClusterLife, user: string): Promise<void> {
+  await life.sql(await life.primary(), `CREATE ROLE ${user} LOGIN PASSWORD '${APP.password}'`);
+  await life.until(`${user} is warned of`, async () => {
+    await through(life, m2(life), "DEALLOCATE mine", { user });
+    return (await warnings(life)).includes(`role ${user} `);
+  });
+}
+
+async function configure(life: ClusterLife, name: string, value: string): Promise<void> {
+  await life.command("config", "set", `${name}=${value}`, "--yes");
+  await life.until(
+    `${name} is set`,
+    async () => (await life.sql(await life.primary(), `SHOW ${name}`)) === value,
+  );
+}
+
+describeLife(
+  "a failed DEALLOCATE of a pooled client",
+  () => makePooledCluster(),
+  (part) => {
+    part("a direct client, a reader and an imitated line blame nobody", async (life) => {
+      await bringUpPooled(life, "pooled", null);
+      const primary = await life.primary();
+      await through(life, m2(life), "CREATE TABLE t (a int)");
+      const { stdout: pid } = await through(life, m2(life), "SELECT pg_backend_pid()");
+      const head = `2026-03-01 10:00:00.123 UTC [${pid}] `;
+      const name = "pdo_stmt_00000001";
+      const lines = `${head}ERROR:  prepared statement "${name}" does not exist\n${head}STATEMENT:  DEALLOCATE ${name}`;
+      await life.sql(primary, `SELECT $$${lines}\n${lines}\n$$::int`);
+      await life.sql(primary, "DEALLOCATE mine");
+      await through(life, m2(life), `DEALLOCATE ${name}`, { database: `${APP.database}_ro` });
+      await failAs(life, "first");
+      expect((await warnings(life)).split("\n")).toHaveLength(1);
+    });
+
+    part("PHP's role is moved, and a client that was connected gets an error", async (life) => {
+      const holder = php(life, HOLDS);
+      const said = holder.stdout.getReader();
+      await said.read();
+      const lost = await commit(life);
+      // With libpq 17, later releases of PHP free their statements without SQL.
+      if (lost === "5 5") await through(life, m2(life), "DEALLOCATE pdo_stmt_00000001");
+      await life.until("all poolers have moved the role", async () =>
+        /role app .* has moved the role to session pooling, which ends/.test(await warnings(life)),
+      );
+      holder.stdin.write("\n");
+      await holder.stdin.end();
+      expect(new TextDecoder().decode((await said.read()).value)).toBe("error");
+      expect(await commit(life)).toBe("5 5");
+      expect(await life.command("events")).toContain("of the pooled role app has failed");
+    });
+
+    part("the warning outlasts a switchover, until it is confirmed", async (life) => {
+      await life.command("switchover", "--yes");
+      await untilWarned(life, "role app ");
+      await life.command("confirm", "lost-commits");
+      await life.until("it has ended", async () => (await warnings(life)) === "");
+    });
+
+    part(
+      "it is seen under another prefix, in CSV and in JSON, and a log without errors is told of",
+      async (life) => {
+        await configure(life, "log_line_prefix", "%t %a [%p]: %q%u@%d");
+        await failAs(life, "prefixed");
+        await life.command("config", "set", "logging_collector=on", "--yes");
+        await life.command("restart", "--pending-only", "--yes");
+        for (const format of ["csvlog", "jsonlog"]) {
+          await configure(life, "log_destination", format);
+          await failAs(life, format);
+        }
+        await configure(life, "log_min_messages", "fatal");
+        await life.until("it is said", async () =>
+          JSON.stringify((await life.seenByAny())?.advice).includes("log_min_messages leaves errors out"),
+        );
+      },
+    );
+  },
+  whyNoPgBouncer() ?? whyNoPhp(),
+);

@@ -1,0 +1,210 @@
+/** From lines in real files to the warning and the move, with the real rules of the cluster state. */
+import { afterAll, expect, test } from "bun:test";
+import {
+  appendFileSync,
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { snapshotOf } from "../../../../src/agent/own-member.ts";
+import { DeallocateWatch } from "../../../../src/agent/pooler/deallocate-watch.ts";
+import { adviceOnUnwatched, describeLostCommits } from "../../../../src/api/pooler/describe-deallocate.ts";
+import { ok } from "../../../../src/base/result.ts";
+import type { Ask } from "../../../../src/cluster/host-calls.ts";
+import type { Backend } from "../../../../src/cluster/pooler/failed-deallocate.ts";
+import { DEFAULT_POOLER, type PoolerSpec } from "../../../../src/cluster/pooler/pooler-spec.ts";
+import { LogFollower, READ_BYTES_MAX } from "../../../../src/main/pooler/log-follower.ts";
+import type { LogSettings } from "../../../../src/postgres/pooler/deallocate-log.ts";
+import { statePaths } from "../../../../src/supervisor/state-directory.ts";
+import type { CountingClock } from "../../../support/counting-clock.ts";
+import { WatchedCluster } from "../../../support/monitoring/watched-cluster.ts";
+import { id, primary, reign, status } from "../../../support/situation.ts";
+
+const root = mkdtempSync(join(tmpdir(), "guacamole-deallocate-"));
+afterAll(() => rmSync(root, { recursive: true, force: true }));
+
+const SETTINGS = {
+  settings: [
+    { name: "log_line_prefix", setting: "[%p] " },
+    { name: "log_destination", setting: "stderr" },
+  ],
+} as unknown as LogSettings;
+const [APP, DIRECT, ODD, GONE] = [1, 2, 3, 4];
+const BACKENDS: readonly Backend[] = [
+  { pid: APP, role: "app", isPooled: true, ageMs: 500 },
+  { pid: DIRECT, role: "app", isPooled: false, ageMs: 500 },
+  { pid: ODD, role: "my app", isPooled: true, ageMs: 500 },
+];
+const linesOf = (pid: number, name = "pdo_stmt_00000001") =>
+  `[${pid}] ERROR:  prepared statement "${name}" does not exist\n[${pid}] STATEMENT:  DEALLOCATE ${name}\n`;
+
+/** The primary m1, after its first look. */
+async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = 7) {
+  const dataDir = mkdtempSync(join(root, "m1-"));
+  const postgres = { dataDir: join(dataDir, "data") };
+  const file = statePaths(postgres.dataDir).postgresLogFile;
+  for (const directory of [dirname(file), postgres.dataDir]) mkdirSync(directory, { recursive: true });
+  writeFileSync(file, `[9] LOG:  starting\n${linesOf(APP)}`);
+  const given = { nowMs: Date.now(), clients: 1, asked: 0 };
+  const clock = { nowMs: () => given.nowMs, wallMs: () => given.nowMs } as CountingClock;
+  const cluster = new WatchedCluster(clock);
+  const { members, spec } = cluster.state;
+  cluster.state = {
+    ...cluster.state,
+    featureLevel,
+    members: members.map((each) => ({ ...each, hasPooler: true })),
+    spec: { ...spec, pooler: { ...DEFAULT_POOLER, ...pooler } },
+  };
+  const self = { ...cluster.watcher("m1"), status: () => status("m1", { postgres: primary(1, []) }) };
+  const pool = () => ({
+    role: "app",
+    activeClients: given.clients,
+    waitingClients: 0,
+    activeServers: 1,
+    idleServers: 0,
+  });
+  const start = () =>
+    new DeallocateWatch({
+      ...self,
+      serverLog: new LogFollower({ dataDir, postgres }, self.log),
+      settings: async () => SETTINGS,
+      backends: async () => {
+        given.asked += 1;
+        return BACKENDS;
+      },
+      ask: (async () => ok({ pools: [pool()] })) as unknown as Ask,
+    });
+  let watch = start();
+  const look = (text = "", afterMs = 1_000, path = file) => {
+    appendFileSync(path, text);
+    given.nowMs += afterMs;
+    return watch.turn();
+  };
+  await look();
+  return {
+    ...{ cluster, given, file, look, dataDir, postgres },
+    restart: () => {
+      watch = start();
+    },
+    unwatched: () => watch.reports().unwatched,
+    roles: () => cluster.state.spec.pooler?.roles,
+    warnings: () => describeLostCommits(snapshotOf(self)).map(({ text, hint }) => `${text} ${hint}`),
+    advice: () => adviceOnUnwatched(snapshotOf(self)).map(({ text }) => text),
+  };
+}
+
+test("a pooled client's failure moves its role, and is a warning until it is confirmed", async () => {
+  const { cluster, look, roles, warnings, restart } = await watching();
+  cluster.report("m2", {
+    pooler: { state: "serving", address: "", clients: 0, waiting: 0, spec: DEFAULT_POOLER },
+  });
+  await look(linesOf(APP));
+  expect(roles()).toEqual({ app: { mode: "session" } });
+  expect(cluster.events.map(({ name }) => name)).toEqual(["pooler.deallocate-failed", "spec.changed"]);
+  expect(warnings()).toEqual([
+    expect.stringMatching(/role app has failed, between .* they can go on through m2/),
+  ]);
+  cluster.report("m2", {});
+  expect(warnings()).toEqual([expect.stringContaining("has moved the role to session pooling, which ends")]);
+  cluster.commit({ kind: "confirm", subjects: ["lost-commits"] });
+  restart();
+  await look("", 5_000);
+  expect(warnings()).toEqual([]);
+});
+
+test("direct clients and sessions fail by their own fault", async () => {
+  const { cluster, look } = await watching({ roles: { "my app": { mode: "session" } } });
+  await look(linesOf(DIRECT) + linesOf(GONE) + linesOf(ODD));
+  await look(linesOf(GONE, "mine"), 5_000);
+  expect(cluster.entries).toBe(0);
+});
+
+test.each<[string, Partial<PoolerSpec>, number, string]>([
+  ["the cluster's mode is chosen", { isChosen: true }, APP, "was chosen"],
+  [
+    "its own is",
+    { mode: "session", roles: { app: { mode: "transaction" } } },
+    APP,
+    "--role=app --mode session",
+  ],
+  ["its name is odd", {}, ODD, "'guacamole pooler set --mode session'"],
+])("a role stays where %s", async (_, pooler, pid, words) => {
+  const { look, roles, warnings } = await watching(pooler);
+  await look(linesOf(pid));
+  expect(roles()).toEqual(pooler.roles);
+  expect(warnings()).toEqual([expect.stringContaining(words)]);
+  expect(warnings()[0]).toContain("PGSQL_ATTR_DISABLE_PREPARES");
+});
+
+test("a role with too many clients stays, also in a quiet moment, and its failures cost few entries", async () => {
+  const { cluster, given, look, roles, warnings } = await watching();
+  given.clients = 40;
+  await look(linesOf(APP));
+  given.clients = 1;
+  for (let second = 0; second < 25; second += 1) await look(linesOf(APP));
+  expect([roles(), cluster.entries, cluster.events.length]).toEqual([undefined, 3, 1]);
+  expect(warnings()).toEqual([expect.stringContaining("its 120 clients do not fit")]);
+});
+
+test("a former primary reads the rest of its log when it is back, and blames no later session", async () => {
+  const { cluster, look, restart, roles, warnings, dataDir } = await watching();
+  restart();
+  await look(linesOf(APP), 600_000);
+  expect([roles(), warnings()]).toEqual([undefined, [expect.stringContaining("the role is not known")]]);
+  cluster.commit({ kind: "confirm", subjects: ["lost-commits"] });
+  cluster.state = { ...cluster.state, reign: reign({ primaryId: id("m2") }) };
+  restart();
+  await look(linesOf(GONE), 600_000);
+  expect(warnings()).toHaveLength(1);
+  expect(await look()).toHaveProperty("until");
+  expect(existsSync(join(dataDir, "log-position.json"))).toBe(false);
+});
+
+test.each(["before", "after"])("a failure just %s the supervisor's rotation is seen", async (when) => {
+  const { file, look, warnings } = await watching();
+  if (when === "before") appendFileSync(file, linesOf(APP));
+  copyFileSync(file, `${file}.1`);
+  writeFileSync(file, `${when === "after" ? linesOf(APP) : ""}${"[9] LOG:  more\n".repeat(20)}`);
+  await look();
+  expect(warnings()).toHaveLength(1);
+});
+
+test("the collector's next file is read from its beginning, and half a line when it is whole", async () => {
+  const { look, warnings, postgres } = await watching();
+  const path = join(postgres.dataDir, "next.log");
+  writeFileSync(join(postgres.dataDir, "current_logfiles"), "stderr next.log\n");
+  await look(linesOf(APP).slice(0, 30), 1_000, path);
+  expect(warnings()).toEqual([]);
+  await look(linesOf(APP).slice(30), 1_000, path);
+  expect(warnings()).toHaveLength(1);
+});
+
+test("of a flood the newest lines are read, and the gap is told", async () => {
+  const { cluster, look, warnings, unwatched, advice } = await watching();
+  expect(unwatched()).toBeNull();
+  await look(`${linesOf(ODD)}[9] LOG:  ${"x".repeat(READ_BYTES_MAX)}\n${linesOf(APP)}`);
+  expect(warnings()).toEqual([expect.stringContaining("role app")]);
+  expect(unwatched()).toContain("faster than it is read");
+  cluster.state = { ...cluster.state, featureLevel: 6 };
+  expect(advice()).toEqual([expect.stringContaining("until the upgrade is finished")]);
+});
+
+test("a log that somebody has removed is told of", async () => {
+  const { file, look, unwatched, dataDir } = await watching();
+  rmSync(file);
+  await look("", 1_000, join(dataDir, "other"));
+  expect(unwatched()).toBe(`${file} does not exist`);
+});
+
+test("it rests where every role has session pooling, and below its feature level; a quiet log costs no query", async () => {
+  for (const each of [await watching({ mode: "session" }), await watching({}, 6)])
+    expect(await each.look(linesOf(APP))).toHaveProperty("until");
+  const { look, given } = await watching();
+  await look("[9] LOG:  statement: DEALLOCATE pdo_stmt_00000001\n");
+  expect(given.asked).toBe(0);
+});
