@@ -37,18 +37,20 @@ export interface RenewalOptions {
 /** What was last seen of a server. A standby has a change later than the primary, so each is asked for its own pools. */
 interface Seen {
   known: ServerFacts | null;
-  refused: readonly Login[];
+  refused: { readonly logins: readonly Login[]; readonly atMs: number };
   isAsked: boolean;
 }
 
 const ANSWER_MS = 3_000;
 const POLL_MS = 50;
+/** For so long `CONNECT` must be missing: a script may revoke it from all, and then grant it to some. */
+const REFUSED_MS = 900;
 
 export class PoolRenewal {
   readonly #options: RenewalOptions;
   readonly #standbySession: PoolerSession;
-  readonly #primary: Seen = { known: null, refused: [], isAsked: false };
-  readonly #standby: Seen = { known: null, refused: [], isAsked: false };
+  readonly #primary: Seen = { known: null, refused: { logins: [], atMs: 0 }, isAsked: false };
+  readonly #standby: Seen = { known: null, refused: { logins: [], atMs: 0 }, isAsked: false };
   readonly #due = new Set<string>();
   #rests: Rests = new Map();
 
@@ -139,7 +141,7 @@ export class PoolRenewal {
   }
 
   async #watch(seen: Seen, pools: readonly Pool[], ask: RenewalOptions["askPrimary"]): Promise<void> {
-    const { console, endClients, wake } = this.#options;
+    const { console, endClients, wake, clock } = this.#options;
     const readers = this.#options.readers();
     const loginOf = ({ role, database }: Login) => ({ role, database: readers.get(database) ?? database });
     if (seen.isAsked) return;
@@ -150,10 +152,11 @@ export class PoolRenewal {
     const { changed, refused } = readFacts(rows);
     const logins = changed === null ? [] : changedLogins(seen.known?.facts ?? changed.facts, changed.facts);
     for (const pool of pools) if (isAmong(logins, loginOf(pool))) this.#due.add(pool.database);
-    // At two looks: a script may revoke CONNECT from all, and then grant it to some.
-    const closed = refused.filter((login) => isAmong(seen.refused, login));
-    [seen.known, seen.refused] = [changed ?? seen.known, refused];
+    seen.known = changed ?? seen.known;
     if (this.isDue) wake();
+    if (clock.nowMs() - seen.refused.atMs < REFUSED_MS) return;
+    const closed = refused.filter((login) => isAmong(seen.refused.logins, login));
+    seen.refused = { logins: refused, atMs: clock.nowMs() };
     if (closed.length === 0) return;
     const ids = await console.clientsWhere((role, database) => isAmong(closed, loginOf({ role, database })));
     await endClients(ids, "their role may not connect to the database");
