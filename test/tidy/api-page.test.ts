@@ -27,7 +27,6 @@ test("each problem code is given somewhere", () => {
   // These are put together from the name of their list.
   expect(unwritten).toEqual([
     "ident-map-unknown",
-    "role-unknown",
     "rule-unknown",
     "stale-ident-map",
     "stale-rule",

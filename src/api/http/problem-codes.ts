@@ -78,7 +78,7 @@ export const PROBLEM_MEANINGS = {
   "restore-refused": "The restored data did not become the cluster's.",
   "retention-unset": "No retention is set, so no backup is removed.",
   "role-not-in-force": "The role is declared, but not yet so on the server.",
-  "role-unknown": "No role of this name is declared.",
+  "role-unknown": "No role of this name is declared or, where it need not be, on the server.",
   "rule-unknown": "No rule for connections has this name or number.",
   "scope-insufficient": "The caller's scopes do not allow this.",
   "session-ended": "The session of the console was signed out, or the credential behind it no longer holds.",
