@@ -48,6 +48,7 @@ test.each([
   ["paused", 200],
   ["starting", 503],
   ["failing", 503],
+  ["closed", 503],
   ["down", 503],
   ["unknown", 503],
 ] as const)(
@@ -100,6 +101,11 @@ test("with ?drain=404 only a pooler that works is drained", async () => {
 test.each([
   [{ state: "down", problem: "no program" }, {}, "The pooler of m2 is down: no program."],
   [{ state: "failing", problem: "refused" }, {}, "The pooler of m2 is failing: refused."],
+  [
+    { state: "closed", problem: "it cannot serve" },
+    {},
+    "The pooler of m2 has closed its port, so that clients try the next host: it cannot serve.",
+  ],
   [{ problem: "old settings" }, {}, "The pooler of m2 has a problem: old settings."],
   [{ state: "starting", problem: "no role" }, {}, "The pooler of m2 has a problem: no role."],
   [{ state: "starting" }, {}, undefined],
