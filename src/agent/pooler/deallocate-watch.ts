@@ -7,6 +7,7 @@ import type { Backend, FailedDeallocate } from "../../cluster/pooler/failed-deal
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { CHOICE_FEATURE_LEVEL } from "../../cluster/pooler/pooler-spec.ts";
 import {
+  arePoolersUsed,
   excessOf,
   hindranceOf,
   pooledFailures,
@@ -69,6 +70,8 @@ const RECORD_MS = 10_000;
 const KEEP_MS = 60_000;
 /** The log's settings are read again after so long, and sooner when lines are to be understood by them. */
 const SETTINGS_MS = { idle: 300_000, inUse: 3_000 };
+/** A server connection that is a minute old is closed right after its transaction, so it has to be known before. */
+const POOLED_MS = 25_000;
 const DEADLINE_MS = 1_000;
 const GAP_TOLD_MS = 3_600_000;
 
@@ -85,6 +88,8 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
   #changed = { generation: 0, atMs: 0 };
   #gapAtMs = Number.NEGATIVE_INFINITY;
   #isMissing = false;
+  /** The poolers' sessions, as last seen. */
+  #pooled: { readonly backends: readonly Backend[]; readonly atMs: number } | null = null;
   /** By role: the failures that the cluster state lacks, and when it last got some. */
   readonly #owed = new Map<string | null, FailedDeallocate>();
   readonly #recordedAtMs = new Map<string | null, number>();
@@ -138,17 +143,27 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
   }
 
   async #look({ texts }: LogNews, sinceMs: number): Promise<void> {
-    const { backends: ask, clock } = this.options;
+    const { clock } = this.options;
     const signed = texts.filter(({ text, format }) => hasSigns(text, format));
     await this.#readSettings(signed.length > 0);
     const prefix = this.#settings === null ? null : prefixOf(this.#settings);
     const failures = signed.flatMap(({ text, format }) => failuresIn(text, format, prefix));
-    if (failures.length === 0) return;
-    const pids = failures.flatMap(({ pid }) => pid ?? []);
-    const backends = servesWrites(this.options) ? await ask(pids).catch(this.#unanswered) : null;
+    const isDue = this.#pooled === null || clock.nowMs() - this.#pooled.atMs >= POOLED_MS;
+    if (failures.length === 0 && !(isDue && arePoolersUsed(snapshotOf(this.options)))) return;
+    const backends = await this.#backends(failures.flatMap(({ pid }) => pid ?? []));
     const sighting = { failures, backends, sinceMs };
     for (const failure of pooledFailures(snapshotOf(this.options), sighting, clock.wallMs()))
       this.#owed.set(failure.role, { ...failure, sinceMs: this.#owed.get(failure.role)?.sinceMs ?? sinceMs });
+  }
+
+  /** With the poolers' sessions that have ended lately. Null: PostgreSQL does not say. */
+  async #backends(pids: readonly number[]): Promise<readonly Backend[] | null> {
+    const { backends: ask, clock } = this.options;
+    const [before, atMs] = [this.#pooled, clock.nowMs()];
+    const running = servesWrites(this.options) ? await ask(pids).catch(this.#unanswered) : null;
+    this.#pooled = { backends: running?.filter(({ isPooled }) => isPooled) ?? [], atMs };
+    const former = before !== null && atMs - before.atMs < 2 * POOLED_MS ? before.backends : [];
+    return running === null ? null : [...former, ...running];
   }
 
   async #readSettings(isInUse: boolean): Promise<void> {

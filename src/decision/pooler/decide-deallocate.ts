@@ -21,8 +21,8 @@ import {
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { type ClusterSnapshot, statusOf } from "../cluster-snapshot.ts";
 
-/** A pooler keeps an idle server connection for longer. So a session that has ended within this time was a direct client's. */
-const PROMPT_MS = 2_000;
+/** A pooler keeps an unused server connection for so long. So an unknown session that has ended sooner was a direct client's. */
+const PROMPT_MS = 1_500;
 /** After a longer time a process id may belong to another session. */
 const SAME_PID_MS = 60_000;
 
@@ -40,9 +40,17 @@ export function poolsTransactions(snapshot: ClusterSnapshot): boolean {
   );
 }
 
+/** Whether a pooler has clients, or server connections for them. */
+export function arePoolersUsed(snapshot: ClusterSnapshot): boolean {
+  return snapshot.state.members.some(({ id }) => {
+    const { clients = 0, budget } = statusOf(snapshot, id)?.pooler ?? {};
+    return clients + (budget?.used ?? 0) > 0;
+  });
+}
+
 export interface Sighting {
   readonly failures: readonly LoggedFailure[];
-  /** Those of their processes that still run. Null: PostgreSQL has not said, or has ended its sessions. */
+  /** Those of their processes that are known; of two with one id, the later counts. Null: PostgreSQL has not said, or has ended its sessions. */
   readonly backends: readonly Backend[] | null;
   /** The log was read up to them at this time. */
   readonly sinceMs: number;

@@ -100,7 +100,7 @@ function ofLines([line, ...before]: readonly (Line | null)[]): LoggedFailure | n
 }
 
 /** After the severity. French has the second form. */
-const MARKS = /: {2}| : /g;
+const MARKS = /: {2}| : {1,2}/g;
 const MARKS_MAX = 3;
 const SEVERITY = "[^a-z:\\s][^a-z:]{0,19}";
 const TIME = String.raw`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)? [\w:+-]+`;

@@ -50,7 +50,7 @@ async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = 7) {
   const file = statePaths(postgres.dataDir).postgresLogFile;
   for (const directory of [dirname(file), postgres.dataDir]) mkdirSync(directory, { recursive: true });
   writeFileSync(file, `[9] LOG:  starting\n${linesOf(APP)}`);
-  const given = { nowMs: Date.now(), clients: 1, asked: 0 };
+  const given = { nowMs: Date.now(), clients: 1, asked: 0, backends: BACKENDS };
   const clock = { nowMs: () => given.nowMs, wallMs: () => given.nowMs } as CountingClock;
   const cluster = new WatchedCluster(clock);
   const { members, spec } = cluster.state;
@@ -75,7 +75,7 @@ async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = 7) {
       settings: async () => SETTINGS,
       backends: async () => {
         given.asked += 1;
-        return BACKENDS;
+        return given.backends;
       },
       ask: (async () => ok({ pools: [pool()] })) as unknown as Ask,
     });
@@ -115,6 +115,16 @@ test("a pooled client's failure moves its role, and is a warning until it is con
   restart();
   await look("", 5_000);
   expect(warnings()).toEqual([]);
+});
+
+test("a server connection that is closed for its age right after the failure is still known", async () => {
+  const { cluster, given, look, roles } = await watching();
+  cluster.report("m2", { pooler: { state: "serving", address: "", clients: 1, waiting: 0 } });
+  for (let second = 0; second < 30; second += 1) await look();
+  expect(given.asked).toBe(2);
+  given.backends = [];
+  await look(linesOf(APP));
+  expect(roles()).toEqual({ app: { mode: "session" } });
 });
 
 test("direct clients and sessions fail by their own fault", async () => {

@@ -28,6 +28,7 @@ test.each([
 test.each([
   ["FEHLER:  vorbereitete Anweisung »a1« existiert nicht", "ANWEISUNG:  DEALLOCATE a1"],
   ["ERREUR:  l'instruction préparée « a1 » n'existe pas", "INSTRUCTION : DEALLOCATE a1"],
+  ["ERREUR:  l'instruction préparée « a1 » n'existe pas", "INSTRUCTION :  DEALLOCATE a1"],
   ['错误:  准备好的语句 "a1" 不存在', "语句:  DEALLOCATE a1"],
   [missing("a1"), 'STATEMENT:  deallocate prepare "a1";'],
 ])("%s counts", (error, statement) => {
