@@ -43,6 +43,11 @@ interface Seen {
 
 const ANSWER_MS = 3_000;
 const POLL_MS = 50;
+/**
+ * The first look after a rest finds all changes of that time, and renews connections that are younger than they. It waits until a member
+ * could ask whose they are: an application's first failed `DEALLOCATE` names only its process.
+ */
+const AWAKE_MS = 2_500;
 /** For so long `CONNECT` must be missing: a script may revoke it from all, and then grant it to some. */
 const REFUSED_MS = 900;
 
@@ -53,6 +58,8 @@ export class PoolRenewal {
   readonly #standby: Seen = { known: null, refused: { logins: [], atMs: 0 }, isAsked: false };
   readonly #due = new Set<string>();
   #rests: Rests = new Map();
+  /** When no pool was in use last. */
+  #restedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: RenewalOptions) {
     const { socketPath, clock } = options;
@@ -100,10 +107,13 @@ export class PoolRenewal {
     const reading = pools.filter(({ database }) => readers.has(database));
     const writing = pools.filter(({ database }) => !readers.has(database));
     const isInUse = (pool: Pool) => hasClients(pool) || hasServers(pool);
-    if (this.#primary.known === null || writing.some(isInUse))
+    const nowMs = this.#options.clock.nowMs();
+    if (!pools.some(isInUse)) this.#restedAtMs = nowMs;
+    const needsLook = (some: readonly Pool[]) => nowMs - this.#restedAtMs > AWAKE_MS && some.some(isInUse);
+    if (this.#primary.known === null || needsLook(writing))
       await this.#watch(this.#primary, writing, this.#options.askPrimary);
     this.#standby.known ??= this.#primary.known;
-    if (reading.some(isInUse))
+    if (needsLook(reading))
       await this.#watch(this.#standby, reading, (sql) => this.#standbySession.query(sql, ANSWER_MS));
     else if (!this.#standby.isAsked) this.#standbySession.close();
   }

@@ -142,7 +142,7 @@ describeLife(
       await run(life, "CREATE DATABASE brief");
       for (const [database, change] of changes) {
         // The first connections of a new name are renewed anyway.
-        await untilAnswers(life, "SELECT 1 FROM pg_sleep(2)", "1", { database });
+        await untilAnswers(life, "SELECT 1 FROM pg_sleep(3.5)", "1", { database });
         await untilAnswers(life, "SELECT 1", "1", { database });
         await life.until(change, async () => (await life.sql(primary, change)) === "");
       }
