@@ -14,6 +14,7 @@ import type { BegunWarning, WarningKey } from "./monitoring/open-warnings.ts";
 import type { Subject } from "./monitoring/unconfirmed.ts";
 import type { ConfigDrift } from "./observation.ts";
 import type { FailedDeallocate } from "./pooler/failed-deallocate.ts";
+import type { ShownTrust } from "./pooler/server-trust.ts";
 import type { FreedReplay } from "./replication/freed-replay.ts";
 import type { DroppedSlot } from "./replication/replication-slots.ts";
 import type { BreakGlassEnd } from "./roles/break-glass.ts";
@@ -100,8 +101,13 @@ export type Change =
   | { readonly kind: "set-member-tags"; readonly memberId: MemberId; readonly tags: Partial<MemberTags> }
   /** The member's host has new addresses. */
   | { readonly kind: "move-member"; readonly memberId: MemberId; readonly addresses: MemberAddresses }
-  /** Whether the member's PostgreSQL asks the others for their password. */
-  | { readonly kind: "ask-password"; readonly memberId: MemberId; readonly isAsked: boolean }
+  /** Whether the member's PostgreSQL asks the others for their password, and how poolers verify it then. */
+  | {
+      readonly kind: "ask-password";
+      readonly memberId: MemberId;
+      readonly isAsked: boolean;
+      readonly shows?: ShownTrust;
+    }
   /** Whether the member's host has a pooler. */
   | { readonly kind: "note-pooler"; readonly memberId: MemberId; readonly hasPooler: boolean }
   /** The log on the member's disk reaches this entry. */

@@ -111,6 +111,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "finish-operation", field: ["keepsData"], level: 7 },
   { kind: "finish-operation", field: ["rehearsed", "isProven"], level: 7 },
   { kind: "end-retention-grace", level: 7 },
+  { kind: "ask-password", field: ["shows"], level: 7 },
   { kind: "change-spec", field: ["spec", "timing", "isPatient"], level: 7 },
   { kind: "change-spec", field: ["spec", "pooler", "isChosen"], level: 7 },
   { kind: "change-spec", field: ["spec", "pooler", "roles"], level: 7 },

@@ -1,5 +1,6 @@
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { EpochPosition } from "./failover/timelines.ts";
+import type { ShownTrust } from "./pooler/server-trust.ts";
 
 /** Each as host:port. */
 export interface MemberAddresses {
@@ -48,6 +49,8 @@ export interface Member extends MemberAddresses {
   readonly isLeaving?: boolean;
   /** Its PostgreSQL asks members for their password, because its host has certificates of the owner's (`own-tls.ts`). Absent: it does not. */
   readonly asksPassword?: true;
+  /** Only beside `asksPassword`, and while the cluster has poolers. Absent: they cannot verify its PostgreSQL. */
+  readonly shows?: ShownTrust;
   /** Its host's file has `[pooler]`. Absent: it has not. */
   readonly hasPooler?: true;
   /** An operator stopped its PostgreSQL, which stays stopped until one starts it. Absent: it runs. */

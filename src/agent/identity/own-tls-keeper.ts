@@ -5,6 +5,7 @@
  * supervisor uses the owner's files only together with it.
  */
 
+import { isSameJson } from "../../base/json-hash.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, type Result } from "../../base/result.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
@@ -16,11 +17,13 @@ import {
   type OwnTlsInUse,
 } from "../../cluster/identity/own-tls.ts";
 import type { CertificatesStatus } from "../../cluster/observation.ts";
+import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { memberById } from "../../cluster/state.ts";
 import { memberPasswordOf, memberVerifierOf } from "../../postgres/member-password.ts";
 import { proposeFound } from "../members/note-for-record.ts";
 import { type OwnMember, reigns } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { CertificateAnnouncer, type TrustOf } from "./certificate-announcer.ts";
 import { listProblems, ownTlsProblems } from "./own-tls-problems.ts";
 import { whyClientsWait, whyShownWaits } from "./own-tls-validity.ts";
 
@@ -29,6 +32,7 @@ export interface OwnTlsKeeperOptions extends OwnMember {
   readonly files: {
     readonly shown: (() => Result<Shown, string>) | null;
     readonly clients: (() => Result<Clients, string>) | null;
+    readonly trustOf: TrustOf;
   } | null;
   readonly supervisor: {
     /** If there is no supervisor now, the next one gets it. */
@@ -58,6 +62,8 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
   /** The last usable contents. Null: there were none in this process. */
   #shown: Shown | null = null;
   #clients: Clients | null = null;
+  readonly #announcer =
+    this.options.files && new CertificateAnnouncer(this.options, this.options.files.trustOf);
   #readAtMs = Number.NEGATIVE_INFINITY;
   #unusable: readonly string[] = [];
   readonly #trials = new Map<string, { readonly text: string; readonly refusal: string | null }>();
@@ -98,7 +104,7 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     const { state } = consensus;
     const { featureLevel, clusterId, removed, authority, reign } = state;
     const self = memberById(state, selfId);
-    const asking = [self?.id, self?.asksPassword, isPasswordAsked(state)];
+    const asking = [self?.id, self?.asksPassword, isPasswordAsked(state), hasPoolers(state)];
     return [
       featureLevel,
       clusterId,
@@ -111,7 +117,13 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
 
   get #change() {
     const { selfId, files } = this.options;
-    return { kind: "ask-password", memberId: selfId, isAsked: files !== null } as const;
+    const shows = this.#announcer?.record ?? null;
+    return {
+      kind: "ask-password",
+      memberId: selfId,
+      isAsked: files !== null,
+      ...(shows && { shows }),
+    } as const;
   }
 
   /** Members of older releases know no password. */
@@ -132,7 +144,8 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     // First: the standbys connect again as soon as it is agreed.
     const isKept = await this.#keepPassword();
     if (!(await this.#agree()) || !isKept) return SOON_MS;
-    if (this.#isNeeded && reigns(this.options)) return PASSWORD_EVERY_MS;
+    if (this.#announcer?.isUnderWay === true || (this.#isNeeded && reigns(this.options)))
+      return PASSWORD_EVERY_MS;
     return this.#isNeeded || this.options.files !== null ? LOOK_EVERY_MS : IDLE_MS;
   }
 
@@ -145,10 +158,15 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
     if (this.#isNeeded && password !== this.#known?.password)
       this.#known = { password, verifier: await memberVerifierOf(password) };
     const [shown, clients] = [this.#shown, this.#clients];
+    this.#announcer?.look({
+      shown: files?.shown == null ? "none" : shown,
+      clientsPem: clients?.caPem ?? "",
+      inUse: supervisor.ownTls,
+    });
     // Where the files were unusable from the start of this process, the supervisor keeps what it had.
     const own: OwnTls = {
       memberPassword: password,
-      ...(shown === null && files?.shown != null ? {} : { shown }),
+      ...((shown === null && files?.shown != null) || this.#announcer?.isHeld === true ? {} : { shown }),
       ...(clients === null && files?.clients != null ? {} : { clients }),
     };
     const taken = await supervisor.offerOwnTls(own);
@@ -213,7 +231,8 @@ export class OwnTlsKeeper extends LoopBase<OwnTlsKeeperOptions> implements SideL
   async #agree(): Promise<boolean> {
     const { consensus, selfId, supervisor } = this.options;
     const change = this.#change;
-    const isAgreed = (memberById(consensus.state, selfId)?.asksPassword === true) === change.isAsked;
+    const { asksPassword = false, shows } = memberById(consensus.state, selfId) ?? {};
+    const isAgreed = asksPassword === change.isAsked && isSameJson(shows, change.shows);
     if (isAgreed || !this.#isPossible) return true;
     if (supervisor.ownTls != null) await proposeFound(this.options, change);
     return false;

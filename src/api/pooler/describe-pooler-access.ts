@@ -1,5 +1,7 @@
-/** Tells people which roles the poolers turn away. A client only hears that its password is wrong. */
+/** Tells people which roles the poolers turn away, and which servers they cannot verify. */
+import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { groundOf, PASSWORD_CHANGED } from "../../cluster/pooler/refusals.ts";
+import { serversTrustOf, type Unverified } from "../../cluster/pooler/server-trust.ts";
 import { shellWord } from "../../cluster/replication/slot-advice.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
@@ -7,7 +9,7 @@ import { poolerStatusOf } from "./describe-pooler.ts";
 
 const ROLES_NAMED_MAX = 5;
 
-/** One for all poolers and roles. */
+/** One for all poolers and roles. A client only hears that its password is wrong. */
 export function describeTurnedAway(snapshot: ClusterSnapshot): Warning[] {
   const reported = snapshot.state.members.flatMap(({ id }) => poolerStatusOf(snapshot, id)?.turnedAway ?? []);
   const roles = [...new Map(reported.map(({ role, why }) => [role, why]))].sort();
@@ -29,4 +31,33 @@ function wordsOf(role: string, why: string): { readonly text: string; readonly h
     text: `Poolers refuse logins of ${role}, because ${because}.`,
     hint: `If ${role} is to connect, ${wayOut(shellWord(role))}.`,
   };
+}
+
+const UNVERIFIED: Readonly<Record<Unverified, readonly [lack: string, remedy: string]>> = {
+  "not-said": [
+    "it is not known yet which CA has signed",
+    "Start those members, and finish an upgrade with 'guacamole upgrade finish'.",
+  ],
+  "no-root": [
+    "no valid chain for servers leads to a root CA that the host has",
+    "Append the intermediate CAs and the root CA to certificate-file.",
+  ],
+  expires: ["a certificate or one of its CAs has expired, or does within an hour", "Renew it."],
+  "not-named": [
+    "the certificate does not name the host of postgres.advertise",
+    "Get a certificate with that name or address, or advertise a name that it has.",
+  ],
+};
+
+export function describeUnverifiedServers({ state, nowWallMs }: ClusterSnapshot): Warning[] {
+  const { verifies, obstacles } = serversTrustOf(state, nowWallMs);
+  if (verifies === "name" || !hasPoolers(state)) return [];
+  const kinds = [...Map.groupBy(obstacles, ({ why }) => why)];
+  const lacks = kinds.map(
+    ([why, all]) => `on ${all.map(({ member }) => member).join(", ")} ${UNVERIFIED[why][0]}`,
+  );
+  const how =
+    verifies === "ca" ? "verify the servers' CA, but not their names" : "encrypt, but verify no server";
+  const hint = kinds.map(([why]) => UNVERIFIED[why][1]).join(" ");
+  return [{ code: "pooler-servers-unverified", text: `Poolers ${how}: ${lacks.join("; ")}.`, hint }];
 }

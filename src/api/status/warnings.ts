@@ -31,7 +31,7 @@ import { describeUnconfirmed } from "../monitoring/describe-unconfirmed.ts";
 import { adviceOnUnwatched, describeLostCommits } from "../pooler/describe-deallocate.ts";
 import { describeUnchosenMode } from "../pooler/describe-modes.ts";
 import { describePoolerTroubles } from "../pooler/describe-pooler.ts";
-import { describeTurnedAway } from "../pooler/describe-pooler-access.ts";
+import { describeTurnedAway, describeUnverifiedServers } from "../pooler/describe-pooler-access.ts";
 import { describePoolerRules } from "../pooler/describe-pooler-rules.ts";
 import { describeConsumers, LOST } from "../replication/describe-consumers.ts";
 import { describeKeptWal } from "../replication/describe-kept-wal.ts";
@@ -87,6 +87,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeUnchosenMode(snapshot.state),
     ...describePoolerRules(snapshot.state),
     ...describeTurnedAway(snapshot),
+    ...describeUnverifiedServers(snapshot),
     ...describeStopped(snapshot),
     ...describeHeldReplay(snapshot),
     ...withHeldHorizon(snapshot, [...describeIdleSlots(snapshot), ...describeDeclaredSlots(snapshot)]),

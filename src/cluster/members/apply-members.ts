@@ -159,8 +159,9 @@ export function moveMember(
 export function askPassword(state: ClusterState, _: Command, change: ChangeOf<"ask-password">): Applied {
   const member = memberById(state, change.memberId);
   if (member === undefined) return refuse(state, "member-unknown");
-  const { asksPassword: _before, ...others } = member;
-  return accept(withMember(state, change.isAsked ? { ...others, asksPassword: true } : others));
+  const { asksPassword: _before, shows: _shown, ...others } = member;
+  const shows = change.shows === undefined ? {} : { shows: change.shows };
+  return accept(withMember(state, change.isAsked ? { ...others, asksPassword: true, ...shows } : others));
 }
 
 /** As `askPassword`. */

@@ -181,6 +181,10 @@ export const STATUS_WARNINGS = {
     "A pooler refuses a role that has clients or tries to log in, or has disconnected its clients after a change of the password.",
     "`guacamole status` has the reason and the way out. The warning ends when the role comes through again, or ten minutes after its last attempt.",
   ),
+  "pooler-servers-unverified": warning(
+    "Poolers cannot verify a PostgreSQL that shows your own certificate. Whoever can redirect the traffic between the hosts can read it.",
+    "`guacamole status` says what each host lacks: the root CA after the certificates in `certificate-file`, or the host of `postgres.advertise` among the certificate's names.",
+  ),
   "pooler-rule-unenforced": info(
     "A pooler cannot enforce a rule for connections, so it refuses clients whom PostgreSQL would admit.",
     "`guacamole hba show` says what it does with each such rule. Let those clients connect to PostgreSQL's own port, or give them a rule with names, a CIDR range and `scram-sha-256`.",

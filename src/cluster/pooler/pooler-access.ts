@@ -38,8 +38,10 @@ export interface PoolerAccess {
   readonly password: string;
   readonly certificatePem: string;
   readonly privateKeyPem: string;
-  /** Servers are verified by these CAs. Null: one may show a certificate of the owner's, whose CA is not known here. */
+  /** Servers and their names are verified by these CAs. Null: that would fail for one of them (`server-trust.ts`). */
   readonly caPem: string | null;
+  /** Instead, they are verified by these without their names. Absent: not at all. */
+  readonly namelessCaPem?: string;
   /** Changes with the certificates that this host's PostgreSQL shows and trusts. The pooler uses the same files. */
   readonly shownId: string;
   /** This host's PostgreSQL takes nothing older. Absent: it takes TLS 1.2. */

@@ -10,6 +10,7 @@ import { revocationListsIn } from "../../peer/revocation-list.ts";
 import { pathOf } from "../../postgres/certificate-path.ts";
 import { readChain, readPair } from "../identity/own-certificate.ts";
 import type { CertificateFiles, ClientAuthorityFiles, OwnTlsConfig } from "./config.ts";
+import { shownTrustOf } from "./shown-trust.ts";
 
 const SHOWN_KEYS = "[postgres] certificate-file and key-file in guacamole.toml";
 const CA_KEY = "[postgres] client-ca-file in guacamole.toml";
@@ -20,7 +21,11 @@ const CLIENTS_CHARACTERS_MAX = 900 * 1024;
 
 /** For the loop that brings them to PostgreSQL. */
 export function readersOf({ shown, clients }: OwnTlsConfig) {
-  return { shown: shown && (() => readShown(shown)), clients: clients && (() => readClients(clients)) };
+  return {
+    shown: shown && (() => readShown(shown)),
+    clients: clients && (() => readClients(clients)),
+    trustOf: shownTrustOf,
+  };
 }
 
 export function readShown(files: CertificateFiles): Result<Shown, string> {

@@ -10,7 +10,6 @@ import { hashJson } from "../../base/json-hash.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
-import { isPasswordAsked } from "../../cluster/identity/own-tls.ts";
 import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
 import { groupsIn } from "../../cluster/pooler/group-members.ts";
@@ -21,6 +20,7 @@ import {
   rulesOfServer,
 } from "../../cluster/pooler/pooled-rules.ts";
 import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
+import { serversTrustOf } from "../../cluster/pooler/server-trust.ts";
 import { poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { SupervisorLink } from "../supervisor-link.ts";
 import { PoolerCertificate } from "./pooler-certificate.ts";
@@ -69,10 +69,13 @@ export class AccessKeeper {
     const parameters = parametersOf(state.spec.postgres?.parameters, selfId, roleOf(selfId));
     const needsTls13 = parameters?.["ssl_min_protocol_version"]?.toLowerCase() === "tlsv1.3";
     const authorities = trustedAuthorities(state).map(({ certificatePem }) => certificatePem);
+    const { verifies, roots } = serversTrustOf(state, clock.wallMs());
+    const caPem = [...authorities, ...roots].sort().join("");
     return {
       password: poolerPasswordOf(state),
       ...(await this.#certificate.signedBy(state.authority, clock.wallMs())),
-      caPem: isPasswordAsked(state) ? null : authorities.sort().join(""),
+      caPem: verifies === "name" ? caPem : null,
+      ...(verifies === "ca" ? { namelessCaPem: caPem } : {}),
       shownId: hashJson([installed?.certificatePem ?? null, installed?.caPem ?? null, ownTls ?? null]),
       ...(needsTls13 ? { needsTls13 } : {}),
       ...(hasGroups

@@ -108,13 +108,14 @@ export function renderPooler(
     "[databases]",
     ...databaseLines(settings, names),
   ];
+  const caPem = access.caPem ?? access.namelessCaPem;
   const others = [
     [FILES.users, `"${POOLER_ROLE}" "${access.password}"\n`],
     [FILES.hba, renderPoolerHba(access, readersOf(names), [...RESERVED, ...withheld])],
     [FILES.key, access.privateKeyPem],
     [FILES.certificate, access.certificatePem],
     // PgBouncer reads it at each connection, so it stays while the running one may still verify by it.
-    ...(access.caPem === null ? [] : [[FILES.ca, access.caPem] as const]),
+    ...(caPem === undefined ? [] : [[FILES.ca, caPem] as const]),
   ] as const;
   const mark = hashJson([ini, others, access.shownId]).slice(0, 16);
   const last = `${OWN_NAMES.mark} = host=/nonexistent dbname=${mark}`;
@@ -216,6 +217,8 @@ function settingsOf({ host, spec, patienceMs = 0 }: PoolerSettings) {
 
 function accessSettingsOf({ access }: PoolerSettings, places: PoolerPlaces) {
   const own = (name: string) => join(places.poolerDirectory, name);
+  const withoutNames = access.namelessCaPem === undefined ? "require" : "verify-ca";
+  const sslMode = access.caPem === null ? withoutNames : "verify-full";
   return {
     auth_type: "hba",
     auth_hba_file: own(FILES.hba),
@@ -229,8 +232,8 @@ function accessSettingsOf({ access }: PoolerSettings, places: PoolerPlaces) {
     client_tls_key_file: places.keyFile,
     // A client that shows a certificate unasked is refused unless its CA is known.
     client_tls_ca_file: places.caFile,
-    server_tls_sslmode: access.caPem === null ? "require" : "verify-full",
-    server_tls_ca_file: access.caPem === null ? "" : own(FILES.ca),
+    server_tls_sslmode: sslMode,
+    server_tls_ca_file: sslMode === "require" ? "" : own(FILES.ca),
     server_tls_cert_file: own(FILES.certificate),
     server_tls_key_file: own(FILES.key),
   };

@@ -74,6 +74,7 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
     certificatePem: lines,
     privateKeyPem: lines,
     caPem: nullable(lines),
+    namelessCaPem: optional(lines),
     shownId: text,
     needsTls13: flag,
     primaryRules: pooledRules,

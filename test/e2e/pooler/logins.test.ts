@@ -4,13 +4,14 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
-import postgres from "postgres";
-import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
+import { type ClusterLife, describeLife, makeCluster, socketOf, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { followAdvice } from "../../support/follow-advice.ts";
 import { whoIs } from "../../support/identity/company-hosts.ts";
+import { OpenSession } from "../../support/pooler/open-session.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { APP, type Login, through, untilPooled } from "../../support/pooler/pooled-life.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
+import { runBinary, testedBinary } from "../../support/tested-binary.ts";
 
 const WRONG = "SASL authentication failed";
 const REJECTED = "login rejected";
@@ -46,6 +47,17 @@ async function setRules(life: ClusterLife, ...lines: readonly string[]): Promise
   const file = join(host(life).directory, "wanted.conf");
   writeFileSync(file, `${lines.join("\n")}\n`);
   return life.command("hba", "set", "--file", file, "--yes");
+}
+
+async function untilClients(life: ClusterLife, count: number): Promise<void> {
+  await life.seen(`it has ${count} clients`, ({ members }) => members[2]?.pooler?.clients === count);
+}
+
+/** @returns the hint. */
+async function untilWarned(life: ClusterLife, words: string): Promise<string> {
+  const isMeant = ({ text }: { readonly text: string }) => text.includes(words);
+  const { warnings } = await life.seen(words, (seen) => seen.warnings.some(isMeant));
+  return warnings.find(isMeant)?.hint ?? "";
 }
 
 async function restartMember(life: ClusterLife): Promise<void> {
@@ -112,24 +124,84 @@ describeLife(
       expect(seen).toMatchObject({ stdout: "bob", stderr: "" });
     });
 
-    part(
-      "a connected client goes on after a change of its password, while a connection is left",
-      async (life) => {
-        const place = { host: "127.0.0.1", port: host(life).poolerPort ?? 0, database: "orders" };
-        const sql = postgres({ ...place, user: "bob", password: "three", max: 1, fetch_types: false });
-        const ask = () => sql.unsafe("SELECT 1").then(() => "works", String);
-        expect(await ask()).toBe("works");
-        await run(life, "ALTER ROLE bob PASSWORD 'four'");
-        expect(await ask()).toBe("works");
-        const end =
-          "SELECT bool_and(pg_terminate_backend(pid, 60000)) FROM pg_stat_activity WHERE usename = 'bob'";
-        expect(await life.sql(await life.primary(), end)).toBe("t");
-        expect(await ask()).not.toBe("works");
-        await sql.end({ timeout: 0 });
-        const fresh = { user: "bob", password: "four" };
-        await life.until("the new password works", async () => (await attempt(life, fresh)) === "in");
-      },
-    );
+    part("the same password changes nothing, and another one ends idle clients only", async (life) => {
+      const verifier = async () =>
+        life.sql(await life.primary(), "SELECT rolpassword FROM pg_authid WHERE rolname = 'app'");
+      const setPassword = (password: string) =>
+        runBinary("/bin/sh", "-c", 'echo "$1" | "$0" role password app --stdin --socket "$2"', testedBinary(), password, socketOf(host(life)));
+      const [idle, busy] = [new OpenSession(host(life)), new OpenSession(host(life))];
+      expect(await idle.ask("SELECT 'in'")).toBe("in");
+      const pid = await busy.begin();
+      await untilClients(life, 2);
+      const before = await verifier();
+      expect(await setPassword(APP.password)).toMatchObject({ exitCode: 0, stderr: "" });
+      expect(await verifier()).toBe(before);
+      expect((await setPassword("another")).stderr).toContain("has 2 connected clients on the poolers");
+      await life.until("the idle one is ended", async () => idle.hasEnded);
+      await untilWarned(life, "its password was set anew");
+      expect(await busy.ask("SELECT pg_backend_pid()")).toBe(String(pid));
+      await Promise.all([idle.end(), busy.end()]);
+      await setPassword(APP.password);
+      await life.until("it comes again", async () => (await attempt(life)) === "in");
+    });
+
+    part("a role that gains power keeps its clients, is named, and can be admitted", async (life) => {
+      const session = new OpenSession(host(life));
+      const pid = await session.begin();
+      await untilClients(life, 1);
+      await life.command("role", "set", "readers");
+      await life.command("role", "set", "app", "--member-of", "readers");
+      const granted = await life.ask(host(life), "role", "set", "readers", "--member-of", "pg_read_all_data");
+      expect(granted.stderr).toContain("This puts app out of the poolers (1 connected client)");
+      const hint = await untilWarned(life, "Poolers refuse logins of app, because it is powerful");
+      expect(await attempt(life)).toContain(WRONG);
+      expect(await session.ask("SELECT pg_backend_pid()")).toBe(String(pid));
+      await session.end();
+      await followAdvice(host(life), hint);
+      expect(await attempt(life)).toBe("in");
+      await life.seen(
+        "app is not warned of",
+        ({ warnings }) => !warnings.some(({ text }) => text.includes("logins of app")),
+      );
+      expect((await life.ask(host(life), "pooler", "admit", "app", "--revoke")).stderr).toContain(
+        "This puts app out",
+      );
+      expect(await attempt(life)).toContain(WRONG);
+      await untilWarned(life, "logins of app");
+      await life.command("role", "set", "readers", "--not-member-of", "pg_read_all_data");
+      expect((await life.ask(host(life), "pooler", "admit", "nobody")).stderr).toContain("There is no role");
+    });
+
+    part("groups in rules admit and refuse, and follow their members", async (life) => {
+      await run(
+        life,
+        `CREATE ROLE "ba,nned"; CREATE ROLE between_them IN ROLE "ba,nned"; CREATE ROLE orders; CREATE ROLE "a\nb" IN ROLE readers`,
+      );
+      const bob = { user: "bob", password: "three" };
+      const until = (login: Login, answer: string) =>
+        life.until(answer, async () => (await attempt(life, login)).includes(answer));
+      const said = await setRules(
+        life,
+        'host all +"ba,nned" all reject',
+        "host all +readers all scram-sha-256",
+        "host samerole all all scram-sha-256",
+      );
+      expect(said).not.toContain("cannot match");
+      expect([await attempt(life), await attempt(life, bob)]).toEqual([
+        "in",
+        expect.stringContaining(REJECTED),
+      ]);
+      await run(life, "GRANT orders TO bob; GRANT between_them TO app");
+      await until({}, REJECTED);
+      await life.until("bob comes", async () => (await attempt(life, bob)) === "in");
+      expect(await attempt(life, { ...bob, database: "postgres" })).toContain(REJECTED);
+      await run(life, "REVOKE between_them FROM app");
+      await life.until("app comes", async () => (await attempt(life, { database: "orders_ro" })) === "in");
+      const left = await life.ask(host(life), "role", "set", "app", "--not-member-of", "readers");
+      expect(left.stderr).toContain("no rule that a pooler can enforce admits it to orders, orders_ro");
+      await until({}, REJECTED);
+      await setRules(life, "host all all all scram-sha-256");
+    });
 
     part("no break-glass role comes through, and nothing of the pooler's own", async (life) => {
       const primary = await life.primary();
@@ -196,16 +268,16 @@ describeLife(
         "# guacamole: roles=standby",
         "hostssl orders app 127.0.8.0/24 scram-sha-256",
         "hostssl orders app 127.0.7.0/24 scram-sha-256",
-        "hostssl all +app 127.0.9.0/24 scram-sha-256",
+        "hostssl all app apps.example scram-sha-256",
         "host all all all reject",
       );
-      expect(said).toContain("a pooler cannot match +app, so it admits nobody by that");
+      expect(said).toContain("a pooler cannot match apps.example, so it admits nobody by that");
       const isRefused = ({ code }: { readonly code: string }) => code === "pooler-host-refused";
       const { warnings } = await life.seen("the host is warned of", (seen) => seen.warnings.some(isRefused));
       await followAdvice(host(life), warnings.find(isRefused)?.hint ?? "");
       const after = await life.seen("that is over", (seen) => !seen.warnings.some(isRefused));
       expect(after.warnings.find(({ code }) => code === "pooler-rule-unenforced")?.text).toEndWith(
-        "connections. Rule 4: a pooler cannot match +app, so it admits nobody by that.",
+        "connections. Rule 4: a pooler cannot match apps.example, so it admits nobody by that.",
       );
       for (const member of life.cluster.members)
         await life.sql(

@@ -34,6 +34,19 @@ async function untilVerified(life: ClusterLife, more: string, members = life.clu
       });
 }
 
+function untilVerifying(life: ClusterLife, mode: string, warning: string | null): Promise<void> {
+  return life.until(`all poolers have ${mode}`, async () => {
+    const { warnings } = JSON.parse(
+      (await life.ask(life.cluster.member("m1"), "status", "--output", "json")).stdout,
+    );
+    const { text = null } =
+      warnings.find(({ code }: { code: string }) => code === "pooler-servers-unverified") ?? {};
+    const inis = life.cluster.members.map((member) => filesOf(member)["pgbouncer.ini"]);
+    const isWarned = warning === null ? text === null : text?.includes(warning);
+    return isWarned && inis.every((ini) => ini?.includes(`server_tls_sslmode = ${mode}\n`));
+  });
+}
+
 async function byClusterCa(life: ClusterLife): Promise<string> {
   const file = join(life.cluster.member("m1").directory, "cluster-ca.crt");
   writeFileSync(file, await life.command("certificates", "ca"));
@@ -103,9 +116,24 @@ describeLife(
         await untilPooled(life);
       }
       await untilVerified(life, verifying(first));
-      for (const member of life.cluster.members) putFiles(member, next);
+      await untilVerifying(life, "verify-ca", "on m1, m2, m3 the certificate does not name the host");
+      const names = "DNS:db.company.example,IP:127.0.0.1";
+      for (const member of life.cluster.members) putFiles(member, next, next.issue(member.name, { names }));
+      await untilVerifying(life, "verify-full", null);
       const { certificateFile, keyFile } = next.issue("app");
       await untilVerified(life, `${verifying(next)} sslcert=${certificateFile} sslkey=${keyFile}`);
+      const m3 = life.cluster.member("m3");
+      // Its root is nowhere on the host.
+      putFiles(m3, next, first.issue("m3", { names }));
+      await untilVerifying(life, "require", "on m3 no valid chain");
+      await life.until("m3 shows it", async () => {
+        const login = { database: "orders_ro", more: `sslmode=verify-full ${verifying(first)}` };
+        return (await through(life, m3, SECOND_HOP, login)).stdout === POOLED;
+      });
+      for (const member of life.cluster.members)
+        expect(readFileSync(join(stateDirectoryOf(member), "pooler.log"), "utf8")).not.toMatch(
+          /verify failed|not present in server cert/,
+        );
       for (const member of life.cluster.members) {
         await switchTo(life, member, []);
         await untilPooled(life);

@@ -1,4 +1,5 @@
 /** Random rules on a real PgBouncer, beside what PostgreSQL would decide (`hba-match.ts`). No server is needed: the first answer tells. */
+
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -9,6 +10,7 @@ import { connect as connectTls } from "node:tls";
 import fc from "fast-check";
 import { matchRule } from "../../../src/cluster/hba/hba-match.ts";
 import { checkRule, HBA_TYPES, type HbaRule } from "../../../src/cluster/hba/hba-rule.ts";
+import { type GroupMembers, withMembers } from "../../../src/cluster/pooler/group-members.ts";
 import { pooledRules, translateRule } from "../../../src/cluster/pooler/pooled-rules.ts";
 import { POOLER_ROLE } from "../../../src/cluster/pooler/pooler-access.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
@@ -84,8 +86,24 @@ const anyClient = fc.record({
   ),
   address: fc.constantFrom(...CLIENTS),
   hasTls: fc.boolean(),
-  memberOf: fc.subarray(["staff", "orders"]),
 });
+/** `unread`: the supervisor has not read the groups yet. `older`: it is of release 0.4.0. */
+const anyWorld = fc.record({
+  members: fc.record({ staff: fc.subarray(NAMES), orders: fc.subarray(NAMES) }),
+  pooler: fc.constantFrom("informed", "informed", "unread", "older"),
+});
+type World = typeof anyWorld extends fc.Arbitrary<infer Value> ? Value : never;
+
+function groupsIn({ members }: World): GroupMembers {
+  const of: Readonly<Record<string, readonly string[]>> = members;
+  const found = NAMES.map((name) => ({
+    name,
+    members: [name, ...(of[name] ?? [])],
+    isWhole: true,
+    isDatabase: true,
+  }));
+  return { asked: { names: ["staff"], ofDatabases: true }, found };
+}
 
 type Client = typeof anyClient extends fc.Arbitrary<infer Value> ? Value : never;
 
@@ -95,8 +113,12 @@ type Outcome = (typeof OUTCOMES)[number];
 
 function byPostgres(
   rules: readonly HbaRule[],
-  { user, database, address, hasTls, memberOf }: Client,
+  { user, database, address, hasTls }: Client,
+  world: World,
 ): Outcome {
+  const memberOf = groupsIn(world).found.flatMap(({ name, members }) =>
+    members.includes(user) ? [name] : [],
+  );
   const resolved = rules.map((rule) => ({
     ...rule,
     address: RESOLVED[rule.address ?? ""] ?? rule.address ?? "",
@@ -141,8 +163,11 @@ describe.skipIf(whyNoPgBouncer() !== null)(`rules on PgBouncer ${whyNoPgBouncer(
   let session: PoolerSession;
 
   const write = (name: string, text: string) => writeFileSync(join(directory, name), text, { mode: 0o644 });
-  const writeRules = (primary: readonly HbaRule[], standby: readonly HbaRule[]) => {
-    const rules = { primaryRules: pooledRules(primary, RANGES), standbyRules: pooledRules(standby, RANGES) };
+  const writeRules = (primary: readonly HbaRule[], standby: readonly HbaRule[], world?: World) => {
+    const known = world?.pooler === "informed" ? groupsIn(world) : null;
+    const pooled = (given: readonly HbaRule[]) =>
+      withMembers(pooledRules(given, RANGES, world?.pooler !== "older"), known);
+    const rules = { primaryRules: pooled(primary), standbyRules: pooled(standby) };
     write("hba.conf", renderPoolerHba(rules, READERS, ["pgbouncer"]));
   };
 
@@ -180,19 +205,27 @@ client_tls_sslmode = prefer\nclient_tls_cert_file = tls.pem\nclient_tls_key_file
   test("it never admits more than PostgreSQL, and the same where it can match all", async () => {
     const seen = new Set<string>();
     const clients = fc.array(anyClient, { minLength: 25, maxLength: 25 });
-    const property = fc.asyncProperty(anyRules, anyRules, clients, async (primary, standby, all) => {
-      writeRules(primary, standby);
-      await session.query("RELOAD", 60_000);
-      const compare = async (client: Client) => {
-        const rules = READERS.has(client.database) ? standby : primary;
-        const isExact = rules.every((rule) => translateRule(rule, RANGES).unmatched.length === 0);
-        const [direct, pooled] = [byPostgres(rules, client), await byPgBouncer(port, client)];
-        seen.add(`${isExact} ${pooled}`);
-        const allowed = isExact ? [direct] : OUTCOMES.slice(0, OUTCOMES.indexOf(direct) + 1);
-        return allowed.includes(pooled) ? [] : [{ client, direct, pooled }];
-      };
-      expect((await Promise.all(all.map(compare))).flat()).toEqual([]);
-    });
+    const property = fc.asyncProperty(
+      anyRules,
+      anyRules,
+      anyWorld,
+      clients,
+      async (primary, standby, world, all) => {
+        writeRules(primary, standby, world);
+        await session.query("RELOAD", 60_000);
+        const compare = async (client: Client) => {
+          const rules = READERS.has(client.database) ? standby : primary;
+          const isExact = rules.every(
+            (rule) => translateRule(rule, RANGES, world.pooler === "informed").unmatched.length === 0,
+          );
+          const [direct, pooled] = [byPostgres(rules, client, world), await byPgBouncer(port, client)];
+          seen.add(`${isExact} ${pooled}`);
+          const allowed = isExact ? [direct] : OUTCOMES.slice(0, OUTCOMES.indexOf(direct) + 1);
+          return allowed.includes(pooled) ? [] : [{ client, direct, pooled }];
+        };
+        expect((await Promise.all(all.map(compare))).flat()).toEqual([]);
+      },
+    );
     await fc.assert(property, { numRuns: 300, endOnFailure: true });
     expect(seen.size).toBe(2 * OUTCOMES.length);
     expect(readFileSync(join(directory, "log"), "utf8")).not.toContain("could not parse");
@@ -204,7 +237,7 @@ client_tls_sslmode = prefer\nclient_tls_cert_file = tls.pem\nclient_tls_key_file
     ];
     writeRules(rules, rules);
     await session.query("RELOAD", 60_000);
-    const client = { user: "app", database: "orders", address: "127.0.0.1", hasTls: true, memberOf: [] };
+    const client = { user: "app", database: "orders", address: "127.0.0.1", hasTls: true };
     expect(await byPgBouncer(port, client)).toBe("any password");
     expect(await byPgBouncer(port, client, "replication\0true\0")).toBe("refused");
     expect(await byPgBouncer(port, { ...client, database: "pgbouncer" })).toBe("refused");

@@ -1,0 +1,108 @@
+/** A command says first whom it would put out of the poolers; the same password changes nothing; only an admin admits. */
+import { afterAll, beforeEach, expect, test } from "bun:test";
+import { err, ok } from "../../../../src/base/result.ts";
+import { scramVerifier } from "../../../../src/base/scram.ts";
+import type { ObservedRole } from "../../../../src/cluster/roles/catalog.ts";
+import { judgeChange } from "../../../../src/decision/pooler/judge-roles.ts";
+import { applyCommands, M1, M2, M3, read, request, stateOf, tokenOfScope } from "../../api/fixture.ts";
+import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
+import { startFakeMember } from "../fake-member.ts";
+
+const member = await startFakeMember();
+const { fake } = member;
+afterAll(() => member.close());
+
+const STORED = await scramVerifier("present", new Uint8Array(16).fill(7));
+const ROLE: ObservedRole = {
+  ...{ login: true, superuser: false, createdb: false, createrole: false, replication: false, bypassrls: false },
+  ...{ inherit: true, connectionLimit: -1, validUntil: null, password: STORED, memberOf: [] },
+  ...{ settings: new Map(), databaseSettings: new Map() },
+};
+const ROLES = new Map([
+  ["app", { ...ROLE, memberOf: [{ role: "staff", isAdmin: false, grantor: "postgres" }] }],
+  ["staff", { ...ROLE, login: false }],
+  ["bö€", ROLE],
+  ["boss", { ...ROLE, superuser: true }],
+  ["pg_read_all_data", { ...ROLE, login: false }],
+]);
+
+beforeEach(() => {
+  const members = stateOf().members.map((each) => ({ ...each, hasPooler: true as const }));
+  fake.state = stateOf({ featureLevel: 7, members });
+  fake.commands.length = 0;
+  for (const id of [M1, M2, M3]) setPooler(fake, id);
+  const pools = REPORT.pools.flatMap((pool) => [pool, { ...pool, role: "bö€" }]);
+  fake.hosts["describe-pooler"] = () => ok({ ...REPORT, pools });
+  fake.hosts["judge-roles"] = (_id, question) => {
+    const observed = { now: "2026-01-01T00:00:00.000Z", major: 18, roles: ROLES, databases: new Map() };
+    const { spec, generation } = fake.state;
+    return ok(judgeChange({ observed, admissions: new Map(), declared: spec.declared, generation }, question));
+  };
+  applyCommands(fake);
+});
+
+const declaredPassword = () => fake.state.spec.declared?.roles?.["app"]?.password;
+
+test.each([
+  ["role set app --createrole", "This puts app out of the poolers (21 connected clients), because then it is powerful"],
+  ["role set staff --member-of pg_read_all_data", "run 'guacamole pooler admit app'"],
+  ["role set bö€ --no-login", "bö€ out of the poolers (21 connected clients), because then it has NOLOGIN"],
+  ["role password app --none", "They are disconnected, also in a transaction"],
+  ["role drop app", "it does not exist"],
+  ["hba add host all +staff all reject --at 1", "no rule that a pooler can enforce admits it to orders"],
+  ["hba add host all app all reject --at 1 --dry-run", "This puts app out"],
+  ["hba add host all app 10.9.0.0/16 reject --at 1", null],
+  ["role set app --connection-limit 5", null],
+  ["role set staff --createdb", null],
+  ["role set unused --superuser", null],
+])("%s says: %p", async (line, words) => {
+  const ran = await member.guacamole([...line.split(" "), "--no-wait"]);
+  expect(ran.code).toBe(0);
+  if (words === null) expect(ran.err).toBe("");
+  else expect(ran.err).toContain(words);
+});
+
+test("a terminal is asked first, and a dry run of a spec says it", async () => {
+  const terminal = { isInteractive: true, hasColors: false, widthMax: () => null, out() {}, err() {} };
+  const answering = (typed: string) =>
+    member.guacamole(["role", "set", "app", "--createrole", "--no-wait"], { terminal, readLine: async () => typed });
+  expect((await answering("n")).code).not.toBe(0);
+  const body = { declared: { roles: { app: { createrole: true } } } };
+  const dry = await read<{ notices: string[] }>(await request(fake, "PUT", "/v1/spec?dryRun=true", { body }));
+  expect(dry.notices).toEqual([expect.stringContaining("This puts app out")]);
+  expect(fake.commands).toEqual([]);
+  expect((await answering("y")).code).toBe(0);
+  expect(fake.commands.map(({ change }) => change.kind)).toEqual(["declare"]);
+});
+
+test("a primary that does not answer holds nothing up, and that is said", async () => {
+  fake.hosts["judge-roles"] = () => err("no member answers 'judge-roles'");
+  const ran = await member.guacamole(["role", "set", "app", "--createrole", "--no-wait"]);
+  expect(ran).toMatchObject({ code: 0, err: expect.stringContaining("It is not known whether") });
+});
+
+test("the present password keeps its verifier, and another one gets a new salt", async () => {
+  const set = (password: string) =>
+    member.guacamole(["role", "password", "app", "--no-wait"], { readNewSecret: async () => password });
+  expect([(await set("present")).err, declaredPassword()]).toEqual(["", STORED]);
+  await request(fake, "PATCH", "/v1/access/roles/app", { body: { password: "present" } });
+  expect(declaredPassword()).toBe(STORED);
+  expect((await set("another")).err).toContain("This changes the password of app");
+  expect(declaredPassword()).not.toStartWith(STORED.slice(0, 43));
+});
+
+test("only a caller who may set a password gets its salt", async () => {
+  const token = tokenOfScope(fake, "access");
+  const saltOf = async (name: string) => read(await request(fake, "GET", `/v1/access/roles/${name}/password`, { token }));
+  expect(await saltOf("app")).toEqual({ present: { salt: "BwcHBwcHBwcHBwcHBwcHBw==", iterations: 4096 } });
+  expect(await saltOf("boss")).toEqual({ present: null });
+});
+
+test("an admission needs an admin, on each way to it", async () => {
+  const [token, roles] = [tokenOfScope(fake, "operator"), { boss: { admit: true } }];
+  const status = async (method: "PUT" | "PATCH", path: string, body: object) => (await request(fake, method, path, { body, token })).status;
+  expect([await status("PATCH", "/v1/pooler", { roles }), await status("PUT", "/v1/spec", { pooler: { roles } })]).toEqual([403, 403]);
+  expect((await member.guacamole(["pooler", "admit", "boss", "--no-wait"])).out).toContain("as soon as the primary has");
+  expect([await status("PUT", "/v1/spec", { pooler: null }), await status("PATCH", "/v1/pooler", { poolSize: 5 })]).toEqual([403, 200]);
+  expect((await member.guacamole(["pooler", "admit", "boss"])).err).toContain("has not confirmed it");
+});
