@@ -50,6 +50,8 @@ export function readToken(text: string): Result<Token, string> {
 
 /** @param isLiteral it needs quotes, so that it is not read as a keyword. */
 export function formatToken(text: string, isLiteral: boolean): string {
+  // A quote before the plus would make a group the name of a role.
+  if (!isLiteral && /^\+./.test(text)) return `+${formatToken(text.slice(1), false)}`;
   const needsQuotes = isLiteral || text === "" || /[\s,#"]/.test(text) || text.endsWith("\\");
   return needsQuotes ? `"${text.replaceAll('"', '""')}"` : text;
 }

@@ -4,7 +4,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
 import type { ObservedRole } from "../../../../src/cluster/roles/catalog.ts";
 import { judgeChange } from "../../../../src/decision/pooler/judge-roles.ts";
-import { applyCommands, M1, M2, M3, read, request, stateOf, tokenOfScope } from "../../api/fixture.ts";
+import { applyCommands, M1, M2, M3, OPERATOR, read, request, SECRET, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
 import { startFakeMember } from "../fake-member.ts";
 
@@ -14,7 +14,14 @@ afterAll(() => member.close());
 
 const STORED = await scramVerifier("present", new Uint8Array(16).fill(7));
 const ROLE: ObservedRole = {
-  ...{ login: true, superuser: false, createdb: false, createrole: false, replication: false, bypassrls: false },
+  ...{
+    login: true,
+    superuser: false,
+    createdb: false,
+    createrole: false,
+    replication: false,
+    bypassrls: false,
+  },
   ...{ inherit: true, connectionLimit: -1, validUntil: null, password: STORED, memberOf: [] },
   ...{ settings: new Map(), databaseSettings: new Map() },
 };
@@ -36,7 +43,9 @@ beforeEach(() => {
   fake.hosts["judge-roles"] = (_id, question) => {
     const observed = { now: "2026-01-01T00:00:00.000Z", major: 18, roles: ROLES, databases: new Map() };
     const { spec, generation } = fake.state;
-    return ok(judgeChange({ observed, admissions: new Map(), declared: spec.declared, generation }, question));
+    return ok(
+      judgeChange({ observed, admissions: new Map(), declared: spec.declared, generation }, question),
+    );
   };
   applyCommands(fake);
 });
@@ -44,7 +53,10 @@ beforeEach(() => {
 const declaredPassword = () => fake.state.spec.declared?.roles?.["app"]?.password;
 
 test.each([
-  ["role set app --createrole", "This puts app out of the poolers (21 connected clients), because then it is powerful"],
+  [
+    "role set app --createrole",
+    "This puts app out of the poolers (21 connected clients), because then it is powerful",
+  ],
   ["role set staff --member-of pg_read_all_data", "run 'guacamole pooler admit app'"],
   ["role set bö€ --no-login", "bö€ out of the poolers (21 connected clients), because then it has NOLOGIN"],
   ["role password app --none", "They are disconnected, also in a transaction"],
@@ -65,10 +77,13 @@ test.each([
 test("a terminal is asked first, and a dry run of a spec says it", async () => {
   const terminal = { isInteractive: true, hasColors: false, widthMax: () => null, out() {}, err() {} };
   const answering = (typed: string) =>
-    member.guacamole(["role", "set", "app", "--createrole", "--no-wait"], { terminal, readLine: async () => typed });
+    member.guacamole(["role", "set", "app", "--createrole", "--no-wait"], {
+      terminal,
+      readLine: async () => typed,
+    });
   expect((await answering("n")).code).not.toBe(0);
   const body = { declared: { roles: { app: { createrole: true } } } };
-  const dry = await read<{ notices: string[] }>(await request(fake, "PUT", "/v1/spec?dryRun=true", { body }));
+  const dry = await read<{ notices: string[] }>(await request(fake, "PUT", "/v1/spec?dryRun=true", body));
   expect(dry.notices).toEqual([expect.stringContaining("This puts app out")]);
   expect(fake.commands).toEqual([]);
   expect((await answering("y")).code).toBe(0);
@@ -85,24 +100,34 @@ test("the present password keeps its verifier, and another one gets a new salt",
   const set = (password: string) =>
     member.guacamole(["role", "password", "app", "--no-wait"], { readNewSecret: async () => password });
   expect([(await set("present")).err, declaredPassword()]).toEqual(["", STORED]);
-  await request(fake, "PATCH", "/v1/access/roles/app", { body: { password: "present" } });
+  await request(fake, "PATCH", "/v1/access/roles/app", { password: "present" });
   expect(declaredPassword()).toBe(STORED);
   expect((await set("another")).err).toContain("This changes the password of app");
   expect(declaredPassword()).not.toStartWith(STORED.slice(0, 43));
 });
 
 test("only a caller who may set a password gets its salt", async () => {
-  const token = tokenOfScope(fake, "access");
-  const saltOf = async (name: string) => read(await request(fake, "GET", `/v1/access/roles/${name}/password`, { token }));
+  const token = `gcm_access-1_${SECRET}`;
+  const saltOf = async (name: string) =>
+    read(await request(fake, "GET", `/v1/access/roles/${name}/password`, undefined, {}, token));
   expect(await saltOf("app")).toEqual({ present: { salt: "BwcHBwcHBwcHBwcHBwcHBw==", iterations: 4096 } });
   expect(await saltOf("boss")).toEqual({ present: null });
 });
 
 test("an admission needs an admin, on each way to it", async () => {
-  const [token, roles] = [tokenOfScope(fake, "operator"), { boss: { admit: true } }];
-  const status = async (method: "PUT" | "PATCH", path: string, body: object) => (await request(fake, method, path, { body, token })).status;
-  expect([await status("PATCH", "/v1/pooler", { roles }), await status("PUT", "/v1/spec", { pooler: { roles } })]).toEqual([403, 403]);
-  expect((await member.guacamole(["pooler", "admit", "boss", "--no-wait"])).out).toContain("as soon as the primary has");
-  expect([await status("PUT", "/v1/spec", { pooler: null }), await status("PATCH", "/v1/pooler", { poolSize: 5 })]).toEqual([403, 200]);
+  const [token, roles] = [OPERATOR, { boss: { admit: true } }];
+  const status = async (method: "PUT" | "PATCH", path: string, body: object) =>
+    (await request(fake, method, path, body, {}, token)).status;
+  expect([
+    await status("PATCH", "/v1/pooler", { roles }),
+    await status("PUT", "/v1/spec", { pooler: { roles } }),
+  ]).toEqual([403, 403]);
+  expect((await member.guacamole(["pooler", "admit", "boss", "--no-wait"])).out).toContain(
+    "as soon as the primary has",
+  );
+  expect([
+    await status("PUT", "/v1/spec", { pooler: null }),
+    await status("PATCH", "/v1/pooler", { poolSize: 5 }),
+  ]).toEqual([403, 200]);
   expect((await member.guacamole(["pooler", "admit", "boss"])).err).toContain("has not confirmed it");
 });

@@ -1,11 +1,20 @@
 /** What a pooler does after a change of a password, and for how long it names a refused role. */
 import { expect, test } from "bun:test";
-import { TURNED_AWAY_MS } from "../../../src/cluster/pooler/refusals.ts";
-import { AccessWatch } from "../../../src/supervisor/pooler/access-watch.ts";
+import { TURNED_AWAY_MS } from "../../../../src/cluster/pooler/refusals.ts";
+import { AccessWatch } from "../../../../src/supervisor/pooler/access-watch.ts";
 
-const POOL = { role: "app", database: "orders", activeClients: 2, waitingClients: 0, activeServers: 1, idleServers: 0, longestWaitMs: 0 };
+const POOL = {
+  role: "app",
+  database: "orders",
+  activeClients: 2,
+  waitingClients: 0,
+  activeServers: 1,
+  idleServers: 0,
+  longestWaitMs: 0,
+};
 const client = (id: string, isLinked = false) => ({ id, role: "app", database: "orders", isLinked });
-const login = (password: string, refusal: string | null = null) => new Map([["app", { oid: "1", refusal, password }]]);
+const login = (password: string, refusal: string | null = null) =>
+  new Map([["app", { oid: "1", refusal, password }]]);
 
 function after(...passwords: readonly string[]): AccessWatch {
   const watch = new AccessWatch();
@@ -33,7 +42,9 @@ test("one login with the new password saves the others", () => {
 });
 
 test("the salt alone, of a role that has become powerful, is no change", () => {
-  expect([after("salt$keys", "salt$"), after("salt$", "pepper$")].map((each) => each.isWatchingClients)).toEqual([false, true]);
+  expect(
+    [after("salt$keys", "salt$"), after("salt$", "pepper$")].map((each) => each.isWatchingClients),
+  ).toEqual([false, true]);
 });
 
 test("a refused role is named until it may come, or has stopped trying", () => {
@@ -43,5 +54,9 @@ test("a refused role is named until it may come, or has stopped trying", () => {
     return watch.turnedAway.length;
   };
   expect([look(null, ["app"], 0), look("powerful", ["app"], 0), look(null, [], 1)]).toEqual([0, 1, 0]);
-  expect([look("powerful", ["app"], 0), look("powerful", [], 1), look("powerful", [], TURNED_AWAY_MS)]).toEqual([1, 1, 0]);
+  expect([
+    look("powerful", ["app"], 0),
+    look("powerful", [], 1),
+    look("powerful", [], TURNED_AWAY_MS),
+  ]).toEqual([1, 1, 0]);
 });
