@@ -42,7 +42,7 @@ beforeEach(() => {
   fake.hosts["describe-pooler"] = () => ok({ ...REPORT, pools });
   fake.hosts["judge-roles"] = (_id, question) => {
     const observed = { now: "2026-01-01T00:00:00.000Z", major: 18, roles: ROLES, databases: new Map() };
-    const { spec, generation } = fake.state;
+    const { spec, generation } = fake.state ?? stateOf();
     return ok(
       judgeChange({ observed, admissions: new Map(), declared: spec.declared, generation }, question),
     );
@@ -50,7 +50,7 @@ beforeEach(() => {
   applyCommands(fake);
 });
 
-const declaredPassword = () => fake.state.spec.declared?.roles?.["app"]?.password;
+const declaredPassword = () => fake.state?.spec.declared?.roles?.["app"]?.password;
 
 test.each([
   [

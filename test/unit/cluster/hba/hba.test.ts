@@ -60,6 +60,11 @@ describe("files of real hosts", () => {
     ]);
   });
 
+  test("have groups whose names need quotes", () => {
+    const parsed = parseHba('host all +"my group","+my role",+"plain" all reject');
+    expect(parsed.ok && parsed.value[0]?.users).toEqual(['+"my group"', '"+my role"', "+plain"]);
+  });
+
   test("can have lines that continue after a backslash, also in comments", () => {
     expect(read(HBA_FILES["continued"] ?? "")).toEqual([
       {
