@@ -7,14 +7,21 @@ import type { HostOperationKind, OperationKind } from "./history/operation-kind.
 import type { AuthorityAdvance, CertificateAuthority } from "./identity/authority-change.ts";
 import type { Scope } from "./identity/identity.ts";
 import type { UpgradeChange } from "./major/upgrade-changes.ts";
-import type { CloneFrom, DataNote, Member, MemberAddresses, MemberTags, VotingChoice } from "./member.ts";
+import type {
+  CloneFrom,
+  DataNote,
+  Member,
+  MemberAddresses,
+  MemberTags,
+  ShownTrust,
+  VotingChoice,
+} from "./member.ts";
 import type { RestartStep, RestartStrategy } from "./members/restart.ts";
 import type { PendingRestart } from "./members/window.ts";
 import type { BegunWarning, WarningKey } from "./monitoring/open-warnings.ts";
 import type { Subject } from "./monitoring/unconfirmed.ts";
 import type { ConfigDrift } from "./observation.ts";
 import type { FailedDeallocate } from "./pooler/failed-deallocate.ts";
-import type { ShownTrust } from "./pooler/server-trust.ts";
 import type { FreedReplay } from "./replication/freed-replay.ts";
 import type { DroppedSlot } from "./replication/replication-slots.ts";
 import type { BreakGlassEnd } from "./roles/break-glass.ts";

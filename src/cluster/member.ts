@@ -1,6 +1,5 @@
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { EpochPosition } from "./failover/timelines.ts";
-import type { ShownTrust } from "./pooler/server-trust.ts";
 
 /** Each as host:port. */
 export interface MemberAddresses {
@@ -131,4 +130,14 @@ export function isToBeReplaced(
   if (dataId?.startsWith(UPGRADED_DATA)) return true;
   const { givenUpDataId } = member;
   return givenUpDataId === undefined || dataId === undefined ? !hasAside : dataId === givenUpDataId;
+}
+
+/** What verifies each certificate that a member's PostgreSQL shows, or is about to. */
+export interface ShownTrust {
+  /** PEM, besides the cluster's CA. Null: its host has no root that a valid chain leads to. */
+  readonly roots: readonly string[] | null;
+  /** They name the host of `postgres.advertise`. */
+  readonly isNamed: boolean;
+  /** When the first certificate of a chain expires. Null: guacamole renews them. */
+  readonly untilMs: number | null;
 }

@@ -1,9 +1,11 @@
 /** Works out what the cluster state is to say of this host's certificate, so that poolers can verify it, and when PostgreSQL may show it. */
+
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Shown } from "../../cluster/identity/own-files.ts";
 import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
+import type { ShownTrust } from "../../cluster/member.ts";
 import { ACCESS_FEATURE_LEVEL, hasPoolers } from "../../cluster/pooler/pooler-access.ts";
-import { MEMBERS_OWN, type ShownTrust } from "../../cluster/pooler/server-trust.ts";
+import { MEMBERS_OWN } from "../../cluster/pooler/server-trust.ts";
 import { memberById } from "../../cluster/state.ts";
 import { placeOf } from "../../decision/desired-settings.ts";
 import { announceCertificate, type CertificateStep } from "../../decision/pooler/announce-certificate.ts";

@@ -21,9 +21,9 @@ import type { HostOperationKind } from "../../cluster/history/operation-kind.ts"
 import { operationById } from "../../cluster/history/operations.ts";
 import type { ClusterState, Operation } from "../../cluster/state.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
-import { announcePutOut } from "../pooler/announce-put-out.ts";
 import type { Caller, Need } from "./access.ts";
 import { announceEnds } from "./announce-ends.ts";
+import { announcePutOut } from "./announce-put-out.ts";
 import type { BodyLimits } from "./body-limits.ts";
 import { changeSpec, type Prepared } from "./change-spec.ts";
 import { CONSISTENCY, readSnapshotWith } from "./consistency.ts";

@@ -9,9 +9,9 @@ import { guardedParts } from "../../cluster/roles/check-role.ts";
 import { roleSpecOf } from "../../cluster/roles/declared.ts";
 import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
 import { type Caller, mayDo } from "../http/access.ts";
+import { askStandings } from "../http/ask-standings.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { isSameText } from "../http/seal.ts";
-import { askStandings } from "../pooler/ask-standings.ts";
 
 /** A role can choose its own verifier, and with it how long a comparison takes. */
 const ITERATIONS_MAX = 1_000_000;

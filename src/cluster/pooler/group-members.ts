@@ -30,6 +30,7 @@ export function groupsIn(rules: readonly PooledRule[]): GroupsQuestion | null {
   return names.length === 0 && !ofDatabases ? null : { names, ofDatabases };
 }
 
+/** The same for both servers of a pooler. */
 export function groupsOfAccess({ byGroups }: PoolerAccess): GroupsQuestion | null {
   return byGroups === undefined ? null : groupsIn([...byGroups.primaryRules, ...byGroups.standbyRules]);
 }

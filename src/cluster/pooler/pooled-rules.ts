@@ -49,6 +49,7 @@ export function rulesOfServer(state: ClusterState, id: MemberId, role: HbaRole):
 /** Only that they are known matters where rules are judged for all hosts. */
 export const SOME_RANGES: HostRanges = { samehost: ["all"], samenet: ["all"] };
 
+/** Below that level some poolers cannot, and all are to admit the same clients. */
 export function matchesGroups({ featureLevel }: Pick<ClusterState, "featureLevel">): boolean {
   return featureLevel >= ACCESS_FEATURE_LEVEL;
 }

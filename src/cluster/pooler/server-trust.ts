@@ -1,16 +1,7 @@
 /** How far poolers can verify the servers. PgBouncer has one way of verifying, and one list of CAs, for all of them. */
+import type { ShownTrust } from "../member.ts";
 import type { ClusterState } from "../state.ts";
 import { ACCESS_FEATURE_LEVEL } from "./pooler-access.ts";
-
-/** What verifies each certificate that a member's PostgreSQL shows, or is about to. */
-export interface ShownTrust {
-  /** PEM, besides the cluster's CA. Null: its host has no root that a valid chain leads to. */
-  readonly roots: readonly string[] | null;
-  /** They name the host of `postgres.advertise`. */
-  readonly isNamed: boolean;
-  /** When the first certificate of a chain expires. Null: guacamole renews them. */
-  readonly untilMs: number | null;
-}
 
 /** Of a server that shows its member's certificate. */
 export const MEMBERS_OWN: ShownTrust = { roots: [], isNamed: true, untilMs: null };
@@ -28,6 +19,7 @@ export interface ServersTrust {
 /** Poolers stop verifying before a certificate expires, whatever the hosts' clocks say: clients that do not verify go on then, too. */
 const MARGIN_MS = 3_600_000;
 
+/** By the weakest of them. */
 export function serversTrustOf(
   { members, featureLevel }: Pick<ClusterState, "members" | "featureLevel">,
   wallMs: number,

@@ -1,5 +1,6 @@
 /** Orders a change of PostgreSQL's certificate: poolers trust both, then the server shows the next one, then they forget the former. Pure. */
-import { type ShownTrust, takes, trustOfBoth } from "../../cluster/pooler/server-trust.ts";
+import type { ShownTrust } from "../../cluster/member.ts";
+import { takes, trustOfBoth } from "../../cluster/pooler/server-trust.ts";
 
 /** Poolers read the cluster state each second, and PostgreSQL reloads in less. */
 const SPREAD_MS = 3_000;

@@ -18,6 +18,7 @@ export interface RolesView {
   readonly generation: number;
 }
 
+/** In the order of `names`. A new admission is for the role that has the name then. */
 export function judgeChange(
   { observed, admissions, declared, generation }: RolesView,
   { names, roles = {}, admitted = [...admissions.keys()] }: RolesQuestion,

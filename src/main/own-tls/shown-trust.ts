@@ -1,8 +1,9 @@
 /** Finds what a pooler needs to verify the owner's certificate. It errs towards "cannot": a pooler that is wrongly told to verify serves nobody. */
+
 import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
-import { isIP } from "node:net";
-import type { ShownTrust } from "../../cluster/pooler/server-trust.ts";
+import { parseIpAddress } from "../../base/ip-network.ts";
+import type { ShownTrust } from "../../cluster/member.ts";
 
 /** Debian's and Red Hat's. */
 const HOST_BUNDLES = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
@@ -38,7 +39,8 @@ export function shownTrustOf(
       .map((file) => readFileSync(file, "utf8"))
       .join("");
   const path = isFit(own) ? (pathWith(`${chainPem}${clientsPem}`) ?? pathWith(ofHost())) : null;
-  const name = isIP(host) === 0 ? own.checkHost(host, { partialWildcards: false }) : own.checkIP(host);
+  const name =
+    parseIpAddress(host) === null ? own.checkHost(host, { partialWildcards: false }) : own.checkIP(host);
   return {
     roots: path?.slice(-1).map(String) ?? null,
     isNamed: name !== undefined,

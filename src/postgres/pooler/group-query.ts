@@ -16,6 +16,7 @@ export function groupQuery({ names, ofDatabases }: GroupsQuestion): string {
     FROM held JOIN pg_catalog.pg_roles ON oid = id GROUP BY held.name, is_database ORDER BY 1`;
 }
 
+/** Reads the answer to `groupQuery`. */
 export function parseGroups(asked: GroupsQuestion, rows: readonly Row[]): GroupMembers {
   return { asked, found: rows.map(parseGroup) };
 }

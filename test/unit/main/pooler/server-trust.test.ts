@@ -1,10 +1,15 @@
 /** Poolers verify the owner's certificates only where that works, and learn of a new CA before a server shows it. */
+
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type ShownTrust, serversTrustOf } from "../../../../src/cluster/pooler/server-trust.ts";
-import { announceCertificate, type CertificateStep } from "../../../../src/decision/pooler/announce-certificate.ts";
+import type { ShownTrust } from "../../../../src/cluster/member.ts";
+import { serversTrustOf } from "../../../../src/cluster/pooler/server-trust.ts";
+import {
+  announceCertificate,
+  type CertificateStep,
+} from "../../../../src/decision/pooler/announce-certificate.ts";
 import { shownTrustOf } from "../../../../src/main/own-tls/shown-trust.ts";
 import { CompanyCa } from "../../../support/identity/company-ca.ts";
 import { stateOf } from "../../api/fixture.ts";
@@ -22,7 +27,12 @@ test.each([
   ["among the CAs for clients", { clientsPem: root }, [], [root]],
   ["among the host's", {}, [namesake.rootFile, ca.rootFile, join(directory, "none")], [root]],
   ["nowhere, but for another of its name", {}, [namesake.rootFile], null],
-  ["out of reach, without the intermediate CA", { chainPem: chainPem.replace(/(?<=-----\n)-----BEGIN.*/s, ""), clientsPem: root }, [], null],
+  [
+    "out of reach, without the intermediate CA",
+    { chainPem: chainPem.replace(/(?<=-----\n)-----BEGIN.*/s, ""), clientsPem: root },
+    [],
+    null,
+  ],
 ])("the root is %s", (_where, here, bundles, roots) => {
   expect(shownTrustOf({ ...HERE, ...here }, Date.now(), bundles)).toMatchObject({ roots, isNamed: true });
 });
@@ -43,17 +53,28 @@ test.each([
   [undefined, 7, "nothing"],
   [undefined, 6, "nothing"],
 ] as const)("with %j at level %d poolers verify: %s", (shows, featureLevel, verifies) => {
-  const members = stateOf().members.map((each, at) => (at > 0 ? each : { ...each, asksPassword: true as const, ...(shows && { shows }) }));
+  const members = stateOf().members.map((each, at) =>
+    at > 0 ? each : { ...each, asksPassword: true as const, ...(shows && { shows }) },
+  );
   expect(serversTrustOf({ members, featureLevel }, 0).verifies).toBe(verifies);
 });
 
 /** A look each second: what poolers trust, with a star once the server shows the new certificate. */
-function renewal(first: ShownTrust | null, needed: ShownTrust, hasLeader = true, seconds = 10): readonly string[] {
+function renewal(
+  first: ShownTrust | null,
+  needed: ShownTrust,
+  hasLeader = true,
+  seconds = 10,
+): readonly string[] {
   let [recorded, isShown, phase]: [ShownTrust | null, boolean, CertificateStep | null] = [first, false, null];
   const seen: string[] = [];
   for (let second = 0; second < seconds; second += 1) {
     const step = announceCertificate({ recorded, needed, isShown, phase }, second * 1_000);
-    [recorded, isShown, phase] = [hasLeader ? step.record : recorded, !step.isHeld, step.reason === "settled" ? null : step];
+    [recorded, isShown, phase] = [
+      hasLeader ? step.record : recorded,
+      !step.isHeld,
+      step.reason === "settled" ? null : step,
+    ];
     seen.push(`${recorded?.roots?.join("+") ?? "none"}${isShown ? "*" : ""}`);
   }
   return [...new Set(seen)];

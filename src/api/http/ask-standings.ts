@@ -3,7 +3,7 @@ import { JUDGE_ROLES } from "../../cluster/pooler/calls.ts";
 import type { JudgedChange, RolesQuestion } from "../../cluster/pooler/refusals.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
-import type { ApiPorts } from "../http/ports.ts";
+import type { ApiPorts } from "./ports.ts";
 
 /** Asks the primary's member how roles stand with the poolers. The error says why that is not known. */
 export async function askStandings(

@@ -1,17 +1,17 @@
 /** Says in words whom a change of the spec puts out of the poolers, before it is made. */
 import { isSameJson } from "../../base/json-hash.ts";
 import type { Change } from "../../cluster/command.ts";
+import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { admittedNames, groundOf, PASSWORD_CHANGED } from "../../cluster/pooler/refusals.ts";
 import { ruleNotices } from "../../cluster/pooler/rule-notices.ts";
 import { shellWord } from "../../cluster/replication/slot-advice.ts";
 import { changedDeclaration, type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
 import type { ClusterState } from "../../cluster/state.ts";
-import type { ClusterSnapshot } from "../../decision/cluster-snapshot.ts";
+import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { type PutOut, putOut } from "../../decision/pooler/put-out.ts";
-import type { ApiPorts } from "../http/ports.ts";
 import { askStandings } from "./ask-standings.ts";
-import { poolerReportOf } from "./describe-pooler.ts";
+import type { ApiPorts } from "./ports.ts";
 
 const ROLES_NAMED_MAX = 5;
 
@@ -33,7 +33,12 @@ export async function announcePutOut(
     admittedNames(state.spec).some((name) => !admitted.includes(name));
   if (!mayMatter) return [];
   const hosts = state.members.filter(({ hasPooler }) => hasPooler === true);
-  const reports = await Promise.all(hosts.map(({ id }) => poolerReportOf(snapshot, id, ports)));
+  const reports = await Promise.all(
+    hosts.map(async ({ id }) => {
+      const answer = isUnreachable(snapshot, id) ? null : await ports.ask(id, DESCRIBE_POOLER, {});
+      return answer?.ok === true ? answer.value : null;
+    }),
+  );
   const pools = reports.flatMap((report) => report?.pools ?? []);
   if (pools.length === 0) return [];
   const after = { ...state, spec };
