@@ -3,11 +3,12 @@
 import type { MemberId } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
-import type { PoolerReport, PoolerStatus } from "../../cluster/pooler/pooler.ts";
+import { type PoolerReport, type PoolerStatus, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import { POOLER_FEATURE_LEVEL, poolerOf, poolingOf } from "../../cluster/pooler/pooler-spec.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import type { Warning } from "../status/warning.ts";
+import { budgetIn, describeExcess } from "./describe-budget.ts";
 import { describeUnknownRoles } from "./describe-modes.ts";
 import type { MemberPoolerDocument, PoolerDocument } from "./pooler-documents.ts";
 import { describePoolerSpec } from "./pooler-section.ts";
@@ -51,25 +52,19 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
     hasSettings: status.spec !== undefined && isSameJson(status.spec, poolingOf(spec)),
     pools: (await poolerReportOf(snapshot, id, ports))?.pools.slice() ?? null,
   }));
+  const [described, budget] = [await Promise.all(hosts), budgetIn(snapshot)];
+  const writers = described.flatMap(({ pools, primary, standby }) =>
+    (pools ?? []).filter(({ database }) => standby === primary || !database.endsWith(READ_SUFFIX)),
+  );
   return {
     settings: describePoolerSpec(poolerOf(spec), snapshot.state),
-    hosts: await Promise.all(hosts),
+    budget,
+    hosts: described,
     unheard: members
       .filter(({ id, kind }) => kind === "data" && statusOf(snapshot, id) === null)
       .map(({ name }) => name),
-    notices: [...describeExcess(snapshot), ...describeUnknownRoles(snapshot)],
+    notices: [...describeExcess(budget, poolerOf(spec), writers), ...describeUnknownRoles(snapshot)],
   };
-}
-
-function describeExcess(snapshot: ClusterSnapshot): string[] {
-  const { reign, spec } = snapshot.state;
-  const allowed =
-    reign === null ? undefined : statusOf(snapshot, reign.primaryId)?.limits?.max_connections.running;
-  const [{ poolSize }, hosts] = [poolerOf(spec), poolersOf(snapshot).length];
-  if (allowed === undefined || poolSize * hosts <= allowed) return [];
-  return [
-    `The poolers may open ${poolSize * hosts} connections to the primary for each pair of database and role (${hosts} × ${poolSize}), and max_connections is ${allowed}. Lower the pool size, or raise that with 'guacamole config set'.`,
-  ];
 }
 
 /** One that waits for the first primary, or for the end of an upgrade, is `starting`, and says so in its `problem`. */

@@ -15,6 +15,13 @@ const admit = t.Boolean({
     "The role may log in through the poolers although it is powerful. A change needs the scope `admin`",
 });
 
+const reserve = t.Integer({
+  minimum: 0,
+  maximum: 262_143,
+  description:
+    "Connections of a server that the poolers leave to direct clients and members. Default: a tenth of `max_connections`, and at least 10 unless that is more than a quarter",
+});
+
 const byRole = <Schema extends TSchema>(schema: Schema, description: string) =>
   t.Optional(t.Record(t.String(), schema, { maxProperties: POOLED_ROLES_MAX, description }));
 
@@ -39,9 +46,11 @@ export const PoolerSpecSchema = t.Object(
       t.Integer({
         minimum: 1,
         maximum: 10_000,
-        description: "Server connections of each host, for each pair of database name and role. Default: 20",
+        description:
+          "With transaction pooling: server connections of each host, for each pair of database name and role, as far as the budget goes. Default: 20",
       }),
     ),
+    reserve: t.Optional(reserve),
     maxClients: t.Optional(
       t.Integer({ minimum: 1, maximum: 100_000, description: "Clients of each host. Default: 1000" }),
     ),
@@ -101,7 +110,32 @@ const PoolSchema = t.Object(
   { title: "Pool" },
 );
 
-const { isModeChosen, roles, reset, readFallback, ...alwaysShown } = PoolerSpecSchema.properties;
+const BudgetSchema = t.Object(
+  {
+    connections: t.Integer({
+      description: "For the clients of all poolers: `maxConnections` less the next three",
+    }),
+    maxConnections: t.Integer({ description: "The value in force" }),
+    privileged: t.Integer({ description: "`superuser_reserved_connections` and `reserved_connections`" }),
+    reserve: t.Integer({ description: "For direct clients and members" }),
+    own: t.Integer({ description: "For the poolers' checks and logins" }),
+    available: t.Integer({
+      description: "Less than `connections` while direct clients have more than the reserve",
+    }),
+    used: t.Integer({ description: "By the clients of all poolers, as PostgreSQL counts them" }),
+    waiting: t.Integer({ description: "Clients of poolers where some have waited for the budget for 3 s" }),
+  },
+  { title: "PoolerBudget", description: "Of the primary. Null: no pooler has counted its connections" },
+);
+
+const {
+  isModeChosen,
+  roles,
+  reset,
+  readFallback,
+  reserve: ownReserve,
+  ...alwaysShown
+} = PoolerSpecSchema.properties;
 
 export const PoolerSchema = t.Object(
   {
@@ -111,7 +145,9 @@ export const PoolerSchema = t.Object(
       roles,
       reset,
       readFallback,
+      reserve: ownReserve,
     }),
+    budget: orNull(BudgetSchema),
     hosts: t.Array(
       t.Object({
         member: t.String(),
@@ -131,6 +167,9 @@ export type PoolerDocument = Static<typeof PoolerSchema>;
 export const PoolerChangeSchema = t.Object(
   {
     ...PoolerSpecSchema.properties,
+    reserve: t.Optional(
+      orNull(t.Integer({ ...reserve, description: `${reserve.description}. Null: that default` })),
+    ),
     roles: byRole(
       orNull(t.Object({ mode: t.Optional(orNull(roleMode)), admit: t.Optional(admit) }, closed)),
       "Only the roles and fields that are sent change. Null takes back a role's mode, or all its settings",

@@ -88,7 +88,8 @@ export function changedPoolerSpec(change: PoolerChange, state: Cluster): PoolerS
     change.mode === undefined
       ? (change.isModeChosen ?? isModeChosen(present))
       : isChoice(change, isModeChosen(present));
-  return poolerSpecFrom({ ...describePoolerSpec(present, state), ...change, roles }, isChosen, state);
+  const { reserve, ...rest } = { ...describePoolerSpec(present, state), ...change, roles };
+  return poolerSpecFrom({ ...rest, ...(reserve == null ? {} : { reserve }) }, isChosen, state);
 }
 
 /**
@@ -97,7 +98,7 @@ export function changedPoolerSpec(change: PoolerChange, state: Cluster): PoolerS
  *
  * @param ifComplete whether such a section is a choice, where it does not say so itself.
  */
-function isChoice(sent: Omit<PoolerSpecBody, "roles">, ifComplete: boolean): boolean {
+function isChoice(sent: Omit<PoolerSpecBody, "roles" | "reserve">, ifComplete: boolean): boolean {
   const { mode, poolSize, maxClients, pauseTimeout } = sent;
   const isComplete = ![poolSize, maxClients, pauseTimeout].includes(undefined);
   return sent.isModeChosen ?? (mode !== undefined && (!isComplete || ifComplete));

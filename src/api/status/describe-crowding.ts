@@ -1,4 +1,5 @@
 /** Warnings of what others hold that members need: locks on catalogs, WAL senders and connections. */
+import type { MemberId } from "../../base/ids.ts";
 import { memberName } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "./warning.ts";
@@ -34,7 +35,19 @@ export function describeCrowding(snapshot: ClusterSnapshot): Warning[] {
       code: "connections-low",
       member,
       text: `Nearly all ${connections.allowed} connections that are not reserved are in use on ${member}. When a member finds none for a rewind, the newest idle session is ended.`,
-      hint: "End sessions that are not needed (pg_stat_activity), use a pooler, or raise max_connections.",
+      hint: adviseOnSessions(snapshot, id, "max_connections"),
     });
   return warnings;
+}
+
+/** Who has a server's connections, and how to get some back. Only the primary has counted them. */
+export function adviseOnSessions(snapshot: ClusterSnapshot, id: MemberId, limit: string): string {
+  const { pooled = 0, allowed = 0 } = statusOf(snapshot, id)?.crowding?.connections ?? {};
+  if (2 * pooled > allowed)
+    return `The poolers hold ${pooled} of its ${allowed} connections, and 'guacamole pooler show' says for whom. Have applications keep fewer sessions, raise the reserve with 'guacamole pooler set --reserve', or raise ${limit}.`;
+  const hasPoolers = snapshot.state.members.some(
+    (member) => statusOf(snapshot, member.id)?.pooler !== undefined,
+  );
+  const pooler = hasPoolers ? "see in 'guacamole pooler show' which the poolers hold" : "use a pooler";
+  return `End sessions that are not needed (pg_stat_activity), ${pooler}, or raise ${limit}.`;
 }

@@ -4,13 +4,16 @@ import type { DatabaseTrouble } from "../../cluster/status/database-troubles.ts"
 import { whyUnfit } from "../../cluster/status/fitness.ts";
 import type { RefusalCause } from "../../cluster/status/refusal.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import { adviseOnSessions } from "./describe-crowding.ts";
 import { lacksRoomToStart } from "./describe-disks.ts";
 import type { Warning } from "./warning.ts";
 
 const byItself = (name: string) =>
   `guacamole restarts or replaces it within seconds where that is safe. Otherwise run 'guacamole member restart ${name}', which also ends a pause of replay`;
 
-const HINTS: Readonly<Record<RefusalCause, (name: string) => string>> = {
+const HINTS: Readonly<
+  Record<RefusalCause, (name: string, snapshot: ClusterSnapshot, id: MemberId) => string>
+> = {
   memory: (name) =>
     `${byItself(name)}. Something removes its files in /dev/shm: 'guacamole doctor' on that host tells whether systemd's RemoveIPC does.`,
   socket: (name) => `${byItself(name)}. Keep cleaners of temporary files out of [postgres] socket-dir.`,
@@ -18,8 +21,8 @@ const HINTS: Readonly<Record<RefusalCause, (name: string) => string>> = {
     "Make that directory, owned by PostgreSQL's user. Then guacamole restarts or replaces the server.",
   fault: (name) =>
     `PostgreSQL's log on that host says more: postgresql.log in <data-dir>.guacamole. Repair the host and run 'guacamole member restart ${name}'. If files of a standby's data are damaged: 'guacamole member reinit ${name}'.`,
-  full: () =>
-    "A failover would not help. End sessions that are not needed (pg_stat_activity), use a pooler, or raise the limit that is named.",
+  full: (_name, snapshot, id) =>
+    `A failover would not help. ${adviseOnSessions(snapshot, id, "the limit that is named")}`,
   stopping: (name) =>
     `Somebody began a shutdown there, which waits for the open sessions. 'guacamole member restart ${name}' ends them.`,
 };
@@ -49,7 +52,7 @@ export function describeRefusals(snapshot: ClusterSnapshot): Warning[] {
         code: cause === "full" ? "server-full" : "sessions-refused",
         member: name,
         text: `PostgreSQL on ${name} refuses ${whom}: ${why}.`,
-        hint: cause === "fault" && lacksRoom(snapshot, id) ? FREE_SPACE : HINTS[cause](name),
+        hint: cause === "fault" && lacksRoom(snapshot, id) ? FREE_SPACE : HINTS[cause](name, snapshot, id),
       },
     ];
   });

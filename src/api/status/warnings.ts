@@ -28,6 +28,7 @@ import { describeReleases } from "../members/describe-releases.ts";
 import { describeMissedWindow } from "../members/describe-window.ts";
 import { describeFailingReceivers } from "../monitoring/describe-receivers.ts";
 import { describeUnconfirmed } from "../monitoring/describe-unconfirmed.ts";
+import { describeBudgetWaits } from "../pooler/describe-budget.ts";
 import { adviceOnUnwatched, describeLostCommits } from "../pooler/describe-deallocate.ts";
 import { describeUnchosenMode } from "../pooler/describe-modes.ts";
 import { describePoolerTroubles } from "../pooler/describe-pooler.ts";
@@ -85,6 +86,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeDatabaseTroubles(snapshot),
     ...describePoolerTroubles(snapshot),
     ...describeUnchosenMode(snapshot.state),
+    ...describeBudgetWaits(snapshot),
     ...describePoolerRules(snapshot.state),
     ...describeTurnedAway(snapshot),
     ...describeUnverifiedServers(snapshot),

@@ -20,6 +20,7 @@ import { admitCommand } from "./admit-command.ts";
 import { reconnectCommand } from "./connection-commands.ts";
 import { announceGuards, guardsOf, readFallbackOption, renderGuards, resetOption } from "./pooler-guards.ts";
 import { bodyOfChoice, foresee, type ModeChoice, renderMode, renderOwnModes } from "./pooler-modes.ts";
+import { budgetLines, reserveOption } from "./render-budget.ts";
 
 type Host = PoolerDocument["hosts"][number];
 
@@ -68,14 +69,20 @@ function setCommand(ports: CliPorts) {
     .addOption(
       new Option("--role <name>", "choose the mode for this role only").conflicts([
         "poolSize",
+        "reserve",
         "maxClients",
         "pauseTimeout",
       ]),
     )
     .option(
       "--pool-size <count>",
-      "server connections of each host, for each pair of database and role (at first: 20)",
+      "with transaction pooling: server connections of each host, for each pair of database and role (at first: 20)",
       numberFromOne,
+    )
+    .option(
+      "--reserve <count>",
+      "connections that the poolers leave to direct clients and members, or 'default': a tenth of max_connections, mostly at least 10",
+      reserveOption,
     )
     .option("--max-clients <count>", "clients of each host (at first: 1000)", numberFromOne)
     .option(
@@ -96,7 +103,8 @@ Examples:
     )
     .action(async (options) => {
       const { mode, poolSize, maxClients, pauseTimeout } = options;
-      const sizes = { poolSize, maxClients, pauseTimeout, ...guardsOf(options) };
+      const reserve = options.reserve === "default" ? null : options.reserve;
+      const sizes = { poolSize, reserve, maxClients, pauseTimeout, ...guardsOf(options) };
       requireChange({ mode, ...sizes }, "See 'guacamole pooler set --help'.");
       const choice = mode === undefined ? null : choiceOf(mode, options.role);
       const client = await openClient(ports, options);
@@ -162,7 +170,8 @@ function isLate({ hasSettings, version }: Host): boolean {
   return !hasSettings && version !== null;
 }
 
-function renderPoolers({ settings, hosts, unheard, notices }: PoolerDocument): string {
+function renderPoolers(document: PoolerDocument): string {
+  const { settings, hosts, unheard, notices } = document;
   const { poolSize, maxClients, pauseTimeout } = settings;
   const cell = (value: string | number | null) => String(value ?? "-");
   const pools = hosts.flatMap(({ member, pools }) =>
@@ -193,6 +202,7 @@ function renderPoolers({ settings, hosts, unheard, notices }: PoolerDocument): s
     renderLines([
       `${renderMode(settings)} · pool size ${poolSize} · max clients ${maxClients} · pause timeout ${pauseTimeout}${renderGuards(settings)}`,
       ...renderOwnModes(settings),
+      ...budgetLines(document),
     ]),
     rows.length > 0 &&
       renderTable(

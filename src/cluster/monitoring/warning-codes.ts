@@ -147,11 +147,11 @@ export const STATUS_WARNINGS = {
   ),
   "server-full": critical(
     "PostgreSQL has no connection, process or memory left on a member. A failover would not help.",
-    "End sessions that are not needed (`pg_stat_activity`), use a pooler, or raise the limit with `guacamole config set`.",
+    "End sessions that are not needed (`pg_stat_activity`), or raise the limit with `guacamole config set`. `guacamole status` says if poolers hold them; if not, one may help.",
   ),
   "connections-low": warning(
     "The primary has fewer connections left than its members may need.",
-    "End sessions that are not needed (`pg_stat_activity`), use a pooler, or raise `max_connections` with `guacamole config set`.",
+    "End sessions that are not needed (`pg_stat_activity`), or raise `max_connections` with `guacamole config set`. `guacamole status` says if poolers hold them; if not, one may help.",
   ),
   "wal-senders-low": warning(
     "Other consumers leave too few WAL senders for the standbys and a clone. The newest is disconnected when a member finds none.",
@@ -164,6 +164,10 @@ export const STATUS_WARNINGS = {
   "commits-lost": critical(
     "`DEALLOCATE` of a client with transaction pooling has failed. Its transaction was rolled back, and PHP's PDO and Perl's DBD::Pg report that as a commit.",
     "`guacamole status` names the role and the time, and says whether the role was moved to session pooling. If not, move it with the command there, or turn off the driver's prepared statements. Have the application's writes of that time checked, then run `guacamole confirm lost-commits`.",
+  ),
+  "pooler-budget-used": warning(
+    "Clients wait because the poolers have used up their budget of connections. Transactions take turns, and a session that finds none fails after 10 s.",
+    "`guacamole pooler show` has the budget and the pools. Raise `max_connections` with `guacamole config set`, lower the reserve with `guacamole pooler set --reserve`, or have applications keep fewer sessions.",
   ),
   "pooler-failing": warning(
     "A host's pooler does not run, queries through it fail, it has closed its port for that, or it has not taken its settings. PostgreSQL is not affected.",

@@ -21,8 +21,10 @@ export interface PoolerSpec {
   readonly isChosen?: true;
   /** By name. Never empty. */
   readonly roles?: Readonly<Record<string, PooledRole>>;
-  /** Server connections of one host, for each pair of database name and role. */
+  /** Server connections of one host, for each pair of database name and role with transaction pooling. */
   readonly poolSize: number;
+  /** Connections of a server that the poolers leave to direct clients and members. Absent: as `budgetOf` says. */
+  readonly reserve?: number;
   /** Client connections of one host. */
   readonly maxClients: number;
   /** How long a planned change waits for running transactions, while new ones are held. */
@@ -43,7 +45,7 @@ export const DEFAULT_POOLER: PoolerSpec = {
 /** Any member can become primary, so each must know the pooler's role and rules. */
 export const POOLER_FEATURE_LEVEL = 6;
 
-/** From this level on the section has `isChosen` and `roles`. */
+/** From this level on the section has `isChosen`, `roles` and `reserve`. */
 export const CHOICE_FEATURE_LEVEL = 7;
 
 export const PAUSE_TIMEOUT_MS_MAX = 30_000;

@@ -17,6 +17,8 @@ export interface Occupant {
 export interface Crowd {
   readonly senders: Pool;
   readonly connections: Pool;
+  /** Those of them that poolers have opened for their clients. Absent: none. */
+  readonly pooled?: number;
   /** `application_name` of guacamole's senders and sessions. */
   readonly ownNames: readonly string[];
   /** The newest first. */
@@ -34,7 +36,8 @@ export interface Shortage {
 
 export interface Crowding {
   readonly senders?: Shortage;
-  readonly connections?: Shortage;
+  /** `pooled` as in `Crowd`. */
+  readonly connections?: Shortage & { readonly pooled?: number };
 }
 
 /** Whether a program was refused because the server has no connection left. */
@@ -47,7 +50,7 @@ export const SENDERS_OF_CLONE = 2;
 
 /** Null: there is room for every standby to stream or to be rewound, and for a clone besides. */
 export function crowdingOf(
-  { senders, connections, foreignSenders }: Crowd,
+  { senders, connections, pooled = 0, foreignSenders }: Crowd,
   standbys: number,
 ): Crowding | null {
   const ofSenders = {
@@ -59,6 +62,7 @@ export function crowdingOf(
     allowed: connections.allowed,
     left: Math.max(0, connections.allowed - connections.used),
     needed: standbys + 1,
+    ...(pooled === 0 ? {} : { pooled }),
   };
   const found: Crowding = {
     ...(foreignSenders.length > 0 && ofSenders.left < ofSenders.needed ? { senders: ofSenders } : {}),

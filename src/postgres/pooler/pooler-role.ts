@@ -7,6 +7,7 @@ import { SUPERUSER } from "../login-fallbacks.ts";
 import { openAsSuperuser, type SuperuserAccess } from "../own-session.ts";
 import { literal } from "../quote-sql.ts";
 import { superuserSession } from "../session-settings.ts";
+import { CENSUS_SIGNATURE, CREATE_CENSUS_FUNCTION } from "./census-function.ts";
 import {
   ADMISSIONS,
   admittedOid,
@@ -37,7 +38,7 @@ const FINGERPRINT = `encode(sha256(textsend(concat_ws('|',
   (SELECT (datdba, datconnlimit, datacl)::text FROM pg_database WHERE datname = current_database()),
   (SELECT (nspowner, nspacl)::text FROM pg_namespace WHERE nspname = 'public'),
   (SELECT array_agg((proowner, proacl, pg_get_functiondef(oid))::text ORDER BY proname) FROM pg_proc
-    WHERE oid IN (${FUNCTION_ID}, to_regprocedure('${STANDING_SIGNATURE}')))))), 'hex')`;
+    WHERE oid IN (${FUNCTION_ID}, to_regprocedure('${STANDING_SIGNATURE}'), to_regprocedure('${CENSUS_SIGNATURE}')))))), 'hex')`;
 
 const NAMES = "json_array_elements_text($1::text::json) AS name";
 
@@ -207,7 +208,8 @@ function statementsFor(verifier: string, major: number | null): readonly string[
     `GRANT USAGE ON SCHEMA public TO ${POOLER_ROLE}`,
     CREATE_STANDING_FUNCTION,
     CREATE_LOGIN_FUNCTION,
-    ...[STANDING_SIGNATURE, SIGNATURE].flatMap((signature) => [
+    CREATE_CENSUS_FUNCTION,
+    ...[STANDING_SIGNATURE, CENSUS_SIGNATURE, SIGNATURE].flatMap((signature) => [
       `ALTER FUNCTION ${signature} OWNER TO ${SUPERUSER}`,
       `REVOKE ALL ON FUNCTION ${signature} FROM PUBLIC`,
       `GRANT EXECUTE ON FUNCTION ${signature} TO ${POOLER_ROLE}`,

@@ -11,6 +11,7 @@ import {
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { authQuery } from "./login-function.ts";
+import { beyondSize, GATE_OPEN, UNHURRIED } from "./pool-limits.ts";
 import { renderPoolerHba } from "./render-pooler-hba.ts";
 import { userLines } from "./render-pooler-users.ts";
 import { RESET_QUERY, readerSetup } from "./reset-query.ts";
@@ -149,8 +150,10 @@ export function loginEnvironment(
   };
 }
 
-function databaseLines({ primary, standby }: PoolerSettings, names: readonly PooledName[]): string[] {
-  const own = { dbname: POOLER_DATABASE, pool_mode: "transaction", server_lifetime: "3600" };
+function databaseLines({ primary, standby, spec }: PoolerSettings, names: readonly PooledName[]): string[] {
+  // However small the budget makes the pools, these keep a new connection beside some that hang on a dead server, and keep it for long.
+  const spared = { reserve_pool_size: String(spec.poolSize), server_lifetime: "3600" };
+  const own = { dbname: POOLER_DATABASE, pool_mode: "transaction", ...spared };
   return [
     `${OWN_NAMES.primary} = ${target(primary, own)}`,
     `${OWN_NAMES.watch} = ${target(primary, { ...own, pool_mode: "session" })}`,
@@ -189,9 +192,13 @@ function settingsOf({ host, spec, patienceMs = 0 }: PoolerSettings) {
     unix_socket_dir: ".",
     unix_socket_mode: "0700",
     pool_mode: spec.mode,
+    // These hold without a supervisor, which narrows them to the budget.
     default_pool_size: spec.poolSize,
-    // The supervisor has up to four sessions.
-    max_client_conn: spec.maxClients + 4,
+    reserve_pool_size: beyondSize(spec.mode),
+    ...GATE_OPEN,
+    ...UNHURRIED,
+    // The supervisor has up to six sessions.
+    max_client_conn: spec.maxClients + 6,
     server_reset_query: RESET_QUERY,
     // After a session it runs in any case.
     server_reset_query_always: spec.reset === false ? 0 : 1,
@@ -201,8 +208,6 @@ function settingsOf({ host, spec, patienceMs = 0 }: PoolerSettings) {
     server_login_retry: 0.05,
     // PostgreSQL waits 5 s for the sessions of a database that is dropped, renamed or copied. `min_pool_size` spares a pool's last one.
     server_idle_timeout: 3,
-    // For the changes that the supervisor misses: it may be away, and a change may be undone between two of its looks.
-    server_lifetime: 60,
     // A login that fails ends the clients that wait for it, and TCP tries at doubling intervals. A new primary ends the attempt at once.
     server_connect_timeout: Math.max(5, 2 * patienceSeconds + 2),
     // A host without power refuses nothing. An outage may begin just before the first probe, so the last one comes after the patience.

@@ -1,6 +1,7 @@
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { BREAK_GLASS_PREFIX } from "../../cluster/roles/break-glass.ts";
 import { LINK_ROLE } from "../../cluster/site/link.ts";
+import { IS_POOLED } from "../pooler/census-function.ts";
 
 /**
  * Answers with a `Crowd`. Anybody can choose a name for an application, so the role says who is guacamole; the superuser on the Unix socket
@@ -20,6 +21,7 @@ export const CROWD_QUERY = `
       'allowed', current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
         - coalesce(current_setting('reserved_connections', true)::int, 0),
       'used', count(*) FILTER (WHERE NOT is_sender)) AS connections,
+    (SELECT count(*)::int FROM pg_stat_get_activity(NULL) WHERE ${IS_POOLED}) AS pooled,
     coalesce(json_agg(application_name) FILTER (WHERE is_own), '[]') AS "ownNames",
     coalesce(json_agg(occupant ORDER BY backend_start DESC) FILTER (WHERE is_sender AND NOT is_own), '[]') AS "foreignSenders",
     (SELECT occupant FROM sessions WHERE NOT is_sender AND NOT is_own AND state = 'idle'

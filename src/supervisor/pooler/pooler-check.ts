@@ -31,7 +31,8 @@ const CHECK = `RESET default_transaction_read_only;
   SELECT datname, oid, datallowconn, pg_catalog.pg_is_in_recovery() AS standby,
     pg_catalog.current_setting('default_transaction_read_only') AS fence,
     (SELECT pg_catalog.obj_description('public'::pg_catalog.regnamespace, 'pg_namespace')) AS rules,
-    to_regprocedure('${STANDING_SIGNATURE}') IS NOT NULL AS has_standing
+    to_regprocedure('${STANDING_SIGNATURE}') IS NOT NULL AS has_standing,
+    (SELECT count(*) FROM pg_catalog.pg_stat_get_backend_idset()) AS processes
   FROM pg_catalog.pg_database
   WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
 
@@ -43,6 +44,8 @@ export class PoolerCheck {
   readonly fence = new FenceWatch();
   /** As in `shownRulesOf`. Null: no server has answered. */
   shownRules: string | null = null;
+  /** How many the primary had at the last check. */
+  processes = "";
   readonly #session: PoolerSession;
   readonly #clock: Clock;
   #found: "starting" | "serving" | "read-only" = "starting";
@@ -117,6 +120,7 @@ export class PoolerCheck {
       this.#found = isReadOnly ? "read-only" : "serving";
       this.#failure = null;
       this.#hasStanding = rows[0]?.["has_standing"] === "t";
+      this.processes = rows[0]?.["processes"] ?? "";
       return rows.map(({ datname: name = "", oid, datallowconn }) => ({
         name,
         oid: Number(oid),

@@ -7,12 +7,15 @@ import { within } from "../../base/within.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { Pool, PooledTransaction } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { GATE_OPEN, GATE_SHUT, type PoolLimits, poolLimits } from "../../postgres/pooler/pool-limits.ts";
 import { PoolerSession, type Row, type SessionPlace } from "../../postgres/pooler/pooler-session.ts";
 import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import { identifier } from "../../postgres/quote-sql.ts";
 import type { PooledClient } from "./access-watch.ts";
 
 const ANSWER_MS = 2_000;
+/** For a command that has waited behind one without an answer. */
+const QUEUED_MS_MIN = 100;
 const LOGINS_MS_MAX = 1_000;
 const POLL_MS = 2;
 
@@ -34,10 +37,21 @@ interface ServerConnection {
   readonly isClosing: boolean;
 }
 
+/** A pool with all its server connections, and those of them that still log in. */
+export interface PoolLoad extends Pool {
+  readonly servers: number;
+  readonly logins: number;
+}
+
 export class PoolerConsole {
   readonly #place: SessionPlace;
   readonly #session: PoolerSession;
   readonly #clock: Clock;
+  /** Those that were asked for last, and those that PgBouncer was told. */
+  #limits: PoolLimits = {};
+  readonly #told = new Map<string, string>();
+  #isFinishingLogins = false;
+  #lastAnswer: Promise<unknown> = Promise.resolve();
 
   constructor(socketPath: string, clock: Clock) {
     // PgBouncer lets its own system user in under this name.
@@ -60,8 +74,29 @@ export class PoolerConsole {
     return rows.some(({ key, value }) => key === "paused" && value === "yes");
   }
 
+  /** It keeps the limits. */
   async reload(): Promise<void> {
     await this.#ask("RELOAD");
+    this.#isFinishingLogins = false;
+    this.doubtLimits();
+    await this.limit(this.#limits);
+  }
+
+  /** After `finishLogins` they count from the next reload. */
+  async limit(limits: PoolLimits): Promise<void> {
+    this.#limits = limits;
+    const others = Object.entries(limits).filter(([name, value]) => this.#told.get(name) !== value);
+    if (!this.#isFinishingLogins) await this.#set(Object.fromEntries(others));
+  }
+
+  /** The next `limit` sets them all. */
+  doubtLimits(): void {
+    this.#told.clear();
+  }
+
+  /** Between two commands PgBouncer begins one login for each session pool that waits. */
+  async admitSessions(): Promise<void> {
+    if (!this.#isFinishingLogins) await Promise.all([this.#set(GATE_OPEN), this.#set(GATE_SHUT)]);
   }
 
   /**
@@ -95,6 +130,11 @@ export class PoolerConsole {
 
   /** Those of applications. */
   async pools(): Promise<readonly Pool[]> {
+    return (await this.loads()).map(({ servers, logins, ...pool }) => pool);
+  }
+
+  async loads(): Promise<readonly PoolLoad[]> {
+    const states = ["sv_active", "sv_idle", "sv_used", "sv_tested", "sv_being_canceled", "sv_login"];
     const rows = await this.#ask("SHOW POOLS");
     return rows
       .filter(({ database, user }) => database !== "pgbouncer" && user !== POOLER_ROLE)
@@ -106,6 +146,8 @@ export class PoolerConsole {
         activeServers: Number(row["sv_active"]),
         idleServers: Number(row["sv_idle"]) + Number(row["sv_used"]),
         longestWaitMs: Number(row["maxwait"]) * 1_000 + Math.round(Number(row["maxwait_us"]) / 1_000),
+        servers: states.reduce((sum, state) => sum + Number(row[state]), 0),
+        logins: Number(row["sv_login"]),
       }));
   }
 
@@ -122,7 +164,8 @@ export class PoolerConsole {
    * pool's queries until a login has worked. So pools are kept from growing, until the next reload, and their logins are waited for.
    */
   async finishLogins(): Promise<void> {
-    await this.#ask("SET default_pool_size = 1");
+    this.#isFinishingLogins = true;
+    await this.#set(poolLimits(1, false, false));
     const untilMs = this.#clock.nowMs() + LOGINS_MS_MAX;
     while ((await this.#ask("SHOW POOLS")).some((row) => row["sv_login"] !== "0")) {
       if (this.#clock.nowMs() >= untilMs) return;
@@ -204,8 +247,20 @@ export class PoolerConsole {
     });
   }
 
+  async #set(limits: PoolLimits): Promise<void> {
+    const entries = Object.entries(limits);
+    for (const [name, value] of entries) this.#told.set(name, value);
+    await Promise.all(entries.map(([name, value]) => this.#ask(`SET ${name} = '${value}'`)));
+  }
+
+  /** One at a time, in the order of the calls: PgBouncer may begin an answer before it has sent all of a long one. */
   #ask(command: string): Promise<readonly Row[]> {
-    return this.#session.query(command, ANSWER_MS);
+    const untilMs = this.#clock.nowMs() + ANSWER_MS;
+    const leftMs = () => Math.max(QUEUED_MS_MIN, untilMs - this.#clock.nowMs());
+    const answer = this.#lastAnswer.then(() => this.#session.query(command, leftMs()));
+    // Its caller gets the error.
+    this.#lastAnswer = answer.catch(() => this.doubtLimits());
+    return answer;
   }
 }
 

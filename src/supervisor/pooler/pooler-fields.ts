@@ -55,6 +55,7 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
     mode: oneOf(POOL_MODES),
     roles: optional(pooledRoles),
     poolSize: whole,
+    reserve: optional(whole),
     maxClients: whole,
     pauseTimeoutMs: whole,
     reset: (value) => (value === false ? value : undefined),

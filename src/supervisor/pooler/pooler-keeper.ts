@@ -85,6 +85,7 @@ export class PoolerKeeper {
 
   get report(): PoolerReport {
     const { pools = [], version = null, leads = null, isPaused = false, check } = this.#steering ?? {};
+    const budget = this.#steering?.budget.use ?? null;
     const sum = (of: (pool: Pool) => number) => pools.reduce((total, pool) => total + of(pool), 0);
     const problem = this.#problem ?? this.#startProblem;
     const turnedAway = this.#steering?.access.turnedAway ?? [];
@@ -106,6 +107,7 @@ export class PoolerKeeper {
           }),
       clients: sum((pool) => pool.activeClients + pool.waitingClients),
       waiting: sum((pool) => pool.waitingClients),
+      ...(budget === null ? {} : { budget }),
       settingsId: this.#settingsId,
       pools: pools.slice(0, POOLS_MAX),
       counts: { ...this.#counts },

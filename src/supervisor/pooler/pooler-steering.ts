@@ -17,6 +17,7 @@ import { type StartedProcess, signalProcess } from "../../outside/own-processes.
 import { OWN_NAMES, type PooledName, readersOf } from "../../postgres/pooler/render-pooler.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { AccessWatch } from "./access-watch.ts";
+import { BudgetKeeper } from "./budget-keeper.ts";
 import { CrashWatch } from "./crash-watch.ts";
 import { FailedLogins } from "./failed-logins.ts";
 import { canBeAskedFor, LoginWatch } from "./login-watch.ts";
@@ -54,6 +55,7 @@ export class PoolerSteering {
   readonly check: PoolerCheck;
   readonly access = new AccessWatch();
   readonly renewal: PoolRenewal;
+  readonly budget: BudgetKeeper;
   /** Null: it has not answered yet. */
   version: string | null = null;
   /** PgBouncer has said so, and was not told to go on since. */
@@ -94,6 +96,13 @@ export class PoolerSteering {
       readers: () => readersOf(options.files.names),
       endClients: (ids, why) => this.#endClients(ids, why),
     });
+    this.budget = new BudgetKeeper({
+      ...{ socketPath, console: this.#console, clock, log: options.log },
+      settings: () => this.leads,
+      isServing: () => !this.isPaused && options.pause.wanted === null,
+      readers: () => readersOf(options.files.names),
+      primarySign: () => this.check.processes,
+    });
   }
 
   /** It pauses before it is led elsewhere, and is led elsewhere before it goes on. @throws {Error} that says what has not worked. */
@@ -115,11 +124,14 @@ export class PoolerSteering {
         await this.#undoFence();
       }
       this.pools = await this.#console.pools();
+      this.budget.follow(this.pools);
       // A pause closes all server connections, and must not wait.
       if (pause.wanted === null) await this.#renew();
     } catch (error) {
       if (this.#isClosed) return;
       if (pause.wanted === null) this.#resumeBlindly();
+      // Sessions must not wait because a file cannot be written.
+      this.budget.follow(null);
       throw error;
     }
   }
@@ -176,7 +188,10 @@ export class PoolerSteering {
     this.#isClosed = true;
     this.#options.pause.endOwn();
     this.#resumeBlindly();
-    for (const session of [this.#console, this.check, this.#watch, this.renewal]) session.close();
+    // Nobody would open the gate for session pools, or raise a size that is small just now.
+    if (this.budget.hasLimited) this.#signal("SIGHUP");
+    for (const session of [this.budget, this.#console, this.check, this.#watch, this.renewal])
+      session.close();
   }
 
   async #look(): Promise<void> {

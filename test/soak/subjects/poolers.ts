@@ -177,8 +177,9 @@ const set = action({
       const answer = await scene.operate(["pooler", "set", ...options]);
       await scene.ifDone(answer, "a pool size that is set is in force", async () => {
         for (const host of scene.world.poolers) {
+          // The budget may allow less.
           const row = (await show(host, "CONFIG")).find((each) => each.startsWith("default_pool_size|"));
-          if (row?.split("|")[1] !== chosen["pool-size"]) return `${host.name} has ${row}`;
+          if (!(Number(row?.split("|")[1]) <= Number(chosen["pool-size"]))) return `${host.name} has ${row}`;
         }
         return null;
       });

@@ -244,6 +244,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],
     "closed-ports",
     "copies-and-cancels",
+    "budget",
     "random-rules",
     "changed-names",
     "changed-modes",

@@ -48,6 +48,15 @@ test("the warning comes when the standbys and a clone would not all find room", 
   expect(warningsOf({ crowding })[0]?.hint).toContain("max_wal_senders=11");
 });
 
+test("poolers that fill the server are named, and one is advised only where there is none", () => {
+  const hint = (pooled: number, more: Partial<MemberStatus> = {}) =>
+    warningsOf({ crowding: crowdingOf(crowd(0, { ...FULL, pooled }), 2) ?? {}, ...more })[0]?.hint;
+  const pooler = { state: "serving", address: "m1:6432", clients: 0, waiting: 0 } as const;
+  expect(hint(0)).toContain("use a pooler");
+  expect(hint(5, { pooler })).not.toContain("use a pooler");
+  expect(hint(87, { pooler })).toStartWith("The poolers hold 87 of its 97 connections");
+});
+
 test("the newest consumers go for a member that finds no sender, and no more than it needs", () => {
   const refused = (why: string) => ({
     reason: "connecting",

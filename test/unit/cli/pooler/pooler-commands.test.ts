@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
-import type { ServerLimits } from "../../../../src/cluster/observation.ts";
+import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import { DEFAULT_POOLER, poolerOf } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { applyCommands, M1, M2, M3, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
@@ -56,17 +56,36 @@ test("set fails with a pooler that keeps its old settings, and names one that is
   expect(out).toContain("Not seen to have these settings: m2, m3.");
 });
 
-test("set says when the pools are more than max_connections", async () => {
-  const { fake } = member;
-  const limits = { max_connections: { running: 100, wanted: 100 } } as ServerLimits;
-  fake.local = fake.local && { ...fake.local, limits };
-  expect((await run("pooler set --pool-size 33 --no-wait")).out).not.toContain("max_connections");
-  expect((await run("pooler set --pool-size 34 --no-wait")).out).toContain(
-    "(3 × 34), and max_connections is 100",
+test("show has the budget, and says when the clients of the real pools could ask for more", async () => {
+  expect((await run("pooler show")).out).toContain("budget: no pooler has counted");
+  const show = async (maxConnections: number) => {
+    const budget = budgetOf({ maxConnections, privileged: 3 }, 3);
+    setPooler(member.fake, M1, { budget: { ...budget, available: budget.connections, used: 6, waiting: 0 } });
+    return (await run("pooler show")).out;
+  };
+  expect(await show(100)).toContain(
+    "budget: 6 of 78 connections in use (max_connections 100 - privileged 3 - reserve 10 - poolers' own 9)",
   );
+  expect(await show(26)).not.toContain("can ask for");
+  expect(await show(24)).toContain(
+    "The clients of 1 pool can ask for 7 connections to the primary at once, and the budget is 6.",
+  );
+  expect(await show(10)).toContain("leaves the poolers no budget");
+});
+
+test("the reserve can be set and taken back, from the feature level that knows it", async () => {
+  expect((await run("pooler set --reserve 25 --no-wait")).code).not.toBe(0);
+  member.fake.state = stateOf({ featureLevel: 7 });
+  await run("pooler set --reserve 0 --no-wait");
+  await run("pooler set --pool-size 7 --no-wait");
+  expect(stored()).toMatchObject({ reserve: 0, poolSize: 7 });
+  await run("pooler set --reserve default --no-wait");
+  expect(stored()).toEqual({ ...DEFAULT_POOLER, poolSize: 7 });
 });
 
 test.each([
+  ["--reserve -1", "reserve"],
+  ["--reserve some", "whole number"],
   ["--pause-timeout 31s", "from 100ms to 30s"],
   ["--pause-timeout 5", "has no unit"],
   ["--pool-size 0", "from 1"],

@@ -1,0 +1,53 @@
+/** The poolers' budget of connections as the API shows it. */
+import { type BudgetUse, budgetUseOf } from "../../cluster/pooler/budget.ts";
+import type { Pool } from "../../cluster/pooler/pooler.ts";
+import { modeOf, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
+import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import type { Warning } from "../status/warning.ts";
+
+const MORE =
+  "Raise max_connections with 'guacamole config set', lower the reserve with 'guacamole pooler set --reserve', or have applications keep fewer sessions.";
+
+/** Null: no pooler that is heard has counted. */
+export function budgetIn(snapshot: ClusterSnapshot): BudgetUse | null {
+  const heard = snapshot.state.members.filter(({ id }) => !isUnreachable(snapshot, id));
+  return budgetUseOf(heard.flatMap(({ id }) => statusOf(snapshot, id)?.pooler ?? []));
+}
+
+/** @param pools those of all hosts that lead to the primary. */
+export function describeExcess(budget: BudgetUse | null, spec: PoolerSpec, pools: readonly Pool[]): string[] {
+  if (budget === null) return [];
+  if (budget.connections === 0)
+    return [
+      `max_connections (${budget.maxConnections}) leaves the poolers no budget, so each pool gets one connection. ${MORE}`,
+    ];
+  const wanted = pools
+    .map(({ role, activeClients, waitingClients }) =>
+      Math.min(
+        activeClients + waitingClients,
+        modeOf(spec, role) === "session" ? Number.POSITIVE_INFINITY : spec.poolSize,
+      ),
+    )
+    .filter((count) => count > 0);
+  const total = wanted.reduce((sum, count) => sum + count, 0);
+  if (total <= budget.connections) return [];
+  return [
+    `The clients of ${wanted.length} ${wanted.length === 1 ? "pool" : "pools"} can ask for ${total} connections to the primary at once, and the budget is ${budget.connections}. Then transactions wait their turn, and new sessions fail. ${MORE}`,
+  ];
+}
+
+/** Each pooler tells of its own clients, whether they wait for the primary or for a standby. */
+export function describeBudgetWaits(snapshot: ClusterSnapshot): Warning[] {
+  const budget = budgetIn(snapshot);
+  if (budget === null || budget.waiting === 0) return [];
+  const { waiting, used, connections, available } = budget;
+  const direct =
+    available < connections ? `, and direct clients have taken ${connections - available} of them` : "";
+  return [
+    {
+      code: "pooler-budget-used",
+      text: `${waiting} ${waiting === 1 ? "client waits" : "clients wait"} for the poolers' budget. On the primary they use ${used} of its ${connections} connections${direct}. Transactions take turns, and a session that finds none fails after 10 s.`,
+      hint: `'guacamole pooler show' has the pools. ${MORE}`,
+    },
+  ];
+}

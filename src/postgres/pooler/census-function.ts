@@ -1,0 +1,30 @@
+/** The function by which a pooler counts a server's connections. Its role may not see the certificates of other sessions. */
+import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+
+export const CENSUS_SIGNATURE = "public.census()";
+
+/** Of a row of `pg_stat_get_activity`: a pooler has opened it for its clients. */
+export const IS_POOLED = `starts_with(ssl_client_dn, '/CN=${POOLER_ROLE}/') AND usesysid IS DISTINCT FROM to_regrole('${POOLER_ROLE}')`;
+
+/** Answers with a `Census`. `reserved_connections` came with 16. */
+export const CREATE_CENSUS_FUNCTION = `
+  CREATE OR REPLACE FUNCTION ${CENSUS_SIGNATURE} RETURNS json
+  LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $body$
+  BEGIN
+    RETURN (
+      WITH sessions AS MATERIALIZED (
+        SELECT pid, usesysid, datid, backend_start, ssl_client_serial AS serial, ${IS_POOLED} AS is_pooled
+        FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend'
+      ), pools AS (
+        SELECT pg_get_userbyid(usesysid) AS role,
+          serial IS NOT DISTINCT FROM (SELECT serial FROM sessions WHERE pid = pg_backend_pid()) AS "isOwn",
+          count(*) AS held, count(*) FILTER (WHERE backend_start > clock_timestamp() - interval '1 second') AS young
+        FROM sessions WHERE is_pooled GROUP BY serial, usesysid, datid
+      )
+      SELECT json_build_object(
+        'maxConnections', current_setting('max_connections')::int,
+        'privileged', current_setting('superuser_reserved_connections')::int
+          + coalesce(current_setting('reserved_connections', true)::int, 0),
+        'connections', (SELECT count(*) FROM sessions),
+        'pools', (SELECT coalesce(json_agg(pools), '[]') FROM pools)));
+  END $body$`;

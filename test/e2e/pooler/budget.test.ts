@@ -1,0 +1,118 @@
+/** All poolers share one budget of connections, with PostgreSQL's default of 100. */
+
+import { expect } from "bun:test";
+import { join } from "node:path";
+import type { PoolerDocument } from "../../../src/api/pooler/pooler-documents.ts";
+import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { OpenSession } from "../../support/pooler/open-session.ts";
+import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import {
+  APP,
+  bringUpPooled,
+  conninfoOf,
+  makePooledCluster,
+  through,
+} from "../../support/pooler/pooled-life.ts";
+import { bareEnvironment } from "../../support/tested-binary.ts";
+
+const ROLES = ["web", "jobs", "report"] as const;
+
+const shown = async (life: ClusterLife): Promise<PoolerDocument> =>
+  JSON.parse(await life.command("pooler", "show", "--output", "json"));
+
+async function heldBy(life: ClusterLife, ...roles: readonly string[]): Promise<number> {
+  const count = `SELECT count(*) FROM pg_stat_activity WHERE usename = ANY ('{${roles}}')`;
+  return Number(await life.sql(await life.primary(), count));
+}
+
+/** Thirty clients whose transactions never let a server connection rest. @returns a function that ends them, and gives their errors. */
+function keepBusy(life: ClusterLife, member: LocalMember, user: string): () => Promise<string> {
+  const command = [join(life.binDirectory, "pgbench"), "-n", "--client=30", "--time=3600", "--file=-"];
+  const child = Bun.spawn([...command, conninfoOf(member, { user })], {
+    env: bareEnvironment(),
+    stdio: [Buffer.from("SELECT pg_sleep(0.2)"), "ignore", "pipe"],
+  });
+  return () => {
+    child.kill();
+    return child.stderr.text();
+  };
+}
+
+async function openSessions(member: LocalMember, count: number, database?: string) {
+  const sessions = Array.from({ length: count }, () => new OpenSession(member, database));
+  const answers = await Promise.all(sessions.map((session) => session.ask("SELECT 1")));
+  return { sessions, errors: answers.filter((answer) => answer !== "1") };
+}
+
+describeLife(
+  "the poolers' budget of connections",
+  () => makePooledCluster(),
+  (part) => {
+    part(
+      "Q19: sessions of one host get the whole budget, and one more fails while direct clients get in",
+      async (life) => {
+        await bringUpPooled(life);
+        const primary = await life.primary();
+        for (const role of ROLES)
+          await life.sql(primary, `CREATE ROLE ${role} LOGIN PASSWORD '${APP.password}'`);
+        await life.command("pooler", "set", "--mode", "session", "--yes");
+        await life.until("the budget is shown", async () => (await shown(life)).budget?.connections === 78);
+        const [m1, m2] = [life.cluster.member("m1"), life.cluster.member("m2")];
+        const started = await openSessions(m1, 60);
+        expect(started.errors).toEqual([]);
+        const readers = await openSessions(m1, 25, `${APP.database}_ro`);
+        expect(readers.errors).toEqual([]);
+        const more = openSessions(m2, 25);
+        await life.until("the budget is used up", async () => (await heldBy(life, APP.user)) >= 78);
+        const last = through(life, m1, "SELECT 1");
+        await life.until("status warns", async () =>
+          (await life.ask(primary, "status")).stdout.includes("wait for the poolers' budget"),
+        );
+        const { sessions, errors } = await more;
+        // Another host may keep a connection of the test's start.
+        expect(errors.length).toBeWithin(7, 9);
+        expect((await last).stderr).toContain("query_wait_timeout");
+        expect(await heldBy(life, APP.user)).toBe(78);
+        expect((await shown(life)).budget).toMatchObject({ used: 78, reserve: 10 });
+        const direct = { user: "report", more: `host=${primary.host.address} port=${primary.postgresPort}` };
+        for (const login of [direct, { user: "report" }])
+          expect((await through(life, m1, "SELECT 1", login)).stdout).toBe("1");
+        expect(started.sessions.filter(({ hasEnded }) => hasEnded)).toEqual([]);
+        await Promise.all(
+          [...started.sessions, ...readers.sessions, ...sessions].map((session) => session.end()),
+        );
+      },
+    );
+
+    part(
+      "Q19: busy transaction pools make room for another and for sessions, also through a switchover, and no client gets an error",
+      async (life) => {
+        await life.command("pooler", "set", "--mode", "transaction", "--yes");
+        await life.command("pooler", "set", "--role", APP.user, "--mode", "session", "--yes");
+        await life.command("pooler", "set", "--reserve", "52");
+        const [m1, m2] = [life.cluster.member("m1"), life.cluster.member("m2")];
+        const stops = [keepBusy(life, m1, "web"), keepBusy(life, m1, "jobs")];
+        await life.until(
+          "two pools use the budget of 36",
+          async () => (await heldBy(life, "web", "jobs")) >= 34,
+        );
+        stops.push(keepBusy(life, m2, "report"));
+        const isShared = async () =>
+          (await heldBy(life, "report")) >= 11 && (await heldBy(life, ...ROLES)) <= 36;
+        await life.until("the third has its share", isShared);
+        await life.command("switchover", "--yes");
+        await life.until("they share the next primary", isShared);
+        const { sessions, errors } = await openSessions(life.cluster.member("m3"), 24);
+        expect(errors).toEqual([]);
+        await life.until(
+          "all are within the budget",
+          async () => (await heldBy(life, APP.user, ...ROLES)) <= 36,
+        );
+        expect(await Promise.all(stops.map((stop) => stop()))).toEqual(["", "", ""]);
+        await Promise.all(sessions.map((session) => session.end()));
+      },
+    );
+  },
+  whyNoPgBouncer(),
+);
