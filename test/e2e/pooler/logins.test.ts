@@ -319,9 +319,12 @@ describeLife(
 
     part("a reader's password is asked of its standby", async (life) => {
       const asking = "FROM pg_stat_activity WHERE usename = 'guacamole_pooler'";
-      await life.sql(host(life), `SELECT pg_terminate_backend(pid, 60000) ${asking}`);
-      expect(await attempt(life)).toBe("in");
-      expect(await life.sql(host(life), `SELECT count(*) ${asking}`)).toBe("0");
+      // The supervisor asks the standby too, until the connections of earlier readers are closed.
+      await life.until("a writer's password is not asked there", async () => {
+        await life.sql(host(life), `SELECT pg_terminate_backend(pid, 60000) ${asking}`);
+        expect(await attempt(life)).toBe("in");
+        return (await life.sql(host(life), `SELECT count(*) ${asking}`)) === "0";
+      });
       expect(await attempt(life, { database: "orders_ro" })).toBe("in");
       expect(await life.sql(host(life), `SELECT count(*) ${asking}`)).not.toBe("0");
     });
