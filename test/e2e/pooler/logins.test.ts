@@ -4,7 +4,13 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
-import { type ClusterLife, describeLife, makeCluster, socketOf, stateDirectoryOf } from "../../support/cluster-life.ts";
+import {
+  type ClusterLife,
+  describeLife,
+  makeCluster,
+  socketOf,
+  stateDirectoryOf,
+} from "../../support/cluster-life.ts";
 import { followAdvice } from "../../support/follow-advice.ts";
 import { whoIs } from "../../support/identity/company-hosts.ts";
 import { OpenSession } from "../../support/pooler/open-session.ts";
@@ -128,7 +134,14 @@ describeLife(
       const verifier = async () =>
         life.sql(await life.primary(), "SELECT rolpassword FROM pg_authid WHERE rolname = 'app'");
       const setPassword = (password: string) =>
-        runBinary("/bin/sh", "-c", 'echo "$1" | "$0" role password app --stdin --socket "$2"', testedBinary(), password, socketOf(host(life)));
+        runBinary(
+          "/bin/sh",
+          "-c",
+          'echo "$1" | "$0" role password app --stdin --socket "$2"',
+          testedBinary(),
+          password,
+          socketOf(host(life)),
+        );
       const [idle, busy] = [new OpenSession(host(life)), new OpenSession(host(life))];
       expect(await idle.ask("SELECT 'in'")).toBe("in");
       const pid = await busy.begin();
@@ -268,16 +281,16 @@ describeLife(
         "# guacamole: roles=standby",
         "hostssl orders app 127.0.8.0/24 scram-sha-256",
         "hostssl orders app 127.0.7.0/24 scram-sha-256",
-        "hostssl all app apps.example scram-sha-256",
+        "hostssl all app 127.0.9.0/24 cert",
         "host all all all reject",
       );
-      expect(said).toContain("a pooler cannot match apps.example, so it admits nobody by that");
+      expect(said).toContain("a pooler cannot check 'cert', so it refuses these clients");
       const isRefused = ({ code }: { readonly code: string }) => code === "pooler-host-refused";
       const { warnings } = await life.seen("the host is warned of", (seen) => seen.warnings.some(isRefused));
       await followAdvice(host(life), warnings.find(isRefused)?.hint ?? "");
       const after = await life.seen("that is over", (seen) => !seen.warnings.some(isRefused));
       expect(after.warnings.find(({ code }) => code === "pooler-rule-unenforced")?.text).toEndWith(
-        "connections. Rule 4: a pooler cannot match apps.example, so it admits nobody by that.",
+        "connections. Rule 4: a pooler cannot check 'cert', so it refuses these clients.",
       );
       for (const member of life.cluster.members)
         await life.sql(
