@@ -1,4 +1,6 @@
+import type { PoolerDocument } from "../../api/pooler/pooler-documents.ts";
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
+import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import type { Connecting } from "../status/connection-string.ts";
 import { NO_POOLER } from "./pooler-commands.ts";
@@ -31,4 +33,11 @@ export function poolerAddresses(
       : []),
   ];
   return { poolers: named.map((each) => each.address), notes };
+}
+
+/** The mode that a connection string has to fit. Without a role it fits all: what works in transaction pooling works in session pooling. */
+export function poolModeOf({ settings }: PoolerDocument, role: string | undefined): PoolMode {
+  const own = new Map(Object.entries(settings.roles ?? {}).map(([name, { mode }]) => [name, mode]));
+  if (role !== undefined) return own.get(role) ?? settings.mode;
+  return [...own.values()].includes("transaction") ? "transaction" : settings.mode;
 }

@@ -7,12 +7,17 @@
 
 import type { ClusterDocument } from "../../api/status/cluster-documents.ts";
 import { READ_SUFFIX, WRITABLE_NAME } from "../../cluster/pooler/pooler.ts";
+import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 
 export const FORMATS = [
   "uri",
   "keywords",
   "libpq",
+  "pdo",
+  "dbd-pg",
+  "psycopg",
+  "asyncpg",
   "jdbc",
   "pgx",
   "npgsql",
@@ -33,6 +38,10 @@ export interface Connecting {
   readonly delayed?: readonly string[];
   /** The addresses of poolers, in place of those of the servers. */
   readonly poolers?: readonly string[];
+  /** How those poolers pool the role. */
+  readonly mode?: PoolMode;
+  /** Without poolers: the address of a load balancer, which chooses the server. */
+  readonly address?: string | undefined;
   /** Other parameters of the driver. */
   readonly more?: Values;
 }
@@ -53,6 +62,12 @@ function connectSeconds({ poolers }: Connecting): number {
 const KEEPALIVE = { idleSeconds: 2, intervalSeconds: 1, count: 8 } as const;
 /** No probe is sent while data waits for its acknowledgement: that has this limit. */
 const UNACKNOWLEDGED_MS = 10_000;
+const LIBPQ_LIMITS = {
+  keepalives_idle: KEEPALIVE.idleSeconds,
+  keepalives_interval: KEEPALIVE.intervalSeconds,
+  keepalives_count: KEEPALIVE.count,
+  tcp_user_timeout: UNACKNOWLEDGED_MS,
+} as const;
 /** pgJDBC and Npgsql remember each host's role, by default for 10 s: longer than a failover takes. */
 const RECHECK_SECONDS = 1;
 
@@ -68,14 +83,16 @@ type Writer = (addresses: readonly string[], asked: Connecting) => string;
 const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
   uri,
   keywords,
-  libpq: (addresses, asked) =>
-    uri(addresses, asked, {
-      connect_timeout: connectSeconds(asked),
-      keepalives_idle: KEEPALIVE.idleSeconds,
-      keepalives_interval: KEEPALIVE.intervalSeconds,
-      keepalives_count: KEEPALIVE.count,
-      tcp_user_timeout: UNACKNOWLEDGED_MS,
-    }),
+  libpq,
+  // PDO replaces `connect_timeout` with its own option.
+  pdo: (addresses, asked) => `pgsql:${unquotedKeywords(addresses, asked, LIBPQ_LIMITS)}`,
+  "dbd-pg": (addresses, asked) => {
+    const attributes = asked.mode === "transaction" ? "(pg_server_prepare=>0)" : "";
+    const limits = { connect_timeout: connectSeconds(asked), ...LIBPQ_LIMITS };
+    return `dbi:Pg${attributes}:${unquotedKeywords(addresses, asked, limits)}`;
+  },
+  psycopg: libpq,
+  asyncpg,
   jdbc,
   // Keywords have a port for each host, and need no brackets for IPv6. With `prefer`, pgx tries a standby once more without TLS, and
   // version 4 gives up if a rule refuses that.
@@ -89,6 +106,7 @@ const WRITERS: Readonly<Record<Connecting["format"], Writer>> = {
 /** @throws {CliError} if no member has PostgreSQL, or the driver cannot read their addresses. */
 export function connectionString({ members }: ClusterDocument, asked: Connecting): string {
   if (asked.poolers !== undefined) return WRITERS[asked.format](asked.poolers, throughPooler(asked));
+  if (asked.address !== undefined) return WRITERS[asked.format]([asked.address], { ...asked, role: "any" });
   const addresses = members
     .filter(({ kind }) => kind !== "witness")
     // Readers would get old rows from a delayed standby. Writers pass over it, and need it if it ever is an ordinary one again.
@@ -107,13 +125,32 @@ export function connectionString({ members }: ClusterDocument, asked: Connecting
 }
 
 /**
+ * The options that the driver needs and reads from no string, in its own language. Null: it needs none.
+ *
+ * PDO and psycopg free their prepared statements with SQL's `DEALLOCATE`, which fails in transaction pooling and aborts the transaction.
+ * So they prepare none there, like DBD::Pg, which reads that from its string.
+ */
+export function driverOptions(asked: Connecting): string | null {
+  const { format, mode } = asked;
+  if (format === "pdo") {
+    const unprepared = mode === "transaction" ? ", PDO::PGSQL_ATTR_DISABLE_PREPARES => true" : "";
+    return `[PDO::ATTR_TIMEOUT => ${connectSeconds(asked)}${unprepared}]`;
+  }
+  if (format === "asyncpg") return `timeout=${connectSeconds(asked)}`;
+  return format === "psycopg" && mode === "transaction" ? "prepare_threshold=None" : null;
+}
+
+/**
  * The database's name chooses the server, and any pooler will do. What a pooler says at a login about being read-only is what some server
  * said once, so no driver is told to ask.
  */
 function throughPooler(asked: Connecting): Connecting {
-  const { database = "", role, format } = asked;
-  // Its reset of a session means nothing where each transaction may get another one.
-  const more = { ...(format === "npgsql" ? { "No Reset On Close": "true" } : {}), ...asked.more };
+  const { database = "", role, format, mode } = asked;
+  // Npgsql's reset of a session means nothing where each transaction may get another one.
+  const more = {
+    ...(format === "npgsql" && mode === "transaction" && { "No Reset On Close": "true" }),
+    ...asked.more,
+  };
   if (role !== "standby") return { ...asked, role: "any", more };
   const name = `${database}${READ_SUFFIX}`;
   if (database === "" || !new RegExp(WRITABLE_NAME).test(name))
@@ -140,13 +177,17 @@ function uri(
   return `postgresql://${who}${addresses.join(",")}/${encodeURIComponent(database)}?${query}`;
 }
 
-function keywords(
+function libpq(addresses: readonly string[], asked: Connecting): string {
+  return uri(addresses, asked, { connect_timeout: connectSeconds(asked), ...LIBPQ_LIMITS });
+}
+
+function keywordValues(
   addresses: readonly string[],
   { user, database, role, more }: Connecting,
-  own: Values = {},
-): string {
+  own: Values,
+): Values {
   const places = addresses.map(split);
-  const values = {
+  return {
     host: places.map(({ host }) => host).join(","),
     port: places.map(({ port }) => port).join(","),
     user,
@@ -155,9 +196,38 @@ function keywords(
     ...own,
     ...more,
   };
-  return render(values, " ", (value) =>
+}
+
+function keywords(addresses: readonly string[], asked: Connecting, own: Values = {}): string {
+  return render(keywordValues(addresses, asked, own), " ", (value) =>
     /^[^\s'\\]+$/.test(value) ? value : `'${value.replaceAll(/['\\]/g, "\\$&")}'`,
   );
+}
+
+/**
+ * PDO and DBD::Pg hand their string to libpq, with blanks for semicolons. DBD::Pg also rewrites `db=`, and all double quotes if the database
+ * is quoted: so backslashes stand in place of quotes.
+ */
+function unquotedKeywords(addresses: readonly string[], asked: Connecting, own: Values): string {
+  if (`${asked.user}${asked.database}`.includes(";"))
+    throw new CliError(
+      EXIT.refused,
+      "PDO and DBD::Pg cannot read a name with ';' in a connection string.",
+      "Leave the name out, and give it to the application as PGUSER or PGDATABASE.",
+    );
+  return render(keywordValues(addresses, asked, own), " ", (value) =>
+    value === "" ? "''" : value.replaceAll(/[\s\\'"=]/g, "\\$&"),
+  );
+}
+
+/** Before 0.29 it sends `target_session_attrs` to the server, which refuses the session. */
+function asyncpg(addresses: readonly string[], asked: Connecting): string {
+  // Python reads no IPv6 address in a list of hosts before the path.
+  const isInQuery = addresses.length > 1 && addresses.some((address) => address.startsWith("["));
+  return uri(isInQuery ? [] : addresses, asked, {
+    target_session_attrs: asked.role === "any" ? undefined : ATTRIBUTES[asked.role],
+    host: isInQuery ? addresses.join(",") : undefined,
+  }).replace(/\?$/, "");
 }
 
 /** No `socketTimeout`: it also ends a query that only takes long. */
@@ -169,6 +239,8 @@ function jdbc(addresses: readonly string[], asked: Connecting): string {
     connectTimeout: connectSeconds(asked),
     hostRecheckSeconds: RECHECK_SECONDS,
     tcpKeepAlive: "true",
+    // After a failed COPY, PgBouncer up to 1.25.2 passes on its answers to statements that it prepares anew, and pgJDBC loses its place.
+    prepareThreshold: asked.mode === "transaction" ? 0 : undefined,
     ...more,
   });
   return `jdbc:postgresql://${addresses.join(",")}/${encodeURIComponent(database)}?${query}`;
@@ -220,12 +292,13 @@ function postgresJs(addresses: readonly string[], asked: Connecting): string {
 }
 
 /** No `sslmode`: it would replace the option `ssl`, which has the CA. */
-function nodePostgres([address]: readonly string[], { user, database = "", poolers }: Connecting): string {
-  if (poolers === undefined)
+function nodePostgres([address]: readonly string[], asked: Connecting): string {
+  const { user, database = "" } = asked;
+  if (asked.poolers === undefined && asked.address === undefined)
     throw new CliError(
       EXIT.usage,
       "node-postgres takes one host, and cannot find the primary.",
-      "Add --pooler, or give it the address of HAProxy: see docs/connect.md.",
+      "Add --pooler, or name HAProxy with --address: see docs/connect.md.",
     );
   // It decodes the path with `decodeURI`, which leaves these two encoded.
   if (/[?#]/.test(database))

@@ -1,12 +1,17 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
-import { CliError, EXIT } from "../client/exit-code.ts";
 import type { CliPorts } from "../client/ports.ts";
-import { poolerAddresses } from "../pooler/pooler-addresses.ts";
-import { connectionString, FORMATS, TARGETS } from "./connection-string.ts";
+import { poolerAddresses, poolModeOf } from "../pooler/pooler-addresses.ts";
+import { type Connecting, connectionString, driverOptions, FORMATS, TARGETS } from "./connection-string.ts";
 
 const NO_LIMITS =
-  "This string has no time limits, so a dead host holds a client for minutes. Name the driver with --format: libpq, jdbc, pgx, npgsql or postgres.js.\n";
+  "This string has no time limits, so a dead host holds a client for minutes. Name the driver with --format: see docs/drivers.md.\n";
+
+/** No string and no option gets these past a dead host. */
+const STOPPED_BY_DEAD_HOST: Partial<Record<Connecting["format"], string>> = {
+  asyncpg: "asyncpg",
+  psycopg: "psycopg before 3.1.13",
+};
 
 const PAST_POOLERS =
   "This string leads past the poolers, so a switchover ends its sessions. --pooler names them.\n";
@@ -16,7 +21,7 @@ export function dsnCommand(ports: CliPorts) {
   return clientCommand("dsn")
     .summary("print the connection string for applications")
     .description(
-      "Prints a connection string with all hosts. With it, clients find the primary by themselves, also after a failover. It has no password. The format of a driver has time limits for a host that is dead; uri and keywords have none, because no limit is understood by all drivers.",
+      "Prints a connection string with all hosts. With it, clients find the primary by themselves, also after a failover. It has no password. The format of a driver has time limits for a host that is dead; uri and keywords have none, because no limit is understood by all drivers. Options that a driver needs and reads from no string are printed on stderr. With --pooler, string and options fit the mode of --user.",
     )
     .option("--user <role>", "the role that connects")
     .option("--database <database>", "the database")
@@ -28,7 +33,7 @@ export function dsnCommand(ports: CliPorts) {
     .addOption(
       new Option(
         "--format <format>",
-        "the driver (libpq: psql, psycopg and others), or plain uri or keywords",
+        "the driver (libpq: psql and psycopg2; psycopg: its version 3), or plain uri or keywords",
       )
         .choices(FORMATS)
         .default("uri" as const),
@@ -36,7 +41,7 @@ export function dsnCommand(ports: CliPorts) {
     .option("--pooler", "name the hosts' poolers, which hold clients while the primary changes")
     .option(
       "--address <host:port>",
-      "with --pooler: name this address, of a load balancer in front of them",
+      "name only this address, of a load balancer in front of the servers or, with --pooler, of the poolers",
       address,
     )
     .addHelpText(
@@ -44,15 +49,22 @@ export function dsnCommand(ports: CliPorts) {
       '\nExamples:\n  psql "$(guacamole dsn --format libpq --user app --database orders)"\n  guacamole dsn --role standby --format jdbc\n  guacamole dsn --pooler --format node-postgres --user app --database orders',
     )
     .action(async (options) => {
-      if (options.address !== undefined && options.pooler !== true)
-        throw new CliError(EXIT.usage, "--address names what stands in front of the poolers: add --pooler.");
       const client = await openClient(ports, options);
       const cluster = await client.get("/v1/cluster");
       const { members } = options.role === "primary" ? { members: [] } : await client.get("/v1/topology");
       const delayed = members.filter(({ delay }) => delay).map(({ name }) => name);
       const { poolers, notes } = options.pooler === true ? poolerAddresses(cluster, options) : { notes: [] };
-      const dsn = connectionString(cluster, { ...options, delayed, ...(poolers && { poolers }) });
-      printResult(ports, options.output, { dsn }, () => `${dsn}\n`);
+      const pooled = poolers && { poolers, mode: poolModeOf(await client.get("/v1/pooler"), options.user) };
+      const asked = { ...options, delayed, ...pooled };
+      const [dsn, needed] = [connectionString(cluster, asked), driverOptions(asked)];
+      printResult(ports, options.output, { dsn, ...(needed && { options: needed }) }, () => `${dsn}\n`);
+      if (needed !== null)
+        ports.terminal.err(`Connect with these options, which no string can hold: ${needed}\n`);
+      const stopped = options.address === undefined ? STOPPED_BY_DEAD_HOST[options.format] : undefined;
+      if (stopped !== undefined)
+        ports.terminal.err(
+          `${stopped} does not get past a dead host. Put HAProxy in front, and name it with --address: see docs/drivers.md.\n`,
+        );
       const isPlain = options.format === "uri" || options.format === "keywords";
       if (isPlain && ports.terminal.isInteractive) ports.terminal.err(NO_LIMITS);
       for (const note of notes) ports.terminal.err(`${note}\n`);

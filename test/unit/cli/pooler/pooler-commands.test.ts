@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import { DEFAULT_POOLER, poolerOf } from "../../../../src/cluster/pooler/pooler-spec.ts";
+import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { applyCommands, M1, M2, M3, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -121,6 +122,23 @@ test.each([
   expect((await run(`dsn --pooler --database orders${words}`)).out).toContain(expected);
 });
 
+test.each([
+  ["pdo", "PDO::PGSQL_ATTR_DISABLE_PREPARES => true"],
+  ["dbd-pg", "dbi:Pg(pg_server_prepare=>0):"],
+  ["psycopg", "prepare_threshold=None"],
+  ["jdbc", "prepareThreshold=0"],
+  ["npgsql", "No Reset On Close"],
+])("dsn --format %s has %s only where the role may have transaction pooling", async (format, cure) => {
+  const pooler = { ...DEFAULT_POOLER, mode: "session", roles: { web: { mode: "transaction" } } } as const;
+  member.fake.state = stateOf({ featureLevel: 7, spec: { ...DEFAULT_SPEC, pooler } });
+  const hasCure = async (words: string) => {
+    const { out, err } = await run(`dsn --format ${format} ${words}`);
+    return `${out}${err}`.includes(cure);
+  };
+  for (const words of ["--pooler --user web", "--pooler"]) expect(await hasCure(words)).toBe(true);
+  for (const words of ["--pooler --user constructor", "--user web"]) expect(await hasCure(words)).toBe(false);
+});
+
 test("node-postgres gets a pooler that works, and reads odd names as they are", async () => {
   setPooler(member.fake, M1, { state: "down" });
   const { out, err } = await run("dsn --pooler --format node-postgres --user o'n@x --database a&b%ü");
@@ -146,7 +164,6 @@ test.each([
   ["--pooler --role standby", "needs --database"],
   ["--pooler --role standby --database a/b", "needs --database"],
   ["--format node-postgres", "Add --pooler"],
-  ["--address a:1", "add --pooler"],
   ["--pooler --address a", "a host and a port"],
 ])("dsn %s is refused", async (words, why) => {
   const { code, out, err } = await run(`dsn ${words}`);

@@ -33,6 +33,7 @@ test("dsn names every host that has PostgreSQL", async () => {
   );
 });
 
+const LIMITS = "keepalives_idle=2 keepalives_interval=1 keepalives_count=8 tcp_user_timeout=10000";
 const cases: readonly [Connecting, string][] = [
   [
     { user: "o'neil@x", database: "a/b c", role: "standby", format: "uri" },
@@ -58,6 +59,22 @@ const cases: readonly [Connecting, string][] = [
     { user: "app", database: 'a;b="c"', role: "primary", format: "npgsql" },
     'Host=10.0.0.1:5432,[fd00::2]:5433;Username=app;Database="a;b=""c""";Target Session Attributes=read-write;Timeout=5;Host Recheck Seconds=1;TCP Keepalive Time=2;TCP Keepalive Interval=1',
   ],
+  [
+    { user: "o'n", database: 'db="a b"', role: "primary", format: "pdo" },
+    `pgsql:host=10.0.0.1,fd00::2 port=5432,5433 user=o\\'n dbname=db\\=\\"a\\ b\\" target_session_attrs=read-write ${LIMITS}`,
+  ],
+  [
+    { role: "standby", format: "dbd-pg" },
+    `dbi:Pg:host=10.0.0.1,fd00::2 port=5432,5433 target_session_attrs=prefer-standby connect_timeout=5 ${LIMITS}`,
+  ],
+  [
+    { user: "app", database: "orders", role: "primary", format: "asyncpg" },
+    "postgresql://app@/orders?target_session_attrs=read-write&host=10.0.0.1%3A5432%2C%5Bfd00%3A%3A2%5D%3A5433",
+  ],
+  [
+    { database: "orders", role: "primary", format: "asyncpg", address: "10.0.0.9:5000" },
+    "postgresql://10.0.0.9:5000/orders",
+  ],
 ];
 test.each(cases)("%p", (asked, expected) => {
   expect(connectionString(at("10.0.0.1:5432", null, "[fd00::2]:5433"), asked)).toBe(expected);
@@ -65,6 +82,24 @@ test.each(cases)("%p", (asked, expected) => {
 
 test.each(["npgsql", "postgres.js"] as const)("%s is asked for no role where there is one host", (format) => {
   expect(connectionString(at("10.0.0.1:5432"), { role: "standby", format })).not.toContain("standby");
+});
+
+test.each(["pdo", "dbd-pg"] as const)(
+  "%s gets no name with a semicolon, which it would turn into a blank",
+  (format) => {
+    expect(() => connectionString(at("10.0.0.1:5432"), { database: "a;b", role: "primary", format })).toThrow(
+      "a name with ';'",
+    );
+  },
+);
+
+test("options that no string can hold stay out of what a script reads, and so does the advice to use HAProxy", async () => {
+  const { out, err } = await member.guacamole(["dsn", "--format", "asyncpg"]);
+  expect(out).toMatch(/^postgresql:\S+\n$/);
+  expect(err).toMatch(/: timeout=5\n.*HAProxy/);
+  const json = await member.guacamole(["dsn", "--format", "asyncpg", "--address", "a:1", "--output", "json"]);
+  expect(JSON.parse(json.out)).toEqual({ dsn: "postgresql://a:1/", options: "timeout=5" });
+  expect(json.err).not.toContain("HAProxy");
 });
 
 test("postgres.js gets no IPv6 address, which it would misread", () => {
