@@ -10,13 +10,19 @@ const END = "<!-- generated: end -->";
  * Expects `text` between `<!-- generated: NAME -->` and the next `<!-- generated: end -->`. With `RECORD=1` it is written there.
  *
  * @param page From the repository's root: `docs/api.md`.
+ * @param recording The command that writes it.
  */
-export function expectGenerated(page: string, name: string, text: string): void {
+export function expectGenerated(
+  page: string,
+  name: string,
+  text: string,
+  recording = "make record-pages",
+): void {
   const path = resolve(ROOT, page);
   const found = readFileSync(path, "utf8");
   const wanted = withGenerated(found, name, text);
   if (process.env["RECORD"] === "1") writeFileSync(path, wanted);
-  else expect(found, `'${name}' in ${page} is not what the code says; run: make record-pages`).toBe(wanted);
+  else expect(found, `'${name}' in ${page} is not what the code says; run: ${recording}`).toBe(wanted);
 }
 
 /**

@@ -1,10 +1,17 @@
 /** What `guacamole dsn` prints and docs/connect.md advises, with real drivers, through a host whose packets vanish. */
 
 import { afterAll, expect, test } from "bun:test";
+import { join } from "node:path";
 import { Page } from "../../manual/runner/page.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { type NamespaceHost, NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
-import { Application, DRIVERS, type Driver, NODE_POSTGRES } from "../../support/status/drivers.ts";
+import {
+  Application,
+  DRIVERS,
+  type Driver,
+  NODE_POSTGRES,
+  type Printed,
+} from "../../support/status/drivers.ts";
 import { Haproxy, whyNoHaproxy } from "../../support/status/haproxy.ts";
 
 const page = new Page("docs/connect.md");
@@ -19,11 +26,21 @@ const WHERE = "SELECT host(inet_server_addr())";
 /** Longer than every limit in the strings, and than the kernel's with the manual's settings. */
 const LONG_SECONDS = 18;
 
-const drivers = DRIVERS.filter((driver) => driver.refusal === null);
+/** The newest libpq. It takes its string as an argument, and SQL in place of verbs. */
+const PSQL: Driver = {
+  name: "psql",
+  format: "libpq",
+  refusal: null,
+  command: (binDirectory) => [join(binDirectory, "psql"), "-XAtq", "-vON_ERROR_STOP=1"],
+};
+/** Those that find the primary among several hosts: Debian's asyncpg is too old for that. */
+const drivers = [PSQL, ...DRIVERS].filter(
+  (driver) => driver.refusal === null && driver !== NODE_POSTGRES && driver.name !== "asyncpg",
+);
 const whyNoPool = NODE_POSTGRES.refusal ?? whyNoHaproxy;
 const missing = [...DRIVERS.map((driver) => driver.refusal), whyNoPool].filter((why) => why !== null);
 test.skipIf(missing.length > 0)(["every driver takes part", ...new Set(missing)].join(": "), () => {
-  expect(drivers.map(({ format }) => format)).toEqual(["libpq", "jdbc", "pgx", "postgres.js"]);
+  expect(drivers).toHaveLength(8);
 });
 
 const applications: Application[] = [];
@@ -46,24 +63,27 @@ function start(command: readonly string[], environment = {}): Application {
   return application;
 }
 
-/** libpq needs nothing but its string. */
-async function connect(
-  life: ClusterLife,
-  { format, command }: Driver,
-  role = "primary",
-): Promise<Application> {
-  const dsn = await life.command(
-    "dsn",
-    "--format",
-    format,
-    "--role",
-    role,
-    "--user",
-    USER,
-    "--database",
-    DATABASE,
-  );
-  return start([...host(format === "libpq" ? PLAIN : TUNED).enter, ...command(life.cluster), dsn.trim()]);
+/** Runs a query on an open connection. @returns its first value. */
+type Session = (query: string) => Promise<string>;
+
+async function open(application: Application, driver: Driver, printed: Printed): Promise<Session> {
+  expect([driver.name, await application.connect(driver, printed)]).toEqual([driver.name, "ok"]);
+  return (query) => application.ask("value", query);
+}
+
+const userOf = ({ format }: Driver) =>
+  format === "pdo" || format === "dbd-pg" ? USER.replace(";", "") : USER;
+
+/** Those that are built on libpq need nothing but their strings. */
+async function connect(life: ClusterLife, driver: Driver, role = "primary"): Promise<Session> {
+  const who = ["--role", role, "--user", userOf(driver), "--database", DATABASE];
+  const printed = JSON.parse(
+    await life.command("dsn", "--format", driver.format, ...who, "--output", "json"),
+  ) as Printed;
+  const { enter } = host(printed.dsn.includes("tcp_user_timeout") ? PLAIN : TUNED);
+  if (driver !== PSQL) return open(start([...enter, ...driver.command(life.cluster.root)]), driver, printed);
+  const psql = start([...enter, ...driver.command(life.binDirectory), printed.dsn]);
+  return (query) => psql.ask(`${query};`);
 }
 
 /** Each driver has to answer the same. */
@@ -72,16 +92,17 @@ async function expectOfEach(
   expected: unknown,
   answer: (driver: Driver) => Promise<string>,
 ): Promise<void> {
-  const answers = await Promise.all(some.map(async (driver) => [driver.format, await answer(driver)]));
-  expect(answers).toEqual(some.map(({ format }): string[] => [format, expected as string]));
+  const answers = await Promise.all(some.map(async (driver) => [driver.name, await answer(driver)]));
+  expect(answers).toEqual(some.map(({ name }): string[] => [name, expected as string]));
 }
 
 /** The manual's pool. HAProxy listens on 127.0.0.1, for which the members' certificates are valid. */
-async function pool(life: ClusterLife, address: string, enter: readonly string[] = []): Promise<Application> {
-  const code = `const pool = ${page.code("new pg.Pool")}; ${page.code("pool.on(")}; return pool;`;
-  const dsn = `postgresql://${encodeURIComponent(USER)}@${address}/postgres`;
-  return start([...enter, ...NODE_POSTGRES.command, dsn, code], {
-    CA: await life.command("certificates", "ca"),
+async function pool(life: ClusterLife, address: string, enter: readonly string[] = []): Promise<Session> {
+  const who = ["--user", USER, "--database", "postgres"];
+  const dsn = await life.command("dsn", "--format", "node-postgres", "--address", address, ...who);
+  const CA = await life.command("certificates", "ca");
+  return open(start([...enter, ...NODE_POSTGRES.command(life.cluster.root)], { CA }), NODE_POSTGRES, {
+    dsn: dsn.trim(),
   });
 }
 
@@ -100,23 +121,27 @@ describeLife(
         [TUNED, `${patient} && ${page.code("sysctl -w")}`],
       ] as const)
         expect(Bun.spawnSync([...host(index).enter, "sh", "-c", command]).stderr.toString()).toBe("");
-      for (const { command } of drivers) command(life.cluster);
+      for (const { command } of drivers) command(life.cluster.root);
       await life.bringUp("e2e", { requireTls: true });
       const name = (text: string) => `"${text.replaceAll('"', '""')}"`;
-      for (const text of [`ROLE ${name(USER)} LOGIN PASSWORD '${PASSWORD}'`, `DATABASE ${name(DATABASE)}`])
+      const roles = [...new Set(drivers.map(userOf))].map(
+        (user) => `ROLE ${name(user)} LOGIN PASSWORD '${PASSWORD}'`,
+      );
+      for (const text of [...roles, `DATABASE ${name(DATABASE)}`])
         expect(await life.sql(await life.primary(), `CREATE ${text}`)).toBe("");
       if ((await life.primary()).name !== "m2") await life.command("switchover", "m2");
       await life.untilWhole();
-      await expectOfEach(drivers, `${host(1).address} ${USER} ${DATABASE}`, async (driver) =>
-        (await connect(life, driver)).ask(`${WHERE} || ' ' || user || ' ' || current_database()`),
-      );
+      await expectOfEach(drivers, `${host(1).address} USER ${DATABASE}`, async (driver) => {
+        const session = await connect(life, driver);
+        const answer = await session(`${WHERE} || ' ' || user || ' ' || current_database()`);
+        return answer.replace(userOf(driver), "USER");
+      });
     });
 
     part("pass over the primary to a standby, or take the first server", async (life) => {
       await life.command("switchover", "m1");
       await life.untilWhole();
-      const reached = (role: string) => async (driver: Driver) =>
-        (await connect(life, driver, role)).ask(WHERE);
+      const reached = (role: string) => async (driver: Driver) => (await connect(life, driver, role))(WHERE);
       await expectOfEach(recent, host(1).address, reached("standby"));
       await expectOfEach(drivers, host(0).address, reached("any"));
     });
@@ -130,12 +155,12 @@ describeLife(
         });
         haproxy = balancer;
         await life.until("HAProxy knows who the standbys are", async () => balancer.knowsRoles);
-        expect(await (await pool(life, `127.0.0.1:${balancer.writePort}`)).ask(WHERE)).toBe(host(0).address);
+        expect(await (await pool(life, `127.0.0.1:${balancer.writePort}`))(WHERE)).toBe(host(0).address);
       });
 
     part("wait for a query that takes long", (life) =>
       expectOfEach(drivers, "done", async (driver) =>
-        (await connect(life, driver)).ask(`SELECT 'done'::text FROM pg_sleep(${LONG_SECONDS})`),
+        (await connect(life, driver))(`SELECT 'done'::text FROM pg_sleep(${LONG_SECONDS})`),
       ),
     );
 
@@ -148,25 +173,27 @@ describeLife(
           // As at a virtual address: nothing between the pool and the host ends a session.
           if (whyNoPool === null)
             all.push(await pool(life, `${former.host.address}:${former.postgresPort}`, host(TUNED).enter));
-          for (const each of all) expect(await each.ask(WHERE)).toBe(former.host.address);
+          for (const each of all) expect(await each(WHERE)).toBe(former.host.address);
           return all;
         };
         // pgx sets the time of its probes itself, to minutes.
-        const waiting = (await opened(recent)).map((each) => each.ask("SELECT 'done' FROM pg_sleep(3600)"));
+        const waiting = (await opened(recent)).map((each) => each("SELECT 'done' FROM pg_sleep(3600)"));
         const idle = await opened(drivers);
         const balanced = haproxy === null ? null : await pool(life, `127.0.0.1:${haproxy.writePort}`);
-        if (balanced !== null) expect(await balanced.ask(WHERE)).toBe(former.host.address);
+        if (balanced !== null) expect(await balanced(WHERE)).toBe(former.host.address);
         const sleepers = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
         await life.until("all wait", async () => (await life.sql(former, sleepers)) === `${waiting.length}`);
 
         network?.unplug(host(0));
-        const writing = idle.map((each) => each.ask(WHERE));
+        const writing = idle.map((each) => each(WHERE));
         for (const answer of await Promise.all([...waiting, ...writing]))
           expect(answer).toMatch(/^failed: .*(timed out|ETIMEDOUT|unexpected EOF)/s);
 
         const successor = await life.successorOf(former);
-        await expectOfEach(recent, successor.host.address, async (driver) =>
-          (await connect(life, driver)).ask(WHERE),
+        // Debian's psycopg gives up all hosts with the first.
+        const passing = recent.filter(({ name }) => name !== "psycopg");
+        await expectOfEach(passing, successor.host.address, async (driver) =>
+          (await connect(life, driver))(WHERE),
         );
         if (balanced === null) return;
         await life.until(
@@ -175,7 +202,7 @@ describeLife(
             new RegExp(`orders_write/${successor.name} is UP`).test(haproxy?.said ?? "") &&
             /orders_write\/m1 is DOWN/.test(haproxy?.said ?? ""),
         );
-        expect(await balanced.ask(WHERE)).toBe(successor.host.address);
+        expect(await balanced(WHERE)).toBe(successor.host.address);
       },
     );
   },

@@ -341,7 +341,9 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "patroni-counterparts",
   ),
 
-  monitoring: lives("prometheus", "drivers", "notifications", "support-bundle"),
+  monitoring: lives("prometheus", "notifications", "support-bundle"),
+
+  drivers: lives("both-ports", "drivers"),
 
   sites: lives("handover", "operated-follower", "pooled-sites", "after-handover"),
 

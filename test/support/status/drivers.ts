@@ -1,100 +1,176 @@
-/** Applications that use real drivers. Each runs the lines of its input as queries, prints a value for each, and ends at the first error. */
+/**
+ * Applications that use real drivers. Each reads a verb and its arguments from a line, with tabs between them, and answers with a line.
+ * After an error that is `failed:` and the driver's words.
+ *
+ * - `version`
+ * - `connect STRING OPTIONS`, in place of the present connection. The options are code in the driver's language.
+ * - `close`
+ * - `value SQL`: the query's first value.
+ * - `commit SQL VALUE TIMES`: a transaction prepares the statement, executes it so often with that `$1`, lets it go out of scope, and commits.
+ *   The answer is the number of its columns.
+ * - `copy TABLE FILE`, in a transaction that is rolled back after an error.
+ * - `cancel SQL`: the query runs until the next line comes, and is cancelled then. The answer is `cancelled`.
+ */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Connecting } from "../../../src/cli/status/connection-string.ts";
+import { Page } from "../../manual/runner/page.ts";
+import { ROOT } from "../source-tree.ts";
 import { bareEnvironment } from "../tested-binary.ts";
 
 const PROGRAMS = join(import.meta.dir, "drivers");
 const JAR = "/usr/share/java/postgresql.jar";
 const GOPATH = "/usr/share/gocode";
-
-interface Places {
-  /** PostgreSQL's programs. */
-  readonly binDirectory: string;
-  /** For what is compiled. */
-  readonly root: string;
-}
+const PGX = "golang-github-jackc-pgx-v4-dev";
+/** Debian's, which has the packages. */
+const PYTHON = "/usr/bin/python3";
 
 export interface Driver {
+  readonly name: string;
   readonly format: Connecting["format"];
   /** Why it cannot be run here; null if it can. */
   readonly refusal: string | null;
-  /** The connection string follows it. */
-  command(places: Places): readonly string[];
+  /** @param root for what is compiled. */
+  command(root: string): readonly string[];
+  /** Where its program cannot tell. */
+  version?(): string;
 }
 
-const whyNoNode = Bun.which("node") === null ? "node is not installed" : null;
+function unlessInstalled(...packages: readonly string[]): string | null {
+  const isThere = (name: string) =>
+    Bun.which("dpkg-query") !== null && askDpkg(name, "db:Status-Status") === "installed";
+  const missing = packages.find((name) => !isThere(name));
+  return missing === undefined ? null : `${missing} is not installed`;
+}
+
+function askDpkg(name: string, field: string): string {
+  return Bun.spawnSync(["dpkg-query", "--show", `--showformat=\${${field}}`, name]).stdout.toString();
+}
+
+const unlessInPath = (program: string) =>
+  Bun.which(program) === null ? `${program} is not installed` : null;
+
+export const NODE_POSTGRES: Driver = {
+  name: "node-postgres",
+  format: "node-postgres",
+  refusal: unlessInPath("node"),
+  command: () => ["node", "--no-deprecation", join(PROGRAMS, "node-postgres-client.mjs")],
+};
 
 export const DRIVERS: readonly Driver[] = [
   {
-    format: "libpq",
-    refusal: null,
-    command: ({ binDirectory }) => [join(binDirectory, "psql"), "-XAtq", "-vON_ERROR_STOP=1"],
+    name: "PDO",
+    format: "pdo",
+    refusal: unlessInstalled("php-cli", "php-pgsql"),
+    command: () => ["php", join(PROGRAMS, "pdo-client.php")],
   },
   {
+    name: "DBD::Pg",
+    format: "dbd-pg",
+    refusal: unlessInstalled("libdbd-pg-perl"),
+    command: () => ["/usr/bin/perl", join(PROGRAMS, "dbd-pg-client.pl")],
+  },
+  {
+    name: "psycopg2",
+    format: "libpq",
+    refusal: unlessInstalled("python3-psycopg2"),
+    command: () => [PYTHON, join(PROGRAMS, "psycopg-client.py"), "psycopg2"],
+  },
+  {
+    name: "psycopg",
+    format: "psycopg",
+    refusal: unlessInstalled("python3-psycopg"),
+    command: () => [PYTHON, join(PROGRAMS, "psycopg-client.py"), "psycopg"],
+  },
+  {
+    name: "asyncpg",
+    format: "asyncpg",
+    refusal: unlessInstalled("python3-asyncpg"),
+    command: () => [PYTHON, join(PROGRAMS, "asyncpg-client.py")],
+  },
+  NODE_POSTGRES,
+  {
+    name: "postgres.js",
+    format: "postgres.js",
+    refusal: unlessInPath("node"),
+    command: () => ["node", join(PROGRAMS, "postgres-js-client.mjs")],
+  },
+  {
+    name: "pgJDBC",
     format: "jdbc",
-    refusal:
-      existsSync(JAR) && Bun.which("javac") !== null
-        ? null
-        : "libpostgresql-jdbc-java or default-jdk-headless is not installed",
-    command({ root }) {
+    refusal: unlessInstalled("libpostgresql-jdbc-java") ?? unlessInPath("javac"),
+    command(root) {
       if (!existsSync(join(root, "JdbcClient.class")))
-        compile(["javac", "-d", root, join(PROGRAMS, "jdbc-client.java")]);
+        compile(["javac", "-cp", JAR, "-d", root, join(PROGRAMS, "jdbc-client.java")]);
       return ["java", "-Xshare:auto", "-XX:TieredStopAtLevel=1", "-cp", `${JAR}:${root}`, "JdbcClient"];
     },
   },
   {
+    name: "pgx",
     format: "pgx",
-    refusal:
-      existsSync(`${GOPATH}/src/github.com/jackc/pgx/v4`) && Bun.which("go") !== null
-        ? null
-        : "golang-github-jackc-pgx-v4-dev or golang-go is not installed",
-    command({ root }) {
+    refusal: unlessInstalled(PGX) ?? unlessInPath("go"),
+    command(root) {
       const program = join(root, "pgx-client");
-      const environment = { GO111MODULE: "off", GOPATH, GOCACHE: join(root, "go"), CGO_ENABLED: "0" };
+      const GOCACHE = join(ROOT, ".tools", "go-cache");
+      const environment = { GO111MODULE: "off", GOPATH, GOCACHE, CGO_ENABLED: "0" };
       if (!existsSync(program))
         compile(["go", "build", "-o", program, join(PROGRAMS, "pgx-client.go")], environment);
       return [program];
     },
-  },
-  {
-    format: "postgres.js",
-    refusal: whyNoNode,
-    command: () => ["node", join(PROGRAMS, "postgres-js-client.mjs")],
+    version: () => askDpkg(PGX, "Version"),
   },
 ];
 
-/** The connection string follows its command, and then code that returns a pool. */
-export const NODE_POSTGRES = {
-  refusal: whyNoNode,
-  command: ["node", join(PROGRAMS, "node-postgres-client.mjs")],
-} as const;
+/** How the manual makes a pool of node-postgres. Its `ca` is `CA` in the application's environment. */
+export const poolOfManual = (): string => new Page("docs/connect.md").code("new pg.Pool");
 
 function compile(command: string[], environment: Readonly<Record<string, string>> = {}): void {
   const { success, stderr } = Bun.spawnSync(command, { env: { ...bareEnvironment(), ...environment } });
   if (!success) throw new Error(`${command.join(" ")}: ${stderr}`);
 }
 
+/** What `guacamole dsn --output json` prints. */
+export interface Printed {
+  readonly dsn: string;
+  readonly options?: string;
+}
+
 export class Application {
   readonly #process: Bun.Subprocess<"pipe", "pipe", "pipe">;
   readonly #output: AsyncIterator<Uint8Array>;
+  readonly #complaints: Promise<string>;
 
   constructor(command: readonly string[], environment: Readonly<Record<string, string>>) {
     const env = { ...bareEnvironment(), ...environment };
     this.#process = Bun.spawn([...command], { env, stdin: "pipe", stdout: "pipe", stderr: "pipe" });
     this.#output = this.#process.stdout[Symbol.asyncIterator]();
+    this.#complaints = this.#process.stderr.text();
   }
 
-  /** @returns the query's value, or `failed:` and what the application said as it ended. */
-  async ask(query: string): Promise<string> {
-    this.#process.stdin.write(`${query};\n`);
-    await this.#process.stdin.flush();
+  connect(driver: Driver, { dsn, options = "" }: Printed): Promise<string> {
+    if (driver !== NODE_POSTGRES) return this.ask("connect", dsn, options);
+    const handler = new Page("docs/connect.md").code("pool.on(");
+    return this.ask("connect", dsn, `const pool = ${poolOfManual()}; ${handler}; return pool;`);
+  }
+
+  /** @returns the answer; if the application ends, `failed:` and its last words. */
+  async ask(...words: readonly (string | number)[]): Promise<string> {
+    await this.tell(...words);
     for (let line = ""; ; ) {
       const { done, value } = await this.#output.next();
-      if (done) return `failed: ${await this.#process.stderr.text()}`;
+      if (done) return `failed: ${await this.#complaints}`;
       line += Buffer.from(value).toString();
       if (line.endsWith("\n")) return line.trimEnd();
     }
+  }
+
+  async tell(...words: readonly (string | number)[]): Promise<void> {
+    this.#process.stdin.write(`${words.join("\t")}\n`);
+    await this.#process.stdin.flush();
+  }
+
+  get hasEnded(): boolean {
+    return this.#process.exitCode !== null;
   }
 
   end(): void {

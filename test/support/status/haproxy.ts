@@ -16,6 +16,7 @@ export interface BalancedServer {
   readonly address: string;
   readonly postgresPort: number;
   readonly apiPort: number;
+  readonly poolerPort?: number | undefined;
 }
 
 export interface HaproxyOptions {
@@ -27,6 +28,8 @@ export interface HaproxyOptions {
   readonly authority: string;
   /** Sections that follow the manual's. */
   readonly more?: string;
+  /** With the section of docs/pooler.md. */
+  readonly hasPoolers?: true;
   /** Absent: checks are slower and wait longer. */
   readonly hasManualsTimes?: true;
 }
@@ -36,19 +39,30 @@ type Change = readonly [string | RegExp, string];
 /** A busy machine answers late: what is tried with these is who is taken out, and not how fast. */
 const SLOWER: readonly Change[] = [
   ["timeout check 1s", "timeout check 10s"],
-  ["inter 500ms fastinter 10ms", "inter 5s fastinter 300ms"],
+  [/inter 500ms fastinter \d+ms/, "inter 5s fastinter 300ms"],
 ];
 
 export class Haproxy {
   readonly writePort = nextPort();
   readonly readPort = nextPort();
+  readonly pooledPort = nextPort();
   readonly #log: string;
   readonly #process: Bun.Subprocess;
 
-  constructor({ directory, servers, authority, more = "", hasManualsTimes }: HaproxyOptions) {
+  constructor({ directory, servers, authority, more = "", hasPoolers, hasManualsTimes }: HaproxyOptions) {
     const [authorityFile, file] = [join(directory, "ca.crt"), join(directory, "haproxy.cfg")];
     writeFileSync(authorityFile, authority);
-    writeFileSync(file, this.#configuration(servers, authorityFile, hasManualsTimes ? [] : SLOWER) + more);
+    const times = hasManualsTimes ? [] : SLOWER;
+    const direct = section("docs/connect.md", servers, "postgresPort", authorityFile, [
+      ...times,
+      [":5000", `127.0.0.1:${this.writePort}`],
+      [":5001", `127.0.0.1:${this.readPort}`],
+    ]);
+    const binding: Change = ["bind :6432", `bind 127.0.0.1:${this.pooledPort}`];
+    const pooled = hasPoolers
+      ? section("docs/pooler.md", servers, "poolerPort", authorityFile, [...times, binding])
+      : "";
+    writeFileSync(file, direct + pooled + more);
     this.#log = join(directory, "haproxy.log");
     this.#process = Bun.spawn([PROGRAM ?? "haproxy", "-db", "-f", file], {
       env: bareEnvironment(),
@@ -69,40 +83,44 @@ export class Haproxy {
     return new Set([...downs].map(([, name]) => name)).size === 2;
   }
 
+  /** The server that new writers reach. Undefined: it has none, or several. */
+  get writesTo(): string | undefined {
+    const up = new Set(["m1", "m2", "m3"]);
+    for (const [, name = "", state] of this.said.matchAll(/orders_write\/(m\d) is (UP|DOWN)/g))
+      if (state === "UP") up.add(name);
+      else up.delete(name);
+    return up.size === 1 ? [...up][0] : undefined;
+  }
+
   remove(): void {
     this.#process.kill("SIGKILL");
     removed(this);
   }
-
-  #configuration(
-    servers: readonly BalancedServer[],
-    authorityFile: string,
-    times: readonly Change[],
-  ): string {
-    const [text = ""] = blocksIn(documentAt("docs/connect.md"), "haproxy");
-    const placed = servers.reduce(
-      (before, { name, address, postgresPort, apiPort }) =>
-        replaced(
-          before,
-          new RegExp(`(?<!use-)server ${name} \\S+`, "g"),
-          `server ${name} ${address}:${postgresPort} port ${apiPort}`,
-        ),
-      text,
-    );
-    const changes: readonly Change[] = [
-      [" port 8008 ", " "],
-      [/ca-file \S+/, `ca-file ${authorityFile}`],
-      ...times,
-      [":5000", `127.0.0.1:${this.writePort}`],
-      [":5001", `127.0.0.1:${this.readPort}`],
-    ];
-    return changes.reduce((before, [what, by]) => replaced(before, what, by), placed);
-  }
 }
 
-/** @throws {Error} if the manual does not have it. */
-function replaced(text: string, what: string | RegExp, by: string): string {
-  const result = text.replace(what, by);
-  if (result === text) throw new Error(`docs/connect.md has no '${String(what)}'`);
-  return result;
+/** The page's first block for HAProxy, with these servers. @throws {Error} if it lacks something that is changed. */
+function section(
+  page: string,
+  servers: readonly BalancedServer[],
+  port: "postgresPort" | "poolerPort",
+  authorityFile: string,
+  more: readonly Change[],
+): string {
+  const [text = ""] = blocksIn(documentAt(page), "haproxy");
+  const changes: readonly Change[] = [
+    ...servers.map(
+      (server): Change => [
+        new RegExp(`(?<!use-)server ${server.name} \\S+`, "g"),
+        `server ${server.name} ${server.address}:${server[port]} port ${server.apiPort}`,
+      ],
+    ),
+    [" port 8008 ", " "],
+    [/ca-file \S+/, `ca-file ${authorityFile}`],
+    ...more,
+  ];
+  return changes.reduce((before, [what, by]) => {
+    const result = before.replace(what, by);
+    if (result === before) throw new Error(`${page} has no '${String(what)}'`);
+    return result;
+  }, text);
 }

@@ -1,9 +1,12 @@
-// Runs each line of its input as a query through postgres.js, and prints the first value. Ends at the first error.
-import { createInterface } from "node:readline";
+// The verbs of ../drivers.ts, with postgres.js.
+import { createReadStream, readFileSync } from "node:fs";
+import { pipeline } from "node:stream/promises";
 import postgres from "postgres";
+import { answerVerbs, endOf, readLine } from "./answer-verbs.mjs";
 
-// One connection: each of a pool meets a dead host once.
-const sql = postgres(process.argv[2], { max: 1 });
+let sql;
+/** The driver replaces an idle connection that has ended. `commit` tells of it, as the drivers without a pool do. */
+let session;
 
 /** As the manual says: such a query was not sent, and is repeated. */
 function query(text) {
@@ -13,5 +16,46 @@ function query(text) {
     .catch((error) => (error.code === "CONNECT_TIMEOUT" ? query(text) : Promise.reject(error)));
 }
 
-for await (const line of createInterface({ input: process.stdin })) console.log((await query(line))[0][0]);
-process.exit();
+async function close() {
+  await sql?.end({ timeout: 0 });
+  return "ok";
+}
+
+await answerVerbs({
+  version: async () => JSON.parse(readFileSync(new URL("../package.json", import.meta.resolve("postgres")))).version,
+  close,
+  async connect(string) {
+    await close();
+    const own = { hasEnded: false };
+    const onclose = () => {
+      own.hasEnded = true;
+    };
+    // One connection: each of a pool meets a dead host once.
+    sql = postgres(string, { max: 1, onclose });
+    await query("SELECT 1");
+    own.hasEnded = false;
+    session = own;
+    return "ok";
+  },
+  value: async (text) => (await query(text))[0][0],
+  async commit(text, value, times) {
+    if (session.hasEnded) throw new Error("the session has ended");
+    return sql.begin(async (inside) => {
+      let rows;
+      // Prepared, as a tagged template is.
+      for (let done = 0; done < Number(times); done++) rows = await inside.unsafe(text, [value], { prepare: true });
+      return rows.columns.length;
+    });
+  },
+  copy: (table, path) =>
+    sql.begin(async (inside) =>
+      pipeline(createReadStream(path), await inside.unsafe(`COPY ${table} FROM STDIN`).writable()),
+    ),
+  async cancel(text) {
+    const running = sql.unsafe(text).execute();
+    const end = endOf(running);
+    await readLine();
+    running.cancel();
+    return end;
+  },
+});
