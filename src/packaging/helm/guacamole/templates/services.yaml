@@ -46,6 +46,8 @@ metadata:
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  # Poolers pass a cancel on to each other, but PgBouncer loses some of those that come at the same moment.
+  sessionAffinity: ClientIP
   selector:
     {{- include "guacamole.selector" . | nindent 4 }}
   ports:
