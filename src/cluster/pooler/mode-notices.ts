@@ -15,6 +15,7 @@ export const DRIVERS_CURES =
 export const TRANSACTION_POOLING_BREAKS = [
   "Transaction pooling breaks some drivers, and those of PHP and Perl then report commits that were rolled back, without any error.",
   DRIVERS_CURES,
+  "pgJDBC loses its connection after a failed COPY, unless it has prepareThreshold=0.",
   "With every driver, nothing of a session lasts beyond a transaction: SET, LISTEN, advisory locks, temporary tables and SQL's PREPARE.",
 ].join(" ");
 
