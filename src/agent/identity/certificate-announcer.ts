@@ -5,7 +5,7 @@ import type { Shown } from "../../cluster/identity/own-files.ts";
 import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { ShownTrust } from "../../cluster/member.ts";
 import { ACCESS_FEATURE_LEVEL, hasPoolers } from "../../cluster/pooler/pooler-access.ts";
-import { MEMBERS_OWN } from "../../cluster/pooler/server-trust.ts";
+import { MEMBERS_OWN, serverCasOf, trustIdOf } from "../../cluster/pooler/server-trust.ts";
 import { memberById } from "../../cluster/state.ts";
 import { placeOf } from "../../decision/desired-settings.ts";
 import { announceCertificate, type CertificateStep } from "../../decision/pooler/announce-certificate.ts";
@@ -66,8 +66,19 @@ export class CertificateAnnouncer {
       shown === "none"
         ? inUse?.shown === null
         : inUse?.shown?.endsAtMs === shown.endsAtMs && isSameJson(inUse.shown.path, shown.path);
-    const step = announceCertificate({ recorded, needed, isShown, phase }, clock.nowMs());
+    const isSpread = isShown || this.#isSpread();
+    const step = announceCertificate({ recorded, isSpread, needed, isShown, phase }, clock.nowMs());
     [this.#step, this.record] = [step.reason === "settled" ? null : step, step.record];
+  }
+
+  #isSpread(): boolean {
+    const { consensus, clock } = this.#self;
+    const { state, observations } = consensus;
+    const wanted = trustIdOf(serverCasOf(state, clock.wallMs()));
+    return state.members.every(({ id, hasPooler }) => {
+      const pooler = observations.get(id)?.status.pooler;
+      return hasPooler !== true || pooler?.state === "down" || pooler?.trustId === wanted;
+    });
   }
 
   #trust(here: Parameters<TrustOf>[0]): ShownTrust {

@@ -44,7 +44,8 @@ export type Route = Pick<PoolerDecision, "primaryId" | "standbyId">;
 
 /** The supervisor takes some of these without a word for the member's end. */
 const TELL_MS = 1_000;
-const BARRIER_MS = 1_000;
+/** A PgBouncer that runs gets no settings before the barrier, so a slow cluster has more time than where its start waits. */
+const BARRIER_MS = { first: 1_000, running: 3_000 };
 /** A load balancer waits for the end of a start, and a command for its new settings. */
 const STARTING_MS = 100;
 /** A report counts for at least so long. A supervisor is replaced in less, and PgBouncer serves meanwhile. */
@@ -159,7 +160,8 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     const { consensus, accessFor, log } = this.options;
     if (!this.#isInformed) {
       await this.#keep({ kind: "describe-pooler" });
-      this.#isInformed = (await consensus.barrier(BARRIER_MS)).kind === "reached";
+      const withinMs = this.#report?.version === undefined ? BARRIER_MS.first : BARRIER_MS.running;
+      this.#isInformed = (await consensus.barrier(withinMs)).kind === "reached";
       // A closed pooler has no clients to lead astray, and needs settings to open again.
       if (!this.#isInformed && this.#report?.version !== undefined && this.#report.state !== "closed")
         return null;

@@ -106,6 +106,8 @@ export interface PoolerStatus {
   readonly spec?: PoolerSpec;
   /** The same for the rules. */
   readonly rulesRevision?: number | null;
+  /** The same for the servers' CAs (`trustIdOf`). Absent: not known, or an older release. */
+  readonly trustId?: string;
   /** Absent: none, or an older release. */
   readonly turnedAway?: readonly TurnedAway[];
   /** Connected clients, and those of them that wait for a server connection. */

@@ -1,7 +1,9 @@
 /** How far poolers can verify the servers. PgBouncer has one way of verifying, and one list of CAs, for all of them. */
+import { hashJson } from "../../base/json-hash.ts";
+import { trustedAuthorities } from "../identity/trusted-authorities.ts";
 import type { ShownTrust } from "../member.ts";
 import type { ClusterState } from "../state.ts";
-import { ACCESS_FEATURE_LEVEL } from "./pooler-access.ts";
+import { ACCESS_FEATURE_LEVEL, type PoolerAccess } from "./pooler-access.ts";
 
 /** Of a server that shows its member's certificate. */
 export const MEMBERS_OWN: ShownTrust = { roots: [], isNamed: true, untilMs: null };
@@ -35,6 +37,22 @@ export function serversTrustOf(
     roots: [...new Set(own.flatMap(({ shows }) => shows?.roots ?? []))],
     obstacles,
   };
+}
+
+type ServerCas = Pick<PoolerAccess, "caPem" | "namelessCaPem">;
+
+/** The CAs by which every pooler is to verify the servers. */
+export function serverCasOf(state: ClusterState, wallMs: number): ServerCas {
+  const { verifies, roots } = serversTrustOf(state, wallMs);
+  const pem = [...trustedAuthorities(state).map(({ certificatePem }) => certificatePem), ...roots]
+    .sort()
+    .join("");
+  return { caPem: verifies === "name" ? pem : null, ...(verifies === "ca" ? { namelessCaPem: pem } : {}) };
+}
+
+/** A pooler reports this of the CAs that PgBouncer has read. */
+export function trustIdOf({ caPem, namelessCaPem }: ServerCas): string {
+  return hashJson({ caPem, namelessCaPem }).slice(0, 16);
 }
 
 function whyUnverified(shows: ShownTrust | undefined, wallMs: number): Unverified | null {

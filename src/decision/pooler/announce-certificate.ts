@@ -2,14 +2,16 @@
 import type { ShownTrust } from "../../cluster/member.ts";
 import { takes, trustOfBoth } from "../../cluster/pooler/server-trust.ts";
 
-/** Poolers read the cluster state each second, and PostgreSQL reloads in less. */
-const SPREAD_MS = 3_000;
-/** Without a leader nothing is recorded, and a certificate may be about to expire. */
+/** PostgreSQL reloads in less. */
+const RELOAD_MS = 3_000;
+/** Without a leader nothing is recorded, a pooler's host may be gone, and a certificate may be about to expire. */
 const HELD_MS_MAX = 60_000;
 
 export interface CertificateView {
   /** What poolers go by. Null: nothing is recorded, so they verify no server. */
   readonly recorded: ShownTrust | null;
+  /** Every pooler that may run has read the CAs of the cluster state. */
+  readonly isSpread: boolean;
   /** Of the certificate in the owner's files. */
   readonly needed: ShownTrust;
   /** The supervisor has given that one to PostgreSQL. */
@@ -19,7 +21,7 @@ export interface CertificateView {
 }
 
 interface Phase {
-  readonly reason: "announcing" | "spreading" | "showing" | "shown" | "settled";
+  readonly reason: "announcing" | "showing" | "shown" | "settled";
   readonly sinceMs: number;
 }
 
@@ -30,7 +32,7 @@ export interface CertificateStep extends Phase {
 }
 
 export function announceCertificate(
-  { recorded, needed, isShown, phase }: CertificateView,
+  { recorded, isSpread, needed, isShown, phase }: CertificateView,
   nowMs: number,
 ): CertificateStep {
   const both = recorded === null ? null : trustOfBoth(recorded, needed);
@@ -41,11 +43,9 @@ export function announceCertificate(
     isHeld,
     record: both,
   });
-  if (!isShown && recorded !== null && !takes(recorded, needed))
-    return step("announcing", ageOf("announcing") < HELD_MS_MAX);
-  const isSpreading = phase?.reason === "announcing" || phase?.reason === "spreading";
-  if (!isShown)
-    return isSpreading && ageOf("spreading") < SPREAD_MS ? step("spreading", true) : step("showing");
-  if (phase !== null && ageOf("shown") < SPREAD_MS) return step("shown");
+  const isKnown =
+    (recorded === null || takes(recorded, needed)) && (isSpread || phase?.reason !== "announcing");
+  if (!isShown) return isKnown ? step("showing") : step("announcing", ageOf("announcing") < HELD_MS_MAX);
+  if (phase !== null && ageOf("shown") < RELOAD_MS) return step("shown");
   return { ...step("settled"), record: needed };
 }

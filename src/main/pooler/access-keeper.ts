@@ -10,7 +10,6 @@ import { hashJson } from "../../base/json-hash.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
-import { trustedAuthorities } from "../../cluster/identity/trusted-authorities.ts";
 import { parametersOf } from "../../cluster/parameters/parameters.ts";
 import { groupsIn } from "../../cluster/pooler/group-members.ts";
 import {
@@ -20,7 +19,7 @@ import {
   rulesOfServer,
 } from "../../cluster/pooler/pooled-rules.ts";
 import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
-import { serversTrustOf } from "../../cluster/pooler/server-trust.ts";
+import { serverCasOf } from "../../cluster/pooler/server-trust.ts";
 import { poolerPasswordOf } from "../../postgres/member-password.ts";
 import type { SupervisorLink } from "../supervisor-link.ts";
 import { PoolerCertificate } from "./pooler-certificate.ts";
@@ -68,14 +67,10 @@ export class AccessKeeper {
     const hasGroups = groupsIn(Object.values(byGroups).flat()) !== null;
     const parameters = parametersOf(state.spec.postgres?.parameters, selfId, roleOf(selfId));
     const needsTls13 = parameters?.["ssl_min_protocol_version"]?.toLowerCase() === "tlsv1.3";
-    const authorities = trustedAuthorities(state).map(({ certificatePem }) => certificatePem);
-    const { verifies, roots } = serversTrustOf(state, clock.wallMs());
-    const caPem = [...authorities, ...roots].sort().join("");
     return {
       password: poolerPasswordOf(state),
       ...(await this.#certificate.signedBy(state.authority, clock.wallMs())),
-      caPem: verifies === "name" ? caPem : null,
-      ...(verifies === "ca" ? { namelessCaPem: caPem } : {}),
+      ...serverCasOf(state, clock.wallMs()),
       shownId: hashJson([installed?.certificatePem ?? null, installed?.caPem ?? null, ownTls ?? null]),
       ...(needsTls13 ? { needsTls13 } : {}),
       ...(hasGroups

@@ -13,6 +13,7 @@ import {
   type PoolerReport,
   type PoolerSettings,
 } from "../../cluster/pooler/pooler.ts";
+import { trustIdOf } from "../../cluster/pooler/server-trust.ts";
 import { findPgBouncer } from "../../postgres/pooler/pgbouncer.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -104,6 +105,7 @@ export class PoolerKeeper {
             standby: leads.standby.member,
             spec: leads.spec,
             rulesRevision: leads.rulesRevision,
+            trustId: trustIdOf(leads.access),
           }),
       clients: sum((pool) => pool.activeClients + pool.waitingClients),
       waiting: sum((pool) => pool.waitingClients),

@@ -65,11 +65,15 @@ function renewal(
   needed: ShownTrust,
   hasLeader = true,
   seconds = 10,
+  spreadAt = 2,
 ): readonly string[] {
   let [recorded, isShown, phase]: [ShownTrust | null, boolean, CertificateStep | null] = [first, false, null];
   const seen: string[] = [];
   for (let second = 0; second < seconds; second += 1) {
-    const step = announceCertificate({ recorded, needed, isShown, phase }, second * 1_000);
+    const step = announceCertificate(
+      { recorded, isSpread: second >= spreadAt, needed, isShown, phase },
+      second * 1_000,
+    );
     [recorded, isShown, phase] = [
       hasLeader ? step.record : recorded,
       !step.isHeld,
@@ -87,4 +91,10 @@ test("a certificate of another CA waits for the poolers, and no other does", () 
   expect(renewal(OLD, { ...OLD, untilMs: 9e10 })).toEqual(["old*"]);
   expect(renewal(null, next)).toEqual(["none*", "new*"]);
   expect(renewal(OLD, next, false, 70)).toEqual(["old", "old*"]);
+});
+
+test("it waits for a slow pooler, and a minute for one that is gone", () => {
+  const next = { ...OLD, roots: ["new"] };
+  expect(renewal(OLD, next, true, 40, 50)).toEqual(["old+new"]);
+  expect(renewal(OLD, next, true, 70, 1_000)).toEqual(["old+new", "old+new*", "new*"]);
 });
