@@ -68,7 +68,11 @@ export const passwordRoutes = [
       if (![body.verifier, body.withPresentSalt].every(isScramVerifier))
         throw invalidInput("Both fields must be SCRAM-SHA-256 verifiers. Nothing was changed.");
       const present = (await presentOf(call))?.verifier ?? "";
-      const password = isSameText(present, body.withPresentSalt) ? present : body.verifier;
+      const saltOf = (each: string) => each.slice(0, each.lastIndexOf("$"));
+      // If the primary does not say, the present salt is right for the same password and for another.
+      const isOther =
+        saltOf(present) === saltOf(body.withPresentSalt) && !isSameText(present, body.withPresentSalt);
+      const password = isOther ? body.verifier : body.withPresentSalt;
       const roles = await requestedRoles(ports, caller, state, { [params.name]: { password } }, false);
       return declare(ports, snapshot, { roles });
     },
