@@ -21,8 +21,6 @@ import {
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { type ClusterSnapshot, statusOf } from "../cluster-snapshot.ts";
 
-/** A pooler keeps an unused server connection for so long. So an unknown session that has ended sooner was a direct client's. */
-const PROMPT_MS = 1_500;
 /** After a longer time a process id may belong to another session. */
 const SAME_PID_MS = 60_000;
 
@@ -56,7 +54,10 @@ export interface Sighting {
   readonly sinceMs: number;
 }
 
-/** One for each role that has transaction pooling. A failure of an unknown session counts only under a driver's name. */
+/**
+ * One for each role that has transaction pooling. A failure of an unknown session counts under a driver's name, however soon the session
+ * has ended: a pause, a renewal and a tight budget all close a server connection with its transaction.
+ */
 export function pooledFailures(
   snapshot: ClusterSnapshot,
   { failures, backends, sinceMs }: Sighting,
@@ -71,7 +72,7 @@ export function pooledFailures(
     const isDrivers = DRIVERS_NAME.test(statement);
     const counts =
       backend === undefined
-        ? isDrivers && (pid === null || backends === null || lateMs > PROMPT_MS)
+        ? isDrivers
         : backend.isPooled && mayHaveTransactions(snapshot, backend.role, isDrivers);
     const role = backend?.role ?? null;
     if (counts && (isDrivers || !found.has(role)))

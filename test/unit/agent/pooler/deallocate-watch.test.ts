@@ -127,9 +127,15 @@ test("a server connection that is closed for its age right after the failure is 
   expect(roles()).toEqual({ app: { mode: "session" } });
 });
 
+test("a new server connection that is closed with its transaction is a warning without a role", async () => {
+  const { look, roles, warnings } = await watching();
+  await look(linesOf(GONE));
+  expect([roles(), warnings()]).toEqual([undefined, [expect.stringContaining("the role is not known")]]);
+});
+
 test("direct clients and sessions fail by their own fault", async () => {
   const { cluster, look } = await watching({ roles: { "my app": { mode: "session" } } });
-  await look(linesOf(DIRECT) + linesOf(GONE) + linesOf(ODD));
+  await look(linesOf(DIRECT) + linesOf(ODD));
   await look(linesOf(GONE, "mine"), 5_000);
   expect(cluster.entries).toBe(0);
 });
