@@ -42,10 +42,16 @@ export function hasServers({ activeServers, idleServers }: Pool): boolean {
   return activeServers + idleServers > 0;
 }
 
-/** The names that have server connections, and no client of any role. */
-export function desertedNames(pools: readonly Pool[]): readonly string[] {
+/**
+ * The names that have no client of any role, and are still to be renewed. Until then PgBouncer greets a client without a login to the
+ * server, and answers its first query with the error of the pool's last login, however old.
+ *
+ * @param served the names that have had server connections since their last renewal.
+ */
+export function desertedNames(pools: readonly Pool[], served: ReadonlySet<string>): readonly string[] {
   const used = new Set(pools.filter(hasClients).map(({ database }) => database));
-  const open = new Set(pools.filter(hasServers).map(({ database }) => database));
+  const isOpen = (pool: Pool) => hasServers(pool) || served.has(pool.database);
+  const open = new Set(pools.filter(isOpen).map(({ database }) => database));
   return [...open].filter((name) => !used.has(name));
 }
 

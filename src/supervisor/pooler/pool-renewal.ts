@@ -57,6 +57,8 @@ export class PoolRenewal {
   readonly #primary: Seen = { known: null, refused: { logins: [], atMs: 0 }, isAsked: false };
   readonly #standby: Seen = { known: null, refused: { logins: [], atMs: 0 }, isAsked: false };
   readonly #due = new Set<string>();
+  /** See `desertedNames`. */
+  #served: ReadonlySet<string> = new Set();
   #rests: Rests = new Map();
   /** When no pool was in use last. */
   #restedAtMs = Number.NEGATIVE_INFINITY;
@@ -91,7 +93,7 @@ export class PoolRenewal {
   /** `min_pool_size` keeps a pool's last connection, also when its clients have left. @param pools as they are now. */
   async closeUnused(pools: readonly Pool[]): Promise<void> {
     const { console, clock } = this.#options;
-    const deserted = desertedNames(pools);
+    const deserted = desertedNames(pools, this.#served);
     const uses = deserted.length === 0 ? [] : [...(await console.uses())];
     const counted = new Map(uses.filter(([name]) => deserted.includes(name)));
     const { rests, unused } = findUnused(this.#rests, counted, clock.nowMs());
@@ -99,6 +101,8 @@ export class PoolRenewal {
     // Without clients they have no logins. A name that the console does not take is renewed with all others, which may have some.
     await console.reconnect(unused.filter((name) => consoleWord(name) !== null));
     for (const name of unused) if (consoleWord(name) === null) this.#due.add(name);
+    const served = pools.filter((pool) => hasServers(pool) || this.#served.has(pool.database));
+    this.#served = new Set(served.map(({ database }) => database).filter((name) => !unused.includes(name)));
   }
 
   /** A server is asked once at the start, and then only while applications use it. */

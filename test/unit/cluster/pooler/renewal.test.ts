@@ -44,7 +44,8 @@ test("a name is deserted if it has server connections, and no role has a client 
     pool("shared", "app", { idleServers: 1 }),
     pool("shared", "bob", { waitingClients: 1 }),
   ];
-  expect(desertedNames(pools)).toEqual(["left"]);
+  expect(desertedNames(pools, new Set())).toEqual(["left"]);
+  expect(desertedNames(pools, new Set(["empty", "shared", "dropped"]))).toEqual(["left", "empty"]);
 });
 
 test("clients that come and leave between two looks keep a name in use", () => {
