@@ -18,6 +18,7 @@ import type {
 } from "../../cluster/pooler/pooler.ts";
 import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
 import { POOLER_FEATURE_LEVEL, poolingOf } from "../../cluster/pooler/pooler-spec.ts";
+import { resets } from "../../cluster/pooler/reset-default.ts";
 import { memberName } from "../../cluster/state.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
@@ -190,6 +191,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
     return {
       host: this.options.host,
       spec: poolingOf(state.spec),
+      ...(resets(state) ? { resets: true } : {}),
       primary: this.#serverOf(primaryId),
       standby: this.#serverOf(standbyId),
       ...(state.following == null ? {} : { isReadOnly: true }),

@@ -4,7 +4,13 @@ import type { MemberId } from "../../base/ids.ts";
 import { isSameJson } from "../../base/json-hash.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import { type PoolerReport, type PoolerStatus, READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
-import { POOLER_FEATURE_LEVEL, poolerOf, poolingOf } from "../../cluster/pooler/pooler-spec.ts";
+import {
+  CHOICE_FEATURE_LEVEL,
+  POOLER_FEATURE_LEVEL,
+  poolerOf,
+  poolingOf,
+} from "../../cluster/pooler/pooler-spec.ts";
+import { resets } from "../../cluster/pooler/reset-default.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import type { Warning } from "../status/warning.ts";
@@ -45,7 +51,7 @@ export async function poolerReportOf(
 }
 
 export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts): Promise<PoolerDocument> {
-  const { members, spec } = snapshot.state;
+  const { members, spec, featureLevel } = snapshot.state;
   const hosts = poolersOf(snapshot).map(async ({ id, name, status }) => ({
     member: name,
     ...describeMemberPooler(status),
@@ -57,7 +63,11 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
     (pools ?? []).filter(({ database }) => standby === primary || !database.endsWith(READ_SUFFIX)),
   );
   return {
-    settings: describePoolerSpec(poolerOf(spec), snapshot.state),
+    settings: {
+      ...describePoolerSpec(poolerOf(spec), snapshot.state),
+      // Below that level answers are those of release 0.4.0.
+      ...(featureLevel < CHOICE_FEATURE_LEVEL || resets(snapshot.state) ? {} : { reset: false }),
+    },
     budget,
     hosts: described,
     unheard: members

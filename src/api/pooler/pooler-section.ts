@@ -14,8 +14,8 @@ import {
   pooledRoleOf,
   poolerOf,
 } from "../../cluster/pooler/pooler-spec.ts";
+import { type PooledCluster, resetsByDefault } from "../../cluster/pooler/reset-default.ts";
 import { validateRoleName } from "../../cluster/roles/check-role.ts";
-import type { ClusterState } from "../../cluster/state.ts";
 import { orNull } from "../http/schema.ts";
 import { contradiction, section } from "../spec/section.ts";
 import { modeNoticesOf } from "./describe-modes.ts";
@@ -29,8 +29,6 @@ import {
 import { requireAdminToAdmit } from "./require-admin-to-admit.ts";
 
 const PAUSE_TIMEOUT_MS_MIN = 100;
-
-type Cluster = Pick<ClusterState, "spec" | "featureLevel">;
 
 export const pooler = section("pooler", {
   scope: "operator",
@@ -46,7 +44,10 @@ export const pooler = section("pooler", {
   checkOnServers: async (target, call) => ({ notices: await modeNoticesOf(target, call) }),
 });
 
-export function describePoolerSpec(spec: PoolerSpec, { featureLevel }: Cluster): PoolerDocument["settings"] {
+export function describePoolerSpec(
+  spec: PoolerSpec,
+  { featureLevel }: PooledCluster,
+): PoolerDocument["settings"] {
   const { mode, isChosen, roles, pauseTimeoutMs, ...rest } = spec;
   const isInDoubt = mode === "transaction" && featureLevel >= CHOICE_FEATURE_LEVEL;
   return {
@@ -62,7 +63,7 @@ export function describePoolerSpec(spec: PoolerSpec, { featureLevel }: Cluster):
  * A section that chooses no mode takes no choice back. Ansible and the Helm chart apply their file again and again, and one with only sizes would
  * otherwise return roles to a mode in which their drivers lose commits.
  */
-function sentPoolerSpec(sent: PoolerSpecBody, state: Cluster): PoolerSpec | null {
+function sentPoolerSpec(sent: PoolerSpecBody, state: PooledCluster): PoolerSpec | null {
   const present = poolerOf(state.spec);
   // An old export may well overwrite session pooling, and the warning then has to come back.
   const isChosen = isChoice(sent, state.spec.pooler === undefined || present.isChosen === true);
@@ -77,7 +78,7 @@ function sentPoolerSpec(sent: PoolerSpecBody, state: Cluster): PoolerSpec | null
 }
 
 /** The section after `PATCH /v1/pooler`. Null: the defaults. @throws {ApiProblem} 422 */
-export function changedPoolerSpec(change: PoolerChange, state: Cluster): PoolerSpec | null {
+export function changedPoolerSpec(change: PoolerChange, state: PooledCluster): PoolerSpec | null {
   const present = poolerOf(state.spec);
   const changed = Object.entries(change.roles ?? {}).map(([name, sent]) => {
     const { mode, ...rest } = sent === null ? {} : { ...pooledRoleOf(present, name), ...sent };
@@ -105,23 +106,19 @@ function isChoice(sent: Omit<PoolerSpecBody, "roles" | "reserve">, ifComplete: b
 }
 
 /** Null: the defaults. Below the level of choices, `transaction` is stored as release 0.4.0 stores it. */
-function poolerSpecFrom(
-  sent: PoolerSpecBody,
-  isChosen: boolean,
-  { featureLevel }: Cluster,
-): PoolerSpec | null {
+function poolerSpecFrom(sent: PoolerSpecBody, isChosen: boolean, state: PooledCluster): PoolerSpec | null {
   const { pauseTimeout, isModeChosen: _, roles: sentRoles = {}, reset, readFallback, ...rest } = sent;
   const parsed = parseDuration(pauseTimeout ?? formatDuration(DEFAULT_POOLER.pauseTimeoutMs));
   if (!parsed.ok) throw contradiction("pooler.pauseTimeout", parsed.error);
   if (parsed.value < PAUSE_TIMEOUT_MS_MIN || parsed.value > PAUSE_TIMEOUT_MS_MAX)
     throw contradiction("pooler.pauseTimeout", "it must be from 100ms to 30s");
   const roles = pooledRolesFrom(sentRoles);
-  const isMarked = isChosen && rest.mode !== "session" && featureLevel >= CHOICE_FEATURE_LEVEL;
+  const isMarked = isChosen && rest.mode !== "session" && state.featureLevel >= CHOICE_FEATURE_LEVEL;
   const spec: PoolerSpec = {
     ...DEFAULT_POOLER,
     ...rest,
     pauseTimeoutMs: parsed.value,
-    ...(reset === false ? { reset } : {}),
+    ...(reset === undefined || reset === resetsByDefault(state) ? {} : { reset }),
     ...(readFallback === "none" ? { readFallback } : {}),
     ...(isMarked ? { isChosen: true } : {}),
     ...(roles.length === 0 ? {} : { roles: Object.fromEntries(roles) }),

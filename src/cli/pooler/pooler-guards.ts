@@ -1,6 +1,7 @@
 /** The options of `pooler set` that trade a guard for speed or for availability. */
 import { Option } from "@commander-js/extra-typings";
 import type { PoolerChange, PoolerDocument } from "../../api/pooler/pooler-documents.ts";
+import { UNNAMED_STATEMENTS } from "../../cluster/pooler/mode-notices.ts";
 import { yesOrNo } from "../client/client-command.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { warnFirst } from "../client/warn-first.ts";
@@ -8,7 +9,7 @@ import { warnFirst } from "../client/warn-first.ts";
 export const resetOption = () =>
   yesOrNo(
     "--reset <yes|no>",
-    "whether transaction pooling resets a server connection between two clients (at first: yes)",
+    "whether transaction pooling resets a server connection between two clients (at first: yes; after an upgrade from 0.4.0: no)",
   ).conflicts("role");
 
 export const readFallbackOption = () =>
@@ -24,6 +25,8 @@ interface GuardOptions {
 
 const WITHOUT_RESET =
   " Without the reset, a client's settings, role, temporary tables, LISTEN and advisory locks reach the next client of its pool. After a migration, prepared statements fail until 'guacamole pooler reconnect'.";
+
+const WITH_RESET = ` With the reset, a SET ends with its transaction, without an error: put search_path and the like on the role first. ${UNNAMED_STATEMENTS}`;
 
 /** Their part of the request. */
 export function guardsOf({
@@ -42,13 +45,14 @@ export async function announceGuards(
   options: GuardOptions,
   read: () => Promise<PoolerDocument>,
 ): Promise<void> {
-  if (options.reset !== "no" && options.readFallback !== "none") return;
+  if (options.reset === undefined && options.readFallback !== "none") return;
   const { settings, hosts } = await read();
   const onPrimary = hosts.filter(
     ({ state, primary, standby }) => state !== "read-only" && primary !== null && standby === primary,
   );
   const losses = [
     options.reset === "no" && settings.reset !== false ? WITHOUT_RESET : "",
+    options.reset === "yes" && settings.reset === false ? WITH_RESET : "",
     options.readFallback === "none" && settings.readFallback !== "none" && onPrimary.length > 0
       ? ` No standby serves readers on ${onPrimary.map(({ member }) => member).join(", ")} now, so the clients of NAME_ro are disconnected and refused there.`
       : "",

@@ -9,6 +9,7 @@ import { FEATURE_LEVEL } from "../feature-level.ts";
 import { admit } from "../history/admit.ts";
 import { line } from "../history/operation-lines.ts";
 import { CLAIMS_LEVEL } from "../history/operations.ts";
+import { keptReset } from "../pooler/reset-default.ts";
 import { withoutOrphans } from "../release-0-4-0/orphans.ts";
 import { droppedSlotsWith } from "../replication/apply-slots.ts";
 import type { ClusterState } from "../state.ts";
@@ -100,7 +101,7 @@ export function raiseFeatureLevel(
     `the log is of feature level ${change.level}; this binary understands up to ${FEATURE_LEVEL} (upgrade it)`,
   );
   if (change.level <= state.featureLevel) return refuse(state, "feature-level-reached");
-  const raised = { ...state, featureLevel: change.level };
+  const raised = { ...state, ...keptReset(state, change.level), featureLevel: change.level };
   return accept(
     change.level < CLAIMS_LEVEL ? raised : withoutOrphans(raised, command),
     event(command, "cluster.feature-level", { level: change.level }),

@@ -12,11 +12,17 @@ import {
 export const DRIVERS_CURES =
   "PHP's PDO needs PDO::PGSQL_ATTR_DISABLE_PREPARES => true, Perl's DBD::Pg needs pg_server_prepare => 0, and psycopg 3 needs prepare_threshold=None.";
 
+/** They prepare an unnamed statement in a round trip of its own, and the reset drops it. */
+export const UNNAMED_STATEMENTS =
+  "Go's lib/pq needs binary_parameters=yes, and pgx must keep its statement cache on.";
+
 export const TRANSACTION_POOLING_BREAKS = [
   "Transaction pooling breaks some drivers, and those of PHP and Perl then report commits that were rolled back, without any error.",
   DRIVERS_CURES,
+  UNNAMED_STATEMENTS,
   "pgJDBC loses its connection after a failed COPY, unless it has prepareThreshold=0.",
   "With every driver, nothing of a session lasts beyond a transaction: SET, LISTEN, advisory locks, temporary tables and SQL's PREPARE.",
+  "After a migration that changes the types of results, clients must connect again, or they can read wrong values.",
 ].join(" ");
 
 /** The supervisor's `ModeChange` ends the clients. */

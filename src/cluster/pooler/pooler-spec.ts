@@ -29,8 +29,8 @@ export interface PoolerSpec {
   readonly maxClients: number;
   /** How long a planned change waits for running transactions, while new ones are held. */
   readonly pauseTimeoutMs: number;
-  /** In transaction mode a server connection goes to the next client as it is. Absent: it is reset. */
-  readonly reset?: false;
+  /** In transaction mode a server connection is reset after each transaction. Absent: as `resetsByDefault` says. */
+  readonly reset?: boolean;
   /** `NAME_ro` is refused while no standby serves. Absent: it leads to the primary then. */
   readonly readFallback?: "none";
 }

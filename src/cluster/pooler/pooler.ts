@@ -44,6 +44,8 @@ export interface PoolerPeers {
 export interface PoolerSettings {
   readonly host: PoolerHost;
   readonly spec: PoolerSpec;
+  /** Server connections are reset after each transaction. Absent: they are not, as in release 0.4.0. */
+  readonly resets?: true;
   readonly primary: PooledServer;
   /** For readers. It is the primary while no standby can serve them. */
   readonly standby: PooledServer;

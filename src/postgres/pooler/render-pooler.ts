@@ -11,7 +11,7 @@ import {
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { authQuery } from "./login-function.ts";
-import { beyondSize, GATE_OPEN, UNHURRIED } from "./pool-limits.ts";
+import { beyondSize, GATE_OPEN, unhurried } from "./pool-limits.ts";
 import { renderPoolerHba } from "./render-pooler-hba.ts";
 import { userLines } from "./render-pooler-users.ts";
 import { RESET_QUERY, readerSetup } from "./reset-query.ts";
@@ -181,7 +181,7 @@ function target(
     .join(" ");
 }
 
-function settingsOf({ host, spec, patienceMs = 0 }: PoolerSettings) {
+function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
   const patienceSeconds = Math.ceil(patienceMs / 1000);
   return {
     listen_addr: host.listen.host,
@@ -196,12 +196,12 @@ function settingsOf({ host, spec, patienceMs = 0 }: PoolerSettings) {
     default_pool_size: spec.poolSize,
     reserve_pool_size: beyondSize(spec.mode),
     ...GATE_OPEN,
-    ...UNHURRIED,
+    ...unhurried(resets === true),
     // The supervisor has up to six sessions.
     max_client_conn: spec.maxClients + 6,
     server_reset_query: RESET_QUERY,
     // After a session it runs in any case.
-    server_reset_query_always: spec.reset === false ? 0 : 1,
+    server_reset_query_always: resets === true ? 1 : 0,
     max_prepared_statements: 200,
     // After a failed login a pool refuses queries until another has worked. This has it try without a client's query, and soon.
     min_pool_size: 1,

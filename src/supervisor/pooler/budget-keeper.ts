@@ -127,7 +127,7 @@ export class BudgetKeeper {
       share.shortSessions > 0 &&
       nowMs - this.#pausedAtMs >= SESSION_WAIT_MS &&
       onlySessionsWaitLong(settings, pools);
-    await console.limit(poolLimits(share.size, share.takesBack, refuses));
+    await console.limit(poolLimits(share.size, share.takesBack, refuses, settings.resets));
     if (share.admitsSessions) await console.admitSessions();
     if (nowMs - this.#grownAtMs < GROWING_MS) return LOOK_MS.growing;
     if (share.reason !== "roomy") return LOOK_MS.tight;

@@ -63,6 +63,6 @@ test("the two guards are stored only while they differ from the default, and say
 
 test("they wait for the end of an upgrade", async () => {
   member.fake.state = stateOf({ featureLevel: 6 });
-  for (const option of ["--reset no", "--read-fallback none"])
+  for (const option of ["--reset yes", "--read-fallback none"])
     expect((await run(`pooler set ${option} --no-wait`)).code).toBe(3);
 });

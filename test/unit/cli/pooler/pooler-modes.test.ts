@@ -16,8 +16,10 @@ import {
   poolerOf,
   poolingOf,
 } from "../../../../src/cluster/pooler/pooler-spec.ts";
+import { resets } from "../../../../src/cluster/pooler/reset-default.ts";
 import type { DeclaredSpec } from "../../../../src/cluster/roles/declared.ts";
 import { decideFirstMode } from "../../../../src/decision/pooler/first-mode.ts";
+import { accepted } from "../../../support/applied-commands.ts";
 import { applyCommands, M1, read, request, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -81,6 +83,25 @@ test("no warning without poolers, with a stored session, or while the choice can
   expect([isWarned(), stored()]).toEqual([false, STORED]);
   expect((await run("spec export")).out).not.toContain("isModeChosen");
   expect((await set("--role app --mode session")).code).toBe(3);
+});
+
+test("an upgrade turns on no reset, and neither does a choice or a file that does not name it", async () => {
+  const upgraded = (pooler: PoolerSpec) => {
+    begin(pooler, 6);
+    expect(resets(state())).toBe(false);
+    member.fake.state = accepted(state(), { kind: "raise-feature-level", level: 7 });
+  };
+  upgraded({ ...STORED, mode: "session" });
+  expect(resets(state())).toBe(true);
+  upgraded(STORED);
+  expect((await run("spec export")).out).not.toContain("reset");
+  expect((await set("--mode transaction")).out).toContain("no reset between clients");
+  await apply("pooler: { poolSize: 31 }");
+  expect([stored().poolSize, resets(state())]).toEqual([31, false]);
+  expect((await set("--reset yes")).err).toContain("a SET ends with its transaction");
+  await set("--pool-size 32");
+  expect((await run("spec export")).out).toContain("reset: true");
+  expect(resets(state())).toBe(true);
 });
 
 test("sizes, exports and answers that are sent back choose nothing", async () => {
