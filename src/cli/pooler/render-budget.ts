@@ -8,7 +8,8 @@ export function reserveOption(text: string): number | "default" {
 
 /** The line of `pooler show`. None without a pooler. */
 export function budgetLines({ budget, hosts }: PoolerDocument): readonly string[] {
-  if (budget === null)
+  // A member of release 0.4.0 has no such field.
+  if (budget == null)
     return hosts.length === 0 ? [] : ["budget: no pooler has counted the primary's connections"];
   const { used, connections, available, maxConnections, privileged, reserve, own } = budget;
   const taken = available < connections ? `, ${connections - available} taken by direct clients` : "";
