@@ -23,7 +23,7 @@ import { memberName } from "../../cluster/state.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { decidePooler, type PoolerDecision } from "../../decision/pooler/decide-pooler.ts";
-import { judgeOtherPoolers, laterPoolers } from "../../decision/pooler/other-poolers.ts";
+import { judgeOtherPoolers, laterPoolers, othersHaveNoReaders } from "../../decision/pooler/other-poolers.ts";
 import { peersOf } from "../../decision/pooler/peers.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
 import { deadlineMsOf } from "../../supervisor/socket/messages.ts";
@@ -185,7 +185,8 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
   }
 
   #settingsFor({ primaryId, standbyId }: Route, access: PoolerAccess): PoolerSettings {
-    const { state } = this.options.consensus;
+    const { state, observations } = this.options.consensus;
+    const { selfId } = this.options;
     // The supervisor alone cannot work out the rules of another primary.
     const isAlike = accessInForce(state).hba.every(({ members }) => members === undefined);
     return {
@@ -197,11 +198,12 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
       ...(state.following == null ? {} : { isReadOnly: true }),
       patienceMs: patienceOf(state.spec).hostMs,
       servers: isAlike ? dataMembers(state).map(({ id }) => this.#serverOf(id)) : [],
-      peers: peersOf(state, this.options.consensus.observations, this.options.selfId),
+      peers: peersOf(state, observations, selfId),
       access,
       rulesRevision: givenAccess(state)?.revision ?? null,
       clusterId: state.clusterId,
-      ...(laterPoolers(state, this.options.selfId).length > 0 ? { hasLaterPooler: true } : {}),
+      ...(laterPoolers(state, selfId).length > 0 ? { hasLaterPooler: true } : {}),
+      ...(othersHaveNoReaders({ state, selfId, observations }) ? { othersHaveNoReaders: true } : {}),
     };
   }
 

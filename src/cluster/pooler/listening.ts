@@ -32,12 +32,16 @@ export interface PoolerFailure {
 export interface ListeningView {
   /** Null: it listens. */
   readonly closedFor: ClosedFor | null;
+  /** It listens only for readers. */
+  readonly holdsWriters: boolean;
+  /** When a query last reached its readers' server. Null: none has, or no pooler of the cluster has had a reader. */
+  readonly servedReadersAtMs: number | null;
   /** It holds clients for the next primary. */
   readonly isPaused: boolean;
   /** Of the last query through it, which needs no port. `passed` is also one that has reached a standby of a site that follows. */
   readonly check: PoolerFailure | "passed" | "none-yet";
   readonly others: OtherPoolers;
-  /** When `others` was last `fail` or `wait`. After a cause that was common to all, one pooler is the first to serve again. */
+  /** When `others` was last `fail` or `wait`, or became `serve`. After a cause that was common to all, one pooler is the first to serve again. */
   readonly othersFailedAtMs: number;
   /** Since when the primary shows later rules than the pooler has. Null: it does not. */
   readonly staleSinceMs: number | null;
@@ -49,7 +53,8 @@ export type Listening =
   | { readonly listens: false; readonly reason: ClosedFor }
   | {
       readonly listens: true;
-      readonly reason: "serves" | "holds-clients" | "borne" | "none-better" | "last";
+      /** `readers`: writers get no answer, as from a dead host. */
+      readonly reason: "serves" | "holds-clients" | "borne" | "none-better" | "last" | "readers";
     };
 
 /** A member that is restarted, or upgraded, is back by then. */
@@ -59,22 +64,25 @@ const STALE_MS_MIN = 5_000;
 export function decideListening(view: ListeningView): Listening {
   const { closedFor, check, others, staleSinceMs, patienceMs, nowMs } = view;
   const isClosed = closedFor !== null;
+  const asBefore = isClosed ? closed(closedFor) : open(view.holdsWriters ? "readers" : "borne");
   const isOver = (sinceMs: number, borneMs: number) => nowMs - sinceMs >= Math.max(borneMs, patienceMs);
   if (view.isPaused) return isClosed ? closed(closedFor) : open("holds-clients");
   if (staleSinceMs !== null && (isClosed || isOver(staleSinceMs, STALE_MS_MIN))) return closed("stale-rules");
   if (check === "passed") return open("serves");
   // Its readers, and writers that wait for a primary, have nowhere else to go.
   if (others === "fail") return open("none-better");
-  if (check === "none-yet") return isClosed ? closed(closedFor) : open("borne");
+  if (check === "none-yet") return asBefore;
   if (others === "wait") return isClosed ? closed(closedFor) : open("none-better");
-  if (!isClosed && !isOver(Math.max(check.sinceMs, view.othersFailedAtMs), check.borneMs))
-    return open("borne");
+  if (!isClosed && !isOver(Math.max(check.sinceMs, view.othersFailedAtMs), check.borneMs)) return asBefore;
   // Another pooler would meet the same limit, and this one serves on the connections that it has.
   if (!isClosed && check.kind === "crowded") return open("none-better");
   if (others === "serve") return closed("another-serves");
   if (check.kind === "refused") return closed("login-refused");
   // If all hosts are cut from each other, readers end up at the last. It keeps nobody from another pooler.
-  return others === "unheard" ? closed("cut-off") : open("last");
+  if (others === "unheard-before") return open("last");
+  // A cut looks like the death of all other hosts, after which readers have only this one.
+  const { servedReadersAtMs: servedAtMs } = view;
+  return servedAtMs === null || isOver(servedAtMs, check.borneMs) ? closed("cut-off") : open("readers");
 }
 
 const closed = (reason: ClosedFor): Listening => ({ listens: false, reason });

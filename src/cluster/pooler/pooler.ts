@@ -64,6 +64,8 @@ export interface PoolerSettings {
   readonly clusterId?: string;
   /** Another one follows it in the connection string. Absent: none does. */
   readonly hasLaterPooler?: true;
+  /** Each other pooler has said that it has had no reader. Absent: one may have. */
+  readonly othersHaveNoReaders?: true;
 }
 
 /** New transactions wait. The supervisor ends it `ms` after it first heard of `id`, whatever it is told later. */
@@ -99,6 +101,8 @@ export interface PoolerStatus {
   readonly closedFor?: ClosedFor;
   /** The last query through it has failed, though its state may not say so yet. Absent: it has not. */
   readonly hasFailed?: true;
+  /** No client has asked it for a readers' name. Absent: one has, or that is not known. */
+  readonly hasNoReaders?: true;
   /** PgBouncer's. Absent: not known. */
   readonly version?: string;
   /** The members that it leads to, as PgBouncer shows it. Absent: not known. */

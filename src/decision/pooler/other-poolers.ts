@@ -20,6 +20,14 @@ export function laterPoolers({ members }: ClusterState, selfId: MemberId): reado
   return members.slice(members.findIndex(({ id }) => id === selfId) + 1).filter(({ hasPooler }) => hasPooler);
 }
 
+/** By their last word. Readers use the first host that answers, so the others' readers are this one's when it is left alone. */
+export function othersHaveNoReaders({ state, selfId, observations }: Omit<ReaderView, "nowMs">): boolean {
+  return state.members.every(
+    ({ id, hasPooler }) =>
+      id === selfId || hasPooler !== true || observations.get(id)?.status.pooler?.hasNoReaders === true,
+  );
+}
+
 /** With a leader only the poolers that are heard count: this host is then on the side that may have a primary. */
 export function judgeOtherPoolers(view: OtherPoolersView): OtherPoolers {
   const { state, selfId, observations, voterIds } = view;

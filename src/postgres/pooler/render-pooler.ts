@@ -85,9 +85,14 @@ export interface PoolerFiles {
   readonly mark: string;
 }
 
+interface Rendered extends PoolerSettings {
+  /** Writers' logins wait for the name that leads nowhere, which the supervisor has paused. */
+  readonly holdsWriters?: boolean;
+}
+
 /** PgBouncer reads them at its start and at each reload. `formerRoles`: see `userLines`. */
 export function renderPooler(
-  settings: PoolerSettings,
+  settings: Rendered,
   allNames: readonly PooledName[],
   places: PoolerPlaces,
   formerRoles: readonly string[] = [],
@@ -124,7 +129,7 @@ export function renderPooler(
 }
 
 /** No standby serves, and readers are not to reach the primary. PgBouncer cuts off the clients of a name that it loses. */
-function withholdsReaders({ spec, primary, standby, isReadOnly }: PoolerSettings): boolean {
+export function withholdsReaders({ spec, primary, standby, isReadOnly }: PoolerSettings): boolean {
   return spec.readFallback === "none" && standby.member === primary.member && isReadOnly !== true;
 }
 
@@ -150,7 +155,11 @@ export function loginEnvironment(
   };
 }
 
-function databaseLines({ primary, standby, spec }: PoolerSettings, names: readonly PooledName[]): string[] {
+function databaseLines(
+  { primary, standby, spec, holdsWriters }: Rendered,
+  names: readonly PooledName[],
+): string[] {
+  const writing = { auth_dbname: holdsWriters === true ? OWN_NAMES.mark : OWN_NAMES.primary };
   // However small the budget makes the pools, these keep a new connection beside some that hang on a dead server, and keep it for long.
   const spared = { reserve_pool_size: String(spec.poolSize), server_lifetime: "3600" };
   const own = { dbname: POOLER_DATABASE, pool_mode: "transaction", ...spared };
@@ -161,14 +170,14 @@ function databaseLines({ primary, standby, spec }: PoolerSettings, names: readon
     ...names.map(({ name, database: { name: dbname, oid } }) => {
       // Only a line of its own can tell the function which database a client asks for.
       const auth = { auth_query: authQuery(dbname) };
-      if (name === dbname) return `${name} = ${target(primary, { auth_dbname: OWN_NAMES.primary, ...auth })}`;
+      if (name === dbname) return `${name} = ${target(primary, { ...writing, ...auth })}`;
       const reading = {
         auth_dbname: OWN_NAMES.standby,
         connect_query: readerSetup(oid),
       };
       return `${name} = ${target(standby, { dbname, ...reading, ...auth })}`;
     }),
-    `* = ${target(primary, { auth_dbname: OWN_NAMES.primary })}`,
+    `* = ${target(primary, writing)}`,
   ];
 }
 

@@ -46,6 +46,9 @@ export class PoolerCheck {
   shownRules: string | null = null;
   /** How many the primary had at the last check. */
   processes = "";
+  /** When `tryReaders` last passed. Null: never. */
+  servedReadersAtMs: number | null = null;
+  readonly #socketPath: string;
   readonly #session: PoolerSession;
   readonly #clock: Clock;
   #found: "starting" | "serving" | "read-only" = "starting";
@@ -53,11 +56,13 @@ export class PoolerCheck {
   /** Changes when the result of a check that is under way says nothing any more. */
   #round = 0;
   #isUnderWay = false;
+  #isTryingReaders = false;
   #hasStanding = false;
   #hasPassed = false;
 
   constructor(socketPath: string, clock: Clock) {
     this.#session = new PoolerSession({ socketPath, user: POOLER_ROLE, database: OWN_NAMES.primary }, clock);
+    this.#socketPath = socketPath;
     this.#clock = clock;
   }
 
@@ -138,6 +143,24 @@ export class PoolerCheck {
       return null;
     } finally {
       this.#isUnderWay = false;
+    }
+  }
+
+  /** Whether readers could log in. It matters only while writers' queries fail. Never rejects. */
+  async tryReaders(): Promise<void> {
+    if (this.#isTryingReaders) return;
+    this.#isTryingReaders = true;
+    const place = { socketPath: this.#socketPath, user: POOLER_ROLE, database: OWN_NAMES.standby };
+    const session = new PoolerSession(place, this.#clock);
+    try {
+      await session.query(`SELECT FROM ${LOGIN_FUNCTION}('', '')`, ANSWER_MS);
+      this.servedReadersAtMs = this.#clock.nowMs();
+    } catch (error) {
+      // A failure is the absence of a pass. A full pooler is busy, not broken.
+      if (messageOf(error).includes("max_client_conn")) this.servedReadersAtMs = this.#clock.nowMs();
+    } finally {
+      session.close();
+      this.#isTryingReaders = false;
     }
   }
 

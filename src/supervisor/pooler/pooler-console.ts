@@ -74,6 +74,11 @@ export class PoolerConsole {
     return rows.some(({ key, value }) => key === "paused" && value === "yes");
   }
 
+  /** For a name without server connections. It outlasts reloads and the end of a pause. */
+  async pauseName(name: string): Promise<void> {
+    await this.#ask(`PAUSE ${name}`);
+  }
+
   /** It keeps the limits. */
   async reload(): Promise<void> {
     await this.#ask("RELOAD");

@@ -71,6 +71,7 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
   rulesRevision: nullable(whole),
   clusterId: optional(text),
   hasLaterPooler: flag,
+  othersHaveNoReaders: flag,
   access: object({
     password: text,
     certificatePem: lines,

@@ -33,6 +33,8 @@ interface Note {
   readonly roles?: readonly string[];
   /** The one that PgBouncer was started with: with another, its connected clients could cancel no query. Absent: none. */
   readonly peerId?: number;
+  /** As in `WriterHold`. Absent: it does not. */
+  readonly holdsWriters?: boolean;
 }
 
 export class PoolerFiles {
@@ -87,6 +89,17 @@ export class PoolerFiles {
     return true;
   }
 
+  get holdsWriters(): boolean {
+    return this.#note.holdsWriters === true;
+  }
+
+  /** @returns whether that is news. */
+  noteHold(holdsWriters: boolean): boolean {
+    if (holdsWriters === this.holdsWriters) return false;
+    this.#note = { ...this.#note, holdsWriters };
+    return true;
+  }
+
   /** The next `write` looks at every file. */
   noteStart(start: Start, { peers }: PoolerSettings): void {
     this.#note = { names: this.#note.names, start, peerId: peers?.ownId ?? 0 };
@@ -105,7 +118,8 @@ export class PoolerFiles {
     const peers = { ownId: note.peerId ?? 0, others: settings.peers?.others ?? [] };
     const access = accessWithMembers(settings.access, this.groups);
     const started = note.start?.isClosed === true ? asClosed(settings) : settings;
-    const { files, mark } = renderPooler({ ...started, peers, access }, note.names, this.#places, roles);
+    const rendered = { ...started, peers, access, holdsWriters: this.holdsWriters };
+    const { files, mark } = renderPooler(rendered, note.names, this.#places, roles);
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
     const all = [...files, [NOTE_FILE, JSON.stringify(note)] as const];
     await Promise.all(all.map(([name, text]) => overwrite(join(this.directory, name), text)));

@@ -32,6 +32,8 @@ export interface PoolerKeeperOptions {
   readonly log: Log;
 }
 
+const READERS_ONLY = "it serves only readers, and gives writers no answer, so that they try another pooler";
+
 const TURN_MS = 1_000;
 /** A PgBouncer that ends again and again is started after twice the time before. */
 const RESTART_MS = { first: 100, last: 10_000, forgottenAfter: 60_000 };
@@ -96,6 +98,7 @@ export class PoolerKeeper {
       ...(problem === null ? {} : { problem }),
       ...this.#closure(problem),
       ...(check?.hasFailed === true ? { hasFailed: true } : {}),
+      ...(this.#port.hasNoReaders ? { hasNoReaders: true } : {}),
       ...(version === null ? {} : { version }),
       ...(turnedAway.length === 0 ? {} : { turnedAway }),
       ...(leads === null
@@ -116,14 +119,17 @@ export class PoolerKeeper {
     };
   }
 
-  /** What the report says instead while the port is closed. */
+  /** What the report says instead while the port is closed, or open only for readers. */
   #closure(problem: string | null): Partial<PoolerReport> {
+    const withCause = (why: string) =>
+      [why, problem ?? this.#steering?.check.whyFailed].filter((each) => each != null).join("; ");
+    if (this.#port.holdsWriters && this.#steering?.isPaused === false)
+      return { state: "failing", problem: withCause(READERS_ONLY) };
     const isDown = this.#process.running === null && problem !== null;
     if (this.#files.start?.isClosed !== true || isDown) return {};
     const { closedFor } = this.#port;
     if (closedFor === null) return { state: problem === null ? "starting" : "down" };
-    const causes = [WHY_CLOSED[closedFor], problem ?? this.#steering?.check.whyFailed];
-    return { state: "closed", closedFor, problem: causes.filter((each) => each != null).join("; ") };
+    return { state: "closed", closedFor, problem: withCause(WHY_CLOSED[closedFor]) };
   }
 
   /** Null: PgBouncer does not run. @throws {Error} if it does, and is not steered now. */
@@ -235,8 +241,14 @@ export class PoolerKeeper {
     const isPaused = steering.isPaused || this.#pause.wanted !== null;
     const others = this.#isAlone(settings) ? null : this.#others;
     const wasClosed = this.#port.closedFor !== null;
-    const decided = this.#port.decide({ settings, check, isPaused, others });
-    if (decided?.listens === wasClosed) this.#wake();
+    const decided = this.#port.decide({
+      settings,
+      check,
+      isPaused,
+      others,
+      hasReaders: steering.hasHadReaders,
+    });
+    if (this.#files.noteHold(this.#port.holdsWriters) || decided?.listens === wasClosed) this.#wake();
     // An error of a read-only server ends no connection, and a new one tries the other poolers first.
     if (decided?.reason === "last" && typeof check.outcome === "object" && check.outcome.kind === "read-only")
       await steering.endWriters("their server is read-only, and another pooler may serve");
@@ -266,6 +278,7 @@ export class PoolerKeeper {
       this.#letGo();
       const hasClients = this.#files.start?.isClosed !== true;
       this.#files.noteStart(this.#startFor(settings), settings);
+      this.#files.noteHold(this.#port.holdsWriters);
       await (hasClients ? this.#process.stop() : this.#process.stop(0));
       await this.#files.write(this.#settings ?? settings);
       this.#process.start(found.value.program, listen);

@@ -13,11 +13,14 @@ import {
 } from "../../cluster/pooler/listening.ts";
 import type { PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { areRulesStale } from "../../cluster/pooler/shown-rules.ts";
+import { withholdsReaders } from "../../postgres/pooler/render-pooler.ts";
 import type { PoolerCheck } from "./pooler-check.ts";
 
 export interface PortFacts {
   readonly settings: PoolerSettings;
-  readonly check: Pick<PoolerCheck, "outcome" | "shownRules" | "whyFailed">;
+  readonly check: Pick<PoolerCheck, "outcome" | "shownRules" | "whyFailed" | "servedReadersAtMs">;
+  /** This process of PgBouncer has had one. */
+  readonly hasReaders: boolean;
   readonly isPaused: boolean;
   /** As the member says. Null: it is silent. */
   readonly others: OtherPoolers | null;
@@ -31,6 +34,10 @@ export class PoolerPort {
   #shownRules = "";
   #staleSinceMs: number | null = null;
   #othersFailedAtMs = Number.NEGATIVE_INFINITY;
+  #others: OtherPoolers | null = null;
+  /** These outlast a process, too. Null: not known yet. */
+  #hasHadReaders: boolean | null = null;
+  #servedReadersAtMs: number | null = null;
 
   /** @param isClosed an earlier supervisor has left it so. */
   constructor(isClosed: boolean, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
@@ -44,17 +51,34 @@ export class PoolerPort {
     return this.#decided.listens ? null : this.#decided.reason;
   }
 
+  get holdsWriters(): boolean {
+    return this.#decided.reason === "readers";
+  }
+
+  get hasNoReaders(): boolean {
+    return this.#hasHadReaders === false;
+  }
+
   /** @returns the decision, if it is another than before. */
-  decide({ settings, check, isPaused, others }: PortFacts): Listening | null {
+  decide({ settings, check, isPaused, others, hasReaders }: PortFacts): Listening | null {
     const nowMs = this.#clock.nowMs();
     this.#shownRules = check.shownRules ?? this.#shownRules;
     this.#staleSinceMs = areRulesStale(this.#shownRules, settings, others === null)
       ? (this.#staleSinceMs ?? nowMs)
       : null;
-    if (others === "fail" || others === "wait") this.#othersFailedAtMs = nowMs;
+    // After a cut the member hears of the others before this pooler is led to their primary.
+    const isNews = others === "serve" && this.#others !== "serve";
+    if (others === "fail" || others === "wait" || isNews) this.#othersFailedAtMs = nowMs;
+    this.#others = others;
+    this.#hasHadReaders ||= hasReaders;
+    this.#servedReadersAtMs = check.servedReadersAtMs ?? this.#servedReadersAtMs;
+    const isRead =
+      (this.#hasHadReaders || settings.othersHaveNoReaders !== true) && !withholdsReaders(settings);
     const before = this.#decided;
     const decided = decideListening({
       closedFor: this.closedFor,
+      holdsWriters: this.holdsWriters,
+      servedReadersAtMs: isRead ? this.#servedReadersAtMs : null,
       isPaused,
       check: check.outcome,
       others: others ?? (settings.hasLaterPooler === true ? "unheard" : "unheard-before"),
@@ -70,7 +94,10 @@ export class PoolerPort {
         why: WHY_CLOSED[decided.reason],
         problem: check.whyFailed,
       });
-    else if (!before.listens) this.#log.info("supervisor.pooler.port-opened", { reason: decided.reason });
+    else if (this.holdsWriters)
+      this.#log.warn("supervisor.pooler.readers-only", { problem: check.whyFailed });
+    else if (!before.listens || before.reason === "readers")
+      this.#log.info("supervisor.pooler.port-opened", { reason: decided.reason });
     return decided;
   }
 }

@@ -27,6 +27,7 @@ import { PoolRenewal } from "./pool-renewal.ts";
 import { PoolerCheck } from "./pooler-check.ts";
 import { leadsTo, PoolerConsole, takesConnections } from "./pooler-console.ts";
 import type { PoolerFiles } from "./pooler-files.ts";
+import { WriterHold } from "./writer-hold.ts";
 
 export interface SteeringOptions {
   readonly process: StartedProcess;
@@ -69,6 +70,7 @@ export class PoolerSteering {
   readonly #console: PoolerConsole;
   readonly #watch: CrashWatch;
   readonly #modes: ModeChange;
+  readonly #writers: WriterHold;
   readonly #logins = new LoginWatch();
   readonly #failedLogins: FailedLogins;
   #unanswered = 0;
@@ -87,6 +89,7 @@ export class PoolerSteering {
     this.#options = options;
     this.#console = new PoolerConsole(socketPath, clock);
     this.#modes = new ModeChange(this.#console, (ids, why) => this.#endClients(ids, why));
+    this.#writers = new WriterHold(this.#console, clock);
     this.#watch = new CrashWatch(socketPath, clock, options.onPrimaryLost);
     this.check = new PoolerCheck(socketPath, clock);
     this.#failedLogins = new FailedLogins(options.logFile);
@@ -120,6 +123,7 @@ export class PoolerSteering {
         pause.dismiss();
         this.#watch.open();
         this.#inBackground(this.#runCheck());
+        if (this.check.hasFailed) this.#inBackground(this.check.tryReaders());
         await this.#endStranded();
         await this.#undoFence();
       }
@@ -174,6 +178,13 @@ export class PoolerSteering {
       await clock.sleep(Math.max(POLL_MS, waitedMs / 50));
     }
     return [];
+  }
+
+  /** PgBouncer keeps a pool for as long as it runs. */
+  get hasHadReaders(): boolean {
+    if (this.pools.length === 0) return false;
+    const readers = readersOf(this.#options.files.names);
+    return this.pools.some(({ database }) => readers.has(database));
   }
 
   /** @param withinMs only those that have sent something so lately. */
@@ -282,6 +293,8 @@ export class PoolerSteering {
     const { files, pause, clock, logFile } = this.#options;
     const { names } = files;
     await this.#readNewGroups(settings);
+    const { holdsWriters } = files;
+    if (holdsWriters && !this.isPaused) await this.#writers.prepare();
     const mark = await files.write(settings);
     this.#mark ??= await this.#console.mark();
     if (this.#mark !== mark && !this.isPaused) await this.#finishLogins();
@@ -305,6 +318,7 @@ export class PoolerSteering {
     // Writers would get errors here for as long as they stay, and find the other site when they connect again.
     if (this.leads !== null && this.leads.isReadOnly !== true && settings.isReadOnly === true)
       await this.endWriters("this site has no primary any more");
+    await this.#writers.follow(holdsWriters, () => this.endWriters("this pooler serves only readers"));
     this.leads = settings;
     this.#names = names;
   }

@@ -95,6 +95,32 @@ describeLife(
       expect(life.countEvents(m2, "supervisor.pooler.ended")).toBe(0);
     });
 
+    part("with readers anywhere, it serves them, and writers go on to the next host", async (life) => {
+      const [m2, m3] = [life.cluster.member("m2"), life.cluster.member("m3")];
+      const [one, two, three] = network?.hosts ?? [];
+      if (one === undefined || two === undefined || three === undefined) throw new Error("no hosts");
+      const [reader, writer] = [new OpenSession(m2, "orders_ro"), new OpenSession(m2)];
+      const pid = await reader.begin();
+      await writer.ask("SELECT");
+      const closures = life.countEvents(m2, "supervisor.pooler.port-closed");
+      for (const other of [one, three]) network?.cutBothWays(two, other);
+      await life.until("its writer is ended", async () => writer.hasEnded);
+      const more = `host=${two.address},${three.address} port=${m2.poolerPort},${m3.poolerPort} connect_timeout=4`;
+      expect(await through(life, m2, WRITE, { more })).toMatchObject({ exitCode: 0 });
+      const read = await through(life, m2, "SELECT host(inet_server_addr())", { database: "orders_ro" });
+      expect(read.stdout).toBe(two.address);
+      // PgBouncer would keep the login for two minutes.
+      expect((await through(life, m2, WRITE, { more: "connect_timeout=0" })).stderr).toContain(
+        "admin forced",
+      );
+      network?.mend();
+      await life.untilWhole();
+      await untilPooled(life);
+      expect(await reader.ask("SELECT pg_backend_pid()")).toBe(`${pid}`);
+      expect(life.countEvents(m2, "supervisor.pooler.port-closed")).toBe(closures);
+      await Promise.all([reader.end(), writer.end()]);
+    });
+
     part(
       "without its member it serves until the rules change, and running transactions finish",
       async (life) => {

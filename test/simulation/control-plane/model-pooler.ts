@@ -170,8 +170,19 @@ export class ModelPooler {
     const { isPaused } = this;
     const begun = { sinceMs: this.#world.hostMs(this.#host), borneMs: FAILING_MS, kind: "other" } as const;
     this.#failure = isPaused || this.#takesWrites(settings.primary) ? null : (this.#failure ?? begun);
-    const check = { outcome: this.#failure ?? ("passed" as const), shownRules: null, whyFailed: null };
-    this.#port?.decide({ settings, check, isPaused, others: isAlone ? null : this.#others });
+    const check = {
+      outcome: this.#failure ?? ("passed" as const),
+      shownRules: null,
+      whyFailed: null,
+      servedReadersAtMs: null,
+    };
+    this.#port?.decide({
+      settings,
+      check,
+      hasReaders: false,
+      isPaused,
+      others: isAlone ? null : this.#others,
+    });
     if (this.isClosed) this.#fail("finds the port closed");
   }
 

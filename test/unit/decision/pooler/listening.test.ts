@@ -9,6 +9,8 @@ import { FenceWatch } from "../../../../src/supervisor/pooler/fence-watch.ts";
 const FAILURE = { sinceMs: 0, borneMs: 5_000, kind: "other" } as const;
 const FAILED: ListeningView = {
   closedFor: null,
+  holdsWriters: false,
+  servedReadersAtMs: null,
   isPaused: false,
   check: FAILURE,
   others: "serve",
@@ -18,6 +20,7 @@ const FAILED: ListeningView = {
   nowMs: 6_500,
 };
 const CLOSED = { closedFor: "cut-off" } as const;
+const READ = { others: "unheard", servedReadersAtMs: 6_000 } as const;
 
 test.each<[string, Partial<ListeningView>, boolean, string]>([
   ["it has failed for the patience", {}, false, "another-serves"],
@@ -29,6 +32,13 @@ test.each<[string, Partial<ListeningView>, boolean, string]>([
   ["another is the first to recover", { othersFailedAtMs: 5_000 }, true, "borne"],
   ["the server is full", { check: { ...FAILURE, kind: "crowded" } }, true, "none-better"],
   ["it is cut off", { others: "unheard" }, false, "cut-off"],
+  ["it is cut off, and serves readers", READ, true, "readers"],
+  ["their server has failed too", { ...READ, servedReadersAtMs: 0 }, false, "cut-off"],
+  ["readers have another pooler", { ...READ, others: "serve" }, false, "another-serves"],
+  ["readers would meet old rules", { ...READ, staleSinceMs: 0 }, false, "stale-rules"],
+  ["closed, and left alone with readers", { ...CLOSED, ...READ }, true, "readers"],
+  ["opened for readers", { ...READ, holdsWriters: true, check: "none-yet" }, true, "readers"],
+  ["its cut has just ended", { holdsWriters: true, othersFailedAtMs: 6_000 }, true, "readers"],
   ["the last is cut off", { others: "unheard-before" }, true, "last"],
   [
     "its password is old",
