@@ -201,6 +201,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
       peers: peersOf(state, observations, selfId),
       access,
       rulesRevision: givenAccess(state)?.revision ?? null,
+      generation: state.generation,
       clusterId: state.clusterId,
       ...(laterPoolers(state, selfId).length > 0 ? { hasLaterPooler: true } : {}),
       ...(othersHaveNoReaders({ state, selfId, observations }) ? { othersHaveNoReaders: true } : {}),

@@ -60,6 +60,8 @@ export interface PoolerSettings {
   readonly access: PoolerAccess;
   /** Of the rules that `access` follows. Null: the default ones. */
   readonly rulesRevision: number | null;
+  /** Of the cluster's settings, for which those rules hold. Absent: an older release. */
+  readonly generation?: number;
   /** Whose rules they are. Absent: an older release. */
   readonly clusterId?: string;
   /** Another one follows it in the connection string. Absent: none does. */

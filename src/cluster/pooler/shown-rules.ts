@@ -9,17 +9,20 @@ export function shownRulesOf(state: ClusterState): string {
 }
 
 /**
- * A primary of an older release leaves an earlier text, or none.
+ * A primary of an older release, or one that cannot write, leaves an earlier text, or none. After a reset that text has the higher revision,
+ * so rules are later only if they are beyond the generation that this pooler has.
  *
  * @param isAlone the member is silent. Only then the default rules count as later ones: their revision is 0, also after a reset.
  */
 export function areRulesStale(
   shown: string,
-  own: Pick<PoolerSettings, "clusterId" | "rulesRevision">,
+  own: Pick<PoolerSettings, "clusterId" | "rulesRevision" | "generation">,
   isAlone: boolean,
 ): boolean {
   const [, revision, clusterId] = /^rules (\d+) of (.+)$/.exec(shown) ?? [];
   if (clusterId === undefined || clusterId !== own.clusterId) return false;
   const ownRevision = own.rulesRevision ?? 0;
-  return Number(revision) > ownRevision || (isAlone && revision === "0" && ownRevision > 0);
+  return (
+    Number(revision) > (own.generation ?? ownRevision) || (isAlone && revision === "0" && ownRevision > 0)
+  );
 }

@@ -69,6 +69,7 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
   servers: listOf(pooledServer),
   peers: optional(object({ ownId: whole, others: listOf(object({ id: whole, host: text, port: whole })) })),
   rulesRevision: nullable(whole),
+  generation: optional(whole),
   clusterId: optional(text),
   hasLaterPooler: flag,
   othersHaveNoReaders: flag,

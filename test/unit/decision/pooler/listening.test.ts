@@ -112,6 +112,14 @@ test("only later rules of the same cluster make a pooler's stale", () => {
   ]);
 });
 
+test("the rules from before a reset, which the primary still shows, are not later ones", () => {
+  const own = { clusterId: "ours", rulesRevision: null, generation: 9 };
+  expect(["rules 7 of ours", "rules 10 of ours"].map((text) => areRulesStale(text, own, false))).toEqual([
+    false,
+    true,
+  ]);
+});
+
 test("a fence is over by a check that began after it, and counts from the last one before it", () => {
   const fence = new FenceWatch();
   fence.noteClear(1_000);
