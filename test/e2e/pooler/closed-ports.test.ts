@@ -39,6 +39,13 @@ function untilClosed(life: ClusterLife, member: LocalMember): Promise<void> {
   );
 }
 
+function untilReadsFrom(life: ClusterLife, member: LocalMember, address: string): Promise<void> {
+  return life.until(`the readers of ${member.name} reach ${address}`, async () => {
+    const read = await through(life, member, "SELECT host(inet_server_addr())", { database: "orders_ro" });
+    return read.stdout === address;
+  });
+}
+
 describeLife(
   "poolers that cannot serve",
   makeCluster,
@@ -81,24 +88,31 @@ describeLife(
       },
     );
 
-    part("a host that is cut off closes its port, says why, and listens again", async (life) => {
-      const [m2, [one, two, three] = []] = [life.cluster.member("m2"), network?.hosts];
-      if (one === undefined || two === undefined || three === undefined) throw new Error("no hosts");
-      for (const other of [one, three]) network?.cutBothWays(two, other);
-      await untilClosed(life, m2);
-      await life.until("it says so", async () =>
-        (await life.ask(m2, "status")).stdout.includes("The pooler of m2 has closed its port"),
-      );
-      network?.mend();
-      await life.untilWhole();
-      await untilPooled(life);
-      expect(life.countEvents(m2, "supervisor.pooler.ended")).toBe(0);
-    });
+    part(
+      "a cut-off host that can serve nobody closes its port, says why, and listens again",
+      async (life) => {
+        const [m2, [one, two, three] = []] = [life.cluster.member("m2"), network?.hosts];
+        if (one === undefined || two === undefined || three === undefined) throw new Error("no hosts");
+        await life.command("member", "set", "m2", "--load-balance", "no");
+        await untilReadsFrom(life, m2, three.address);
+        for (const other of [one, three]) network?.cutBothWays(two, other);
+        await untilClosed(life, m2);
+        await life.until("it says so", async () =>
+          (await life.ask(m2, "status")).stdout.includes("The pooler of m2 has closed its port"),
+        );
+        network?.mend();
+        await life.untilWhole();
+        await untilPooled(life);
+        expect(life.countEvents(m2, "supervisor.pooler.ended")).toBe(0);
+      },
+    );
 
     part("with readers anywhere, it serves them, and writers go on to the next host", async (life) => {
       const [m2, m3] = [life.cluster.member("m2"), life.cluster.member("m3")];
       const [one, two, three] = network?.hosts ?? [];
       if (one === undefined || two === undefined || three === undefined) throw new Error("no hosts");
+      await life.command("member", "set", "m2", "--load-balance", "yes");
+      await untilReadsFrom(life, m2, two.address);
       const [reader, writer] = [new OpenSession(m2, "orders_ro"), new OpenSession(m2)];
       const pid = await reader.begin();
       await writer.ask("SELECT");
@@ -107,8 +121,7 @@ describeLife(
       await life.until("its writer is ended", async () => writer.hasEnded);
       const more = `host=${two.address},${three.address} port=${m2.poolerPort},${m3.poolerPort} connect_timeout=4`;
       expect(await through(life, m2, WRITE, { more })).toMatchObject({ exitCode: 0 });
-      const read = await through(life, m2, "SELECT host(inet_server_addr())", { database: "orders_ro" });
-      expect(read.stdout).toBe(two.address);
+      await untilReadsFrom(life, m2, two.address);
       // PgBouncer would keep the login for two minutes.
       expect((await through(life, m2, WRITE, { more: "connect_timeout=0" })).stderr).toContain(
         "admin forced",
@@ -160,12 +173,7 @@ describeLife(
       );
       await life.until("it has the directory", async () => life.cluster.supervisorPid(m2) === supervisor.pid);
       await life.cluster.start(m2);
-      await life.until("its readers use its standby", async () => {
-        const { stdout } = await through(life, m2, "SELECT host(inet_server_addr())", {
-          database: "orders_ro",
-        });
-        return stdout === host.address;
-      });
+      await untilReadsFrom(life, m2, host.address);
       const reader = new OpenSession(m2, "orders_ro");
       const pid = await reader.begin();
       supervisor.kill("SIGTERM");
