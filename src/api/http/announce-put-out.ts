@@ -6,7 +6,13 @@ import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { admittedNames, groundOf, PASSWORD_CHANGED } from "../../cluster/pooler/refusals.ts";
 import { ruleNotices } from "../../cluster/pooler/rule-notices.ts";
 import { shellWord } from "../../cluster/replication/slot-advice.ts";
-import { changedDeclaration, type RoleSpec, roleSpecOf } from "../../cluster/roles/declared.ts";
+import {
+  changedDeclaration,
+  type DatabaseSpec,
+  databaseSpecOf,
+  type RoleSpec,
+  roleSpecOf,
+} from "../../cluster/roles/declared.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable } from "../../decision/cluster-snapshot.ts";
 import { type PutOut, putOut } from "../../decision/pooler/put-out.ts";
@@ -23,11 +29,19 @@ export async function announcePutOut(
 ): Promise<readonly string[]> {
   const { state } = snapshot;
   if (!hasPoolers(state) || (change?.kind !== "declare" && change?.kind !== "change-spec")) return [];
-  const { roles = {} } = (change.kind === "declare" ? change.changes : change.declares) ?? {};
+  const { roles = {}, databases: changed = {} } =
+    (change.kind === "declare" ? change.changes : change.declares) ?? {};
   const declared = changedDeclaration(state.spec.declared, { roles }, state.generation + 1);
   const spec = { ...(change.kind === "declare" ? state.spec : change.spec), ...(declared && { declared }) };
   const admitted = admittedNames(spec);
+  const databases = Object.fromEntries(
+    Object.entries(changed).flatMap(([name, each]) => {
+      const [before, after] = [grantsOf(databaseSpecOf(state.spec.declared, name)), grantsOf(each)];
+      return each === null || isSameJson(before, after) ? [] : [[name, after] as const];
+    }),
+  );
   const mayMatter =
+    Object.keys(databases).length > 0 ||
     Object.entries(roles).some(([name, role]) => isAboutLogin(roleSpecOf(state.spec.declared, name), role)) ||
     !isSameJson(spec.access?.hba ?? null, state.spec.access?.hba ?? null) ||
     admittedNames(state.spec).some((name) => !admitted.includes(name));
@@ -43,7 +57,8 @@ export async function announcePutOut(
   if (pools.length === 0) return [];
   const after = { ...state, spec };
   const names = [...new Set(pools.map(({ role }) => role))];
-  const judged = await askStandings(ports, snapshot, { names, roles, admitted });
+  const used = [...new Set(pools.map(({ database }) => database))];
+  const judged = await askStandings(ports, snapshot, { names, roles, databases, used, admitted });
   const ofHosts = describeRefusedHosts(state, after);
   if (!judged.ok)
     return [
@@ -69,6 +84,12 @@ function isAboutLogin(before: RoleSpec | null, after: Omit<RoleSpec, "since"> | 
   return !isSameJson(fieldsOf(before ?? {}), fieldsOf(after));
 }
 
+/** The part of a declaration that decides who has `CONNECT`. */
+function grantsOf(database: Omit<DatabaseSpec, "since"> | null): Pick<DatabaseSpec, "owner" | "privileges"> {
+  const { owner, privileges } = database ?? {};
+  return { ...(owner === undefined ? {} : { owner }), ...(privileges === undefined ? {} : { privileges }) };
+}
+
 function describeRefusedHosts(before: ClusterState, after: ClusterState): readonly string[] {
   const known = ruleNotices(before).refusedHosts.map(({ member }) => member);
   const names = ruleNotices(after)
@@ -86,9 +107,12 @@ function sentenceOf({ role, clients, why, databases }: PutOut): string {
     return `This changes the password of ${role}, which has ${count} on the poolers. They are disconnected between two transactions, and need the new password. 'guacamole role rotate ${shellWord(role)}' keeps the old one valid meanwhile.`;
   const putsOut = `This puts ${role} out of the poolers (${count})`;
   const staying = "Connected clients stay, and new logins are refused.";
+  const cut = "They are disconnected, also in a transaction.";
+  if (why === "connect")
+    return `${putsOut}, because then it has no CONNECT for ${databases.slice(0, 3).join(", ")}. ${cut} If it is to connect, grant it that in the same command.`;
   if (why === "rules")
     return `${putsOut}, because no rule that a pooler can enforce admits it to ${databases.slice(0, 3).join(", ")} then. ${staying} If it is to connect, give it a rule with 'guacamole hba add'.`;
   const { because, wayOut, keepsClients } = groundOf(why);
-  const effect = keepsClients === true ? staying : "They are disconnected, also in a transaction.";
+  const effect = keepsClients === true ? staying : cut;
   return `${putsOut}, because then ${because}. ${effect} If it is to connect, ${wayOut(shellWord(role))}.`;
 }

@@ -14,7 +14,9 @@ import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { mayDo } from "../http/access.ts";
+import { askStandings } from "../http/ask-standings.ts";
 import { action } from "../http/endpoint.ts";
+import type { ApiPorts } from "../http/ports.ts";
 import { invalidField, lacksScope, notFound } from "../http/problem.ts";
 import { readSnapshot } from "../http/read-snapshot.ts";
 import { closed, EmptyRequestSchema, orNull } from "../http/schema.ts";
@@ -88,13 +90,7 @@ export const connectionRoutes = [
       const snapshot = readSnapshot(ports);
       const { state } = snapshot;
       const roles = loginsOf(state, name);
-      if (
-        !mayDo(caller.scopes, "admin") &&
-        roles.some((role) => Object.hasOwn(state.powerfulRoles ?? {}, role))
-      )
-        throw lacksScope(
-          `${name} has the rights of a superuser, so this needs the scope 'admin'. ${UNCHANGED}`,
-        );
+      if (!mayDo(caller.scopes, "admin")) await requireOrdinary(ports, snapshot, name, roles);
       // First, or they would open new sessions.
       const poolers = await onEach(poolerHosts(snapshot), (id) =>
         ports.ask(id, END_POOLED_CLIENTS, { roles }),
@@ -113,6 +109,25 @@ export const connectionRoutes = [
     },
   }),
 ];
+
+/** The cluster's record of powerful roles may be a minute old, or missing, so the primary is asked too. @throws {ApiProblem} 403 */
+async function requireOrdinary(
+  ports: ApiPorts,
+  snapshot: ClusterSnapshot,
+  name: string,
+  names: readonly string[],
+): Promise<void> {
+  const { powerfulRoles = null } = snapshot.state;
+  const refusal = (why: string) => lacksScope(`${why}, so this needs the scope 'admin'. ${UNCHANGED}`);
+  const answer = await askStandings(ports, snapshot, { names });
+  if (!answer.ok && powerfulRoles === null)
+    throw refusal(`It is not known whether ${name} has the rights of a superuser (${answer.error})`);
+  if (
+    (answer.ok && answer.value.some(({ now }) => now.isPowerful)) ||
+    names.some((role) => Object.hasOwn(powerfulRoles ?? {}, role))
+  )
+    throw refusal(`${name} has the rights of a superuser`);
+}
 
 function loginsOf({ spec }: ClusterState, name: string): string[] {
   const isRotated = roleSpecOf(spec.declared, name)?.logins !== undefined;

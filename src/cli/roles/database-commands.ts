@@ -1,6 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { DatabaseDocument, DatabaseRequest } from "../../api/roles/database-documents.ts";
 import { mapValues } from "../../base/records.ts";
+import { YES_TO_PUTTING_OUT } from "../client/ask-of-ends.ts";
 import { declaringCommand } from "../client/await-declared.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { withoutControls } from "../client/render-table.ts";
@@ -62,6 +63,7 @@ function setOptions() {
       "--grant <role=privileges...>",
       "exactly these privileges (connect, create, temporary); the role public means everybody",
     )
+    .option(...YES_TO_PUTTING_OUT)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole database set sales --owner sales --extension hstore --schema reports:sales\n  guacamole database set sales --grant public= app=connect,temporary\n  guacamole database set sales --set 'search_path=reports, public'",

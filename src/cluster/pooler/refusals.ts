@@ -135,6 +135,8 @@ export interface Standing {
   readonly password: string | null;
   /** The roles that it is a member of, directly or not. */
   readonly groups: readonly string[];
+  /** Those of the question's `used` on which it has no `CONNECT`. */
+  readonly closed: readonly string[];
 }
 
 /** A role whose clients a pooler has turned away lately. */
@@ -154,6 +156,9 @@ export interface RolesQuestion {
   readonly names: readonly string[];
   /** Absent: no declaration changes. */
   readonly roles?: DeclaredChanges["roles"];
+  readonly databases?: DeclaredChanges["databases"];
+  /** The names that clients ask for, also those of readers. Absent: none. */
+  readonly used?: readonly string[];
   /** `admittedNames` after the change. Absent: as on the server. */
   readonly admitted?: readonly string[];
 }

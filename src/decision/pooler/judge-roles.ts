@@ -1,4 +1,5 @@
 /** How roles stand with the poolers, now and after a change of the declarations. Pure. */
+import { READ_SUFFIX } from "../../cluster/pooler/pooler.ts";
 import {
   type JudgedChange,
   type RolesQuestion,
@@ -6,7 +7,7 @@ import {
   type Standing,
 } from "../../cluster/pooler/refusals.ts";
 import type { CatalogStatement, ObservedCatalog, ObservedRole } from "../../cluster/roles/catalog.ts";
-import { changedDeclaration, type DeclaredSpec } from "../../cluster/roles/declared.ts";
+import { changedDeclaration, type DeclaredSpec, EVERYBODY } from "../../cluster/roles/declared.ts";
 import { planRoles } from "../roles/plan-roles.ts";
 import { groupsOf, powerfulRoles } from "../roles/powerful-roles.ts";
 
@@ -21,16 +22,18 @@ export interface RolesView {
 /** In the order of `names`. A new admission is for the role that has the name then. */
 export function judgeChange(
   { observed, admissions, declared, generation }: RolesView,
-  { names, roles = {}, admitted = [...admissions.keys()] }: RolesQuestion,
+  { names, roles = {}, databases = {}, used = [], admitted = [...admissions.keys()] }: RolesQuestion,
 ): readonly JudgedChange[] {
   const changed = new Set(Object.keys(roles));
   const wanted = changed.size === 0 ? null : changedDeclaration(declared, { roles }, generation + 1);
+  const withRoles = wanted === null ? observed : afterDeclaring(observed, wanted, changed);
   const after = standingsOf(
-    wanted === null ? observed : afterDeclaring(observed, wanted, changed),
+    { ...withRoles, databases: afterGranting(observed.databases, databases) },
     new Map(admitted.map((name) => [name, admissions.get(name) ?? true])),
     names,
+    used,
   );
-  return standingsOf(observed, admissions, names).map((now, at) => ({
+  return standingsOf(observed, admissions, names, used).map((now, at) => ({
     name: names[at] ?? "",
     now,
     after: after[at] ?? now,
@@ -42,6 +45,7 @@ export function standingsOf(
   observed: ObservedCatalog,
   admissions: ReadonlyMap<string, boolean>,
   names: readonly string[],
+  used: readonly string[] = [],
 ): readonly Standing[] {
   const powerful = powerfulRoles(observed);
   return names.map((name) => {
@@ -51,8 +55,49 @@ export function standingsOf(
       role === undefined ? null : { ...role, name, isPowerful, admission },
       observed.now,
     );
-    return { refusal, isPowerful, password: role?.password ?? null, groups: groupsOf(name, observed) };
+    const closed = role?.superuser === true ? [] : closedTo(name, observed, used);
+    return {
+      refusal,
+      isPowerful,
+      password: role?.password ?? null,
+      groups: groupsOf(name, observed),
+      closed,
+    };
   });
+}
+
+function closedTo(name: string, { roles, databases }: ObservedCatalog, used: readonly string[]): string[] {
+  // A set's iteration reaches the entries that are added meanwhile.
+  const held = new Set([EVERYBODY, name]);
+  for (const each of held) {
+    const role = roles.get(each);
+    if (role?.inherit === true) for (const { role: group } of role.memberOf) held.add(group);
+  }
+  return used.filter((asked) => {
+    const isReader = !databases.has(asked) && asked.endsWith(READ_SUFFIX);
+    const privileges = databases.get(isReader ? asked.slice(0, -READ_SUFFIX.length) : asked)?.privileges;
+    return privileges !== undefined && ![...held].some((each) => privileges.get(each)?.has("connect"));
+  });
+}
+
+/** A new owner takes over the privileges of the former one. */
+function afterGranting(
+  present: ObservedCatalog["databases"],
+  changes: NonNullable<RolesQuestion["databases"]>,
+): ObservedCatalog["databases"] {
+  const after = new Map(present);
+  for (const [name, spec] of Object.entries(changes)) {
+    const database = present.get(name);
+    if (spec === null || database === undefined) continue;
+    const { owner = database.owner } = spec;
+    const privileges = new Map(database.privileges);
+    const owned = [database.owner, owner].flatMap((role) => [...(privileges.get(role) ?? [])]);
+    privileges.delete(database.owner);
+    privileges.set(owner, new Set(owned));
+    for (const [role, wanted] of Object.entries(spec.privileges ?? {})) privileges.set(role, new Set(wanted));
+    after.set(name, { ...database, owner, privileges });
+  }
+  return after;
 }
 
 /** The roles after the primary has carried out the declarations of these. One that it would refuse changes nothing. */

@@ -12,8 +12,8 @@ export interface PutOut {
   readonly role: string;
   /** Those that are connected now. */
   readonly clients: number;
-  /** `rules`: no rule admits it to `databases`, from any address. */
-  readonly why: Refusal | typeof PASSWORD_CHANGED | "rules";
+  /** `rules`: no rule admits it to `databases`, from any address. `connect`: it loses that privilege on them. */
+  readonly why: Refusal | typeof PASSWORD_CHANGED | "rules" | "connect";
   readonly databases: readonly string[];
 }
 
@@ -38,6 +38,10 @@ export function putOut(
       return { role, clients, why, databases: [...new Set(those.map(({ database }) => database))].sort() };
     };
     if (next.refusal !== null) return [out(next.refusal, own)];
+    const closed = own.filter(
+      ({ database }) => next.closed.includes(database) && !now.closed.includes(database),
+    );
+    if (closed.length > 0) return [out("connect", closed)];
     const shut = own.filter(
       (pool) => mayCome(rulesBefore, pool, now.groups) && !mayCome(rulesAfter, pool, next.groups),
     );

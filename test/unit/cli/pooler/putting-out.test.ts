@@ -32,6 +32,16 @@ const ROLES = new Map([
   ["boss", { ...ROLE, superuser: true }],
   ["pg_read_all_data", { ...ROLE, login: false }],
 ]);
+const DATABASES = new Map([
+  [
+    "orders",
+    {
+      ...{ oid: 16_384, owner: "bö€", encoding: "UTF8", locale: "C", connectionLimit: -1 },
+      ...{ settings: new Map(), inside: null },
+      privileges: new Map(["bö€", "staff"].map((role) => [role, new Set(["connect"])])),
+    },
+  ],
+]);
 
 beforeEach(() => {
   const members = stateOf().members.map((each) => ({ ...each, hasPooler: true as const }));
@@ -41,7 +51,7 @@ beforeEach(() => {
   const pools = REPORT.pools.flatMap((pool) => [pool, { ...pool, role: "bö€" }]);
   fake.hosts["describe-pooler"] = () => ok({ ...REPORT, pools });
   fake.hosts["judge-roles"] = (_id, question) => {
-    const observed = { now: "2026-01-01T00:00:00.000Z", major: 18, roles: ROLES, databases: new Map() };
+    const observed = { now: "2026-01-01T00:00:00.000Z", major: 18, roles: ROLES, databases: DATABASES };
     const { spec, generation } = fake.state ?? stateOf();
     return ok(
       judgeChange({ observed, admissions: new Map(), declared: spec.declared, generation }, question),
@@ -64,6 +74,10 @@ test.each([
   ["hba add host all +staff all reject --at 1", "no rule that a pooler can enforce admits it to orders"],
   ["hba add host all app all reject --at 1 --dry-run", "This puts app out"],
   ["hba add host all app 10.9.0.0/16 reject --at 1", null],
+  ["database set orders --grant staff=", "because then it has no CONNECT for orders"],
+  ["database set orders --owner app --yes", "This puts bö€ out"],
+  ["role set app --no-inherit", "because then it has no CONNECT"],
+  ["database set orders --grant staff= app=connect", null],
   ["role set app --connection-limit 5", null],
   ["role set staff --createdb", null],
   ["role set unused --superuser", null],
@@ -112,6 +126,12 @@ test("only a caller who may set a password gets its salt", async () => {
     read(await request(fake, "GET", `/v1/access/roles/${name}/password`, undefined, {}, token));
   expect(await saltOf("app")).toEqual({ present: { salt: "BwcHBwcHBwcHBwcHBwcHBw==", iterations: 4096 } });
   expect(await saltOf("boss")).toEqual({ present: null });
+});
+
+test("only an admin disconnects a role that has become powerful since the cluster's last record", async () => {
+  fake.state = { ...(fake.state ?? stateOf()), powerfulRoles: {} };
+  const path = "/v1/access/roles/boss/disconnect";
+  expect((await request(fake, "POST", path, {}, {}, `gcm_access-1_${SECRET}`)).status).toBe(403);
 });
 
 test("an admission needs an admin, on each way to it", async () => {
