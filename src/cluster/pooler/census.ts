@@ -11,6 +11,8 @@ export interface CountedPool {
   readonly held: number;
   /** Those that were opened in the last second. */
   readonly young: number;
+  /** One has been idle for longer than it could be if a transaction waited. */
+  readonly hasSpare: boolean;
 }
 
 export interface Census extends Slots {
@@ -34,7 +36,7 @@ export function useOf(census: Census, poolers: number, reserve?: number): Omit<B
 
 /**
  * All that the server counts beyond this host's pools. Nobody says what another host wants: a pool is taken to want as many more as it
- * has just opened, and at least one, so that it finds room to show its demand.
+ * has just opened, and at least one, so that it finds room to show its demand. A transaction pool with a spare connection wants none.
  *
  * @param own by role: the connections that this host's pools had at the count.
  */
@@ -47,13 +49,14 @@ export function othersOf(
   // Its own first. After a renewal this host's older connections show another certificate.
   return pools
     .toSorted((a, b) => Number(b.isOwn) - Number(a.isOwn))
-    .flatMap(({ role, isOwn, held: counted, young }) => {
+    .flatMap(({ role, isOwn, held: counted, young, hasSpare }) => {
       const matched = Math.min(counted, unmatched.get(role) ?? 0);
       unmatched.set(role, (unmatched.get(role) ?? 0) - matched);
       const held = counted - matched;
       if (held === 0) return [];
       // A process outlives its connection until its query ends, and no pool can give it back.
       if (isOwn) return [{ isSession: true, held, growth: 0 }];
-      return [{ isSession: modeOf(spec, role) === "session", held, growth: Math.max(1, young) }];
+      const isSession = modeOf(spec, role) === "session";
+      return [{ isSession, held, growth: hasSpare && !isSession ? 0 : Math.max(1, young) }];
     });
 }

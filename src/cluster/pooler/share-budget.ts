@@ -55,11 +55,14 @@ export function shareBudget(servers: readonly ServerDemand[], poolSize: number):
   const least = (of: (room: Room) => number) => Math.min(poolSize, ...rooms.map(of));
   const own = servers.flatMap((server) => server.own);
   const needed = Math.max(0, ...own.filter(isTransactions).map((pool) => demandOf(pool, poolSize)));
+  // A full server does not hold back the pools of the other one, unless this host's pools want more than their share of it.
+  const wantsMore = (pools: readonly OwnPool[], fair: number) =>
+    pools.filter(isTransactions).some((pool) => demandOf(pool, poolSize) > fair);
   const safe = least((room) => room.safe);
   const size = Math.max(
     1,
     Math.min(
-      least(({ fair }) => fair),
+      least(({ own, fair }) => (wantsMore(own, fair) ? fair : poolSize)),
       least(({ grown }) => grown),
       Math.max(safe, needed),
     ),

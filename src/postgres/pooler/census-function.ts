@@ -13,12 +13,13 @@ export const CREATE_CENSUS_FUNCTION = `
   BEGIN
     RETURN (
       WITH sessions AS MATERIALIZED (
-        SELECT pid, usesysid, datid, backend_start, ssl_client_serial AS serial, ${IS_POOLED} AS is_pooled
+        SELECT pid, usesysid, datid, backend_start, state, state_change, ssl_client_serial AS serial, ${IS_POOLED} AS is_pooled
         FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend'
       ), pools AS (
         SELECT pg_get_userbyid(usesysid) AS role,
           serial IS NOT DISTINCT FROM (SELECT serial FROM sessions WHERE pid = pg_backend_pid()) AS "isOwn",
-          count(*) AS held, count(*) FILTER (WHERE backend_start > clock_timestamp() - interval '1 second') AS young
+          count(*) AS held, count(*) FILTER (WHERE backend_start > clock_timestamp() - interval '1 second') AS young,
+          count(*) FILTER (WHERE state = 'idle' AND state_change < clock_timestamp() - interval '50 ms') > 0 AS "hasSpare"
         FROM sessions WHERE is_pooled GROUP BY serial, usesysid, datid
       )
       SELECT json_build_object(

@@ -3,7 +3,7 @@
  *
  * All pools have one size. Session pools grow beyond it as PgBouncer's "reserve pool", but only while that has a timeout: so it is a gate.
  */
-import type { PoolMode } from "../../cluster/pooler/pooler-spec.ts";
+import { ownModesOf, type PoolerSpec, type PoolMode } from "../../cluster/pooler/pooler-spec.ts";
 
 export type PoolLimits = Readonly<Record<string, string>>;
 
@@ -24,6 +24,33 @@ export const SESSION_WAIT_MS = 10_000;
 /** How far a pool may grow through the gate. */
 export function beyondSize(mode: PoolMode): number {
   return mode === "session" ? 1_000_000 : 0;
+}
+
+/** The size in PgBouncer's file, which holds without a supervisor. Nobody passes cancels then, so it is large unless it limits transactions. */
+export function sizeInFile(spec: PoolerSpec): number {
+  const hasTransactions = [spec.mode, ...ownModesOf(spec).map(([, mode]) => mode)].includes("transaction");
+  return hasTransactions ? spec.poolSize : Math.max(spec.poolSize, spec.maxClients);
+}
+
+/** The pooler's own queries are short, so a longer wait is behind one that hangs on a dead server. */
+const OWN_WAIT_MS = 500;
+
+interface BlockedPool {
+  /** Of the pooler's own role. Clients' logins wait in it. */
+  readonly isOwn: boolean;
+  readonly servers: number;
+  /** Requests to cancel a query that wait for a connection. */
+  readonly cancels: number;
+  readonly longestWaitMs: number;
+}
+
+/**
+ * The size at which a pool opens a connection that the budget must not hold back. 0: it waits for none. A request to cancel gets one only
+ * while its pool has less than twice the size, and keeps the pool's waiting clients from getting any.
+ */
+export function sizeToPass({ isOwn, servers, cancels, longestWaitMs }: BlockedPool, size: number): number {
+  if (cancels > 0) return Math.floor(servers / 2) + 1;
+  return isOwn && longestWaitMs >= OWN_WAIT_MS ? Math.min(servers, size) + 1 : 0;
 }
 
 /**

@@ -11,7 +11,7 @@ import {
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { authQuery } from "./login-function.ts";
-import { beyondSize, GATE_OPEN, unhurried } from "./pool-limits.ts";
+import { beyondSize, GATE_OPEN, sizeInFile, unhurried } from "./pool-limits.ts";
 import { renderPoolerHba } from "./render-pooler-hba.ts";
 import { userLines } from "./render-pooler-users.ts";
 import { RESET_QUERY, readerSetup } from "./reset-query.ts";
@@ -160,7 +160,7 @@ function databaseLines(
   names: readonly PooledName[],
 ): string[] {
   const writing = { auth_dbname: holdsWriters === true ? OWN_NAMES.mark : OWN_NAMES.primary };
-  // However small the budget makes the pools, these keep a new connection beside some that hang on a dead server, and keep it for long.
+  // However small the budget makes the pools, these keep a connection that `sizeToPass` has got them, and keep it for long.
   const spared = { reserve_pool_size: String(spec.poolSize), server_lifetime: "3600" };
   const own = { dbname: POOLER_DATABASE, pool_mode: "transaction", ...spared };
   return [
@@ -202,7 +202,7 @@ function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
     unix_socket_mode: "0700",
     pool_mode: spec.mode,
     // These hold without a supervisor, which narrows them to the budget.
-    default_pool_size: spec.poolSize,
+    default_pool_size: sizeInFile(spec),
     reserve_pool_size: beyondSize(spec.mode),
     ...GATE_OPEN,
     ...unhurried(resets === true),

@@ -12,12 +12,20 @@ import {
   type Share,
   shareBudget,
 } from "../../cluster/pooler/share-budget.ts";
-import { GATE_OPEN, poolLimits, SESSION_WAIT_MS } from "../../postgres/pooler/pool-limits.ts";
+import type { StartedProcess } from "../../outside/own-processes.ts";
+import {
+  GATE_OPEN,
+  type PoolLimits,
+  poolLimits,
+  SESSION_WAIT_MS,
+} from "../../postgres/pooler/pool-limits.ts";
 import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import { DeadMan } from "./dead-man.ts";
 import type { PoolerConsole, PoolLoad } from "./pooler-console.ts";
 import { ServerCount } from "./server-count.ts";
 
 export interface BudgetOptions {
+  readonly process: StartedProcess;
   readonly socketPath: string;
   readonly console: PoolerConsole;
   /** Those that PgBouncer has read. Null: not known. */
@@ -56,6 +64,9 @@ export class BudgetKeeper {
   #isLooking = false;
   #isClosed = false;
   #timer: Timer | undefined;
+  /** Without a supervisor nobody would open the gate for session pools, or raise a size that is small just now. */
+  #deadMan: DeadMan | null = null;
+  #isBeatDue = false;
 
   constructor(options: BudgetOptions) {
     const { socketPath, clock, log } = options;
@@ -77,6 +88,7 @@ export class BudgetKeeper {
       ) ?? true;
     // Anybody's SIGHUP undoes a `SET`.
     if (isUsed) this.#options.console.doubtLimits();
+    this.#beat(isUsed);
     this.#lookNow(isUsed);
   }
 
@@ -84,6 +96,23 @@ export class BudgetKeeper {
     this.#isClosed = true;
     clearTimeout(this.#timer);
     for (const count of [this.#primary, this.#standby]) count.close();
+    this.#deadMan?.dismiss();
+  }
+
+  /** Only while pools are in use: each beat starts two programs. */
+  #beat(isUsed: boolean): void {
+    if (isUsed || this.#isBeatDue) this.#deadMan?.beat(isUsed ? 5 : 0);
+    this.#isBeatDue = isUsed;
+    if (isUsed && this.#deadMan?.isWatching === false) {
+      this.#deadMan.dismiss();
+      this.#deadMan = null;
+    }
+  }
+
+  #limit(limits: PoolLimits): Promise<void> {
+    if (this.#deadMan === null)
+      [this.#deadMan, this.#isBeatDue] = [new DeadMan("limits", this.#options.process), true];
+    return this.#options.console.limit(limits);
   }
 
   #lookNow(isUsed: boolean): void {
@@ -110,7 +139,7 @@ export class BudgetKeeper {
   async #look(isUsed: boolean): Promise<number | null> {
     const { console, clock, isServing } = this.#options;
     const settings = this.#options.settings();
-    // A supervisor that was killed has left the gate shut, and this one has no budget until its member speaks.
+    // A supervisor that was killed with its shell has left the gate shut, and this one has no budget until its member speaks.
     if (settings === null) return await console.limit(GATE_OPEN).then(() => null);
     const pools = isUsed && isServing() ? await console.loads() : [];
     const servers = isServing() ? await this.#count(settings, pools) : [];
@@ -127,12 +156,14 @@ export class BudgetKeeper {
       share.shortSessions > 0 &&
       nowMs - this.#pausedAtMs >= SESSION_WAIT_MS &&
       onlySessionsWaitLong(settings, pools);
-    await console.limit(poolLimits(share.size, share.takesBack, refuses, settings.resets));
+    await this.#limit(poolLimits(share.size, share.takesBack, refuses, settings.resets));
     if (share.admitsSessions) await console.admitSessions();
+    if (await console.passBlocked()) this.#grownAtMs = nowMs;
     if (nowMs - this.#grownAtMs < GROWING_MS) return LOOK_MS.growing;
     if (share.reason !== "roomy") return LOOK_MS.tight;
-    const isNear = ({ isSession, busy }: OwnPool) =>
-      2 * busy >= share.size && (isSession || share.size < settings.spec.poolSize);
+    const isNear = ({ isSession, busy, held }: OwnPool) =>
+      held >= 2 * share.size ||
+      (2 * busy >= share.size && (isSession || share.size < settings.spec.poolSize));
     return isWaiting || own.some(isNear) ? LOOK_MS.near : null;
   }
 
@@ -140,7 +171,7 @@ export class BudgetKeeper {
   async #rest(): Promise<null> {
     [this.#shortSinceMs, this.#pausedAtMs] = [null, this.#options.clock.nowMs()];
     if (this.use !== null) this.use = { ...this.use, waiting: 0 };
-    if (this.#size !== null) await this.#options.console.limit(poolLimits(this.#size, false, false));
+    if (this.#size !== null) await this.#limit(poolLimits(this.#size, false, false));
     return null;
   }
 

@@ -2,22 +2,13 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { PAUSE_MS_MAX, type PoolerPause } from "../../cluster/pooler/pooler.ts";
-import { childOf, killGroup, type StartedProcess } from "../../outside/own-processes.ts";
-import { startDaemon } from "../../outside/program.ts";
-import { isSameProcess } from "../process/process-table.ts";
+import type { StartedProcess } from "../../outside/own-processes.ts";
+import { DeadMan } from "./dead-man.ts";
 
 const REMEMBERED_MAX = 16;
 
 const OWN_MS = 1_000;
 const BEAT_MS = 1_000;
-
-/**
- * Reads the supervisor's beats. If they end, or pause for five seconds, PgBouncer reads its file again, which undoes a `SET`, and goes on.
- * Field 22 of `stat` is the start time, so no later process with that id gets the signals (A6).
- */
-const DEAD_MAN = `pid=$1 started=$2
-while [ -n "$(timeout 5 head -c 1)" ]; do :; done
-read -r stat < /proc/$pid/stat && set -- \${stat##*) } && [ "\${20}" = "$started" ] && kill -HUP $pid && kill -USR2 $pid`;
 
 export class PauseClock {
   readonly #clock: Clock;
@@ -27,7 +18,7 @@ export class PauseClock {
   /** The supervisor has paused by itself, and the member has not heard of a reason yet. */
   #isOwn = false;
   #ownSinceMs = 0;
-  #guard: { readonly shell: StartedProcess | null; readonly timer: Timer } | null = null;
+  #guard: { readonly shell: DeadMan; readonly timer: Timer } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -79,21 +70,15 @@ export class PauseClock {
   }
 
   /** Before a pause: a shell ends it unless this process says again and again that it is still wanted. */
-  guard({ pid, startTicks }: StartedProcess): void {
-    if (this.#guard?.shell != null && isSameProcess(this.#guard.shell.pid, this.#guard.shell.startTicks))
-      return;
+  guard(pooler: StartedProcess): void {
+    if (this.#guard?.shell.isWatching === true) return;
     this.dismiss();
-    const shell = startDaemon(["/bin/sh", "-c", DEAD_MAN, "guacamole-pause", `${pid}`, `${startTicks}`], {
-      input: "pipe",
-      output: "ignore",
-      directory: "/",
-      environment: { PATH: "/usr/bin:/bin" },
-    });
+    const shell = new DeadMan("pause", pooler);
+    // A shell that has ended has ended the pause, which the next turn sees.
     const timer = setInterval(() => {
-      // A shell that has ended has ended the pause, which the next turn sees.
-      if (this.wanted !== null) Promise.try(() => shell.stdin.write(".")).catch(() => clearInterval(timer));
+      if (this.wanted !== null) shell.beat(5);
     }, BEAT_MS);
-    this.#guard = { shell: childOf(shell.pid), timer };
+    this.#guard = { shell, timer };
   }
 
   /** PgBouncer may be paused. */
@@ -105,7 +90,7 @@ export class PauseClock {
   dismiss(): void {
     if (this.#guard === null) return;
     clearInterval(this.#guard.timer);
-    if (this.#guard.shell !== null) killGroup(this.#guard.shell);
+    this.#guard.shell.dismiss();
     this.#guard = null;
   }
 }

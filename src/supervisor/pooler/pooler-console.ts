@@ -7,7 +7,13 @@ import { within } from "../../base/within.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { Pool, PooledTransaction } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
-import { GATE_OPEN, GATE_SHUT, type PoolLimits, poolLimits } from "../../postgres/pooler/pool-limits.ts";
+import {
+  GATE_OPEN,
+  GATE_SHUT,
+  type PoolLimits,
+  poolLimits,
+  sizeToPass,
+} from "../../postgres/pooler/pool-limits.ts";
 import { PoolerSession, type Row, type SessionPlace } from "../../postgres/pooler/pooler-session.ts";
 import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import { identifier } from "../../postgres/quote-sql.ts";
@@ -51,6 +57,8 @@ export class PoolerConsole {
   #limits: PoolLimits = {};
   readonly #told = new Map<string, string>();
   #isFinishingLogins = false;
+  /** As `loads` has last seen them, until `passBlocked`. */
+  #pools: readonly Row[] = [];
   #lastAnswer: Promise<unknown> = Promise.resolve();
 
   constructor(socketPath: string, clock: Clock) {
@@ -105,6 +113,35 @@ export class PoolerConsole {
   }
 
   /**
+   * Raises the size for a moment, in which each pool that waits begins one connection.
+   *
+   * @returns whether a pool has needed that.
+   */
+  async passBlocked(): Promise<boolean> {
+    const { default_pool_size: size } = this.#limits;
+    if (this.#isFinishingLogins || size === undefined) return false;
+    const needs = this.#pools.map((row) =>
+      sizeToPass(
+        {
+          isOwn: row["user"] === POOLER_ROLE,
+          servers: serversOf(row) + Number(row["sv_active_cancel"]),
+          cancels: Number(row["cl_waiting_cancel_req"]),
+          longestWaitMs: longestWaitOf(row),
+        },
+        Number(size),
+      ),
+    );
+    this.#pools = [];
+    const needed = needs.reduce((most, each) => Math.max(most, each), 0);
+    if (needed <= Number(size)) return false;
+    await Promise.all([
+      this.#set({ default_pool_size: String(needed) }),
+      this.#set({ default_pool_size: size }),
+    ]);
+    return true;
+  }
+
+  /**
    * Each server connection ends as soon as no client has it, and its pool forgets the settings of its first login. It cuts off logins.
    *
    * @param names absent: all.
@@ -139,8 +176,8 @@ export class PoolerConsole {
   }
 
   async loads(): Promise<readonly PoolLoad[]> {
-    const states = ["sv_active", "sv_idle", "sv_used", "sv_tested", "sv_being_canceled", "sv_login"];
     const rows = await this.#ask("SHOW POOLS");
+    this.#pools = rows;
     return rows
       .filter(({ database, user }) => database !== "pgbouncer" && user !== POOLER_ROLE)
       .map((row) => ({
@@ -150,8 +187,8 @@ export class PoolerConsole {
         waitingClients: Number(row["cl_waiting"]),
         activeServers: Number(row["sv_active"]),
         idleServers: Number(row["sv_idle"]) + Number(row["sv_used"]),
-        longestWaitMs: Number(row["maxwait"]) * 1_000 + Math.round(Number(row["maxwait_us"]) / 1_000),
-        servers: states.reduce((sum, state) => sum + Number(row[state]), 0),
+        longestWaitMs: longestWaitOf(row),
+        servers: serversOf(row),
         logins: Number(row["sv_login"]),
       }));
   }
@@ -267,6 +304,15 @@ export class PoolerConsole {
     this.#lastAnswer = answer.catch(() => this.doubtLimits());
     return answer;
   }
+}
+
+function serversOf(pool: Row): number {
+  const states = ["sv_active", "sv_idle", "sv_used", "sv_tested", "sv_being_canceled", "sv_login"];
+  return states.reduce((sum, state) => sum + Number(pool[state]), 0);
+}
+
+function longestWaitOf(pool: Row): number {
+  return Number(pool["maxwait"]) * 1_000 + Math.round(Number(pool["maxwait_us"]) / 1_000);
 }
 
 /** A name as a command's argument. Null: the console takes 63 bytes at most, quotes included; or the name was not UTF-8. */

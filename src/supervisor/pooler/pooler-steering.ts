@@ -100,7 +100,7 @@ export class PoolerSteering {
       endClients: (ids, why) => this.#endClients(ids, why),
     });
     this.budget = new BudgetKeeper({
-      ...{ socketPath, console: this.#console, clock, log: options.log },
+      ...{ process, socketPath, console: this.#console, clock, log: options.log },
       settings: () => this.leads,
       isServing: () => !this.isPaused && options.pause.wanted === null,
       readers: () => readersOf(options.files.names),

@@ -79,9 +79,23 @@ describeLife(
         for (const login of [direct, { user: "report" }])
           expect((await through(life, m1, "SELECT 1", login)).stdout).toBe("1");
         expect(started.sessions.filter(({ hasEnded }) => hasEnded)).toEqual([]);
-        await Promise.all(
-          [...started.sessions, ...readers.sessions, ...sessions].map((session) => session.end()),
+        await Promise.all(sessions.map((session) => session.end()));
+        const client = Bun.spawn(
+          [join(life.binDirectory, "psql"), "-Xc", "SELECT pg_sleep(3600)", conninfoOf(m1)],
+          {
+            env: bareEnvironment(),
+            stdio: ["ignore", "ignore", "pipe"],
+          },
         );
+        const sleeps = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+        await life.until("a query runs", async () => (await life.sql(primary, sleeps)) === "1");
+        client.kill("SIGINT");
+        await life.until(
+          "a cancel passes the large pool",
+          async () => (await life.sql(primary, sleeps)) === "0",
+        );
+        expect(await client.stderr.text()).toContain("due to user request");
+        await Promise.all([...started.sessions, ...readers.sessions].map((session) => session.end()));
       },
     );
 
@@ -113,6 +127,18 @@ describeLife(
         await Promise.all(sessions.map((session) => session.end()));
       },
     );
+
+    part("a supervisor that is killed leaves no limit behind", async (life) => {
+      const primary = await life.primary();
+      const member = life.cluster.member(primary.name === "m3" ? "m2" : "m3");
+      const supervisor = life.cluster.supervisorPid(member);
+      await life.cluster.killMemberProcess(member);
+      process.kill(supervisor ?? Number.NaN, "SIGKILL");
+      const { sessions, errors } = await openSessions(member, 25);
+      expect(errors).toEqual([]);
+      await Promise.all(sessions.map((session) => session.end()));
+      await life.cluster.start(member);
+    });
   },
   whyNoPgBouncer(),
 );

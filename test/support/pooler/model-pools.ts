@@ -97,6 +97,7 @@ export class ModelPools {
       isOwn: host === asker,
       held: servers.length,
       young: servers.filter(({ bornAt }) => this.#now - bornAt < TICKS_OF_SECOND).length,
+      hasSpare: servers.some(({ usedAt }) => this.#now - usedAt > 5),
     }));
     const connections = pools.reduce((sum, { held }) => sum + held, this.direct);
     return { maxConnections: 100, privileged: 3, connections, pools };

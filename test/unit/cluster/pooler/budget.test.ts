@@ -3,6 +3,7 @@ import { budgetOf, sessionsFit } from "../../../../src/cluster/pooler/budget.ts"
 import { othersOf } from "../../../../src/cluster/pooler/census.ts";
 import { DEFAULT_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { shareBudget } from "../../../../src/cluster/pooler/share-budget.ts";
+import { sizeToPass } from "../../../../src/postgres/pooler/pool-limits.ts";
 import { type ModelPool, ModelPools } from "../../../support/pooler/model-pools.ts";
 import { SeededRandom } from "../../../support/seeded-random.ts";
 
@@ -92,8 +93,53 @@ test("readers count against their own server", () => {
   });
 });
 
+test("quiet pools of other hosts count with the connection that they keep, and no more", () => {
+  const pools = Array(38).fill({ role: "app", isOwn: false, held: 1, young: 0, hasSpare: true });
+  const others = othersOf(
+    { maxConnections: 100, privileged: 3, connections: 60, pools },
+    new Map(),
+    DEFAULT_POOLER,
+  );
+  const own = [{ isSession: false, hasClients: true, held: 15, busy: 15, waiting: 5 }];
+  expect(shareBudget([{ available: BUDGET, poolers: 3, own, others }], 20).size).toBe(20);
+});
+
+test("a full primary does not hold back the readers of a host whose writers have their share", () => {
+  const pool = (busy: number, waiting: number) => ({
+    isSession: false,
+    hasClients: true,
+    held: busy,
+    busy,
+    waiting,
+  });
+  const server = { available: BUDGET, poolers: 3 };
+  const others = Array(25).fill({ isSession: false, held: 3, growth: 1 });
+  const sizeWith = (writers: ReturnType<typeof pool>) =>
+    shareBudget(
+      [
+        { ...server, others, own: [writers] },
+        { ...server, others: [], own: [pool(3, 17)] },
+      ],
+      20,
+    ).size;
+  expect([sizeWith(pool(1, 0)), sizeWith(pool(3, 9))]).toEqual([20, 3]);
+});
+
+test("a cancel and a login pass a pool that is beyond its size, and an application's query does not", () => {
+  const pool = { isOwn: false, servers: 60, cancels: 0, longestWaitMs: 900 };
+  const own = { ...pool, isOwn: true, servers: 1 };
+  const pools = [pool, { ...pool, cancels: 1 }, own, { ...own, longestWaitMs: 5 }];
+  expect(pools.map((each) => sizeToPass(each, 20))).toEqual([0, 31, 2, 0]);
+});
+
 test("this host's connections are not counted twice after its certificate was renewed, and those without a client still count", () => {
-  const counted = (isOwn: boolean, count: number) => ({ role: "app", isOwn, held: count, young: 0 });
+  const counted = (isOwn: boolean, count: number) => ({
+    role: "app",
+    isOwn,
+    held: count,
+    young: 0,
+    hasSpare: false,
+  });
   const others = (own: number, ...pools: ReturnType<typeof counted>[]) =>
     othersOf(
       { maxConnections: 100, privileged: 3, connections: 50, pools },
