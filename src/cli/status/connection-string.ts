@@ -128,7 +128,8 @@ export function connectionString({ members }: ClusterDocument, asked: Connecting
  * The options that the driver needs and reads from no string, in its own language. Null: it needs none.
  *
  * PDO and psycopg free their prepared statements with SQL's `DEALLOCATE`, which fails in transaction pooling and aborts the transaction.
- * So they prepare none there, like DBD::Pg, which reads that from its string.
+ * asyncpg and pgx keep a statement's types, while PgBouncer prepares it anew with others after a migration. So all of them
+ * keep no statement there, like the drivers that read that from their string.
  */
 export function driverOptions(asked: Connecting): string | null {
   const { format, mode } = asked;
@@ -136,7 +137,10 @@ export function driverOptions(asked: Connecting): string | null {
     const unprepared = mode === "transaction" ? ", PDO::PGSQL_ATTR_DISABLE_PREPARES => true" : "";
     return `[PDO::ATTR_TIMEOUT => ${connectSeconds(asked)}${unprepared}]`;
   }
-  if (format === "asyncpg") return `timeout=${connectSeconds(asked)}`;
+  if (format === "asyncpg")
+    return `timeout=${connectSeconds(asked)}${mode === "transaction" ? ", statement_cache_size=0" : ""}`;
+  if (format === "pgx" && mode === "transaction")
+    return "config.DefaultQueryExecMode = pgx.QueryExecModeExec (version 4: config.PreferSimpleProtocol = true)";
   return format === "psycopg" && mode === "transaction" ? "prepare_threshold=None" : null;
 }
 
@@ -149,6 +153,8 @@ function throughPooler(asked: Connecting): Connecting {
   // Npgsql's reset of a session means nothing where each transaction may get another one.
   const more = {
     ...(format === "npgsql" && mode === "transaction" && { "No Reset On Close": "true" }),
+    // It keeps a statement's types, too (`driverOptions`).
+    ...(format === "postgres.js" && mode === "transaction" && { prepare: "false" }),
     ...asked.more,
   };
   if (role !== "standby") return { ...asked, role: "any", more };

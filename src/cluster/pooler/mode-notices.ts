@@ -14,7 +14,7 @@ export const DRIVERS_CURES =
 
 /** They prepare an unnamed statement in a round trip of its own, and the reset drops it. */
 export const UNNAMED_STATEMENTS =
-  "Go's lib/pq needs binary_parameters=yes, and pgx must keep its statement cache on.";
+  "Go's lib/pq needs binary_parameters=yes, and pgx needs QueryExecModeExec (version 4: PreferSimpleProtocol).";
 
 export const TRANSACTION_POOLING_BREAKS = [
   "Transaction pooling breaks some drivers, and those of PHP and Perl then report commits that were rolled back, without any error.",
@@ -22,7 +22,7 @@ export const TRANSACTION_POOLING_BREAKS = [
   UNNAMED_STATEMENTS,
   "pgJDBC loses its connection after a failed COPY, unless it has prepareThreshold=0.",
   "With every driver, nothing of a session lasts beyond a transaction: SET, LISTEN, advisory locks, temporary tables and SQL's PREPARE.",
-  "After a migration that changes the types of results, clients must connect again, or they can read wrong values.",
+  "After a migration that changes a type, a driver that keeps prepared statements can read wrong values: asyncpg needs statement_cache_size=0, and postgres.js needs prepare=false.",
 ].join(" ");
 
 /** The supervisor's `ModeChange` ends the clients. */

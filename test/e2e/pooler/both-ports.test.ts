@@ -243,6 +243,26 @@ describeLife(
       });
     });
 
+    part("clients stay connected while a column gets another type", async (life) => {
+      const clients = unharmed();
+      const read = ({ application }: DriverClient) => application.ask("value", "SELECT amount FROM retyped");
+      await sql(
+        life,
+        "CREATE TABLE retyped AS SELECT date '2020-01-01' AS amount; GRANT SELECT ON retyped TO PUBLIC",
+      );
+      // Some drivers prepare a statement from its sixth execution on.
+      for (let made = 0; made < 7; made += 1)
+        for (const answer of await Promise.all(clients.map(read))) expect(answer).not.toStartWith("failed");
+      expect(await sql(life, "ALTER TABLE retyped ALTER amount TYPE real USING 5.5")).toBe("");
+      await record("changed type", clients, async (client) => {
+        const answer = await read(client);
+        if (answer === "5.5") return WORKS;
+        return answer.startsWith("failed") ? "an error" : "**a wrong value**";
+      });
+      expect(advised().filter(({ results }) => results.get("changed type")?.startsWith("**"))).toBeEmpty();
+      await connectAnew(life, advised());
+    });
+
     part("a failed COPY leaves no row, and holds up neither its client nor a switchover", async (life) => {
       const file = join(life.cluster.root, "rows.txt");
       // So much that the error comes while the client still sends.

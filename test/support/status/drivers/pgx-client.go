@@ -37,12 +37,13 @@ func answer(words []string) (result string, err error) {
 			db.Close(ctx)
 		}
 		if words[0] == "connect" {
-			db, err = pgx.Connect(ctx, words[1])
+			db, err = connect(words[1], strings.Join(words[2:], ""))
 		}
 		return "ok", err
 	case "value":
-		err = db.QueryRow(ctx, words[1]).Scan(&result)
-		return result, err
+		var value interface{}
+		err = db.QueryRow(ctx, words[1]).Scan(&value)
+		return fmt.Sprint(value), err
 	case "commit":
 		return commit(words[1], words[2], words[3])
 	case "copy":
@@ -51,6 +52,15 @@ func answer(words []string) (result string, err error) {
 		return cancel(words[1])
 	}
 	panic(words[0])
+}
+
+func connect(text, options string) (*pgx.Conn, error) {
+	config, err := pgx.ParseConfig(text)
+	if err != nil {
+		return nil, err
+	}
+	config.PreferSimpleProtocol = strings.Contains(options, "config.PreferSimpleProtocol = true")
+	return pgx.ConnectConfig(ctx, config)
 }
 
 func commit(sql, valueText, timesText string) (string, error) {

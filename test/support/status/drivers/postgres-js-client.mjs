@@ -11,7 +11,7 @@ let session;
 /** As the manual says: such a query was not sent, and is repeated. */
 function query(text) {
   return sql
-    .unsafe(text)
+    .unsafe(text, [], { prepare: true, simple: false })
     .values()
     .catch((error) => (error.code === "CONNECT_TIMEOUT" ? query(text) : Promise.reject(error)));
 }
