@@ -25,12 +25,7 @@ test("each problem code is given somewhere", () => {
     (code) => !sources.some(({ text }) => text.includes(`"${code}"`)),
   );
   // These are put together from the name of their list.
-  expect(unwritten).toEqual([
-    "ident-map-unknown",
-    "rule-unknown",
-    "stale-ident-map",
-    "stale-rule",
-  ]);
+  expect(unwritten).toEqual(["ident-map-unknown", "rule-unknown", "stale-ident-map", "stale-rule"]);
 });
 
 test("the page has each route", () => {
