@@ -5,13 +5,14 @@ import type { LogFormat } from "../../cluster/monitoring/server-messages.ts";
 import { DESCRIBE_POOLER } from "../../cluster/pooler/calls.ts";
 import type { Backend, FailedDeallocate } from "../../cluster/pooler/failed-deallocate.ts";
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
-import { CHOICE_FEATURE_LEVEL } from "../../cluster/pooler/pooler-spec.ts";
+import { CHOICE_FEATURE_LEVEL, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
 import {
   arePoolersUsed,
   excessOf,
   hindranceOf,
   pooledFailures,
   poolsTransactions,
+  specsInUse,
 } from "../../decision/pooler/decide-deallocate.ts";
 import {
   failuresIn,
@@ -90,6 +91,8 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
   #isMissing = false;
   /** The poolers' sessions, as last seen. */
   #pooled: { readonly backends: readonly Backend[]; readonly atMs: number } | null = null;
+  /** As they were at the last look. */
+  #specs: readonly PoolerSpec[] = [];
   /** By role: the failures that the cluster state lacks, and when it last got some. */
   readonly #owed = new Map<string | null, FailedDeallocate>();
   readonly #recordedAtMs = new Map<string | null, number>();
@@ -122,10 +125,12 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     if (this.#position === undefined) this.#position = serverLog.kept();
     const [from, isWanted] = [this.#position, this.#isWanted];
     if (from !== null || isWanted) {
+      const specs = specsInUse(snapshotOf(this.options));
       const news = await serverLog.read(from, clock.wallMs());
       this.#isMissing = news.isMissing;
       if (news.hasGap) this.#gapAtMs = clock.nowMs();
       await this.#look(news, from?.atMs ?? news.position.atMs);
+      this.#specs = isWanted ? specs : [];
       this.#position = isWanted ? news.position : null;
       if (from === null || !isWanted) this.#keptAtMs = Number.NEGATIVE_INFINITY;
     }
@@ -151,7 +156,7 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     const isDue = this.#pooled === null || clock.nowMs() - this.#pooled.atMs >= POOLED_MS;
     if (failures.length === 0 && !(isDue && arePoolersUsed(snapshotOf(this.options)))) return;
     const backends = await this.#backends(failures.flatMap(({ pid }) => pid ?? []));
-    const sighting = { failures, backends, sinceMs };
+    const sighting = { failures, backends, sinceMs, formerSpecs: this.#specs };
     for (const failure of pooledFailures(snapshotOf(this.options), sighting, clock.wallMs()))
       this.#owed.set(failure.role, { ...failure, sinceMs: this.#owed.get(failure.role)?.sinceMs ?? sinceMs });
   }

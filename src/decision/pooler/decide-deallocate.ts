@@ -25,7 +25,7 @@ import { type ClusterSnapshot, statusOf } from "../cluster-snapshot.ts";
 const SAME_PID_MS = 60_000;
 
 /** The spec, and what each pooler has last said that it runs with. */
-function specsInUse(snapshot: ClusterSnapshot): readonly PoolerSpec[] {
+export function specsInUse(snapshot: ClusterSnapshot): readonly PoolerSpec[] {
   const { members, spec } = snapshot.state;
   return [byLoginOf(spec), ...members.flatMap(({ id }) => statusOf(snapshot, id)?.pooler?.spec ?? [])];
 }
@@ -52,6 +52,8 @@ export interface Sighting {
   readonly backends: readonly Backend[] | null;
   /** The log was read up to them at this time. */
   readonly sinceMs: number;
+  /** The `specsInUse` at that time. A role may have got session pooling between its failure and this look. */
+  readonly formerSpecs: readonly PoolerSpec[];
 }
 
 /**
@@ -60,12 +62,13 @@ export interface Sighting {
  */
 export function pooledFailures(
   snapshot: ClusterSnapshot,
-  { failures, backends, sinceMs }: Sighting,
+  { failures, backends, sinceMs, formerSpecs }: Sighting,
   nowMs: number,
 ): readonly FailedDeallocate[] {
   const lateMs = nowMs - sinceMs;
   const trusted = backends?.filter(({ ageMs }) => lateMs < SAME_PID_MS || ageMs >= lateMs);
   const byPid = new Map<number | null, Backend>(trusted?.map((each) => [each.pid, each]));
+  const specs = [...formerSpecs, ...specsInUse(snapshot)];
   const found = new Map<string | null, FailedDeallocate>();
   for (const { pid, statement } of failures) {
     const backend = byPid.get(pid);
@@ -73,7 +76,7 @@ export function pooledFailures(
     const counts =
       backend === undefined
         ? isDrivers
-        : backend.isPooled && mayHaveTransactions(snapshot, backend.role, isDrivers);
+        : backend.isPooled && mayHaveTransactions(snapshot, specs, backend.role, isDrivers);
     const role = backend?.role ?? null;
     if (counts && (isDrivers || !found.has(role)))
       found.set(role, { role, statement, sinceMs, untilMs: nowMs });
@@ -82,9 +85,14 @@ export function pooledFailures(
 }
 
 /** The last failures before a move are read after it, and belong to the time in the warning. */
-function mayHaveTransactions(snapshot: ClusterSnapshot, role: string, isDrivers: boolean): boolean {
+function mayHaveTransactions(
+  snapshot: ClusterSnapshot,
+  specs: readonly PoolerSpec[],
+  role: string,
+  isDrivers: boolean,
+): boolean {
   if (isDrivers && failedDeallocates(snapshot.state).some((each) => each.role === role)) return true;
-  return specsInUse(snapshot).some((spec) => modeOf(spec, role) === "transaction");
+  return specs.some((spec) => modeOf(spec, role) === "transaction");
 }
 
 export type Hindrance = "mode-chosen" | "name-unwritable";

@@ -133,6 +133,14 @@ test("a new server connection that is closed with its transaction is a warning w
   expect([roles(), warnings()]).toEqual([undefined, [expect.stringContaining("the role is not known")]]);
 });
 
+test("a failure just before the choice of session pooling is a warning", async () => {
+  const { cluster, look, warnings } = await watching();
+  const spec = { ...cluster.state.spec, pooler: { ...DEFAULT_POOLER, mode: "session" as const } };
+  cluster.state = { ...cluster.state, spec };
+  await look(linesOf(APP));
+  expect(warnings()).toEqual([expect.stringContaining("role app has failed")]);
+});
+
 test("direct clients and sessions fail by their own fault", async () => {
   const { cluster, look } = await watching({ roles: { "my app": { mode: "session" } } });
   await look(linesOf(DIRECT) + linesOf(ODD));
