@@ -37,6 +37,8 @@ export interface Share {
   readonly admitsSessions: boolean;
   /** A transaction pool has more than its share, and is too busy to have an idle connection that could be closed. */
   readonly takesBack: boolean;
+  /** Little of the budget is free, so a client of any host may soon need the place of an idle connection. */
+  readonly isCrowded: boolean;
   /** Clients that wait because the budget is used up. */
   readonly shortSessions: number;
   readonly shortTransactions: number;
@@ -48,6 +50,8 @@ export interface Share {
 const NEWCOMERS = 2;
 /** A session's connection cannot be taken back, so sessions leave transactions this part of the budget, as far as these want it. */
 const TRANSACTIONS_PART = 1 / 4;
+/** A server is crowded with no more than this part of the budget free. */
+const CROWDED_PART = 1 / 10;
 
 /** PgBouncer has one size for all pools, so the fullest server decides. @param servers those that have been counted. */
 export function shareBudget(servers: readonly ServerDemand[], poolSize: number): Share {
@@ -79,7 +83,8 @@ export function shareBudget(servers: readonly ServerDemand[], poolSize: number):
   const shortTransactions = sum(belowPoolSize, ({ waiting }) => waiting);
   const isShort = shortSessions + shortTransactions > 0;
   const reason = isShort ? "short" : size > safe || admitsSessions || takesBack ? "growing" : "roomy";
-  return { size, admitsSessions, takesBack, shortSessions, shortTransactions, reason };
+  const isCrowded = isShort || rooms.some((room) => room.isCrowded);
+  return { size, admitsSessions, takesBack, isCrowded, shortSessions, shortTransactions, reason };
 }
 
 interface Room {
@@ -90,6 +95,7 @@ interface Room {
   readonly grown: number;
   readonly safe: number;
   readonly takesSession: boolean;
+  readonly isCrowded: boolean;
 }
 
 function roomOf({ available, poolers, own, others }: ServerDemand, poolSize: number): Room {
@@ -119,6 +125,7 @@ function roomOf({ available, poolers, own, others }: ServerDemand, poolSize: num
     grown: largest(poolSize, (size) => growth(size, ({ busy, waiting }) => busy + waiting) <= ownPart),
     safe: largest(poolSize, (size) => growth(size, mayReach) + NEWCOMERS * size <= free / poolers),
     takesSession: free > 0 && sessionsHeld < sessionsMax,
+    isCrowded: free <= available * CROWDED_PART,
   };
 }
 

@@ -9,13 +9,19 @@ export type PoolLimits = Readonly<Record<string, string>>;
 
 export const GATE_OPEN = { reserve_pool_timeout: "0.00001" } as const;
 export const GATE_SHUT = { reserve_pool_timeout: "0" } as const;
+/** Idle connections soon return to the budget. `min_pool_size` spares a pool's last one. */
+const GIVES_BACK = { server_idle_timeout: "3" } as const;
 
 /**
  * The short lifetime is for the changes that the supervisor misses: it may be away, and a change may be undone between two of its looks.
- * Without the reset, a job that has a pool to itself keeps its `SET` for as long as the connection lives.
+ * Without the reset, an application that has a pool to itself keeps its `SET` for as long as the connections live. They then have
+ * PgBouncer's own times, as in release 0.4.0.
  */
 export function unhurried(resets: boolean): PoolLimits {
-  return { server_lifetime: resets ? "60" : "3600", query_wait_timeout: "120" };
+  const times = resets
+    ? { server_lifetime: "60", ...GIVES_BACK }
+    : { server_lifetime: "3600", server_idle_timeout: "600" };
+  return { ...times, query_wait_timeout: "120" };
 }
 
 /** A session's first query fails when it has waited so long for the budget. */
@@ -56,17 +62,20 @@ export function sizeToPass({ isOwn, servers, cancels, longestWaitMs }: BlockedPo
 /**
  * @param takesBack PgBouncer closes only idle connections beyond the size, but old ones whenever a transaction ends: in each pool one in
  * the lifetime divided by the size, which is then a tenth of a second.
+ * @param isCrowded as in `Share`.
  */
 export function poolLimits(
   size: number,
   takesBack: boolean,
   refusesSessions: boolean,
   resets = false,
+  isCrowded = false,
 ): PoolLimits {
   return {
     default_pool_size: String(size),
     ...GATE_SHUT,
     ...unhurried(resets),
+    ...(isCrowded ? GIVES_BACK : {}),
     ...(takesBack ? { server_lifetime: String(size / 10) } : {}),
     ...(refusesSessions ? { query_wait_timeout: String(SESSION_WAIT_MS / 1_000) } : {}),
   };

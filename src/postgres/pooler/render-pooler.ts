@@ -215,8 +215,6 @@ function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
     // After a failed login a pool refuses queries until another has worked. This has it try without a client's query, and soon.
     min_pool_size: 1,
     server_login_retry: 0.05,
-    // PostgreSQL waits 5 s for the sessions of a database that is dropped, renamed or copied. `min_pool_size` spares a pool's last one.
-    server_idle_timeout: 3,
     // A login that fails ends the clients that wait for it, and TCP tries at doubling intervals. A new primary ends the attempt at once.
     server_connect_timeout: Math.max(5, 2 * patienceSeconds + 2),
     // A host without power refuses nothing. An outage may begin just before the first probe, so the last one comes after the patience.

@@ -46,6 +46,7 @@ const LOOK_MS = { growing: 10, tight: 50, near: 200 };
 const GROWING_MS = 500;
 /** After that, the look goes on with the count before. */
 const COUNT_MS = 100;
+const RECOUNT_MS = 1_000;
 /** A shorter wait is a burst, or the time in which other pools make room. */
 const SHORT_MS = 3_000;
 
@@ -156,7 +157,7 @@ export class BudgetKeeper {
       share.shortSessions > 0 &&
       nowMs - this.#pausedAtMs >= SESSION_WAIT_MS &&
       onlySessionsWaitLong(settings, pools);
-    await this.#limit(poolLimits(share.size, share.takesBack, refuses, settings.resets));
+    await this.#limit(poolLimits(share.size, share.takesBack, refuses, settings.resets, share.isCrowded));
     if (share.admitsSessions) await console.admitSessions();
     if (await console.passBlocked()) this.#grownAtMs = nowMs;
     if (nowMs - this.#grownAtMs < GROWING_MS) return LOOK_MS.growing;
@@ -196,7 +197,10 @@ export class BudgetKeeper {
     const reading = used.filter(({ database }) => readers.has(database) && standby.member !== primary.member);
     const writing = used.filter((pool) => !reading.includes(pool));
     const places = [{ count: this.#primary, pools: writing, sign: [primary.member, primarySign()] }];
-    if (reading.length > 0) places.push({ count: this.#standby, pools: reading, sign: [standby.member] });
+    // Without the reset idle connections stay, and only a count tells that another host needs their places on a standby.
+    const period = settings.resets === true ? "" : String(Math.floor(clock.nowMs() / RECOUNT_MS));
+    if (reading.length > 0)
+      places.push({ count: this.#standby, pools: reading, sign: [standby.member, period] });
     else this.#standby.close();
     const counts = places.map(({ count, pools, sign }) => {
       const own = new Map<string, number>();

@@ -3,7 +3,7 @@ import { budgetOf, sessionsFit } from "../../../../src/cluster/pooler/budget.ts"
 import { othersOf } from "../../../../src/cluster/pooler/census.ts";
 import { DEFAULT_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { shareBudget } from "../../../../src/cluster/pooler/share-budget.ts";
-import { sizeToPass } from "../../../../src/postgres/pooler/pool-limits.ts";
+import { poolLimits, sizeToPass } from "../../../../src/postgres/pooler/pool-limits.ts";
 import { type ModelPool, ModelPools } from "../../../support/pooler/model-pools.ts";
 import { SeededRandom } from "../../../support/seeded-random.ts";
 
@@ -68,6 +68,18 @@ test("a host that does not give way counts with what it holds, and so do direct 
   model.run(3);
   expect(model.use.available).toBe(40);
   expect(model.use.used).toBeLessThanOrEqual(40);
+});
+
+test("without the reset idle connections keep their settings, until any host may need their places", () => {
+  const idleTime = (resets: boolean, heldElsewhere: number) => {
+    const own = [{ isSession: false, hasClients: true, held: 20, busy: 0, waiting: 0 }];
+    const others = [{ isSession: true, held: heldElsewhere, growth: 0 }];
+    const { size, isCrowded } = shareBudget([{ available: BUDGET, poolers: 3, own, others }], 20);
+    return [size, poolLimits(size, false, false, resets, isCrowded)["server_idle_timeout"]];
+  };
+  expect(idleTime(false, 40)).toEqual([20, "600"]);
+  expect(idleTime(false, 55)).toEqual([20, "3"]);
+  expect(idleTime(true, 0)).toEqual([20, "3"]);
 });
 
 test("readers count against their own server", () => {
