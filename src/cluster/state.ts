@@ -54,7 +54,7 @@ export interface ClusterState {
    * first release.
    */
   readonly requiresTls?: true;
-  /** It has pooled by transaction before feature level 7, so its poolers reset only if the spec says so. Absent: it has not. */
+  /** It has had poolers before feature level 7, so its poolers reset only if the spec says so. Absent: it has not. */
   readonly pooledWithoutReset?: true;
   /** The log may contain what every member of this feature level understands. */
   readonly featureLevel: number;

@@ -8,6 +8,7 @@ import {
   ownModesOf,
   poolerOf,
 } from "../../cluster/pooler/pooler-spec.ts";
+import { RESET_IS_OFF, resets } from "../../cluster/pooler/reset-default.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
@@ -45,7 +46,8 @@ export function describeUnknownRoles(snapshot: ClusterSnapshot): string[] {
 }
 
 /** Not below the level of choices, where choosing transaction pooling could not end it. */
-export function describeUnchosenMode({ spec, members, featureLevel }: ClusterState): Warning[] {
+export function describeUnchosenMode(state: ClusterState): Warning[] {
+  const { spec, members, featureLevel } = state;
   const hasPoolers = members.some(({ hasPooler }) => hasPooler === true);
   if (!hasPoolers || featureLevel < CHOICE_FEATURE_LEVEL || isModeChosen(poolerOf(spec))) return [];
   return [
@@ -53,7 +55,7 @@ export function describeUnchosenMode({ spec, members, featureLevel }: ClusterSta
       code: "pooler-mode-unchosen",
       reporters: [],
       text: `Nobody has chosen the poolers' mode, so they pool by transaction. ${TRANSACTION_POOLING_BREAKS}`,
-      hint: "'guacamole pooler set --mode session' works with every driver, but a switchover then ends the sessions. If your applications fit, choose --mode transaction, for all or with --role for one.",
+      hint: `'guacamole pooler set --mode session' works with every driver, but a switchover then ends the sessions. If your applications fit, choose --mode transaction, for all or with --role for one.${resets(state) ? "" : ` ${RESET_IS_OFF}`}`,
     },
   ];
 }

@@ -65,7 +65,7 @@ export const PoolerSpecSchema = t.Object(
     reset: t.Optional(
       t.Boolean({
         description:
-          "Transaction pooling resets a server connection after each transaction. False is faster, but a client's settings, role, temporary tables and locks reach the next, and migrations need `pooler reconnect`. Default: true, which answers leave out; but false in a cluster that has pooled by transaction with release 0.4.0",
+          "Transaction pooling resets a server connection after each transaction. False is faster, but a client's settings, role, temporary tables and locks reach the next, and migrations need `pooler reconnect`. Default: true, which answers leave out; but false in a cluster that has had poolers with release 0.4.0",
       }),
     ),
     readFallback: t.Optional(

@@ -2,6 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import type { PoolerDocument } from "../../api/pooler/pooler-documents.ts";
 import { isModeNotice } from "../../cluster/pooler/mode-notices.ts";
 import { POOL_MODES, type PoolMode } from "../../cluster/pooler/pooler-spec.ts";
+import { RESET_IS_OFF } from "../../cluster/pooler/reset-default.ts";
 import {
   askAndPrint,
   clientCommand,
@@ -18,7 +19,14 @@ import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
 import { warnFirst, YES } from "../client/warn-first.ts";
 import { admitCommand } from "./admit-command.ts";
 import { reconnectCommand } from "./connection-commands.ts";
-import { announceGuards, guardsOf, readFallbackOption, renderGuards, resetOption } from "./pooler-guards.ts";
+import {
+  announceGuards,
+  guardsOf,
+  lacksReset,
+  readFallbackOption,
+  renderGuards,
+  resetOption,
+} from "./pooler-guards.ts";
 import { bodyOfChoice, foresee, type ModeChoice, renderMode, renderOwnModes } from "./pooler-modes.ts";
 import { budgetLines, reserveOption } from "./render-budget.ts";
 
@@ -196,6 +204,7 @@ function renderPoolers(document: PoolerDocument): string {
     ...hosts.flatMap(({ member, problem }) => (problem === null ? [] : `${member}: ${problem}`)),
     ...(behind.length === 0 ? [] : [`Not seen to have these settings: ${behind.join(", ")}.`]),
     ...unheard.map((member) => `${member} has not answered, and may have a pooler too.`),
+    ...(lacksReset(settings) ? [RESET_IS_OFF] : []),
     ...notices,
   ];
   return [

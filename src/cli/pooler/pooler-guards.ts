@@ -60,7 +60,12 @@ export async function announceGuards(
   if (losses !== "") await warnFirst(ports, options, "This changes all poolers.", losses);
 }
 
+/** A session's connection is reset in any case. */
+export function lacksReset({ reset, mode, roles = {} }: PoolerDocument["settings"]): boolean {
+  return reset === false && [{ mode }, ...Object.values(roles)].some((each) => each.mode === "transaction");
+}
+
 /** For the line of settings: only those that are not the default. */
-export function renderGuards({ reset, readFallback }: PoolerDocument["settings"]): string {
-  return `${reset === false ? " · no reset between clients" : ""}${readFallback === "none" ? " · no readers on the primary" : ""}`;
+export function renderGuards(settings: PoolerDocument["settings"]): string {
+  return `${lacksReset(settings) ? " · no reset between clients" : ""}${settings.readFallback === "none" ? " · no readers on the primary" : ""}`;
 }

@@ -8,6 +8,9 @@ import { CHOICE_FEATURE_LEVEL, poolerOf } from "./pooler-spec.ts";
 
 export type PooledCluster = Pick<ClusterState, "spec" | "featureLevel" | "pooledWithoutReset">;
 
+export const RESET_IS_OFF =
+  "The reset between transactions is off, so a client's SET, role and temporary tables can reach the next client. If no application relies on a SET that stays, run 'guacamole pooler set --reset yes'.";
+
 /** Where the spec does not say. */
 export function resetsByDefault({ featureLevel, pooledWithoutReset }: PooledCluster): boolean {
   return featureLevel >= CHOICE_FEATURE_LEVEL && pooledWithoutReset !== true;
@@ -18,9 +21,11 @@ export function resets(state: PooledCluster): boolean {
   return poolerOf(state.spec).reset ?? resetsByDefault(state);
 }
 
-/** What the state has to remember when its feature level rises to `level`. */
+/**
+ * What the state has to remember when its feature level rises to `level`. The present mode does not count: session pooling may be a step
+ * of some hours, which `spec rollback` or an old file undoes.
+ */
 export function keptReset(state: ClusterState, level: number): Pick<ClusterState, "pooledWithoutReset"> {
   const isCrossed = state.featureLevel < CHOICE_FEATURE_LEVEL && level >= CHOICE_FEATURE_LEVEL;
-  const isPooled = hasPoolers(state) && poolerOf(state.spec).mode === "transaction";
-  return isCrossed && isPooled ? { pooledWithoutReset: true } : {};
+  return isCrossed && hasPoolers(state) ? { pooledWithoutReset: true } : {};
 }

@@ -92,8 +92,12 @@ test("an upgrade turns on no reset, and neither does a choice or a file that doe
     member.fake.state = accepted(state(), { kind: "raise-feature-level", level: 7 });
   };
   upgraded({ ...STORED, mode: "session" });
-  expect(resets(state())).toBe(true);
+  expect((await run("pooler show")).out).not.toContain("reset");
+  await apply(EXPORTED);
+  expect([stored().mode, resets(state())]).toEqual(["transaction", false]);
   upgraded(STORED);
+  for (const command of ["status", "pooler show"])
+    expect((await run(command)).out.replace(/\s+/g, " ")).toContain("pooler set --reset yes");
   expect((await run("spec export")).out).not.toContain("reset");
   expect((await set("--mode transaction")).out).toContain("no reset between clients");
   await apply("pooler: { poolSize: 31 }");
