@@ -45,6 +45,16 @@ function confirmedRecovery(): readonly Command[] {
   ];
 }
 
+function lostCommits(): readonly Command[] {
+  const form = formed(7);
+  if (form.kind !== "form") throw new Error("a life begins with forming");
+  const failure = { role: "app", statement: "pdo_stmt_00000001", sinceMs: 0, untilMs: 1_000 };
+  return [
+    command("a", form),
+    command("b", { kind: "note-deallocate", memberId: form.member.id, failure, moves: true }),
+  ];
+}
+
 /** At level 6 fifty operations push a running one off the list, and the next level lists it again. */
 function listedAgain(): readonly Command[] {
   const newer = Array.from({ length: 50 }, (_, at): readonly Change[] => [
@@ -166,6 +176,7 @@ describe("from feature level 5 on", () => {
       ...lives.map(([, commands]) => commands),
       [command("a", formed(4)), command("b", RAISE)],
       confirmedRecovery(),
+      lostCommits(),
       listedAgain(),
       ...Object.values({ ...livesOfLevel5(), ...livesOfLevel6() }).map(commandsOf),
     ].map(agreedIn);
