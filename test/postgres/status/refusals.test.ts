@@ -149,7 +149,8 @@ describePrimary(
       await probe.look(WAIT_MS_MAX);
       allow("1");
       try {
-        expect(await probe.check(QUESTION, WAIT_MS_MAX)).toMatchObject({
+        // Bun writes a matcher into the object that it matches, and this refusal is a constant that the next major gets, too.
+        expect(structuredClone(await probe.check(QUESTION, WAIT_MS_MAX))).toMatchObject({
           connection: "unknown",
           refusal: { cause: "full", why: expect.stringContaining("fork") },
         });
