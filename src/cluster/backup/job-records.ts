@@ -34,6 +34,8 @@ export interface JobRecord {
   readonly isOwedToPromotion?: true;
   /** Of backups, oldest first, up to a limit. Absent: no member has seen a stanza since feature level 7. */
   readonly stanzas?: readonly NotedStanza[];
+  /** Of backups: the hash of the `archive_command` that was set when the cluster reached feature level 7. */
+  readonly inheritedArchive?: string;
   /** Of rehearsals, oldest first. */
   readonly faults?: readonly Fault[];
   /** The end of the newest backup that has passed a rehearsal. */

@@ -4,6 +4,7 @@ import { assert } from "../../base/assert.ts";
 import type { Generation } from "../../base/ids.ts";
 import type { Applied, ChangeOf } from "../applied.ts";
 import { accept, event, refuse } from "../applied.ts";
+import { withInheritedArchive } from "../backup/apply-stanza.ts";
 import type { Command } from "../command.ts";
 import { FEATURE_LEVEL } from "../feature-level.ts";
 import { admit } from "../history/admit.ts";
@@ -101,7 +102,8 @@ export function raiseFeatureLevel(
     `the log is of feature level ${change.level}; this binary understands up to ${FEATURE_LEVEL} (upgrade it)`,
   );
   if (change.level <= state.featureLevel) return refuse(state, "feature-level-reached");
-  const raised = { ...state, ...keptReset(state, change.level), featureLevel: change.level };
+  const noted = state.featureLevel < 7 && change.level >= 7 ? withInheritedArchive(state) : state;
+  const raised = { ...noted, ...keptReset(state, change.level), featureLevel: change.level };
   return accept(
     change.level < CLAIMS_LEVEL ? raised : withoutOrphans(raised, command),
     event(command, "cluster.feature-level", { level: change.level }),

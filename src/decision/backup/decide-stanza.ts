@@ -3,6 +3,7 @@
  * stanza, and `stanza-upgrade` takes over any cluster's. So both steps rest on what the cluster state remembers.
  */
 import { isSameJson } from "../../base/json-hash.ts";
+import { hasInheritedArchive } from "../../cluster/backup/apply-stanza.ts";
 import { stanzaToolIn, toolInUse } from "../../cluster/backup/archive-setting.ts";
 import { completeMessage } from "../../cluster/backup/backup.ts";
 import {
@@ -84,14 +85,15 @@ export function decideStanza({ state, tool, isInCharge, repositories }: StanzaVi
   const missing = unfit.filter(({ system }) => system === null);
   const lost = missing.find(({ key }) => noted?.repositories.includes(key) ?? hasBackupIn(state, name));
   if (lost !== undefined) return refuse("missing", `repository ${lost.key} has had it, and lacks it now`);
+  if (missing.length > 0 && (!remembersStanzas(state) || (noted === undefined && hasInheritedArchive(state))))
+    return isInCharge
+      ? refuse("missing", "it may have existed under an earlier release of guacamole, and is not there now")
+      : { kind: "wait" };
   if (!isInCharge)
     return noted?.system === present
       ? refuse("missing", `repository ${first.key} is not the one that another member has seen`)
       : { kind: "wait" };
-  if (missing.length === 0) return { kind: "run", step: "stanza-upgrade" };
-  return remembersStanzas(state)
-    ? { kind: "run", step: "stanza-create" }
-    : refuse("missing", "it does not exist, and is created only when the upgrade of guacamole is finished");
+  return { kind: "run", step: missing.length === 0 ? "stanza-upgrade" : "stanza-create" };
 }
 
 /** Earlier releases have noted no stanza, but the place of their last backup. */

@@ -54,6 +54,17 @@ test("one that has existed is not begun again", () => {
   expect(decide({ ...NEW, featureLevel: 6 }, [null])).toBe("missing");
 });
 
+test("nor is one that an earlier release has archived to, until the command changes", () => {
+  const archiving = (state: ClusterState, stanza: string) => {
+    const cluster = stanzaCommands(stanza, PLAIN_PGBACKREST);
+    return { ...state, spec: { ...state.spec, postgres: { parameters: { cluster } } } };
+  };
+  const before = archiving({ ...NEW, featureLevel: 6 }, "east");
+  const raised = stateAfter(before, commandOf({ kind: "raise-feature-level", level: 7 }));
+  expect([decide(raised, [null]), decide(raised, ["18"])]).toEqual(["missing", "note"]);
+  expect(decide(archiving(raised, "west"), [null])).toBe("stanza-create");
+});
+
 test("only this cluster's earlier data is upgraded", () => {
   expect(decide({ ...NEW, featureLevel: 6, formerSystems: ["17"] }, ["17"])).toBe("stanza-upgrade");
   const copiedAnew = { ...SEEN, systemIdentifier: "19" };
