@@ -123,7 +123,9 @@ function pauseAtLoss(state: ClusterState, epoch: Epoch, atMs: number): Pick<Clus
   const isOfUpgrade =
     state.restorePause?.reason === "major-upgrade" && state.restorePause.declared.length > 0;
   if (state.featureLevel < 7 || isOfUpgrade) return {};
-  return { restorePause: { ...pause, reason: "accepted-loss" } };
+  // The new primary may not have dropped the slots of the pause before.
+  const { slots, atMs: earlierMs = atMs, slotsSinceMs = earlierMs } = state.restorePause ?? {};
+  return { restorePause: { ...pause, reason: "accepted-loss", ...(slots && { slots, slotsSinceMs }) } };
 }
 
 function rulesOfBefore(reign: Reign): readonly Cohort[] {

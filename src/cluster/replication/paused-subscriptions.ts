@@ -23,6 +23,8 @@ export interface RestorePause {
   readonly declared: readonly SubscriptionPlace[];
   /** Logical slots that are dropped with it: their consumers may be ahead of this data. Absent: none. */
   readonly slots?: readonly string[];
+  /** Of the earlier pause that named the slots: data in which that or a later one was carried out keeps them. Absent: this one did. */
+  readonly slotsSinceMs?: number;
 }
 
 /** Of the replication origin which says that a pause was carried out in this data. */

@@ -28,16 +28,21 @@ export async function keepPaused(
   sql: postgres.Sql,
   pause: RestorePause | null,
 ): Promise<readonly SubscriptionPlace[]> {
-  if (pause !== null) await pauseOnce(sql, doneMarkOf(pause), pause.slots ?? []);
+  if (pause !== null) await pauseOnce(sql, pause);
   await sql.unsafe(FORGET_MARKS);
   return [...(await sql.unsafe<SubscriptionPlace[]>(MARKED_QUERY))];
 }
 
 /** That it was done is part of the same transaction: a failover loses both, or neither. */
-async function pauseOnce(sql: postgres.Sql, done: string, slots: readonly string[]): Promise<void> {
-  const found = await sql.unsafe("SELECT FROM pg_replication_origin WHERE roname = $1", [done]);
-  if (found.length > 0) return;
-  if (slots.length > 0) await dropSlots(sql, slots);
+async function pauseOnce(sql: postgres.Sql, pause: RestorePause): Promise<void> {
+  const { slots = [], slotsSinceMs = Number.POSITIVE_INFINITY } = pause;
+  const done = doneMarkOf(pause);
+  const marks = await sql.unsafe<{ roname: string }[]>(
+    `SELECT roname FROM pg_replication_origin WHERE starts_with(roname, '${DONE_PREFIX}')`,
+  );
+  if (marks.some(({ roname }) => roname === done)) return;
+  const wereDropped = marks.some(({ roname }) => Number(roname.split("_").at(-1)) >= slotsSinceMs);
+  if (slots.length > 0 && !wereDropped) await dropSlots(sql, slots);
   await sql.unsafe(`
     ${PAUSE};
     SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin WHERE starts_with(roname, '${DONE_PREFIX}');

@@ -29,6 +29,11 @@ for (const { major, binDirectory } of postgresMajors())
       create("idle");
       await keepPaused(sql, pause);
       expect(server.sql(SLOTS)).toBe("idle,other");
+      await keepPaused(sql, { ...pause, atMs: 2, slotsSinceMs: 1 });
+      expect(server.sql(SLOTS)).toBe("idle,other");
+      // This data has missed the pause of the moment 3.
+      await keepPaused(sql, { ...pause, atMs: 4, slotsSinceMs: 3 });
+      expect(server.sql(SLOTS)).toBe("other");
     } finally {
       await reader.stop();
       await sql.end();

@@ -237,9 +237,9 @@ describe("the writing site", () => {
 });
 
 describe("a failover that accepts a loss", () => {
-  const lose = (featureLevel: number) =>
+  const lose = (featureLevel: number, more = {}) =>
     changed(
-      clusterState({ featureLevel }),
+      clusterState({ featureLevel, ...more }),
       { kind: "fence", epoch: epoch(1), reason: "postmaster-died", preferredId: null },
       {
         kind: "accept-loss",
@@ -253,6 +253,13 @@ describe("a failover that accepts a loss", () => {
 
   test("pauses subscriptions from level 7 on", () => {
     expect([lose(6).restorePause, lose(7).restorePause?.reason]).toEqual([undefined, "accepted-loss"]);
+  });
+
+  test("keeps the slots that the pause before was to drop", () => {
+    const restorePause = { epoch: epoch(1), atMs: 5, declared: [], slots: ["cdc"] };
+    const once = lose(7, { restorePause }).restorePause;
+    for (const pause of [once, lose(7, { restorePause: once }).restorePause])
+      expect(pause).toMatchObject({ reason: "accepted-loss", slots: ["cdc"], slotsSinceMs: 5 });
   });
 
   test("holds their workers on every primary whose data lacks the pause", () => {
