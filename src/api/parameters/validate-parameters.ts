@@ -125,7 +125,7 @@ function refuseFormerArchive(
       status: 422,
       code: "parameter-refused",
       detail: `${why}, and their WAL would mix. Nothing was changed.`,
-      hint: "Keep the present archive_command and restore_command, or set archive_mode=off. If that place is empty now, end the command with ' # emptied'.",
+      hint: "Keep the present archive_command and restore_command, or set archive_mode=off. If that place is empty now, end the command with ' # emptied', or name the library with '.so' or its path.",
     });
   }
 }

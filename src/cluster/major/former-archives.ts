@@ -8,6 +8,7 @@ import { leavesOf } from "../spec/spec-history.ts";
 import type { ClusterState } from "../state.ts";
 
 const FORMER_MAX = 64;
+const ARCHIVERS = [...ARCHIVE_COMMANDS, "archive_library"];
 
 /** Options of a program, without another command. */
 const OPTIONS = '(?:[^;&|"]|"[^"]*")*';
@@ -20,8 +21,9 @@ export function formerArchivesAfter(state: ClusterState, next: ParameterChanges)
   const earlier = specHistory.flatMap(({ changes }) =>
     changes.flatMap(({ path, before }) => leavesOf(before, path)),
   );
+  const names = state.featureLevel < 7 ? ARCHIVE_COMMANDS : ARCHIVERS;
   const left = [...earlier, ...leavesOf(spec.postgres?.parameters)]
-    .filter(({ path }) => ARCHIVE_COMMANDS.includes(path.at(-1) ?? ""))
+    .filter(({ path }) => names.includes(path.at(-1) ?? ""))
     .map(({ value }) => hashJson(value));
   const inUse = Object.values(next).map(hashJson);
   return [...new Set([...formerArchives, ...left])]
@@ -36,9 +38,7 @@ export function whyFormerArchive(
   isForAll: boolean,
 ): string | null {
   if (formerArchives === undefined) return null;
-  const former = ARCHIVE_COMMANDS.find(
-    (name) => layer[name] != null && formerArchives.includes(hashJson(layer[name])),
-  );
+  const former = ARCHIVERS.find((name) => layer[name] && formerArchives.includes(hashJson(layer[name])));
   if (former !== undefined) return `${former}: this names the archive of another major version of PostgreSQL`;
   return isForAll && layer["archive_command"] === null && layer["archive_mode"] !== "off"
     ? "archive_command: without it a line in postgresql.conf may name the archive of another major version of PostgreSQL"

@@ -4,6 +4,7 @@ import { describeEnded } from "../../../../src/api/backup/describe-protections.t
 import { defined } from "../../../../src/base/assert.ts";
 import { archiveDirectoryOf, directoryCommands } from "../../../../src/cluster/backup/archive-setting.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
+import { whyFormerArchive } from "../../../../src/cluster/major/former-archives.ts";
 import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
 import { parametersOf } from "../../../../src/cluster/parameters/parameters.ts";
 import { newsIn, wordOf } from "../../../../src/cluster/site/exchange.ts";
@@ -165,9 +166,10 @@ describe("afterwards", () => {
     const cluster = { archive_mode: "on", archive_library: "basic_archive", work_mem: "8MB" };
     const parameters = { cluster, primary: own, members: { [id("m2")]: own } };
     const state = { ...begun, spec: { ...begun.spec, postgres: { parameters } } };
-    expect(decided(state, { postgres: COPY }).spec.postgres?.parameters).toEqual({
-      cluster: { archive_mode: "off", work_mem: "8MB" },
-    });
+    const after = decided(state, { postgres: COPY });
+    expect(after.spec.postgres?.parameters).toEqual({ cluster: { archive_mode: "off", work_mem: "8MB" } });
+    expect(whyFormerArchive(after, cluster, true)).toStartWith("archive_library: ");
+    expect(whyFormerArchive(after, { archive_library: "basic_archive.so" }, true)).toBeNull();
   });
 
   const OWN = { archive_command: "cp %p /wal/%f" };
