@@ -1,16 +1,24 @@
 # Two images of one executable. `make image` builds it and then both; the build context is dist/, nothing else.
 #
 #   sidecar   the member (`guacamole run`), in a container of its own beside PostgreSQL's
-#   postgres  a stock PostgreSQL image whose entry point is our supervisor
+#   postgres  a stock PostgreSQL image with PgBouncer and pgBackRest, whose entry point is our supervisor
 #
 # In a pod the two share the volume /run/guacamole (the supervisor's socket) and the directory of PostgreSQL's own socket.
 # Both run as the same user, which is that of the stock image.
 # Base images are build arguments. They need a shell and glibc (2.17 or newer), which Alpine lacks.
+# With MINIMAL=yes, or on a base without apt, only the packages that other arguments name are installed.
 
 ARG BASE_IMAGE=debian:bookworm-slim
 ARG POSTGRES_IMAGE=postgres:18
 
 FROM ${BASE_IMAGE} AS sidecar
+ARG MINIMAL=no
+RUN set -eu; \
+    if [ "${MINIMAL}" != yes ] && command -v apt-get >/dev/null; then \
+      apt-get update; \
+      DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates; \
+      rm -rf /var/lib/apt/lists/*; \
+    else echo "CA certificates are not added: MINIMAL=yes, or the base has no apt" >&2; fi
 ARG VERSION=unknown
 # The user of the stock PostgreSQL image: the socket's mode is 0660.
 ARG USER_ID=999
@@ -36,15 +44,32 @@ FROM ${BASE_IMAGE} AS empty
 RUN mkdir /empty
 
 FROM ${POSTGRES_IMAGE} AS postgres
-ARG VERSION=unknown
-# More Debian packages, such as "pgbouncer pgbackrest".
+ARG MINIMAL=no
+# Another major of PostgreSQL beside the stock image's, for a major upgrade. The stock image's source of packages has them all.
+ARG SECOND_MAJOR=""
+# More Debian packages, such as "postgresql-18-pgvector".
 ARG PACKAGES=""
+RUN set -eu; \
+    case "${SECOND_MAJOR}" in \
+      "") ;; \
+      "${PG_MAJOR:-}") echo "SECOND_MAJOR: POSTGRES_IMAGE has ${PG_MAJOR} already; name the other major of the upgrade" >&2; exit 1 ;; \
+      [1-9][0-9]) ;; \
+      *) echo "SECOND_MAJOR: '${SECOND_MAJOR}' is no major version; name one, such as 17" >&2; exit 1 ;; \
+    esac; \
+    set -- ${SECOND_MAJOR:+postgresql-${SECOND_MAJOR}} ${PACKAGES}; \
+    if [ "${MINIMAL}" != yes ] && command -v apt-get >/dev/null; then set -- ca-certificates pgbouncer pgbackrest "$@"; \
+    else echo "CA certificates, PgBouncer and pgBackRest are not added: MINIMAL=yes, or the base has no apt" >&2; fi; \
+    if [ $# -gt 0 ]; then \
+      apt-get update; \
+      DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends "$@"; \
+      rm -rf /var/lib/apt/lists/*; \
+    fi; \
+    install -d -m 0750 -o postgres -g postgres /run/guacamole
+ARG VERSION=unknown
 LABEL org.opencontainers.image.title="guacamole-postgres" \
       org.opencontainers.image.description="PostgreSQL under guacamole's supervisor" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}"
-RUN install -d -m 0750 -o postgres -g postgres /run/guacamole && if [ -n "${PACKAGES}" ]; then \
-    apt-get update && apt-get install --yes --no-install-recommends ${PACKAGES} && rm -rf /var/lib/apt/lists/*; fi
 # The supervisor keeps its own files beside the data directory, so the volume is the directory above both.
 # That is inside a volume of the stock image, where some builders discard all changes of RUN.
 COPY --from=empty --chown=postgres:postgres /empty /var/lib/postgresql/guacamole

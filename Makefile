@@ -47,6 +47,8 @@ BUILDER ?= $(firstword $(shell for tool in buildah podman docker; do command -v 
 BASE_IMAGE ?= debian:bookworm-slim
 POSTGRES_IMAGE ?= postgres:18
 IMAGE ?= guacamole:$(VERSION)
+# The directory with the executable.
+IMAGE_CONTEXT := dist
 
 .DEFAULT_GOAL := help
 .PHONY: help setup demo check static format test test-long test-some simulate simulate-long faults soak record record-pages picture bench bench-failover bench-api build prepare package image clean distclean
@@ -168,15 +170,15 @@ package: build $(ARM64_BUN) ## Packages for Debian and Red Hat (amd64, arm64) an
 	@$(BUN) src/packaging/make-package.ts $(PACKAGE_VERSION) dist/packages amd64=dist/guacamole arm64=dist/arm64/guacamole
 	@cat dist/packages/SHA256SUMS
 
-image: build ## Container images: the sidecar, and PostgreSQL with our supervisor (BASE_IMAGE, POSTGRES_IMAGE, PACKAGES, BUILDER)
+image: build ## Container images: the sidecar, and PostgreSQL with our supervisor (BASE_IMAGE, POSTGRES_IMAGE, SECOND_MAJOR, PACKAGES, MINIMAL, BUILDER)
 	@test -n "$(BUILDER)" || { echo "make image: none of buildah, podman, docker is here; install one" >&2; exit 1; }
 	@echo "image: $(IMAGE)-sidecar on $(BASE_IMAGE), by $(BUILDER)"
 	@$(BUILDER) build $(BUILDER_ARGS) -f Containerfile --target sidecar --build-arg BASE_IMAGE=$(BASE_IMAGE) \
-	  --build-arg VERSION=$(VERSION) -t $(IMAGE)-sidecar dist
+	  --build-arg MINIMAL="$(MINIMAL)" --build-arg VERSION=$(VERSION) -t $(IMAGE)-sidecar $(IMAGE_CONTEXT)
 	@echo "image: $(IMAGE)-postgres on $(POSTGRES_IMAGE), by $(BUILDER)"
 	@$(BUILDER) build $(BUILDER_ARGS) -f Containerfile --target postgres --build-arg POSTGRES_IMAGE=$(POSTGRES_IMAGE) \
-	  --build-arg BASE_IMAGE=$(BASE_IMAGE) --build-arg PACKAGES="$(PACKAGES)" \
-	  --build-arg VERSION=$(VERSION) -t $(IMAGE)-postgres dist
+	  --build-arg BASE_IMAGE=$(BASE_IMAGE) --build-arg SECOND_MAJOR="$(SECOND_MAJOR)" --build-arg PACKAGES="$(PACKAGES)" \
+	  --build-arg MINIMAL="$(MINIMAL)" --build-arg VERSION=$(VERSION) -t $(IMAGE)-postgres $(IMAGE_CONTEXT)
 
 clean: ## Remove what was built (distclean: what was downloaded too)
 	@rm -rf dist coverage

@@ -1,79 +1,65 @@
-/** Container images, built and run by podman in a directory of its own: both from a Debian that mmdebstrap made, since tests have no network. */
+/** Container images, built by `make image` and run by podman in a directory of its own. Only their bases and the source of packages are the tests'. */
 
-import { cpSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { mountPointsUnder } from "../../../src/disk/mount-point.ts";
 import { readProcess } from "../../../src/outside/own-processes.ts";
-import { pgBouncerDirectory, whyNoPgBouncer } from "../pooler/pgbouncer.ts";
 import { isEnclosed } from "../runner/enclosure.ts";
 import { ROOT } from "../source-tree.ts";
 import { bareEnvironment } from "../tested-binary.ts";
-import { DEBIAN_BASE, whyNoDebian } from "./debian-base.ts";
-
-/** PostgreSQL's packages are in apt's cache. The user and the volume are as in the stock image. */
-const POSTGRES = `FROM localhost/debian
-RUN groupadd -o -g 999 postgres && useradd -o -u 999 -g 999 -d /var/lib/postgresql -m postgres \\
-  && mkdir -p /etc/postgresql-common/createcluster.d \\
-  && echo 'create_main_cluster = false' > /etc/postgresql-common/createcluster.d/none.conf \\
-  && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-download postgresql-15 \\
-  && install -d -o postgres -g postgres /run/postgresql
-COPY pgbouncer /opt/pgbouncer
-RUN ln -s /opt/pgbouncer/pgbouncer /usr/sbin/pgbouncer
-VOLUME /var/lib/postgresql
-`;
+import { PACKAGE_SOURCE, SOURCE_MOUNT, STOCK_IMAGES, whyNoStockImages } from "./stock-images.ts";
 
 /** No runtime is needed for it. */
-const BUILD = ["build", "--isolation=chroot", "--network=host"] as const;
+const BUILD = ["--isolation=chroot", "--network=host", "--layers"] as const;
+
+/** What a user may give to `make image`. */
+export interface ImageChoices {
+  /** That of `POSTGRES_IMAGE`. Absent: 17, the smaller one. */
+  readonly major?: 17 | 18;
+  readonly SECOND_MAJOR?: string;
+  readonly PACKAGES?: string;
+  readonly MINIMAL?: string;
+}
 
 export class PodImages {
   readonly #directory: string;
 
   /** Why there can be none here; null: there can. */
   static refusal(): string | null {
-    const isMissing = Bun.which("podman") === null;
-    return (
-      whyNoDebian() ??
-      (isMissing ? "the package podman is not installed" : null) ??
-      (isEnclosed() ? null : "only in an enclosure")
-    );
+    return whyNoStockImages() ?? (isEnclosed() ? null : "only in an enclosure");
   }
 
   constructor(directory: string) {
     this.#directory = directory;
   }
 
-  /** Builds `NAME-sidecar` and `NAME-postgres` of this program, as `make image` does. */
-  build(name: string, program: string): void {
-    const context = dirname(program);
+  /** Builds `NAME-sidecar` and `NAME-postgres` of this program, by `make image`. @throws {Error} with what that says. */
+  build(name: string, program: string, { major = 17, ...choices }: ImageChoices = {}): void {
     if (basename(program) !== "guacamole") throw new Error("the image takes a program of this name");
-    const file = join(ROOT, "Containerfile");
-    const bases = ["BASE_IMAGE=localhost/debian", "POSTGRES_IMAGE=localhost/postgres"].map(
-      (each) => `--build-arg=${each}`,
-    );
-    for (const target of ["sidecar", "postgres"])
-      this.podman(...BUILD, "-f", file, "--target", target, ...bases, "-t", `${name}-${target}`, context);
+    const variables = Object.entries({
+      BUILDER: this.#command([]).join(" "),
+      BUILDER_ARGS: [...BUILD, `--volume=${this.#directory}/apt:${SOURCE_MOUNT}:ro`].join(" "),
+      BASE_IMAGE: "localhost/debian",
+      POSTGRES_IMAGE: `localhost/postgres:${major}`,
+      IMAGE: name,
+      IMAGE_CONTEXT: `'${dirname(program).replaceAll("'", "'\\''")}'`,
+      ...choices,
+    }).map(([key, value]) => `${key}=${value}`);
+    const command = ["make", "--old-file=build", "image", ...variables];
+    const run = Bun.spawnSync(command, { cwd: ROOT, env: this.#environment });
+    if (!run.success) throw new Error(`make image: ${run.stderr.toString().slice(-2_000)}`);
   }
 
+  /** Builds an image of a user's own from the Containerfile in this directory. */
+  buildOwn(name: string, context: string): void {
+    this.podman("build", ...BUILD, "-t", name, context);
+  }
+
+  /** From now on there are `localhost/debian`, `localhost/postgres:17` and `localhost/postgres:18`. Nothing is copied. */
   makeBases(): void {
-    const empty = join(this.#directory, "empty");
-    mkdirSync(join(empty, "pgbouncer"), { recursive: true });
-    if (whyNoPgBouncer() === null)
-      cpSync(join(ROOT, pgBouncerDirectory()), join(empty, "pgbouncer"), { recursive: true });
-    writeFileSync(join(empty, "Containerfile"), POSTGRES);
-    const archive = join(this.#directory, "debian.tar");
-    const packed = Bun.spawnSync([
-      "tar",
-      "--numeric-owner",
-      "-cf",
-      archive,
-      "-C",
-      join(DEBIAN_BASE, "bare"),
-      ".",
-    ]);
-    if (!packed.success) throw new Error(`tar: ${packed.stderr}`);
-    this.podman("import", archive, "localhost/debian");
-    rmSync(archive);
-    this.podman(...BUILD, "-t", "localhost/postgres", empty);
+    if (!existsSync(STOCK_IMAGES)) throw new Error(`the runner could not make ${STOCK_IMAGES}, and said why`);
+    symlinkSync(PACKAGE_SOURCE, join(this.#directory, "apt"));
+    symlinkSync(join(STOCK_IMAGES, "storage"), join(this.#directory, "stock"));
   }
 
   /** Where a named volume is, seen from here. */
@@ -125,9 +111,12 @@ export class PodImages {
 
   #command(args: readonly string[]): string[] {
     const places = [`--root=${this.#directory}/storage`, `--runroot=${this.#directory}/run`];
+    const stock = join(this.#directory, "stock");
     return [
       "podman",
       ...places,
+      "--storage-driver=overlay",
+      ...(existsSync(stock) ? [`--storage-opt=overlay.additionalimagestore=${stock}`] : []),
       "--runtime=runc",
       "--cgroup-manager=cgroupfs",
       "--events-backend=none",

@@ -10,6 +10,7 @@ import { makeReachablePlace } from "../../../src/demo/reachable.ts";
 import { LATER_PGBACKREST_DIRECTORY } from "../backup/later-pgbackrest.ts";
 import { SEAWEEDFS_DIRECTORY } from "../backup/s3-store.ts";
 import { DEBIAN_BASE } from "../hosts/debian-base.ts";
+import { STOCK_IMAGES } from "../hosts/stock-images.ts";
 import { pgBouncerDirectory, SUITES } from "../pooler/pgbouncer.ts";
 import { fetchPostgres } from "../postgres/fetch-postgres.ts";
 import { binWithPgvector, fetchPgvector, PGVECTOR } from "../postgres/pgvector.ts";
@@ -40,6 +41,7 @@ const LINKED: readonly string[] = [
   ".tools/micromamba",
   SEAWEEDFS_DIRECTORY,
   relative(ROOT, DEBIAN_BASE),
+  relative(ROOT, STOCK_IMAGES),
 ];
 const BUN = ".tools/node_modules";
 const FETCHED = "postgresql-";

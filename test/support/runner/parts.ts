@@ -409,6 +409,11 @@ export function needsDebian({ path }: TestRun): boolean {
   return path.includes(PACKAGES) || path.includes(MANUAL);
 }
 
+/** Whether a run may build container images. */
+export function needsImages({ path }: TestRun): boolean {
+  return path.includes(PACKAGES) && !path.includes("rpm-");
+}
+
 /** Whether a run includes the test that starts Patroni on this machine. */
 export function needsPatroni({ path }: TestRun): boolean {
   return "test/e2e/site/follow-patroni.test.ts".startsWith(path.replace(/^\.\//, ""));
@@ -422,7 +427,8 @@ export function needsPgvector({ path }: TestRun): boolean {
 /** Whether a run includes a test that starts SeaweedFS. */
 export function needsSeaweedFs({ path }: TestRun): boolean {
   const own = path.replace(/^\.\//, "");
-  return ["test/e2e/backup/s3.test.ts", `${MANUAL}/production.test.ts`].some((each) => each.startsWith(own));
+  const tests = ["test/e2e/backup/s3.test.ts", `${MANUAL}/production.test.ts`, `${PACKAGES}/image.test.ts`];
+  return tests.some((each) => each.startsWith(own));
 }
 
 /** Whether a run includes the tests of the Helm chart. */

@@ -12,6 +12,7 @@ import { parseArgs } from "node:util";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { fetchSeaweedFs } from "../backup/s3-store.ts";
 import { makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
+import { makeStockImages } from "../hosts/stock-images.ts";
 import { fetchKubernetes } from "../kubernetes/programs.ts";
 import { fetchPgBouncers } from "../pooler/pgbouncer.ts";
 import { whyNotAllMajors } from "../postgres/find-postgres.ts";
@@ -26,6 +27,7 @@ import {
   LONG_PARTS,
   lanesOf,
   needsDebian,
+  needsImages,
   needsKubernetes,
   needsPatroni,
   needsPgvector,
@@ -111,6 +113,7 @@ async function main(args: string[]): Promise<number> {
   if (all.flat(2).some(needsKubernetes)) prepare(fetchKubernetes);
   if (all.flat(2).some(needsPgvector)) prepare(fetchPgvector);
   if (all.flat(2).some(needsSeaweedFs)) prepare(fetchSeaweedFs);
+  if (all.flat(2).some(needsImages)) prepare(makeStockImages);
   const clone = all.flat(2).some(startsServers) ? openClone() : ownClone;
   if (process.env["RECORD"] === "1" && clone !== ownClone)
     throw new Error(
