@@ -4,7 +4,7 @@
  */
 import type { Result } from "../base/result.ts";
 import type { Heard } from "./decide-founding.ts";
-import type { SitePlan } from "./founder-options.ts";
+import type { Hold, SitePlan } from "./founder-options.ts";
 import type { Presence } from "./presence.ts";
 
 /** What the leader knows. */
@@ -18,12 +18,6 @@ export interface FirstStartView {
   readonly appliedMark: string | null;
 }
 
-/** Why nothing is done now. `ask`: it needs a person to change something. */
-export interface Hold {
-  readonly kind: "wait" | "ask";
-  readonly why: string;
-}
-
 /** What the leader does next. */
 export type FirstStartStep =
   | Hold
@@ -33,7 +27,7 @@ export type FirstStartStep =
 
 /** Only for a cluster that `decideInitialization` lets begin. */
 export function decideFirstStart(view: FirstStartView): FirstStartStep {
-  if (!view.plan.ok) return { kind: "ask", why: `on ${view.own.name}, ${view.plan.error}` };
+  if (!view.plan.ok) return { kind: "ask", why: `on ${view.own.name}, ${view.plan.error}`, spec: "refused" };
   const plan = view.plan.value;
   const answers = [view.own, ...view.heard.flatMap(({ presence }) => presence ?? [])];
   // Only members read their file.
@@ -59,7 +53,7 @@ export function decideFirstStart(view: FirstStartView): FirstStartStep {
   );
   return unheard === undefined
     ? { kind: "initialize", plan }
-    : { kind: "wait", why: awaitsSite(unheard.site) };
+    : { kind: "wait", why: awaitsSite(unheard.site), spec: "accepted" };
 }
 
 /** The reason to wait for a host without a spec file, while others have one. */

@@ -2,6 +2,7 @@
  * Decides what a host does that has never belonged to a cluster: it joins the existing cluster, or forms a new one if
  * all listed hosts are empty (roadmap/0015-automatic-initialization.md).
  */
+import type { Hold } from "./founder-options.ts";
 import type { Presence } from "./presence.ts";
 
 /** The answer from one address of `[cluster] members`. */
@@ -17,10 +18,8 @@ export interface FoundingView {
   readonly clusterName: string;
   /** The minimum number of members of a new cluster. */
   readonly size: number;
-  /** Where the cluster has a backup. Null: none is configured. */
-  readonly backup: string | null;
-  /** Why the cluster may live on elsewhere, and the way out, as a clause. Null: nothing shows that. */
-  readonly formerCluster: string | null;
+  /** Why the cluster may have existed before, and the ways out. Null: nothing shows that to this host. */
+  readonly formerCluster: Hold | null;
   /** One entry for each address. */
   readonly heard: readonly Heard[];
 }
@@ -79,11 +78,12 @@ function found(view: FoundingView, present: readonly Present[]): FoundingStep {
   if (twice !== undefined) return ask(`two hosts have the name ${twice}: change one of them`);
   const begun = clustersIn(present, false);
   if (begun.length > 0) return joinOnly(begun);
-  if (view.backup !== null)
-    return ask(
-      `all hosts are empty, but the cluster has a backup (${view.backup}): run 'guacamole recover from-backup --key FILE' on one host, or 'guacamole form' to start without it`,
-    );
-  if (view.formerCluster !== null) return ask(`all hosts that answer are empty, but ${view.formerCluster}`);
+  const { formerCluster } = view;
+  if (formerCluster !== null) return (formerCluster.kind === "ask" ? ask : wait)(formerCluster.why);
+  // The storage may be mounted on one host only.
+  for (const { name, standing } of members)
+    if (standing.kind === "empty" && standing.objection !== undefined)
+      return wait(`on ${name}, ${standing.objection}`);
   // The choice is random and not by name: no host is special, and a host that lost its disk counts as a new one.
   const [first = ""] = members.map(({ instance }) => instance).toSorted();
   const isAgreed = members.every(({ standing }) => standing.kind === "empty" && standing.appoints === first);

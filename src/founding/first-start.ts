@@ -3,9 +3,9 @@ import { err, ok, type Result } from "../base/result.ts";
 import { shortened } from "../base/shortened.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import { decideFirstStart, type FirstStartStep, type Hold } from "./decide-first-start.ts";
+import { decideFirstStart, type FirstStartStep } from "./decide-first-start.ts";
 import type { Heard } from "./decide-founding.ts";
-import type { FollowedSite, FounderOptions, OwnRefusal, SitePlan } from "./founder-options.ts";
+import type { FollowedSite, FounderOptions, Hold, OwnRefusal, SitePlan } from "./founder-options.ts";
 import type { Presence } from "./presence.ts";
 import { askMember } from "./question-line.ts";
 import { Seal } from "./sealed.ts";
@@ -85,7 +85,14 @@ export class FirstStart {
     if (step.kind === "initialize") return this.#initialize(step.plan, attempt, state);
     if (step.kind === "apply") return this.#apply(step.plan, state, term);
     const { plan, follow } = step;
-    if ("site" in follow) return this.#followSite(plan, follow, attempt, state);
+    const hold = await ("site" in follow
+      ? this.#followSite(plan, follow, attempt, state)
+      : this.#followServer(plan, follow));
+    // What it follows may not be there yet.
+    return hold && { ...hold, spec: "accepted" };
+  }
+
+  async #followServer(plan: SitePlan, follow: { readonly source: object }): Promise<Hold | null> {
     const begun = await this.#options.asOwner("POST", "/v1/site/source", follow);
     return begun.ok ? null : refused(plan, "follow", begun.error);
   }
@@ -167,7 +174,8 @@ export class FirstStart {
 }
 
 function refused(plan: SitePlan | null, part: Parameters<SitePlan["explain"]>[0], refusal: OwnRefusal): Hold {
-  return { kind: "ask", why: (plan?.explain(part, refusal) ?? refusal.why).replace(/\.$/, "") };
+  const why = (plan?.explain(part, refusal) ?? refusal.why).replace(/\.$/, "");
+  return refusal.status >= 500 ? { kind: "ask", why } : { kind: "ask", why, spec: "refused" };
 }
 
 function lastLineOf({ log }: Readonly<Record<string, unknown>>): string | undefined {

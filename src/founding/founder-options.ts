@@ -14,7 +14,7 @@ export interface FoundingConfig {
   /** The minimum number of members of a new cluster. */
   readonly size: number;
   readonly secret: string;
-  /** Where the cluster has a backup, for messages. Null: none is configured. */
+  /** Where the cluster has a backup that guacamole cannot see, for messages. Null: none is configured. */
   readonly backup: string | null;
   /** Absent: none is configured. */
   readonly specFile?: string;
@@ -32,8 +32,10 @@ export interface FounderOptions {
   readonly log: Log;
   /** This member's present state. `entering`: it is forming, joining or starting. */
   readonly member: () => null | "entering" | FoundMember;
-  /** Looks outside the hosts for a sign that this cluster has existed before: see `FoundingView`. */
-  readonly formerCluster: () => Promise<string | null>;
+  /** Looks outside the hosts for a sign that this cluster has existed before. */
+  readonly formerCluster: (plan: SitePlan | null) => Promise<Hold | null>;
+  /** Tells whoever waits for it what has become of the spec file. `refusal` null: it is accepted, and the data is to come later. */
+  readonly noteVerdict: (plan: Result<SitePlan | null, string>, refusal: string | null) => Promise<void>;
   /** Sends a request to this member's own API, with all rights. */
   readonly asOwner: (
     method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE",
@@ -47,6 +49,14 @@ export interface FounderOptions {
   readonly readPlan: () => Promise<Result<SitePlan | null, string>>;
   /** How this host reaches the API of another site. */
   readonly siteRoute: Route;
+}
+
+/** Why nothing is done now. `ask`: it needs a person to change something. */
+export interface Hold {
+  readonly kind: "wait" | "ask";
+  readonly why: string;
+  /** Absent: it says nothing of the spec file. */
+  readonly spec?: "refused" | "accepted";
 }
 
 /** An error answer of the member's own API. */

@@ -10,7 +10,7 @@ import { lacksFile } from "./decide-first-start.ts";
 import { decideFounding, type Heard } from "./decide-founding.ts";
 import { decideInitialization } from "./decide-initialization.ts";
 import { FirstStart } from "./first-start.ts";
-import type { FounderOptions, FoundMember } from "./founder-options.ts";
+import type { FounderOptions, FoundMember, Hold } from "./founder-options.ts";
 import { LinkDoor } from "./link-door.ts";
 import type { Answer, Presence, Question, Standing } from "./presence.ts";
 import { answerSealed, askMember, resolveAddresses } from "./question-line.ts";
@@ -20,6 +20,8 @@ import { sharedHashOf } from "./shared-hash.ts";
 const TURN_MS = 500;
 /** Anybody can send a question, and the answer may need the file. */
 const PLAN_KEPT_MS = 2_000;
+/** A verdict that stands is repeated: whoever waits for it takes only such a refusal for final. */
+const VERDICT_AGAIN_MS = 10_000;
 const TOKEN_TTL_SECONDS = 60;
 
 export class Founder {
@@ -30,6 +32,8 @@ export class Founder {
   #plan: { readonly read: ReturnType<FounderOptions["readPlan"]>; untilMs: number } | null = null;
   readonly #stopping = new AbortController();
   #appoints: string | null = null;
+  #objection: string | null = null;
+  #noted: { readonly why: string; readonly untilMs: number } | null = null;
   #told: string | null = null;
   /** The last `form` or `join`. If it stops halfway, only the same request finishes it. */
   #lastAttempt: (() => Promise<unknown>) | null = null;
@@ -105,11 +109,12 @@ export class Founder {
 
   async #lookForCluster(): Promise<void> {
     const { config, instance } = this.#options;
-    const { clusterName, size, backup } = config;
+    const { clusterName, size } = config;
     const heard = await this.#hearAll();
     const areEmpty = heard.every(({ presence }) => presence?.standing.kind === "empty");
-    const formerCluster = areEmpty ? await this.#options.formerCluster() : null;
-    const step = decideFounding({ instance, clusterName, size, backup, formerCluster, heard });
+    const formerCluster = areEmpty ? await this.#formerCluster() : null;
+    this.#objection = formerCluster?.kind === "ask" ? formerCluster.why : null;
+    const step = decideFounding({ instance, clusterName, size, formerCluster, heard });
     this.#appoints = step.kind === "wait" ? step.appoints : null;
     switch (step.kind) {
       case "wait":
@@ -121,6 +126,22 @@ export class Founder {
       case "join":
         return this.#join(step.addresses);
     }
+  }
+
+  /** The spec file names the archive. And a backup is recovered only on a host that belongs to no cluster, so none is formed without the file. */
+  async #formerCluster(): Promise<Hold | null> {
+    const plan = await this.#readPlan();
+    if (plan.ok) return this.#options.formerCluster(plan.value);
+    const hold = { kind: "ask", why: plan.error, spec: "refused" } as const;
+    await this.#note(plan, hold);
+    return hold;
+  }
+
+  async #note(plan: Awaited<ReturnType<FounderOptions["readPlan"]>>, { why, spec }: Hold): Promise<void> {
+    const nowMs = this.#options.clock.nowMs();
+    if (spec === undefined || (this.#noted?.why === why && nowMs < this.#noted.untilMs)) return;
+    this.#noted = { why, untilMs: nowMs + VERDICT_AGAIN_MS };
+    await this.#options.noteVerdict(plan, spec === "refused" ? why : null);
   }
 
   async #form(): Promise<void> {
@@ -181,6 +202,7 @@ export class Founder {
         : ready;
     if (step?.kind === "wait") this.#tell("founding.waits", step.why);
     if (step?.kind === "ask") this.#tell("founding.needs-a-person", step.why);
+    if (step !== null && step.kind !== "done") await this.#note(plan, step);
     return false;
   }
 
@@ -235,7 +257,12 @@ export class Founder {
     const member = this.#options.member();
     const isMember = member !== null && member !== "entering";
     const clusterName = isMember ? member.consensus.state.name : config.clusterName;
-    const presence = { instance, name, clusterName, standing: standingOf(member, this.#appoints) };
+    const presence = {
+      instance,
+      name,
+      clusterName,
+      standing: standingOf(member, this.#appoints, this.#objection),
+    };
     if (!isMember || member.consensus.state.initialization !== null) return presence;
     const plan = await this.#readPlan();
     if (!plan.ok) return { ...presence, file: { mark: null, says: plan.error, emptySites: [] } };
@@ -273,8 +300,12 @@ export class Founder {
   }
 }
 
-function standingOf(member: ReturnType<FounderOptions["member"]>, appoints: string | null): Standing {
-  if (member === null) return { kind: "empty", appoints };
+function standingOf(
+  member: ReturnType<FounderOptions["member"]>,
+  appoints: string | null,
+  objection: string | null,
+): Standing {
+  if (member === null) return { kind: "empty", appoints, ...(objection === null ? {} : { objection }) };
   if (member === "entering") return { kind: "entering" };
   const { clusterId, initialization } = member.consensus.state;
   return { kind: "member", clusterId, isInitialized: initialization !== null };

@@ -35,8 +35,11 @@ export interface LinkQuestion {
 }
 
 export type Standing =
-  /** It has never belonged to a cluster. `appoints`: the host that it would let form one; null: none yet. */
-  | { readonly kind: "empty"; readonly appoints: string | null }
+  /**
+   * It has never belonged to a cluster. `appoints`: the host that it would let form one; null: none yet. `objection`: why it lets none, since
+   * the cluster may have existed before.
+   */
+  | { readonly kind: "empty"; readonly appoints: string | null; readonly objection?: string }
   /** It is forming or joining, or it has just started and does not know its cluster's state yet. */
   | { readonly kind: "entering" }
   /** `isInitialized`: the creation of PostgreSQL's data has begun. */
@@ -104,9 +107,10 @@ function parseFileNews(value: unknown): FileNews | null {
 
 function parseStanding(value: unknown): Standing | null {
   if (!isObject(value)) return null;
-  const { kind, appoints, clusterId, isInitialized } = value;
+  const { kind, appoints, objection, clusterId, isInitialized } = value;
   if (kind === "entering") return { kind };
-  if (kind === "empty" && (appoints === null || isText(appoints))) return { kind, appoints };
+  if (kind === "empty" && (appoints === null || isText(appoints)))
+    return { kind, appoints, ...(isText(objection) ? { objection } : {}) };
   if (kind === "member" && isText(clusterId) && typeof isInitialized === "boolean")
     return { kind, clusterId, isInitialized };
   return null;

@@ -72,6 +72,15 @@ export async function main(argv: readonly string[]): Promise<number> {
     await runRehearsalJob(systemClock, shutdownSignal);
     return 0;
   }
+  // For the chart's hooks. It is no command for users.
+  if (argv[0] === "helm-hook") {
+    const { runHelmHook } = await import("./kubernetes/helm-hook.ts");
+    const exitCode = await runHelmHook(argv.slice(1), process.env, systemClock, (line) =>
+      terminal.out(`${line}\n`),
+    );
+    await allWritten();
+    return exitCode;
+  }
   if (runsProcess(argv)) {
     applyRuntimeSettings();
     return runProcessProgram(ports, argv);

@@ -219,7 +219,7 @@ describeStory(
           `work_mem is ${value}`,
           async () => (await query(story.service("orders-primary"), "SHOW work_mem")) === value,
         );
-      await story.helm({ ...LATER, spec: specWith({ work_mem: "much" }) });
+      await story.helm({ ...LATER, spec: specWith({ work_mem: "much" }) }, "--no-hooks");
       expect((await untilWarned(story, "kubernetes-not-kept", "spec is refused"))?.text).toContain(
         "work_mem",
       );
@@ -349,7 +349,7 @@ describeStory(
       for (const pod of copied.toReversed()) await pod.kill();
       for (const each of copied) await story.restoreVolume(each.pod.metadata.name, each.placeOf("data"));
       // Their originals are down, so the rest of that cluster would take the copies for them.
-      await story.helm(LATER, "");
+      await story.helm(LATER, "--no-hooks");
       for (const name of [first, "orders-2"]) {
         await story.untilLogged(name, `belongs to a member in the namespace ${NAMESPACE}`);
         expect(
@@ -401,7 +401,9 @@ describeStory(
         await story.prepare();
         await story.run(`kubectl create secret generic orders --from-literal cluster-secret=$(openssl rand -hex 32)
         kubectl create secret generic passwords --from-literal ledger=${LOGIN.password}`);
-        await story.helm(valuesWith({ wal_level: "most" }), "");
+        expect(await story.refusedByHelm(valuesWith({ wal_level: "most" }))).toMatch(
+          /The spec is refused: .*wal_level/,
+        );
         expect(await story.untilLogged("orders-0", "the chart's spec: line")).toContain("wal_level");
         expect(await story.now()).toMatchObject({ systemIdentifier: null });
         await story.helm(valuesWith({ wal_level: "logical" }));

@@ -2,7 +2,7 @@
 import type { Result } from "../../base/result.ts";
 
 export interface KubernetesObject {
-  readonly kind: "EndpointSlice" | "Secret";
+  readonly kind: "EndpointSlice" | "Secret" | "Pod" | "StatefulSet";
   readonly metadata: {
     readonly name: string;
     readonly namespace: string;

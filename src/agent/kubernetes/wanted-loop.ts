@@ -10,7 +10,14 @@ import { leads, type OwnMember, snapshotOf } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import { hintOn, type KubernetesApi, type KubernetesObject } from "./kubernetes-port.ts";
-import { textIn, wantedPodsIn } from "./wanted-secret.ts";
+import {
+  APPLIED_ANNOTATION,
+  appliedMarkOf,
+  noteVerdict,
+  textIn,
+  VERDICT_ANNOTATION,
+  wantedPodsIn,
+} from "./wanted-secret.ts";
 
 export interface WantedLoopOptions extends OwnMember {
   readonly api: KubernetesApi;
@@ -34,7 +41,6 @@ const LOOK_MS = 5_000;
 const SHRINKING_MS = 500;
 /** A refused spec may have started PostgreSQL for a trial, and has an entry in the audit trail. */
 const SPEC_RETRY_MS = 60_000;
-const APPLIED_ANNOTATION = "guacamole/applied";
 const SECTIONS_ANNOTATION = "guacamole/sections";
 
 export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop {
@@ -130,7 +136,7 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     const { metadata } = secret;
     const former = [...(metadata.annotations?.[SECTIONS_ANNOTATION]?.match(/\w+/g) ?? []), ...this.#unnoted];
     if (text === null && former.length === 0) return null;
-    const mark = new Bun.CryptoHasher("sha256").update(`${consensus.state.clusterId}\n${text}`).digest("hex");
+    const mark = appliedMarkOf(consensus.state.clusterId, secret);
     if (metadata.annotations?.[APPLIED_ANNOTATION] === mark && this.#unnoted.length === 0) return null;
     // Some specs need a primary.
     const attempt = `${mark} ${consensus.state.reign?.lineage?.timeline}`;
@@ -141,6 +147,7 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
       return trouble;
     };
     const applied = await this.#put(text, former);
+    if (!applied.ok && applied.error.status < 500) await noteVerdict(this.options, secret, applied.error.why);
     if (!applied.ok)
       return applied.error.status >= 500
         ? waitWith(LOOK_MS, {
@@ -155,6 +162,7 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     const annotations = {
       ...metadata.annotations,
       [APPLIED_ANNOTATION]: mark,
+      [VERDICT_ANNOTATION]: undefined,
       [SECTIONS_ANNOTATION]: applied.value.join(),
     };
     const noted = await this.options.api.replace({ ...secret, metadata: { ...metadata, annotations } });

@@ -14,6 +14,7 @@ import {
   newestLsnOf,
   statusOf,
 } from "../../decision/cluster-snapshot.ts";
+import { isPoolerOut } from "../../decision/kubernetes/pooler-out.ts";
 import type { ApiPorts } from "../http/ports.ts";
 import { tryReadSnapshot } from "../http/read-snapshot.ts";
 
@@ -57,6 +58,7 @@ export class HealthObserver {
       ...(selfStatus?.pooler?.closedFor === undefined
         ? {}
         : { poolerClosedFor: selfStatus.pooler.closedFor }),
+      ...(isPoolerOut(snapshot) ? { isPoolerOut: true } : {}),
       balancing: balancingOf(this.#ports.balancing, memberById(state, selfId)?.tags, existing?.balancing),
     };
   }

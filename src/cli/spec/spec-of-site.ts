@@ -79,11 +79,8 @@ export function hasSites({ content }: SpecFile): boolean {
  * @throws {CliError} with the line.
  */
 export function specOfSite(file: SpecFile, form: SpecForm, cluster: string, isStrict = false): SiteSpec {
-  const names = siteNames(file, cluster);
-  const sites = names.map((name) => new Site(file, form, name));
-  for (const site of sites) site.requireForm(isStrict || hasSites(file));
-  if (hasSites(file)) requireFitting(sites);
-  const site = sites[names.indexOf(cluster)] as Site;
+  const sites = requireSites(file, form, cluster, isStrict);
+  const site = sites.find(({ name }) => name === cluster) as Site;
   const { initialize = {}, follow: _, ...sections } = site.withFiles();
   const followers = sites.flatMap(({ name, follow }) =>
     follow?.kind === "site" && follow.site === cluster ? [{ site: name, readSecret: follow.readSecret }] : [],
@@ -100,6 +97,19 @@ export function specOfSite(file: SpecFile, form: SpecForm, cluster: string, isSt
     ],
     placeOf: (refusal) => site.placeOf(refusal),
   };
+}
+
+/** The checks of `specOfSite` that need no other file. @throws {CliError} with the line. */
+export function requireSites(
+  file: SpecFile,
+  form: SpecForm,
+  cluster: string,
+  isStrict: boolean,
+): readonly Site[] {
+  const sites = siteNames(file, cluster).map((name) => new Site(file, form, name));
+  for (const site of sites) site.requireForm(isStrict || hasSites(file));
+  if (hasSites(file)) requireFitting(sites);
+  return sites;
 }
 
 function siteNames(file: SpecFile, cluster: string): readonly string[] {

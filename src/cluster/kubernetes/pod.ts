@@ -32,3 +32,11 @@ export function isSurplus({ prefix, count }: WantedPods, name: string): boolean 
 export function namesOf({ prefix, count }: WantedPods): readonly string[] {
   return Array.from({ length: count }, (_, ordinal) => `${prefix}-${ordinal}`);
 }
+
+/** What the members say of a spec of the chart's that they have not applied. */
+export interface SpecVerdict {
+  /** By the writer's clock. It only tells one verdict from the next. */
+  readonly atMs: number;
+  /** Null: a cluster without data has accepted it, and waits for another site or server. */
+  readonly refusal: string | null;
+}

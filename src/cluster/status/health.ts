@@ -56,6 +56,8 @@ export interface HealthView {
   readonly pooler?: PoolerState;
   /** Absent: it is not `closed`, or an older release. */
   readonly poolerClosedFor?: ClosedFor;
+  /** This is a pod that is to get no pooled clients (`pooler-out.ts`). Absent: not so. */
+  readonly isPoolerOut?: true;
   readonly balancing: Balancing;
 }
 
@@ -265,6 +267,8 @@ function running(view: HealthView | null): Verdict {
 
 /** Without a primary a standby cannot stream, and is ready nevertheless, unless the query asks for more. */
 function ready(view: HealthView | null, query: URLSearchParams): Verdict {
+  if (view?.isPoolerOut === true && query.get("pooler") !== "ignore")
+    return no("the pooler of this pod does not serve, and another does: 'guacamole pooler show' says why");
   const asPrimary = primary(view);
   if (asPrimary.isOk || view === null) return asPrimary;
   if (memberOf(view)?.kind === "witness") return yes("a witness, which has no PostgreSQL");

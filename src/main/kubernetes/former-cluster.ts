@@ -1,18 +1,22 @@
 /** Empty pods form no cluster behind a Service that has had one: its data may be in a pod that starts later. */
 
 import { forgetCommand, readSlice } from "../../agent/kubernetes/slice-object.ts";
+import type { Hold } from "../../founding/founder-options.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 import type { KubernetesConfig } from "./kubernetes-config.ts";
 
-/** A clause with the way out. Null: the primary's Service has had no cluster. */
-export async function formerCluster(config: KubernetesConfig): Promise<string | null> {
+/** Null: the primary's Service has had no cluster. It also protects one that has no backups. */
+export async function holdForService(config: KubernetesConfig): Promise<Hold | null> {
   const { primaryService } = config;
   if (primaryService === null) return null;
+  const but = (why: string) => ({ kind: "ask", why: `all hosts that answer are empty, but ${why}` }) as const;
   const found = await kubernetesApi(config).get("EndpointSlice", primaryService);
   if (!found.ok)
     return found.error.status === 404
       ? null
-      : `it is not known whether the Service ${primaryService} has had a cluster: ${found.error.why}`;
+      : but(`it is not known whether the Service ${primaryService} has had a cluster: ${found.error.why}`);
   if (readSlice(found.value).stamp === null) return null;
-  return `the Service ${primaryService} has had a cluster: start a pod that has its data, or begin with an empty cluster by '${forgetCommand(config, found.value)}'`;
+  return but(
+    `the Service ${primaryService} has had a cluster: start a pod that has its data, or begin with an empty cluster by '${forgetCommand(config, found.value)}'`,
+  );
 }

@@ -13,6 +13,8 @@ import type { KubernetesConfig } from "./kubernetes-config.ts";
 const COLLECTIONS = {
   EndpointSlice: (namespace: string) => `/apis/discovery.k8s.io/v1/namespaces/${namespace}/endpointslices`,
   Secret: (namespace: string) => `/api/v1/namespaces/${namespace}/secrets`,
+  Pod: (namespace: string) => `/api/v1/namespaces/${namespace}/pods`,
+  StatefulSet: (namespace: string) => `/apis/apps/v1/namespaces/${namespace}/statefulsets`,
 };
 
 /** A change of the primary waits behind a request that hangs. */
@@ -21,7 +23,7 @@ const DEADLINE_MS = 3_000;
 const BYTES_MAX = 4 * 1024 * 1024;
 export const ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-export function kubernetesApi({ apiAddress }: KubernetesConfig): KubernetesApi {
+export function kubernetesApi({ apiAddress }: Pick<KubernetesConfig, "apiAddress">): KubernetesApi {
   const send = async (
     kind: KubernetesObject["kind"],
     name: string,

@@ -34,12 +34,16 @@ export function buildKubernetes(
   const podIp = keys.text("kubernetes.pod-ip") ?? "";
   if (!/^[\d.]{7,15}$|^[\da-f]*:[\da-f:.]{2,43}$/i.test(podIp))
     keys.fail("kubernetes.pod-ip", "must be the pod's address: set the variable from the field status.podIP");
-  const { KUBERNETES_SERVICE_HOST: host = "", KUBERNETES_SERVICE_PORT: port = "443" } = env;
-  if (host === "")
+  if (!env["KUBERNETES_SERVICE_HOST"])
     keys.fail(
       "kubernetes.pod-ip",
       "is for a pod, and KUBERNETES_SERVICE_HOST is not set: remove [kubernetes]",
     );
-  const apiAddress = `${host.includes(":") ? `[${host}]` : host}:${port}`;
-  return { podIp, primaryService, standbyService, wantedSecret, apiAddress };
+  return { podIp, primaryService, standbyService, wantedSecret, apiAddress: apiAddressIn(env) };
+}
+
+/** host:port, by the variables that every pod has. */
+export function apiAddressIn(env: Readonly<Record<string, string | undefined>>): string {
+  const { KUBERNETES_SERVICE_HOST: host = "", KUBERNETES_SERVICE_PORT: port = "443" } = env;
+  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }

@@ -4,38 +4,45 @@ import type { ProblemDocument } from "../../api/http/problem.ts";
 import type { Api } from "../../api/server/create-api.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok } from "../../base/result.ts";
+import { holdForStorage, storagePlacesOf } from "../../founding/former-cluster.ts";
 import { Founder } from "../../founding/founder.ts";
 import type { FounderOptions } from "../../founding/founder-options.ts";
-import { formerCluster } from "../kubernetes/former-cluster.ts";
+import { noteFirstVerdict } from "../kubernetes/first-verdict.ts";
+import { holdForService } from "../kubernetes/former-cluster.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 import { newId } from "../process/system-random.ts";
 import { readPlan } from "./read-plan.ts";
+import { StorageLook } from "./storage-look.ts";
 
 /** Null: the host's file leaves it to people. */
 export function founderOf(
-  { config, clock, log }: MemberProcessOptions,
+  options: MemberProcessOptions,
   api: Api,
   member: FounderOptions["member"],
 ): Founder | null {
-  if (config.founding === null) return null;
-  const { clusterName } = config.founding;
+  const { config, clock, log } = options;
+  const { founding, kubernetes, postgres } = config;
+  if (founding === null) return null;
+  const storage = new StorageLook(options);
+  const clusterName = () => {
+    const found = member();
+    return found === null || found === "entering" ? founding.clusterName : found.consensus.state.name;
+  };
   return new Founder({
-    config: config.founding,
+    config: founding,
     name: config.name,
     address: config.api.advertise,
     instance: newId(),
     clock,
     log,
     member,
-    formerCluster: async () => (config.kubernetes === null ? null : formerCluster(config.kubernetes)),
-    asOwner: ownerOf(api, 'init = "auto"'),
-    readPlan() {
-      const found = member();
-      return readPlan(
-        config,
-        found === null || found === "entering" ? clusterName : found.consensus.state.name,
-      );
+    async formerCluster(plan) {
+      const findings = storage.findingsIn(storagePlacesOf(postgres?.backupTool ?? null, plan));
+      return holdForStorage(founding, findings) ?? (kubernetes === null ? null : holdForService(kubernetes));
     },
+    noteVerdict: (plan, refusal) => noteFirstVerdict(options, clusterName(), plan, refusal),
+    asOwner: ownerOf(api, 'init = "auto"'),
+    readPlan: () => readPlan(config, clusterName()),
     siteRoute: config.siteRoute,
   });
 }

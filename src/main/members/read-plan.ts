@@ -1,6 +1,7 @@
 /** Reads what the spec file says of a cluster: `[cluster] spec-file`, or the value `spec` of the Helm chart. */
 
 import { dirname } from "node:path";
+import type { KubernetesObject } from "../../agent/kubernetes/kubernetes-port.ts";
 import { textIn } from "../../agent/kubernetes/wanted-secret.ts";
 import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
 import { SPEC_FORM } from "../../api/spec/spec-form.ts";
@@ -9,7 +10,7 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { CliError, EXIT } from "../../cli/client/exit-code.ts";
 import { readTextFile } from "../../cli/client/read-text.ts";
 import { parseSpecFile, type SpecFile } from "../../cli/spec/read-spec.ts";
-import { type SiteSpec, specOfSite } from "../../cli/spec/spec-of-site.ts";
+import { requireSites, type SiteSpec, specOfSite } from "../../cli/spec/spec-of-site.ts";
 import type { SitePlan } from "../../founding/founder-options.ts";
 import type { MemberConfig } from "../config/config.ts";
 import { kubernetesApi } from "../kubernetes/kubernetes-api.ts";
@@ -34,7 +35,16 @@ export async function readPlan(
   if (kubernetes?.wantedSecret == null) return ok(null);
   const found = await kubernetesApi(kubernetes).get("Secret", kubernetes.wantedSecret);
   if (!found.ok) return err(`${CHART_SPEC} cannot be read: ${found.error.why}`);
-  const text = textIn(found.value, "spec.yaml");
+  return planInSecret(found.value, cluster, secret);
+}
+
+/** As `readPlan`, of the chart's Secret. */
+export async function planInSecret(
+  wanted: KubernetesObject,
+  cluster: string,
+  secret: string,
+): Promise<Result<SitePlan | null, string>> {
+  const text = textIn(wanted, "spec.yaml");
   return text === null
     ? ok(null)
     : orWhy(() => planOf(parseSpecFile(text, CHART_SPEC, CHART_SECRETS), cluster, secret));
@@ -43,6 +53,14 @@ export async function readPlan(
 /** The chart's spec for a cluster that has data. */
 export function readChartSpec(text: string, cluster: string): Promise<Result<SiteSpec, string>> {
   return orWhy(async () => specOfSite(parseSpecFile(text, CHART_SPEC, CHART_SECRETS), SPEC_FORM, cluster));
+}
+
+/** What is wrong with the form of the chart's spec. The files that it names are not read. Null: nothing. */
+export async function whyMalformed(text: string, cluster: string): Promise<string | null> {
+  const read = await orWhy(async () =>
+    requireSites(parseSpecFile(text, CHART_SPEC), SPEC_FORM, cluster, true),
+  );
+  return read.ok ? null : read.error;
 }
 
 async function orWhy<Value>(read: () => Promise<Value>): Promise<Result<Value, string>> {

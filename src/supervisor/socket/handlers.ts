@@ -11,6 +11,7 @@ import { endsWithShutdown } from "../../postgres/wal/last-record.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Expiring } from "../backup/expiring.ts";
 import type { Fetching } from "../backup/fetching.ts";
+import { findFormerData } from "../backup/former-data.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
 import { changeStanza, describeStanza, whyUnable } from "../backup/pgbackrest-driver.ts";
 import type { Rehearsing } from "../backup/rehearsing.ts";
@@ -200,6 +201,9 @@ export const HANDLERS = {
   }),
   "describe-stanza": async ({ paths }, { tool }) => ({
     repositories: await describeStanza(tool, paths.dataDirectory),
+  }),
+  "find-former-data": async ({ paths }, request) => ({
+    findings: await findFormerData(request, paths.dataDirectory),
   }),
   "change-stanza": async ({ paths, data, postmaster }, { tool, step, system }) => {
     if ((await data.requireControl()).systemIdentifier !== system)

@@ -11,6 +11,7 @@ import { BACKUP_TYPES, type RepositoryStanza, STANZA_STEPS } from "../../cluster
 import type { StepResult, StorageReport } from "../../cluster/backup/expiry.ts";
 import type { RehearsalReport } from "../../cluster/backup/rehearsal.ts";
 import type { RestoreReport } from "../../cluster/backup/restore.ts";
+import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
 import type { Fork } from "../../cluster/failover/fork.ts";
 import type { AccessTrial } from "../../cluster/hba/access-trial.ts";
 import { trusted } from "../../cluster/host-call.ts";
@@ -375,6 +376,13 @@ export const MESSAGES = {
     request: { tool: pgBackRest },
     answer: trusted<{ readonly repositories: readonly RepositoryStanza[] }>,
     deadlineMs: ARCHIVE_MS,
+  }),
+  /** What an earlier cluster has left in these places. Releases before 0.5.0 refuse it. */
+  "find-former-data": message({
+    request: { directories: texts, stanzas: listOf(pgBackRest) },
+    answer: trusted<{ readonly findings: readonly StorageFinding[] }>,
+    deadlineMs: RESTORE_MS,
+    isOpenToOldMember: true,
   }),
   /** Creates or upgrades the stanza, if the data here has this system identifier. */
   "change-stanza": message({

@@ -146,7 +146,6 @@ export class FoundingWorld {
       instance: host.instance ?? "",
       clusterName: "orders",
       size: host.listed.length,
-      backup: null,
       formerCluster: null,
       heard,
     });

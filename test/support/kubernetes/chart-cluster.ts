@@ -22,7 +22,7 @@ export const NAMESPACE = "shop";
 /** As in the manual's values. */
 export const IMAGE = { repository: "registry.example/guacamole", tag: version };
 /** More than pods, so that no address is used again at once. */
-const ADDRESSES = 9;
+const ADDRESSES = 12;
 
 export class ChartCluster extends ClusterStory {
   readonly directory = mkdtempSync(join(tmpdir(), "guacamole-chart-"));
@@ -73,8 +73,9 @@ export class ChartCluster extends ClusterStory {
     await this.run(`cp -a '${from}' '${join(this.directory, "pods", `volume-${claim?.metadata.uid}`)}'`);
   }
 
+  /** Without those of hooks. */
   get pods(): readonly PlayedPod[] {
-    return this.nodes.pods.filter(({ pod }) => pod.metadata.namespace === this.#namespace);
+    return this.nodes.pods.filter(({ pod, isJob }) => !isJob && pod.metadata.namespace === this.#namespace);
   }
 
   /** Waits until a pod has logged these words. @returns their line. */
@@ -112,6 +113,14 @@ export class ChartCluster extends ClusterStory {
   async helm(values: object, wait = "--wait"): Promise<string> {
     this.writeValues(JSON.stringify(values));
     return this.run(`helm upgrade --install orders '${CHART}' --values orders.yaml ${wait} --timeout 10m`);
+  }
+
+  /** The same, where Helm is to fail. @returns what it prints. */
+  refusedByHelm(values: object): Promise<string> {
+    this.writeValues(JSON.stringify(values));
+    return this.run(
+      `if helm upgrade --install orders '${CHART}' --values orders.yaml --timeout 10m; then false; fi`,
+    );
   }
 
   service(name: string): PlayedService {

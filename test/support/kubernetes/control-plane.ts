@@ -70,6 +70,12 @@ export class ControlPlane {
     this.#spawn("kube-scheduler", ...client);
   }
 
+  /** The API server's own certificate. It verifies none of a kubelet. */
+  get servingTls(): { readonly cert: string; readonly key: string } {
+    const read = (ending: string) => readFileSync(join(this.#directory, `apiserver.${ending}`), "utf8");
+    return { cert: read("crt"), key: read("key") };
+  }
+
   /** A frozen API server takes connections, and answers nothing. */
   freezeApi(isFrozen: boolean): void {
     this.#processes.get("kube-apiserver")?.kill(isFrozen ? "SIGSTOP" : "SIGCONT");

@@ -52,6 +52,7 @@ export interface Pod {
   readonly metadata: Metadata;
   readonly spec: {
     readonly nodeName?: string;
+    readonly restartPolicy: string;
     readonly subdomain?: string;
     readonly serviceAccountName: string;
     readonly securityContext: {

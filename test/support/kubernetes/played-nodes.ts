@@ -11,6 +11,7 @@ import type { Claim, Pod } from "./objects.ts";
 import { type Node, PlayedPod } from "./played-pod.ts";
 
 const NODES = 6;
+const KUBELET_PORT = 10_250;
 const LOOK_MS = 200;
 
 export class PlayedNodes {
@@ -18,6 +19,7 @@ export class PlayedNodes {
   readonly #free: NamespaceHost[];
   /** By uid. */
   readonly #pods = new Map<string, PlayedPod>();
+  #logs: Bun.Server<undefined> | null = null;
   #isOver = false;
   #loop: Promise<void> = Promise.resolve();
 
@@ -33,12 +35,26 @@ export class PlayedNodes {
   }
 
   async start(): Promise<void> {
+    const { address, servingTls: tls } = this.#node.api;
+    this.#logs = Bun.serve({
+      hostname: address,
+      port: KUBELET_PORT,
+      tls,
+      fetch: ({ url }) => this.#logAt(url),
+    });
+    const kubelet = {
+      addresses: [{ type: "InternalIP", address }],
+      daemonEndpoints: { kubeletEndpoint: { Port: KUBELET_PORT } },
+    };
     const room = { cpu: "8", memory: "32Gi", pods: "20" };
     for (let number = 1; number <= NODES; number += 1) {
       const name = `node${number}`;
       const labels = { "kubernetes.io/hostname": name, "topology.kubernetes.io/zone": `zone${number % 3}` };
       const status = { capacity: room, allocatable: room, conditions: [{ type: "Ready", status: "True" }] };
-      await this.#node.api.send("POST", "/api/v1/nodes", { metadata: { name, labels }, status });
+      await this.#node.api.send("POST", "/api/v1/nodes", {
+        metadata: { name, labels },
+        status: { ...status, ...kubelet },
+      });
     }
     this.#loop = this.#run();
   }
@@ -47,6 +63,16 @@ export class PlayedNodes {
     this.#isOver = true;
     await this.#loop;
     await Promise.all(this.pods.map((pod) => pod.kill()));
+    await this.#logs?.stop(true);
+  }
+
+  /** For `/containerLogs/NAMESPACE/POD/CONTAINER`, with the lines of all the pod's containers. */
+  #logAt(url: string): Response {
+    const [, , namespace, name] = new URL(url).pathname.split("/");
+    const found = this.pods.find(
+      ({ pod: { metadata } }) => metadata.namespace === namespace && metadata.name === name,
+    );
+    return found === undefined ? new Response(null, { status: 404 }) : new Response(found.lines().join("\n"));
   }
 
   async #run(): Promise<void> {

@@ -55,9 +55,14 @@ export class PlayedPod {
     await this.#report(false);
     for (const container of [...initContainers, ...containers]) {
       const args = await this.#argsOf(container);
-      this.#running.set(container.name, this.#keepRunning(args));
+      this.#running.set(container.name, this.isJob ? this.#runOnce(args) : this.#keepRunning(args));
     }
-    this.#running.set("probe", this.#probe());
+    if (!this.isJob) this.#running.set("probe", this.#probe());
+  }
+
+  /** It has one container, which runs once. */
+  get isJob(): boolean {
+    return this.pod.spec.restartPolicy === "Never";
   }
 
   /** The hooks first, then the containers, and the sidecars last. */
@@ -116,6 +121,11 @@ export class PlayedPod {
     }
   }
 
+  async #runOnce(args: readonly string[]): Promise<void> {
+    const exitCode = await this.#podman(...args);
+    await this.#report(false, exitCode === 0 ? "Succeeded" : "Failed");
+  }
+
   async #probe(): Promise<void> {
     const probe = this.pod.spec.initContainers?.find((each) => each.readinessProbe)?.readinessProbe;
     if (probe === undefined) {
@@ -139,12 +149,12 @@ export class PlayedPod {
     }
   }
 
-  async #report(isReady: boolean): Promise<void> {
+  async #report(isReady: boolean, phase = "Running"): Promise<void> {
     const { namespace, name, uid } = this.pod.metadata;
     const ip = this.host.address;
     const lastTransitionTime = new Date().toISOString();
     const conditions = [{ type: "Ready", status: isReady ? "True" : "False", lastTransitionTime }];
-    const status = { phase: "Running", podIP: ip, podIPs: [{ ip }], conditions };
+    const status = { phase, podIP: ip, podIPs: [{ ip }], conditions };
     if (this.#isDead) return;
     await this.#node.api.send("PATCH", `/api/v1/namespaces/${namespace}/pods/${name}/status`, {
       metadata: { uid },

@@ -28,7 +28,6 @@ function decide(heardOf: readonly Heard[], over: Partial<FoundingView> = {}) {
     instance: "i1",
     clusterName: "orders",
     size: 3,
-    backup: null,
     formerCluster: null,
     heard: heardOf,
   };
@@ -65,8 +64,14 @@ describe("an empty member", () => {
     ["two addresses are of one member", [...ALL.slice(0, 2), ...ALL.slice(0, 1)], {}, { kind: "wait" }],
     ["it is not in the list", ALL, { instance: "i9" }, { kind: "wait" }],
     ["somebody is starting", [...ALL, heard(presence("m4", { kind: "entering" }))], {}, { kind: "wait" }],
-    ["there is a backup", ALL, { backup: "s3://orders" }, { kind: "ask" }],
-    ["a Service has had a cluster", ALL, { formerCluster: "it has had one" }, { kind: "ask" }],
+    ["it sees a backup", ALL, { formerCluster: { kind: "ask", why: "a backup" } }, { kind: "ask" }],
+    ["it still looks for one", ALL, { formerCluster: { kind: "wait", why: "it looks" } }, { appoints: null }],
+    [
+      "another host sees one",
+      [...ALL.slice(0, 2), heard(presence("m3", { kind: "empty", appoints: null, objection: "a backup" }))],
+      {},
+      { kind: "wait", why: "on m3, a backup", appoints: null },
+    ],
     [
       "two have the same name",
       [...ALL, heard({ ...presence("m1"), instance: "i9" })],

@@ -15,7 +15,9 @@ function render(values: object, name = "orders") {
   const stdin = Buffer.from(JSON.stringify({ existingSecret: "orders", ...values }));
   const run = Bun.spawnSync([programPath("helm"), "template", name, CHART, "--values=-"], { stdin });
   const objects = parseAllDocuments(run.stdout.toString()).map((each) => each.toJSON());
-  return { find: (kind: string) => objects.find((each) => each.kind === kind), error: run.stderr.toString() };
+  const hooks = objects.filter((each) => each?.metadata.annotations?.["helm.sh/hook"] !== undefined);
+  const find = (kind: string) => objects.find((each) => each.kind === kind);
+  return { find, hooks, error: run.stderr.toString() };
 }
 
 test("the chart and compose.yaml name the images of this version", () => {
@@ -111,6 +113,34 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
       });
     },
   );
+
+  test("has hooks for each moment that can go wrong, which are no members and may only read", () => {
+    const jobsOf = (values: object) =>
+      render(values).hooks.flatMap(({ kind, metadata }) =>
+        kind === "Job" ? `${metadata.name} ${metadata.annotations["helm.sh/hook"]}` : [],
+      );
+    const spec = { timing: {} };
+    const usual = ["orders-rollback pre-rollback", "orders-check pre-install,pre-upgrade"];
+    expect(jobsOf({})).toEqual(usual);
+    expect(jobsOf({ spec })).toEqual([...usual, "orders-spec post-install,post-upgrade"]);
+    expect(jobsOf({ spec, recover: ["orders-0"] })).toEqual(["orders-rollback-to-recover pre-rollback"]);
+    expect(render({ spec, skipChecks: true }).hooks).toEqual([]);
+    const { hooks } = render({ spec, podLabels: { team: "db" } });
+    expect(JSON.stringify(hooks)).not.toContain('"app.kubernetes.io/name":"guacamole"');
+    for (const rule of hooks.find(({ kind }) => kind === "Role").rules)
+      expect(rule).toMatchObject({ verbs: ["get"], resourceNames: expect.any(Array) });
+  });
+
+  test("gives the hooks the hash that the pods have, and another with other pods", () => {
+    const hashOf = (values: object) => {
+      const { find } = render(values);
+      const { env } = find("StatefulSet").spec.template.spec.initContainers[0];
+      const { value } = env.find(({ name }: { name: string }) => name === "POD_TEMPLATE_HASH");
+      expect(find("Job").spec.template.spec.containers[0].args.at(-1)).toBe(value);
+      return value;
+    };
+    expect(hashOf({ podAnnotations: { a: "b" } })).not.toBe(hashOf({}));
+  });
 
   test("has a PodMonitor and a disruption budget as options", () => {
     const kinds = (values: object) =>

@@ -41,6 +41,7 @@ const TRY_TOOL = {
 } as const;
 const STANZA = [
   { kind: "describe-stanza", tool: TRY_TOOL.tool },
+  { kind: "find-former-data", directories: ["/backup/wal"], stanzas: [TRY_TOOL.tool] },
   { kind: "change-stanza", tool: TRY_TOOL.tool, step: "stanza-create", system: "7001" },
 ] as const;
 const RECORDED = readRecording().exchanges.flatMap(({ asked }) => {

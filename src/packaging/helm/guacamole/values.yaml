@@ -17,6 +17,9 @@ specSecret: ""
 # Only for a lost majority: stops ALL pods, and makes a pod NAME-N-recover with the volume of each pod that is listed here.
 recover: []
 
+# Without the hooks, in which a refused spec and a rollout that would take the majority fail. As --no-hooks, for tools that lack it.
+skipChecks: false
+
 image:
   # `make image` builds REPOSITORY:TAG-sidecar and REPOSITORY:TAG-postgres.
   repository: guacamole
@@ -78,7 +81,7 @@ disruptionBudget:
 # For the handover, and for PostgreSQL's last checkpoint.
 terminationGracePeriodSeconds: 180
 
-# PgBouncer in each pod, behind the Service NAME-pooler. The image needs it: make image PACKAGES=pgbouncer
+# PgBouncer in each pod, behind the Service NAME-pooler. A pod whose pooler does not serve, while another does, is not ready.
 pooler:
   enabled: false
   # The mode with which the poolers begin. session works with every driver, and a switchover ends its sessions. transaction keeps clients

@@ -52,3 +52,8 @@ securityContext:
 - { name: supervisor, mountPath: /run/guacamole }
 - { name: tmp, mountPath: /tmp }
 {{- end }}
+
+{{/* The value spec, for a Secret. */}}
+{{- define "guacamole.specData" -}}
+{{- ternary (toString .) (toJson .) (kindIs "string" .) | b64enc -}}
+{{- end }}

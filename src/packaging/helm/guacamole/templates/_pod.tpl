@@ -54,7 +54,17 @@ priorityClassName: {{ quote . }}
 - { name: GUACAMOLE_KUBERNETES_PRIMARY_SERVICE, value: {{ $name }}-primary }
 - { name: GUACAMOLE_KUBERNETES_STANDBY_SERVICE, value: {{ $name }}-standbys }
 - { name: GUACAMOLE_KUBERNETES_WANTED_SECRET, value: {{ $name }}-wanted }
+{{- if not .isForHash }}
+# The hooks see by it which pods a revision would restart.
+- { name: POD_TEMPLATE_HASH, value: {{ include "guacamole.podHash" . | quote }} }
+{{- end }}
 {{- range .Values.member.extraEnv }}
 - {{ toJson . }}
 {{- end }}
+{{- end }}
+
+{{/* Of the members' pod template, without the variable that has it. */}}
+{{- define "guacamole.podHash" -}}
+{{- $root := dict "isForHash" true "Values" .Values "Release" .Release "Chart" .Chart "Capabilities" .Capabilities "Template" .Template -}}
+{{- (include (print .Template.BasePath "/statefulset.yaml") $root | fromYaml).spec.template | toJson | sha256sum | trunc 16 -}}
 {{- end }}

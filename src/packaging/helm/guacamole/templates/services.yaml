@@ -38,7 +38,7 @@ ports:
 {{- end }}
 {{- if .Values.pooler.enabled }}
 ---
-# Every pooler leads to the primary.
+# Every pooler leads to the primary. The pods' readiness includes them, so this needs no leader.
 apiVersion: v1
 kind: Service
 metadata:

@@ -7,5 +7,5 @@ data:
   stateful-set: {{ b64enc .Release.Name }}
   members: {{ .Values.members | toString | b64enc }}
   {{- with .Values.spec }}
-  spec.yaml: {{ ternary (toString .) (toJson .) (kindIs "string" .) | b64enc }}
+  spec.yaml: {{ include "guacamole.specData" . }}
   {{- end }}

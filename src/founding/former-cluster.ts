@@ -1,0 +1,70 @@
+/** Decides whether empty hosts may be those of a cluster that has existed, by what lies outside them (roadmap/0015-automatic-initialization.md). */
+import { isRecord } from "../base/records.ts";
+import {
+  directoryInCommand,
+  PLAIN_PGBACKREST,
+  toolFor,
+  toolInCommand,
+} from "../cluster/backup/archive-setting.ts";
+import type { HostTool, PgBackRest } from "../cluster/backup/backup-tool.ts";
+import type { StorageFinding } from "../cluster/backup/storage-finding.ts";
+import type { FoundingConfig, Hold, SitePlan } from "./founder-options.ts";
+
+/** Where a cluster's backups and WAL would be. */
+export interface StoragePlaces {
+  readonly directories: readonly string[];
+  readonly stanzas: readonly PgBackRest[];
+}
+
+/** Those that the host's file or the spec names. A cluster that is to follow makes no data of its own, so it has none to fear. */
+export function storagePlacesOf(tool: HostTool | null, plan: SitePlan | null): StoragePlaces {
+  if (plan?.follow != null) return { directories: [], stanzas: [] };
+  const textAt = (...path: readonly string[]) => {
+    const value = path.reduce<unknown>((each, key) => (isRecord(each) ? each[key] : null), plan?.sections);
+    return typeof value === "string" ? value : null;
+  };
+  const command = textAt("postgres", "parameters", "cluster", "archive_command") ?? "";
+  const stanza = textAt("backups", "archive", "stanza");
+  const call = tool?.kind === "pgbackrest" ? tool : PLAIN_PGBACKREST;
+  const tools = [
+    toolFor(tool, command),
+    toolInCommand(command),
+    stanza === null ? null : ({ ...call, kind: "pgbackrest", stanza, repository: null } as const),
+  ];
+  const directories = [
+    ...(tool?.kind === "pg_basebackup" ? [tool.directory, tool.walDirectory] : []),
+    textAt("backups", "archive", "directory"),
+    directoryInCommand(command),
+  ].filter((each): each is string => each?.startsWith("/") === true);
+  const stanzas = tools.filter((each) => each?.kind === "pgbackrest");
+  return {
+    directories: [...new Set(directories)],
+    stanzas: stanzas.filter((each, at) => stanzas.findIndex((other) => other.stanza === each.stanza) === at),
+  };
+}
+
+/**
+ * Null: nothing stands against an empty cluster.
+ *
+ * @param findings null: the storage has not answered yet.
+ */
+export function holdForStorage(
+  { clusterName, backup }: Pick<FoundingConfig, "clusterName" | "backup">,
+  findings: readonly StorageFinding[] | null,
+): Hold | null {
+  const form = `'guacamole form --name ${clusterName} --require-tls'`;
+  const found = findings?.find((each) => "has" in each);
+  const sign = found === undefined ? backup : `${found.place} has ${found.has}`;
+  if (sign !== null)
+    return {
+      kind: "ask",
+      why: `all hosts are empty, but the cluster has a backup or an archive (${sign}). If their disks are late, mount them, and restart guacamole. If they are lost, run 'guacamole recover from-backup --key FILE' on one host. To begin without that data, name empty storage, or run ${form}`,
+    };
+  if (findings === null) return { kind: "wait", why: "it looks for a backup of an earlier cluster" };
+  const unread = findings.find((each) => "problem" in each);
+  if (unread === undefined) return null;
+  return {
+    kind: "ask",
+    why: `all hosts are empty, and it is not known whether ${unread.place} has a backup of the cluster (${unread.problem}). It goes on once that can be read. To begin without data all the same, run ${form} on one host`,
+  };
+}

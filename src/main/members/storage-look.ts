@@ -1,0 +1,56 @@
+/** Has the supervisor look into the storage for backups, while this host belongs to no cluster: in a pod only its container has the storage. */
+import { messageOf } from "../../base/message-of.ts";
+import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
+import type { StoragePlaces } from "../../founding/former-cluster.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
+import type { PostgresConfig } from "../config/config.ts";
+import { linkSupervisor, supervisorStart } from "../local-postgres.ts";
+import type { MemberProcessOptions } from "../member-options.ts";
+
+/** Each look may be a request to an object store. */
+const AGAIN_MS = 5_000;
+
+/** The storage may hang, so nobody waits for a look, and only one runs. */
+export class StorageLook {
+  readonly #options: MemberProcessOptions;
+  #last: {
+    readonly key: string;
+    readonly findings: readonly StorageFinding[];
+    readonly atMs: number;
+  } | null = null;
+  #isLooking = false;
+
+  constructor(options: MemberProcessOptions) {
+    this.#options = options;
+  }
+
+  /** Of the last look into these places. Null: none has ended yet. */
+  findingsIn(places: StoragePlaces): readonly StorageFinding[] | null {
+    const { config, clock } = this.#options;
+    if (config.postgres === null || places.directories.length + places.stanzas.length === 0) return [];
+    const key = JSON.stringify(places);
+    const last = this.#last?.key === key ? this.#last : null;
+    if (!this.#isLooking && (last === null || clock.nowMs() - last.atMs >= AGAIN_MS)) {
+      this.#isLooking = true;
+      void this.#look(config.postgres, places)
+        .catch((error: unknown) => [{ place: "the storage", problem: messageOf(error) }])
+        .then((findings) => {
+          [this.#last, this.#isLooking] = [{ key, findings, atMs: clock.nowMs() }, false];
+        });
+    }
+    return last?.findings ?? null;
+  }
+
+  async #look(postgres: PostgresConfig, places: StoragePlaces): Promise<readonly StorageFinding[]> {
+    const supervisor = linkSupervisor(this.#options, postgres, supervisorStart(this.#options, postgres));
+    try {
+      await supervisor.connectAsStranger();
+      const { findings, look } = await ask(supervisor, { kind: "find-former-data", ...places });
+      // A server that is to be taken over has its backups there. No data is made while a host has some.
+      const { dataDirectory } = look;
+      return dataDirectory.kind === "foreign" && dataDirectory.existing !== undefined ? [] : findings;
+    } finally {
+      supervisor.close();
+    }
+  }
+}

@@ -1,0 +1,89 @@
+/** Where empty hosts look for a backup of their cluster, what they find there, and what they make of it. */
+import { afterAll, describe, expect, test } from "bun:test";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { directoryCommands } from "../../../src/cluster/backup/archive-setting.ts";
+import { holdForStorage, storagePlacesOf } from "../../../src/founding/former-cluster.ts";
+import type { SitePlan } from "../../../src/founding/founder-options.ts";
+import { findFormerData } from "../../../src/supervisor/backup/former-data.ts";
+
+const planOf = (sections: object, follow: SitePlan["follow"] = null) => ({ sections, follow }) as SitePlan;
+const BASEBACKUP = { kind: "pg_basebackup", directory: "/b/base", walDirectory: null } as const;
+const PGBACKREST = {
+  kind: "pgbackrest",
+  program: "/bin/p",
+  configFile: "/c",
+  stanza: null,
+  repository: null,
+} as const;
+
+test("the places are those of the host's file and of the spec, and none for a cluster that follows", () => {
+  const archive = (setting: object) => planOf({ backups: { archive: setting } });
+  expect(storagePlacesOf(null, null)).toEqual({ directories: [], stanzas: [] });
+  expect(storagePlacesOf(BASEBACKUP, archive({ directory: "/b/wal" })).directories).toEqual([
+    "/b/base",
+    "/b/wal",
+  ]);
+  const commands = planOf({ postgres: { parameters: { cluster: directoryCommands("/b/wal") } } });
+  expect(storagePlacesOf(null, commands).directories).toEqual(["/b/wal"]);
+  expect(storagePlacesOf(PGBACKREST, archive({ stanza: "s" })).stanzas).toEqual([
+    { ...PGBACKREST, stanza: "s" },
+  ]);
+  expect(storagePlacesOf({ ...PGBACKREST, stanza: "s" }, archive({ stanza: "s" })).stanzas).toHaveLength(1);
+  expect(storagePlacesOf(BASEBACKUP, planOf({}, { source: {} })).directories).toEqual([]);
+});
+
+test("only storage that is known to be empty lets a cluster begin", () => {
+  const config = { clusterName: "orders", backup: null };
+  const [unread, found] = [
+    { place: "/a", problem: "away" },
+    { place: "/b", has: "WAL" },
+  ];
+  expect(holdForStorage(config, [])).toBeNull();
+  expect(holdForStorage(config, null)?.kind).toBe("wait");
+  expect(holdForStorage(config, [unread])?.why).toMatch(/not known whether \/a .*away.*form --name orders/);
+  expect(holdForStorage(config, [unread, found])?.why).toMatch(
+    /\/b has WAL.*from-backup.*form --name orders/,
+  );
+  expect(holdForStorage({ ...config, backup: "on tape" }, [])?.why).toContain("(on tape)");
+});
+
+describe("a look into the storage", () => {
+  const root = mkdtempSync(join(tmpdir(), "guacamole-former-"));
+  afterAll(() => rmSync(root, { recursive: true }));
+  const fstab = join(root, "fstab");
+  writeFileSync(fstab, `# nfs:/a ${root} nfs\nnfs:/b ${root}/late/ nfs defaults 0 0\nproc / proc\n`);
+  const look = (made: string, directory: string) => {
+    mkdirSync(join(root, made), { recursive: true });
+    return findFormerData({ directories: [join(root, directory)], stanzas: [] }, root, fstab);
+  };
+
+  test.each(["2026-01-02T030405Z-m1", "000000010000000000000002.gz", "major-18"])(
+    "finds %s",
+    async (name) => {
+      expect(await look(`of-${name}/${name}`, `of-${name}`)).toMatchObject([{ has: name }]);
+    },
+  );
+
+  test("finds nothing in new storage, also before the directory is made", async () => {
+    expect(await look("new/.incoming", "new")).toEqual([]);
+    expect(await look("disk/lost+found", "disk/orders/base")).toEqual([]);
+  });
+
+  test("does not take the place of a disk for an empty one", async () => {
+    expect(await look("late", "late")).toMatchObject([
+      { problem: expect.stringContaining("is not mounted") },
+    ]);
+    expect(await look("bare", "bare/base")).toMatchObject([
+      { problem: expect.stringContaining("mount its disk") },
+    ]);
+  });
+
+  test("does not take a program that fails for an empty repository", async () => {
+    const stanzas = [{ ...PGBACKREST, program: "/bin/false", stanza: "s" }];
+    expect(await findFormerData({ directories: [], stanzas }, root)).toMatchObject([
+      { problem: expect.any(String) },
+    ]);
+  });
+});
