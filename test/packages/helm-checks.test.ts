@@ -56,8 +56,7 @@ describeStory(
       const printed = await story.refusedByHelm({ ...FIRST, spec: specWith({ work_mem: "much" }) });
       expect(printed).toMatch(/The spec is refused: .*work_mem/);
       expect(await story.now()).toMatchObject({ systemIdentifier: null });
-      await story.helm(FIRST, "");
-      expect(await story.run("kubectl get secret orders-wanted -o json")).toContain("guacamole/applied");
+      expect(await story.helm(FIRST, "")).toMatch(/guacamole status' says why.*The spec is applied/s);
       await untilPoolers(story, 0, 1, 2);
       expect(await story.run("kubectl get jobs,roles,serviceaccounts -o name")).not.toMatch(/hook|job/);
     });

@@ -27,6 +27,8 @@ interface Hook {
 const MOMENTS: Readonly<Record<string, (hook: Hook) => Promise<string | null>>> = {
   async check(hook) {
     const refusal = (await whyNotSpec(hook)) ?? whyNotRollout(hook, await readRollout(hook));
+    // With --wait, Helm runs no later hook and prints no notes until the pods are ready.
+    if (refusal === null) hook.say(`If the pods do not become ready, ${statusCommand(hook)} says why.`);
     return (
       refusal &&
       `${refusal}\nNothing was changed. To go on all the same, add --no-hooks, or set the value skipChecks.`
@@ -109,8 +111,13 @@ Helm keeps a refused rollback as pending, and refuses upgrades until this has re
   kubectl -n ${namespace} delete secret -l owner=helm,name=${name},status=pending-rollback`;
 }
 
-async function awaitSpec({ name, namespace, reader, clock, say }: Hook): Promise<string | null> {
-  const status = `'kubectl -n ${namespace} exec ${name}-0 -c postgres -- guacamole status'`;
+function statusCommand({ name, namespace }: Hook): string {
+  return `'kubectl -n ${namespace} exec ${name}-0 -c postgres -- guacamole status'`;
+}
+
+async function awaitSpec(hook: Hook): Promise<string | null> {
+  const { reader, clock, say } = hook;
+  const status = statusCommand(hook);
   const told = new Set<string>();
   const tell = (line: string) => {
     if (!told.has(line)) say(line);

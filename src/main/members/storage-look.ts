@@ -1,10 +1,13 @@
-/** Has the supervisor look into the storage for backups, while this host belongs to no cluster: in a pod only its container has the storage. */
+/** Looks into the storage for backups, while this host belongs to no cluster. */
 import { messageOf } from "../../base/message-of.ts";
 import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
 import type { StoragePlaces } from "../../founding/former-cluster.ts";
+import { majorOfData } from "../../postgres/data-directory.ts";
+import { findFormerData } from "../../supervisor/backup/former-data.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
+import { connectSupervisor } from "../../supervisor/socket/client.ts";
 import type { PostgresConfig } from "../config/config.ts";
-import { linkSupervisor, supervisorStart } from "../local-postgres.ts";
+import { supervisorStart } from "../local-postgres.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 
 /** Each look may be a request to an object store. */
@@ -42,15 +45,18 @@ export class StorageLook {
   }
 
   async #look(postgres: PostgresConfig, places: StoragePlaces): Promise<readonly StorageFinding[]> {
-    const supervisor = linkSupervisor(this.#options, postgres, supervisorStart(this.#options, postgres));
+    const { config, clock } = this.#options;
+    // A server that is to be taken over has its backups there. No data is made while a host has some.
+    if (majorOfData(postgres.dataDir) !== null) return [];
+    // None is started for this: it would outlive the member, with the state of a disk that may be mounted later.
+    if (supervisorStart(this.#options, postgres) !== null) return findFormerData(places, postgres.dataDir);
+    // In a pod, only the supervisor's container has the storage and the tool.
+    const supervisor = await connectSupervisor({ socketPath: config.supervisorSocket, clock });
+    if (!supervisor.ok) throw new Error(supervisor.error);
     try {
-      await supervisor.connectAsStranger();
-      const { findings, look } = await ask(supervisor, { kind: "find-former-data", ...places });
-      // A server that is to be taken over has its backups there. No data is made while a host has some.
-      const { dataDirectory } = look;
-      return dataDirectory.kind === "foreign" && dataDirectory.existing !== undefined ? [] : findings;
+      return (await ask(supervisor.value, { kind: "find-former-data", ...places })).findings;
     } finally {
-      supervisor.close();
+      supervisor.value.close();
     }
   }
 }

@@ -75,7 +75,7 @@ describeLife("a lost cluster in trouble", OWN_BACKUPS.makeCluster, (part) => {
   part("goes back to a time after a crash in the middle, and the others join by themselves", async (life) => {
     const { cluster } = life;
     const addresses = JSON.stringify(cluster.members.map(({ apiPort }) => `127.0.0.1:${apiPort}`));
-    const section = `\n[cluster]\nname = "orders"\nmembers = ${addresses}\nsecret = "${"s".repeat(32)}"\nbackup = "/backup"\n`;
+    const section = `\n[cluster]\nname = "orders"\nmembers = ${addresses}\nsecret = "${"s".repeat(32)}"\n`;
     await wipe(life, cluster.members);
     for (const member of cluster.members)
       writeFileSync(member.configPath, `init = "auto"\n${readFileSync(member.configPath, "utf8")}${section}`);

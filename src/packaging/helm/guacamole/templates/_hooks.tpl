@@ -9,7 +9,7 @@ annotations:
   helm.sh/hook: {{ index . 2 }}
   helm.sh/hook-weight: {{ index . 3 | quote }}
   helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-  helm.sh/hook-output-log-policy: hook-failed
+  helm.sh/hook-output-log-policy: hook-failed,hook-succeeded
 {{- end }}
 
 {{- define "guacamole.hookLabels" -}}
