@@ -27,7 +27,11 @@ const HOLD_PORT = `use IO::Socket::INET; open my $held, ">", "/tmp/held"; my $po
   sleep 1 while -e "/tmp/held"`;
 
 const uidsOf = (story: ChartCluster) => story.pods.map(({ pod }) => pod.metadata.uid).toSorted();
-const commandsIn = (printed: string) => printed.match(/(?<=^ {2})kubectl .*/gm) ?? [];
+/** Those in the log of the hook that has failed, by the command that Helm has printed. */
+async function commandsIn(story: ChartCluster, printed: string): Promise<readonly string[]> {
+  const log = await story.run(/kubectl -n \w+ logs job\/[\w-]+/.exec(printed)?.[0] ?? "false");
+  return log.match(/(?<=^ {2})kubectl .*/gm) ?? ["false"];
+}
 const untilPoolers = (story: ChartCluster, ...ordinals: readonly number[]) =>
   story.until(`the poolers' Service has the pods ${ordinals}`, async () =>
     Bun.deepEquals(
@@ -92,7 +96,7 @@ describeStory(
         await story.helm({ ...FIRST, disruptionBudget: { enabled: false } }, "");
         const printed = await story.refusedByHelm(TOLERANT);
         expect(printed).toContain("The restart of orders-2 would take the majority");
-        const [byHand = "false", ...rest] = commandsIn(printed);
+        const [byHand = "false", ...rest] = await commandsIn(story, printed);
         await story.run(byHand);
         await story.helm(TOLERANT, "");
         expect(uidsOf(story)).toEqual(pods);
@@ -112,7 +116,7 @@ describeStory(
       const printed = await story.run("if helm rollback orders; then false; fi");
       expect(printed).toContain("has the value 'recover'");
       expect(await story.run("kubectl get statefulset orders -o jsonpath={.spec.replicas}")).toBe("3");
-      await story.run(commandsIn(printed).join("\n"));
+      await story.run((await commandsIn(story, printed)).join("\n"));
       expect(await story.run("helm status orders")).toContain("STATUS: deployed");
     });
 

@@ -62,7 +62,8 @@ export async function runHelmHook(
   const reader = new ReleaseReader(api, { prefix: name, count: Number(members) }, templateHash);
   const refusal = await run({ name, namespace, reader, clock, say });
   if (refusal === null) return EXIT.ok;
-  say(refusal);
+  // Helm 4 prints all lines as one quoted text.
+  say(`${refusal}\n'kubectl -n ${namespace} logs job/${name}-${moment}' shows this again.`);
   return EXIT.refused;
 }
 
@@ -93,7 +94,7 @@ function whyNotRollout({ name, namespace }: Hook, view: RolloutView | null): str
   const harm = `would take the majority, and stop all writes. Not ready: ${down.join(", ")}. Bring that back first.`;
   if (ending === null) return `Fewer members ${harm}`;
   const strategy = (type: string) =>
-    `${kubectl} patch statefulset ${name} -p '{"spec":{"updateStrategy":{"type":"${type}","rollingUpdate":null}}}'`;
+    `${kubectl} patch statefulset ${name} -p 'spec: {updateStrategy: {type: ${type}, rollingUpdate: null}}'`;
   return `The restart of ${ending} ${harm}
 If this change is what mends it, let it go first:
   ${strategy("OnDelete")}
