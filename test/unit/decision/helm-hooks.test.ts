@@ -79,7 +79,13 @@ describe("the wait for a spec", () => {
   });
 
   test("takes none for final that pods of the former template may have caused", () => {
-    const steps = reasonsOf([0, "OOO", 1], [200, "ONN", 2], [400, "nNN", 3], [460, "NNN", 4], [520, "NNN", 5]);
+    const steps = reasonsOf(
+      [0, "OOO", 1],
+      [200, "ONN", 2],
+      [400, "nNN", 3],
+      [460, "NNN", 4],
+      [520, "NNN", 5],
+    );
     expect(steps).toEqual(["waits", "waits", "waits", "waits", "refused"]);
   });
 
