@@ -33,6 +33,7 @@ import { CutOffWatch } from "./failover/cut-off-watch.ts";
 import { DownWatch } from "./failover/down-watch.ts";
 import type { LeaseGrant } from "./failover/lease-grants.ts";
 import { goneMsOf, PrimaryWatch } from "./failover/primary-watch.ts";
+import { StartWatch } from "./failover/start-watch.ts";
 import { SynchronousWatch } from "./failover/synchronous-watch.ts";
 import {
   accessStatus,
@@ -105,8 +106,6 @@ const PATIENCE_MS = 1_000;
 const RESIGNED_MS = 10_000;
 /** A primary that removes WAL faster than a standby gets it from the archive has to be cloned. */
 const FETCHES_MAX = 3;
-/** How long PostgreSQL waits for a member that knows whether this host is a copy. */
-const MEETING_MS = 2_000;
 
 interface Running {
   readonly plan: Plan;
@@ -161,9 +160,7 @@ export class MemberLoop {
   #reason = "";
   #specInForce: SpecInForce | null = null;
   #sequence = 0;
-  #startedAtMs: number | null = null;
-  /** A leader has spoken to this process, or there was nobody to do so. */
-  #isMet = false;
+  readonly #start = new StartWatch();
   #status: MemberStatus | null = null;
   #turnedAtMs: number | null = null;
   /** Null: a plan or an event has changed PostgreSQL since. */
@@ -320,7 +317,8 @@ export class MemberLoop {
     const view: MemberView = {
       ...this.#seeCluster(nowMs),
       selfId,
-      isUnproven: this.#isUnproven(nowMs),
+      bootId: this.#options.bootId,
+      isUnproven: this.#start.isUnproven(consensus, nowMs),
       postgres: status.postgres,
       promises: status.promises,
       needsClone: status.needsClone,
@@ -376,18 +374,6 @@ export class MemberLoop {
     this.#deciding?.resolve(plan);
     this.#deciding = null;
     return delayMs;
-  }
-
-  /**
-   * A copy of a host learns that from a member that reaches its original, before its PostgreSQL receives anything under that one's name. Without
-   * such a member PostgreSQL starts all the same: it needs no majority.
-   */
-  #isUnproven(nowMs: number): boolean {
-    const { state, raft } = this.#options.consensus;
-    this.#startedAtMs ??= nowMs;
-    this.#isMet ||=
-      raft.leaderId !== null || state.members.length < 2 || nowMs - this.#startedAtMs > MEETING_MS;
-    return !this.#isMet;
   }
 
   /** A switchover goes on once the primary shuts down and its streams have ended. That is long before its last process is gone. */
@@ -503,6 +489,7 @@ export class MemberLoop {
       postmasterState: status.postmasterState,
       ...this.#silence.status(this.#options.clock.nowMs()),
       ...this.#leaseEnded,
+      ...this.#start.status(status, this.#primary()?.status, this.#options.clock.nowMs()),
       ...this.#down.status(this.#options.clock.nowMs()),
       disks: status.disks,
       lease: status.lease ?? null,
@@ -618,6 +605,7 @@ export class MemberLoop {
         }
         if (action.kind === "fetch-wal") this.#fetches += 1;
         if (action.kind === "end-sessions") this.#cutOff.noteLetGo();
+        if (action.kind === "restart-in-place") this.#leaseEnded = {};
         if (action.kind === "reload") this.#checks?.noteReload();
       }
       this.#failure = null;

@@ -17,8 +17,8 @@ export function keyOf({ actions }: Plan): string {
   return actions.length === 0 ? "" : JSON.stringify(actions);
 }
 
-export function endsServer({ kind }: Action): boolean {
-  return kind === "stop" || kind === "restart-in-place";
+export function endsServer(action: Action): boolean {
+  return action.kind === "stop" || (action.kind === "restart-in-place" && action.fromLsn === undefined);
 }
 
 /**

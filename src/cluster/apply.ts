@@ -20,11 +20,13 @@ import type { Change, Command } from "./command.ts";
 import { signOut, signOutAll } from "./console/apply-sessions.ts";
 import { acceptLoss, changeSpec, pause, resume } from "./failover/apply-policy.ts";
 import {
+  allowResume,
   appoint,
   changeCohort,
   fence,
   recordLineage,
   recordPhase,
+  recordResumed,
   settleCohort,
 } from "./failover/apply-reign.ts";
 import {
@@ -205,6 +207,8 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "settle-cohort": settleCohort,
   "record-phase": recordPhase,
   "record-lost": recordLost,
+  "allow-resume": allowResume,
+  "record-resumed": recordResumed,
   "change-spec": (state, command, change) =>
     withTagsOfSpec(
       state,

@@ -1,5 +1,5 @@
 import type { ClusterId, Epoch, Generation, LogIndex, MemberId } from "../base/ids.ts";
-import type { Position } from "../base/lsn.ts";
+import type { Lsn, Position } from "../base/lsn.ts";
 import type { NotedStanza } from "./backup/backup-tool.ts";
 import type { DueRun, Job, Rehearsed } from "./backup/job-records.ts";
 import type { HookResult } from "./failover/hooks-status.ts";
@@ -225,6 +225,9 @@ export type Change =
       readonly phase: FailoverPhase;
       readonly sinceFenceMs: number | null;
     }
+  /** The primary may start again after its clean end; and it was seen to run. */
+  | { readonly kind: "allow-resume"; readonly epoch: Epoch; readonly fromLsn: Lsn; readonly bootId: string }
+  | { readonly kind: "record-resumed"; readonly epoch: Epoch }
   /** The unlogged tables and slots that were lost when this epoch began. */
   | { readonly kind: "record-lost"; readonly epoch: Epoch; readonly lost: LostBesides }
   /** Changes the cluster's settings. Refused if they have another generation by now. */

@@ -113,6 +113,8 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "remove-link", field: ["spentHashes"], level: 7 },
   { kind: "follow", field: ["spentHashes"], level: 7 },
   { kind: "record-lost", level: 7 },
+  { kind: "allow-resume", level: 7 },
+  { kind: "record-resumed", level: 7 },
   { kind: "begin-handover", field: ["slots"], level: 7 },
   { kind: "hear-site", field: ["report", "offer", "slots"], level: 7 },
   { kind: "note-drops", level: 7 },

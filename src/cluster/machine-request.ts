@@ -31,7 +31,7 @@ import type { StandbyToBe } from "./takeover/existing-data.ts";
 const HOUR_MS = 3_600_000;
 /** How long a member waits for a stop that the supervisor itself ends when it stands still. */
 export const ADVANCING_MS = 24 * HOUR_MS;
-const RESTART = { epoch, withinMs: whole, whileAdvancing: flag, needsLease: isTrue };
+const RESTART = { epoch, withinMs: whole, whileAdvancing: flag, needsLease: isTrue, fromLsn: optional(lsn) };
 
 /** `lasting`: later forks never push this one out. `whole`: the same, and the request is refused if its first WAL is gone. */
 export type ForkCare = "lasting" | "whole";
@@ -163,7 +163,7 @@ export const MACHINE_MESSAGES = {
   /**
    * Ends the primary of `epoch` cleanly and starts it again as the primary of that very reign. Refused, and left to be a
    * standby that waits to be appointed, where it did not end cleanly in `withinMs`, or its reign was pledged away meanwhile.
-   * `whileAdvancing`: as of a stop.
+   * `whileAdvancing`: as of a stop. With `fromLsn` it has ended already, and is started only if that is its shutdown checkpoint.
    */
   "restart-in-place": message({
     request: RESTART,

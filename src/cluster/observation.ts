@@ -104,6 +104,8 @@ export interface MemberStatus
   readonly leaseEndedIn?: Epoch;
   /** For how long the appointed primary has served no clients. Absent: it does, or never did, or an older release. */
   readonly downMs?: number;
+  /** For how long: this process found PostgreSQL cleanly stopped, and has seen no primary run since. Absent: not so, or an older release. */
+  readonly afterCleanStopMs?: number;
   /** What makes new sessions read-only. Absent: nothing does, or that is unknown. */
   readonly readOnly?: ReadOnlyDefaults;
   /** The disks that PostgreSQL uses, as the supervisor reports them. Absent: unknown. */

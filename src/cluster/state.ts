@@ -1,5 +1,5 @@
 import type { ClusterId, Epoch, Generation, MemberId, TimelineId } from "../base/ids.ts";
-import type { Position } from "../base/lsn.ts";
+import type { Lsn, Position } from "../base/lsn.ts";
 import type { JobRecords } from "./backup/job-records.ts";
 import type { SignedOut } from "./console/signed-out.ts";
 import { patienceOf } from "./failover/patience.ts";
@@ -384,6 +384,17 @@ export interface Reign {
   readonly knownEpoch?: Epoch;
   /** The epochs of this history that went on under another number, oldest first. Absent: none did. */
   readonly renumbered?: readonly Renumbering[];
+  /** The latest clean end after which the primary may start again in this epoch. Absent: there was none. */
+  readonly resume?: Resume;
+}
+
+/** One process of the primary's member may start its server from one shutdown checkpoint (`decision/members/resume.ts`). */
+export interface Resume {
+  readonly fromLsn: Lsn;
+  readonly bootId: string;
+  readonly atMs: number;
+  /** The server was seen to run. Data that still ends at `fromLsn` is a snapshot. */
+  readonly isUsed: boolean;
 }
 
 /** A primary ran on through a recovery. Hosts that were left behind know its WAL up to `timeline` as that of epoch `from`. */

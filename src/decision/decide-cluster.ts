@@ -58,6 +58,7 @@ import { awaitInPlace, awaitStreams, decideRestart, giveUpInPlace } from "./memb
 import { decideStop } from "./members/decide-stop.ts";
 import { decideWindow } from "./members/decide-window.ts";
 import { decideAfterRecovery } from "./members/going-on.ts";
+import { decideResume, decideResumed } from "./members/resume.ts";
 import type { Reason } from "./reasons.ts";
 import { decideSlots } from "./replication/decide-slots.ts";
 import { awaitReplay } from "./replication/held-replay.ts";
@@ -230,7 +231,10 @@ function decideEndOfReign(view: ClusterView, reign: Reign): ClusterDecision | nu
   if (replay !== null) return replay;
   if (judgement.kind === "suspect")
     return awaitLeaseEnd(view, reign, judgement) ?? hold(judgement.reason, judgement.detail, judgement.atMs);
-  return decideInPlace(view, judgement) ?? withholdFailover(view) ?? fence(view, reign, judgement);
+  const same = decideInPlace(view, judgement) ?? decideResume(view, reign, judgement);
+  if (same !== null && typeof same !== "string") return same;
+  const evidence = [...judgement.evidence, ...(same === null ? [] : [same])];
+  return withholdFailover(view) ?? fence(view, reign, { ...judgement, evidence });
 }
 
 /**
@@ -364,7 +368,7 @@ function decideReign(view: ClusterView, reign: Reign): ClusterDecision {
       "promotion-seen",
     );
   }
-  const streams = awaitStreams(view, reign, primary);
+  const streams = decideResumed(view, reign, primary) ?? awaitStreams(view, reign, primary);
   if (streams !== null) return streams;
   const cohort = decideCohort(view, reign, primary);
   if (cohort?.kind === "propose") return cohort;

@@ -3,7 +3,7 @@
  * each call returns the next step, and nothing is remembered between calls.
  *
  * PostgreSQL starts as a standby, and only an appointment for the newest epoch makes it primary (F4). A primary that
- * restarts as planned keeps its appointment.
+ * has ended cleanly can keep its appointment.
  */
 
 import { unreachable } from "../base/assert.ts";
@@ -48,6 +48,7 @@ import {
   restartStandby,
   stopSickStandby,
 } from "./members/planned-stops.ts";
+import { decideOwnResume } from "./members/resume.ts";
 import { unlessSpent } from "./members/spent-remedy.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
 import { REASONS, type Reason } from "./reasons.ts";
@@ -325,6 +326,8 @@ function decideStart(view: MemberView): Plan {
   if (replacement !== null) return decideClone(view, replacement);
   if (reign === null) return wait("initdb-done");
   const isKept = awaitOperator(view, reign) !== null;
+  const resume = isKept ? null : decideOwnResume(view, reign);
+  if (resume !== null) return resume;
   if (!isKept && mayHinderFailover(view, reign)) return wait("waiting-for-primary");
   const isFollower = reign.primaryId !== view.selfId && reign.fence === null;
   const isBeyondRepair = view.isDamaged === true && view.failedStarts >= FAILED_STARTS_MAX;

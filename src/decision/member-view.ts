@@ -26,6 +26,8 @@ export interface WalReach {
 export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly state: ClusterState;
   readonly selfId: MemberId;
+  /** As in `MemberStatus`. Absent: not known. */
+  readonly bootId?: string;
   /** This process has just started, and has not heard a leader yet: its host may be a copy. Absent: it has. */
   readonly isUnproven?: boolean;
   /** Why only a clone can repair this data directory. Null: it is not so. */

@@ -82,6 +82,12 @@ export const REASONS = {
   "successor-too-far-behind": "Every standby is behind the old primary by more than `maxLagBytes`.",
   "successor-diverged": "Every standby has WAL that the old primary never had, and lacks some of its WAL.",
   "primary-started-again": "The primary is being restarted in place, as planned.",
+  "primary-shutting-down": "The primary shuts down, and no other member could take over.",
+  "primary-awaited": "The members were stopped cleanly. Their primary gets time to come back.",
+  "resume-comparing":
+    "The primary has ended cleanly. Before it starts again, standbys show where their WAL ends.",
+  "primary-resuming": "The primary has ended cleanly, and starts again with its unlogged tables.",
+  "primary-resumed": "The primary runs again after its clean end.",
   "restart-awaits-site": "The primary restarts with higher limits once the site that follows runs with them.",
   "restart-waiting": "The rolling restart waits until the cluster is healthy.",
   "restart-under-way": "A member is being restarted, as planned.",
@@ -191,6 +197,8 @@ export const REASONS = {
   "clone-failed": "The clone has failed from every source. It is tried again after a pause.",
   "fetching-wal": "WAL that the primary no longer has is fetched from the archive.",
   recloning: "The data cannot follow the primary, and is being cloned again.",
+  "ended-cleanly":
+    "PostgreSQL has ended cleanly as primary. It stays stopped until the leader has decided whether it still is.",
   starting: "PostgreSQL is starting.",
   "remedy-failed":
     "A restart or a clone has not helped twice. Find the cause in PostgreSQL's log; 'guacamole member restart' and 'guacamole member reinit' work at once.",

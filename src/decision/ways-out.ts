@@ -7,6 +7,11 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "promotion-under-way": "It continues by itself. A promotion that makes no progress is given up after 30 s.",
   "primary-started-again":
     "It continues by itself, or is given up after 30 s without progress; then a failover may follow.",
+  "primary-shutting-down": "It continues by itself, or is ended by force after 30 s without progress.",
+  "primary-awaited": "Start that member. Otherwise a failover follows, which empties unlogged tables.",
+  "resume-comparing": "It continues by itself, within a minute.",
+  "primary-resuming":
+    "It continues by itself. If PostgreSQL does not start, mend what its member reports; a standby that can take over does.",
   "restart-waiting":
     "It continues by itself, or is given up after its timeout. 'guacamole operation pause' or 'guacamole operation cancel' stops it.",
   "restart-pricing": "It continues within seconds.",

@@ -179,7 +179,7 @@ export class Postmaster {
    * Starts PostgreSQL as a standby and waits until its process runs with its sockets bound (not until it takes
    * connections). `isWanted` is asked last thing before the spawn: a stop may have come in between.
    *
-   * @param role `primary` only for the very primary that has just ended cleanly (`restarting.ts`).
+   * @param role `primary` only for the very primary that has ended cleanly (`restarting.ts`).
    */
   async start(
     command: readonly string[],

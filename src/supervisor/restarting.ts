@@ -1,4 +1,4 @@
-import type { Epoch } from "../base/ids.ts";
+import { formatLsn, type Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
 import { isStandby } from "../postgres/data-directory.ts";
@@ -17,14 +17,17 @@ type RestartRequest = Extract<MachineRequest, { kind: "restart-in-place" }>;
 export interface RestartingParts extends Parts {
   readonly starting: Starting;
   readonly leases: LeaseKeeper;
+  /** Rejects unless the data is fit for a start. */
+  readonly beforeStart: () => Promise<void>;
 }
 
 /**
- * Shuts a primary down cleanly and starts it again as primary of the same epoch: the only start that is not one of a standby.
+ * Shuts a primary down cleanly, unless it has ended so already, and starts it again as primary of the same epoch: the only start that is not
+ * one of a standby.
  *
  * It is as safe as a primary that was frozen for a while. If the epoch has ended meanwhile, there is either a pledge here, which
  * prevents the start, or there are pledges elsewhere, so that its commits are not acknowledged. The primary must never acknowledge with
- * fewer standbys than before, so it starts with exactly the same configuration.
+ * fewer standbys than before, so its configuration does not change meanwhile.
  */
 export class Restarting {
   readonly #parts: RestartingParts;
@@ -39,11 +42,16 @@ export class Restarting {
     return this.#isUnderWay;
   }
 
-  async restartInPlace(request: RestartRequest, recheckAccess: () => Promise<void>): Promise<void> {
+  /** @param stopCount as it was when the request arrived. */
+  async restartInPlace(
+    request: RestartRequest,
+    stopCount: number,
+    recheckAccess: () => Promise<void>,
+  ): Promise<void> {
     const { task, configuration } = this.#parts;
-    this.#requireReigning(request.epoch);
+    this.#requireReigning(request);
     const settings = this.#requireSettings();
-    const { stopCount } = task;
+    if (request.fromLsn !== undefined) await this.#requireEnded(request.fromLsn);
     await Promise.all([recheckAccess(), configuration.base.check()]);
     task.begin("start", "restarting in place");
     this.#isUnderWay = true;
@@ -55,7 +63,7 @@ export class Restarting {
       // Without the minimum that its data needs as a standby: a primary may start with less, and this is how a limit is lowered.
       const commandOf = () => startCommand(this.#parts, neededLimits());
       const command = await commandOf();
-      await this.#end(request);
+      if (request.fromLsn === undefined) await this.#end(request);
       await this.#begin(request, { command, commandOf }, isSame);
     };
     await task.run(null, restart).finally(() => {
@@ -63,14 +71,25 @@ export class Restarting {
     });
   }
 
-  #requireReigning(epoch: Epoch): void {
+  #requireReigning({ epoch, fromLsn }: RestartRequest): void {
     const { fencing, postmaster, paths } = this.#parts;
     const { current } = fencing;
     refuseIf(refusePledged(current, epoch));
     if (current.walEpoch !== epoch) throw new RequestRefused("stale-epoch", "its data is not of this epoch");
     postmaster.adopt();
-    if (postmaster.running === null) throw notRunning();
+    if (postmaster.running === null && fromLsn === undefined) throw notRunning();
     if (isStandby(paths.dataDirectory)) throw unavailable("it is no primary");
+  }
+
+  async #requireEnded(fromLsn: Lsn): Promise<void> {
+    const { data, beforeStart } = this.#parts;
+    data.requireStopped();
+    await beforeStart();
+    data.refuseOther("it does not start as primary");
+    data.forgetControl();
+    const control = await data.readControl();
+    if (control?.state !== "shut down" || control.checkpointLsn !== fromLsn)
+      throw unavailable(`its data does not end with a shutdown checkpoint at ${formatLsn(fromLsn)}`);
   }
 
   #requireSettings(): string {

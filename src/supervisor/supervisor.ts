@@ -241,7 +241,12 @@ export class Supervisor {
       onEnded: (epoch) => options.onEvent({ kind: "lease-ended", epoch }),
     });
     this.#breakGlass.start();
-    this.#restarting = new Restarting({ ...parts, starting: this.#starting, leases: this.#leases });
+    this.#restarting = new Restarting({
+      ...parts,
+      starting: this.#starting,
+      leases: this.#leases,
+      beforeStart: () => this.#beforeStart(),
+    });
     this.#answering = {
       ...parts,
       pooler: this.pooler,
@@ -448,18 +453,22 @@ export class Supervisor {
     this.#options.log.info("supervisor.promote.signalled", { epoch });
   }
 
-  async #start(request: SupervisorRequest<"start">, stopCountWhenAsked: number) {
-    const { epoch, dropsLogicalSlots = false } = request;
+  async #beforeStart(): Promise<void> {
     await this.#existing.beforeStart();
     await this.#watch.lookAnew();
-    refuseIf(refuseStale(this.#fencing.current, epoch));
     this.#upgrading.requireFree();
     this.#data.requireOurs("start");
     this.#data.requireTrusted("PostgreSQL is not started");
+    this.#configuration.requireCertificates();
+  }
+
+  async #start(request: SupervisorRequest<"start">, stopCountWhenAsked: number) {
+    const { epoch, dropsLogicalSlots = false } = request;
+    await this.#beforeStart();
+    refuseIf(refuseStale(this.#fencing.current, epoch));
     this.#restoring.recoverOther();
     if (this.#isFollowing) this.#data.refuseOther("it follows nobody");
     this.#data.markOther();
-    this.#configuration.requireCertificates();
     this.#fencing.keep(withNewest(this.#fencing.current, epoch));
     await this.#access.recheck();
     if (!this.#data.isRunning) await this.#inherited.beforeStart();

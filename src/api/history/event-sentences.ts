@@ -49,6 +49,8 @@ export const EVENT_SENTENCES: Sentences = {
   "primary.appointed": ({ member, epoch, position }) =>
     `${member} is appointed primary of epoch ${epoch} at ${position ?? "the beginning"}`,
   "primary.promoted": ({ member, timeline }) => `${member} is promoted, on timeline ${timeline}`,
+  "primary.resumed": ({ member, epoch }) =>
+    `${member} runs again as primary of epoch ${epoch} after a clean stop, and has kept its unlogged tables`,
   "cohort.changing": (cohort) => `commits will ${waitText(cohort)}`,
   "cohort.changed": (cohort) => `commits ${waitText(cohort)}`,
   "member.data-ready": ({ member }) => `${member} has all data of the cluster`,

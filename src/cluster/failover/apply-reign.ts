@@ -159,6 +159,36 @@ export function recordLineage(
   );
 }
 
+/** The primary may start again from this clean end, unless it has written beyond it. */
+export function allowResume(
+  state: ClusterState,
+  command: Command,
+  change: ChangeOf<"allow-resume">,
+): Applied {
+  const { reign } = state;
+  const { epoch, fromLsn, bootId } = change;
+  if (reign?.epoch !== epoch || reign.fence !== null) return refuse(state, "stale-epoch");
+  const before = reign.resume;
+  if (before !== undefined && (before.isUsed ? fromLsn <= before.fromLsn : fromLsn < before.fromLsn))
+    return refuse(state, "stale-epoch");
+  const resume = { fromLsn, bootId, atMs: command.atMs, isUsed: false };
+  return accept({ ...state, reign: { ...reign, resume } });
+}
+
+/** The primary runs again after its clean end. */
+export function recordResumed(
+  state: ClusterState,
+  command: Command,
+  { epoch }: ChangeOf<"record-resumed">,
+): Applied {
+  const { reign } = state;
+  if (reign?.epoch !== epoch || reign.resume?.isUsed !== false) return refuse(state, "stale-epoch");
+  return accept(
+    { ...state, reign: { ...reign, resume: { ...reign.resume, isUsed: true } } },
+    event(command, "primary.resumed", { epoch, member: memberName(state, reign.primaryId) }),
+  );
+}
+
 /** Adds the progress of a failover to its record. */
 export function recordPhase(
   state: ClusterState,

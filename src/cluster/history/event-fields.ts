@@ -55,6 +55,7 @@ export interface EventFields {
     position: string | null;
   } & CohortFields;
   readonly "primary.promoted": { epoch: number; member: string; timeline: number };
+  readonly "primary.resumed": { epoch: number; member: string };
   readonly "cohort.changing": { epoch: number } & CohortFields;
   readonly "cohort.changed": { epoch: number } & CohortFields;
   readonly "member.data-ready": OfMember;

@@ -8,9 +8,9 @@ import { type Reign, rulesOf } from "../../cluster/state.ts";
 import { type ClusterView, isHeard } from "../cluster-view.ts";
 
 /** A standby that was rewound cannot finish its recovery without a primary, and looks like any other. */
-const STANDBY_RECOVERY_MS_MAX = 60_000;
+export const STANDBY_RECOVERY_MS_MAX = 60_000;
 /** How long a server may take to begin its recovery. Not `restartMsMax`, which is about crashes, and may be 0. */
-const STANDBY_START_MS_MAX = 10_000;
+export const STANDBY_START_MS_MAX = 10_000;
 const PRIMARY_START_MS_MAX = 60_000;
 
 /**

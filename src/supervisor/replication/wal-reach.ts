@@ -2,9 +2,11 @@ import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { DiskStatus, Reach } from "../../cluster/observation.ts";
-import { formOf, latestCheckpoint } from "../../postgres/control-data.ts";
+import { type ControlData, formOf, latestCheckpoint } from "../../postgres/control-data.ts";
 import { isStandby } from "../../postgres/data-directory.ts";
-import { newestHistory } from "../../postgres/wal/timeline-history.ts";
+import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
+import { readChain } from "../../postgres/wal/replay-end.ts";
+import { ancestorsIn, newestHistory } from "../../postgres/wal/timeline-history.ts";
 import { backupStart, completeWalUntil, oldestWal } from "../../postgres/wal/wal-held.ts";
 import { endOfWalPages } from "../../postgres/wal/wal-pages.ts";
 import { endOfWholeRecords } from "../../postgres/wal/whole-records.ts";
@@ -61,8 +63,24 @@ export class WalReach {
     );
     const timeline = Math.max(control.timeline, newestHistory(dataDirectory) ?? 0) as TimelineId;
     if (lsn === null) return null;
-    const wholeLsn = await this.#whole({ timeline, lsn: (lsn - control.walPageBytes) as Lsn });
+    const isFinal = control.state === "shut down" && timeline === control.timeline;
+    const wholeLsn =
+      (isFinal ? await this.#afterCheckpoint(control) : null) ??
+      (await this.#whole({ timeline, lsn: (lsn - control.walPageBytes) as Lsn }));
     return { timeline, lsn, ...(wholeLsn === null ? {} : { wholeLsn }) };
+  }
+
+  /** A primary that has ended cleanly ends exactly there: a standby with more shows that this data is a snapshot. */
+  async #afterCheckpoint(control: ControlData): Promise<Lsn | null> {
+    const directory = join(this.#options.dataDirectory, "pg_wal");
+    const { timeline, checkpointLsn } = control;
+    const history = { timeline, ancestors: ancestorsIn(directory, timeline) };
+    const pages = new RecoveryPages(directory, history, formOf(control));
+    try {
+      return await readChain(pages, checkpointLsn, () => false);
+    } finally {
+      await pages.close();
+    }
   }
 
   async #whole(upTo: Position): Promise<Lsn | null> {

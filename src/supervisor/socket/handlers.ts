@@ -119,8 +119,8 @@ export const HANDLERS = {
   rewind: ({ configuration, rewinding }, request) =>
     configuration.logins.during(request.source, () => rewinding.rewind(request)),
   "fetch-wal": ({ fetching }, request) => fetching.fetch(request),
-  "restart-in-place": ({ restarting, access }, request) =>
-    restarting.restartInPlace(request, () => access.recheck()),
+  "restart-in-place": ({ restarting, access }, request, { stopCount }) =>
+    restarting.restartInPlace(request, stopCount, () => access.recheck()),
   "discard-aside": ({ cloning }) => cloning.discardAside(),
 
   "describe-wal-room": async ({ paths }) => ({ walRoom: await walRoomOf(paths.dataDirectory) }),

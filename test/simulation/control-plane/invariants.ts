@@ -263,6 +263,20 @@ export class Invariants {
     this.#newestPromoted = Math.max(this.#newestPromoted, epoch);
   }
 
+  /** F22: a server starts as primary only at the end of all that it wrote in its epoch: nobody has more of its timeline. */
+  resumed({ name, postgres, supervisor }: Host): void {
+    const { walEpoch } = supervisor.promises;
+    const further = this.#world.hosts.find(
+      (other) =>
+        other.postgres.system === postgres.system &&
+        other.postgres.timeline === postgres.timeline &&
+        other.supervisor.promises.walEpoch === walEpoch &&
+        other.postgres.wal.length > postgres.wal.length,
+    );
+    if (further !== undefined)
+      this.#world.broken("F22", `${name} writes on, and ${further.name} has more WAL`);
+  }
+
   // --- What a member does (F7, F9, F10) ------------------------------------------------------------------------------
 
   checkAction(host: Host, process: MemberProcess, action: SupervisorRequest): void {
@@ -354,9 +368,14 @@ export class Invariants {
   }
 
   /** F12: data that nobody has touched is known, whatever else befalls its host. */
-  checkAlarm({ name }: Host, status: MemberStatus, seen: () => ReadonlyMap<Host["id"], Observation>): void {
+  checkAlarm(
+    { name, supervisor }: Host,
+    status: MemberStatus,
+    seen: () => ReadonlyMap<Host["id"], Observation>,
+  ): void {
     const { theme, sabotage, latest: state } = this.#world;
     if (theme === "volumes" || sabotage !== "none" || status.isRestored === true) return;
+    if (supervisor.otherVolume !== null) return;
     const observations = state.reign?.primaryId === status.memberId ? seen() : new Map();
     const doubt = doubtOf({ state, observations }, status);
     if (doubt !== null) this.#world.broken("F12", `the data of ${name} is unknown for nothing: ${doubt.why}`);

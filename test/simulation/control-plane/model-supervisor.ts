@@ -581,9 +581,12 @@ export class ModelSupervisor {
   }
 
   #restartInPlace(request: Extract<MachineRequest, { kind: "restart-in-place" }>): boolean {
-    const { epoch, needsLease } = request;
-    if (this.#postgres.kind !== "primary" || !this.#mayGoOn(epoch, needsLease)) return false;
-    this.#postgres.stop();
+    const { epoch, needsLease, fromLsn } = request;
+    const { kind, wal, hasStandbySignal } = this.#postgres;
+    const hasEndedThere = kind === "stopped" && !hasStandbySignal && wal.length - 1 === fromLsn;
+    const isFit = fromLsn === undefined ? kind === "primary" : hasEndedThere && !this.isRestored;
+    if (!isFit || this.#resuming !== null || !this.#mayGoOn(epoch, needsLease)) return false;
+    if (fromLsn === undefined) this.#postgres.stop();
     if (this.#postgres.isFinal)
       this.#resuming = { epoch, needsLease, atMs: this.#world.hostMs() + RESUME_MS };
     return this.#resuming !== null;
@@ -595,14 +598,14 @@ export class ModelSupervisor {
     return isItsReign && promises.walEpoch === epoch && (!needsLease || this.#holdsLease(epoch));
   }
 
-  /** The second half of a start in place: whatever came meanwhile is looked at last. */
-  resume(): void {
-    if (this.#resuming === null || !this.isRunning) return;
+  /** The second half of a start in place: whatever came meanwhile is looked at last. @returns whether it has started. */
+  resume(): boolean {
+    if (this.#resuming === null || !this.isRunning) return false;
     const { epoch, needsLease, atMs } = this.#resuming;
-    if (this.#world.hostMs() < atMs) return;
+    if (this.#world.hostMs() < atMs) return false;
     this.#resuming = null;
     const { settings } = this;
-    if (settings !== null && this.#mayGoOn(epoch, needsLease)) this.#postgres.resume(settings);
+    return settings !== null && this.#mayGoOn(epoch, needsLease) && this.#postgres.resume(settings);
   }
 
   #promote({

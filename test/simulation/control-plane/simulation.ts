@@ -6,6 +6,7 @@
  */
 import type { Change } from "../../../src/cluster/command.ts";
 import { isWritable } from "../../../src/cluster/status/writable.ts";
+import type { CleanStops } from "./faults/clean-stops.ts";
 import { Faults } from "./faults/faults.ts";
 import { People } from "./faults/people.ts";
 import { Group } from "./group.ts";
@@ -21,8 +22,9 @@ const WAITING_MAX = 150;
 
 /** Supervisors do what is due, and the invariants are checked. */
 export function afterEvent(world: World, invariants: Invariants): void {
-  for (const { isUp, name, supervisor, pooler } of world.hosts) {
-    if (isUp) supervisor.resume();
+  for (const host of world.hosts) {
+    const { isUp, name, supervisor, pooler } = host;
+    if (isUp && supervisor.resume()) invariants.resumed(host);
     if (isUp && supervisor.tick()) world.note(`${name} stops PostgreSQL: its lease ends`);
     pooler?.tick();
   }
@@ -57,11 +59,16 @@ export class Simulation {
     const people = new People(this.#world, this.#group, (host) => this.#faults.startMember(host));
     this.#people = people;
     this.#faults = new Faults(this.#world, this.#invariants, this.#group, people);
+    for (const { supervisor } of this.#world.hosts) supervisor.tellsHeadway = theme === "clean-stops";
     for (const host of this.#world.hosts) this.#faults.startMember(host);
   }
 
   get world(): World {
     return this.#world;
+  }
+
+  get cleanStops(): CleanStops {
+    return this.#faults.cleanStops;
   }
 
   get trace(): readonly string[] {

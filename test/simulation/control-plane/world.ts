@@ -57,7 +57,7 @@ const REPLAY_PACE = 6;
  * leader prints. `recoveries`: the cluster is recovered on one host, and the others join again. `volumes`: data volumes come late, or from a
  * snapshot. `backups`: members are cloned from backups. `poolers`: each host has one, with clients. `sites`: it is one of two (`test/simulation/sites`).
  * `major`: it changes to another major of PostgreSQL (`test/simulation/major`). `shut`: long transactions keep sessions out of standbys.
- * `kept`: servers keep little WAL unless their members raise that, and slots have horizons.
+ * `kept`: servers keep little WAL unless their members raise that, and slots have horizons. `clean-stops`: hosts are shut down in order.
  */
 export type Theme =
   | "all"
@@ -87,6 +87,7 @@ export type Theme =
   | "sites"
   | "major"
   | "patient"
+  | "clean-stops"
   | "losses";
 
 /** Whom members follow instead of the primary. */
@@ -115,7 +116,9 @@ export function firstState(seed: number, size: number, theme: Theme): ClusterSta
   const plain = clusterState().spec;
   // Shorter than usual, so that more of what befalls a host outlasts it.
   const spec =
-    theme === "patient" ? NEW_CLUSTER_SPEC : { ...plain, timing: { ...plain.timing, leaseMs: LEASE_MS } };
+    theme === "patient" || theme === "clean-stops"
+      ? NEW_CLUSTER_SPEC
+      : { ...plain, timing: { ...plain.timing, leaseMs: LEASE_MS } };
   const isLeased = theme === "leased" || seed % 3 === 1;
   const hasArchive = theme === "cascades" || theme === "backups" || (theme === "short-wal" && seed % 2 === 1);
   const postgres = { postgres: { parameters: { cluster: { restore_command: "archive" } } } };
@@ -131,7 +134,7 @@ export function firstState(seed: number, size: number, theme: Theme): ClusterSta
       ...(theme === "cascades" ? { replication: { upstreams: CASCADES[size === 3 ? 0 : 1] ?? {} } } : {}),
     },
     // Some clusters come from an older release, and rise as soon as their members are heard.
-    featureLevel: ["backups", "poolers", "patient", "kept"].includes(theme)
+    featureLevel: ["backups", "poolers", "patient", "kept", "clean-stops"].includes(theme)
       ? FEATURE_LEVEL
       : firstLevel(seed, theme),
     members: Array.from({ length: size }, (_, index) => {

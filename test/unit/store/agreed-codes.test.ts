@@ -10,6 +10,7 @@ import { LINE_SENTENCES, lineText } from "../../../src/api/http/line-sentences.t
 import { REFUSAL_SENTENCES, refusalText } from "../../../src/api/http/refusal-sentences.ts";
 import { defined } from "../../../src/base/assert.ts";
 import type { ClusterId, Epoch, LogIndex, Term } from "../../../src/base/ids.ts";
+import type { Lsn } from "../../../src/base/lsn.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, ClusterEvent, Command, Outcome } from "../../../src/cluster/command.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
@@ -65,6 +66,17 @@ function erasedMember(): readonly Command[] {
     { kind: "remove-member", memberId, operationId: "removal" },
     { kind: "forget-member", memberId },
     { kind: "note-erased", memberId },
+  ];
+  return changes.map((change, at) => command(`c${at}`, change));
+}
+
+function resumedPrimary(): readonly Command[] {
+  const epoch = 1 as Epoch;
+  const changes: readonly Change[] = [
+    ...SERVING,
+    RAISED,
+    { kind: "allow-resume", epoch, fromLsn: 1_000 as Lsn, bootId: "boot" },
+    { kind: "record-resumed", epoch },
   ];
   return changes.map((change, at) => command(`c${at}`, change));
 }
@@ -214,6 +226,7 @@ describe("from feature level 5 on", () => {
       erasedMember(),
       listedAgain(),
       renewedSite(),
+      resumedPrimary(),
       ...Object.values({ ...livesOfLevel5(), ...livesOfLevel6() }).map(commandsOf),
     ].map(agreedIn);
     const events = all.flatMap((agreed) => agreed.events).filter(({ audit }) => audit === undefined);

@@ -7,6 +7,7 @@ import { endMember, type Host, losePower } from "../host.ts";
 import type { Invariants } from "../invariants.ts";
 import { MemberProcess } from "../member-process.ts";
 import type { Theme, World } from "../world.ts";
+import { CleanStops } from "./clean-stops.ts";
 import { Copies } from "./copies.ts";
 import { Moves } from "./moves.ts";
 import type { People } from "./people.ts";
@@ -55,6 +56,7 @@ interface Shares {
   readonly slots?: number;
   readonly cascades?: number;
   readonly poolers?: number;
+  readonly cleanStops?: number;
 }
 
 /** What happens more or less often than else, where that is what a history is about. */
@@ -82,6 +84,7 @@ const MORE: Partial<Readonly<Record<Theme, Shares>>> = {
     cuts: 4,
     setClocks: 15,
   },
+  "clean-stops": { cleanStops: 12, replacements: 0, authorities: 0, freezes: 5, cuts: 8 },
   slots: { slots: 5 },
   backups: { operations: 60 },
   cascades: { cascades: 20 },
@@ -103,6 +106,7 @@ export class Faults {
   readonly #restores: Restores;
   readonly recoveries: Recoveries;
   readonly volumes: Volumes;
+  readonly cleanStops: CleanStops;
   readonly #moves: Moves;
   readonly #waysOut: WaysOut;
   readonly #people: People;
@@ -127,6 +131,7 @@ export class Faults {
       powerOff: (host) => this.#powerOff(host),
       boot: (host) => this.boot(host),
     });
+    this.cleanStops = new CleanStops(world, (host) => this.boot(host));
     this.#waysOut = new WaysOut(world, group);
     this.#moves = new Moves(world, (host) => this.#killMember(host));
     this.#people = people;
@@ -164,6 +169,7 @@ export class Faults {
       [more.slots ?? 0, () => people.declareSlot()],
       [more.cascades ?? 0, () => people.changeUpstreams()],
       [more.poolers ?? 0, (host) => this.#spoilPooler(host)],
+      [more.cleanStops ?? 0, (host) => this.cleanStops.make(host)],
     ];
     this.#kinds = shares.flatMap(([share, kind]) => Array.from({ length: share }, () => kind));
   }

@@ -1,0 +1,132 @@
+/** Hosts are shut down and started again. A primary that ended cleanly, and that nobody replaced, has its unlogged rows afterwards. */
+import { expect } from "bun:test";
+import { renameSync, rmSync } from "node:fs";
+import { dirname } from "node:path";
+import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+
+const FILL =
+  "DROP TABLE IF EXISTS carts; CREATE UNLOGGED TABLE carts AS SELECT generate_series(1, 1000) AS id";
+const COUNT = "SELECT count(*) FROM carts";
+const TIMELINE = "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)";
+
+async function stopPostgres({ cluster }: ClusterLife, member: LocalMember): Promise<void> {
+  const pid = cluster.postmasterPid(member);
+  if (pid === null) throw new Error(`no PostgreSQL runs on ${member.name}`);
+  process.kill(pid, "SIGINT");
+  await cluster.until("PostgreSQL has ended", 60_000, async () => cluster.postmasterPid(member) !== pid);
+}
+
+/** The members first, then their servers in fast mode, in this order. */
+async function shutDown(life: ClusterLife, members: readonly LocalMember[]): Promise<void> {
+  await Promise.all(members.map((member) => life.cluster.killMemberProcess(member)));
+  for (const member of members) await stopPostgres(life, member);
+  for (const member of members) await life.cluster.killEverything(member);
+}
+
+/** @returns what checks that this primary is back as it was. */
+async function fill(life: ClusterLife, primary: LocalMember): Promise<() => Promise<void>> {
+  expect(await life.sql(primary, `SET client_min_messages = warning; ${FILL}`)).toBe("");
+  const timeline = await life.sql(primary, TIMELINE);
+  const history = await life.command("history", "list");
+  const resumed = async () => (await life.ask(primary, "events")).stdout.split("after a clean stop").length;
+  const before = await resumed();
+  return async () => {
+    await life.until("the start is recorded", async () => (await resumed()) === before + 1);
+    await life.untilWhole();
+    expect(await life.sql(primary, COUNT)).toBe("1000");
+    expect(await life.sql(primary, TIMELINE)).toBe(timeline);
+    expect(await life.command("history", "list")).toBe(history);
+  };
+}
+
+describeLife(
+  "the only member",
+  () => makeCluster(1),
+  (part) => {
+    part("keeps its unlogged rows over a reboot", async (life) => {
+      await life.bringUp();
+      const only = await life.primary();
+      const expectKept = await fill(life, only);
+      await shutDown(life, [only]);
+      await life.cluster.start(only);
+      await expectKept();
+    });
+
+    part("keeps them if PostgreSQL is stopped beside it", async (life) => {
+      const only = await life.primary();
+      const expectKept = await fill(life, only);
+      await stopPostgres(life, only);
+      await expectKept();
+    });
+
+    part("loses them in a crash, and says so", async (life) => {
+      const only = await life.primary();
+      await life.cluster.killEverything(only);
+      await life.cluster.start(only);
+      await life.until("the history names the table", async () =>
+        (await life.ask(only, "history", "show", "1")).stdout.includes("public.carts"),
+      );
+      expect(await life.sql(only, COUNT)).toBe("0");
+    });
+  },
+);
+
+describeLife(
+  "three members that are all stopped",
+  () => makeCluster(3),
+  (part) => {
+    part("wait for their primary, which comes last", async (life) => {
+      await life.bringUp();
+      await life.command("topology", "set", "--patience", "20s");
+      const [primary, standbys] = [await life.primary(), await life.standbys()];
+      const expectKept = await fill(life, primary);
+      await shutDown(life, [primary, ...standbys]);
+      await Promise.all(standbys.map((each) => life.cluster.start(each)));
+      await life.until("the primary is waited for", async () =>
+        standbys.some((each) => life.countMemberEvents(each, "primary-awaited") > 0),
+      );
+      await life.cluster.start(primary);
+      await expectKept();
+    });
+
+    part("leave its data alone while it has no majority, also under a lease", async (life) => {
+      await life.command("topology", "set", "--durability", "async");
+      const [primary, standbys] = [await life.primary(), await life.standbys()];
+      await life.until(
+        "it acknowledges alone",
+        async () => (await life.sql(primary, "SHOW synchronous_standby_names")) === "",
+      );
+      const expectKept = await fill(life, primary);
+      await shutDown(life, [...standbys, primary]);
+      const asked = life.countMemberEvents(primary, "ended-cleanly");
+      await life.cluster.start(primary);
+      await life.until("it asks", async () => life.countMemberEvents(primary, "ended-cleanly") > asked);
+      expect(life.cluster.postmasterPid(primary)).toBeNull();
+      await Promise.all(standbys.map((each) => life.cluster.start(each)));
+      await expectKept();
+      await life.command("topology", "set", "--durability", "quorum");
+      await life.until(
+        "commits wait for standbys",
+        async () => (await life.sql(primary, "SHOW synchronous_standby_names")) !== "",
+      );
+    });
+
+    part("do not go back to a snapshot of the stopped primary", async (life) => {
+      const [primary, standbys] = [await life.primary(), await life.standbys()];
+      const volume = dirname(primary.dataDirectory);
+      const expectKept = await fill(life, primary);
+      await shutDown(life, [primary, ...standbys]);
+      expect(Bun.spawnSync(["cp", "-a", volume, `${volume}.snapshot`]).stderr.toString()).toBe("");
+      await Promise.all(life.cluster.members.map((each) => life.cluster.start(each)));
+      await expectKept();
+      expect(await life.sql(primary, "CREATE TABLE later AS SELECT 1 AS id")).toBe("");
+      await shutDown(life, [primary, ...standbys]);
+      rmSync(volume, { recursive: true });
+      renameSync(`${volume}.snapshot`, volume);
+      await Promise.all(life.cluster.members.map((each) => life.cluster.start(each)));
+      const successor = await life.successorOf(primary);
+      expect(await life.sql(successor, "SELECT id FROM later")).toBe("1");
+    });
+  },
+);

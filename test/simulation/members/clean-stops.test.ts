@@ -1,0 +1,94 @@
+/** F22: what becomes of a primary that has ended cleanly. Each history has faults and orderly stops first, and is whole again then. */
+import { expect, test } from "bun:test";
+import { defined } from "../../../src/base/assert.ts";
+import { messageOf } from "../../../src/base/message-of.ts";
+import { isSettled } from "../../../src/decision/members/decide-stopped-member.ts";
+import { liveWhole } from "./history.ts";
+import { losePower } from "./host.ts";
+import type { Simulation } from "./simulation.ts";
+
+const COUNT = Math.ceil(Number(process.env["CLUSTER_SEEDS"] ?? process.env["SEEDS"] ?? 100) / 8);
+const ONE_SEED = process.env["SEED"];
+const seeds = ONE_SEED === undefined ? Array.from({ length: COUNT }, (_, at) => at + 1) : [Number(ONE_SEED)];
+const STEPS_MAX = 60_000;
+/** Longer than all hosts take to boot. */
+const QUIET_MS = 4_000;
+
+function until(life: Simulation, what: string, isSo: () => boolean): void {
+  for (let step = 0; step < STEPS_MAX && !isSo(); step += 1) life.step(false);
+  if (!isSo()) throw new Error(`never ${what}\n${life.describe()}\n${life.trace.slice(-40).join("\n")}`);
+}
+
+function settle(life: Simulation): void {
+  const { world } = life;
+  const quietAtMs = world.nowMs + QUIET_MS;
+  const isCalm = () => isSettled(world.latest.reign) && world.latest.switchover === null;
+  until(life, "whole", () => world.nowMs > quietAtMs && life.isWhole() && isCalm());
+}
+
+function partsOf({ world }: Simulation) {
+  const { epoch, primaryId } = defined(world.latest.reign, "the cluster is whole");
+  const primary = defined(
+    world.hosts.find(({ id }) => id === primaryId),
+    "it is a host",
+  );
+  const all = world.hosts.filter(({ isUp }) => isUp).toSorted(() => world.chance.share() - 0.5);
+  return { epoch, primary, all, others: all.filter((host) => host !== primary) };
+}
+
+const endings = {
+  /** No start as a standby, which would empty unlogged tables. */
+  "starts again with its rows when all hosts come back": (life: Simulation) => {
+    const { epoch, primary, all } = partsOf(life);
+    const { server } = primary.postgres;
+    life.cleanStops.shutDown(all);
+    life.cleanStops.boot(all);
+    settle(life);
+    expect([life.world.latest.reign?.epoch, primary.postgres.server]).toEqual([epoch, server + 1]);
+  },
+  "is not followed into a snapshot of that end": (life: Simulation) => {
+    const { epoch, primary, all } = partsOf(life);
+    life.cleanStops.shutDown(all);
+    const snapshot = primary.supervisor.volume();
+    life.cleanStops.boot(all);
+    settle(life);
+    for (const host of all) losePower(host);
+    const right = primary.supervisor.volume();
+    primary.supervisor.mount(snapshot);
+    primary.supervisor.otherVolume = "unnoticed";
+    life.cleanStops.boot(all);
+    until(life, "fenced", () => life.world.latest.reign?.fence !== null);
+    expect([life.world.latest.reign?.epoch, primary.postgres.kind]).not.toEqual([epoch, "primary"]);
+    losePower(primary);
+    primary.supervisor.mount(right);
+    life.cleanStops.boot([primary]);
+    settle(life);
+    primary.supervisor.otherVolume = null;
+  },
+  "is replaced if it does not come back": (life: Simulation) => {
+    const { epoch, all, others } = partsOf(life);
+    const { k, isLeased } = defined(life.world.latest.reign, "the cluster is whole").cohort;
+    // With `degrade` it may have commits that nobody else has.
+    if (k === 0 && isLeased !== true) return;
+    life.cleanStops.shutDown(all);
+    life.cleanStops.boot(others);
+    until(life, "replaced", () => life.world.latest.reign?.epoch !== epoch);
+  },
+};
+
+test(`F22: in ${seeds.length} histories a primary that has ended cleanly ${Object.keys(endings).join("; ")}`, () => {
+  let resumed = 0;
+  for (const seed of seeds) {
+    const life = liveWhole(seed, "clean-stops");
+    resumed += life.trace.filter((line) => line.includes("agreed record-resumed")).length;
+    settle(life);
+    for (const [name, ending] of Object.entries(endings)) {
+      try {
+        ending(life);
+      } catch (cause) {
+        throw new Error(`seed ${seed}, ${name}: ${messageOf(cause)}`, { cause });
+      }
+    }
+  }
+  if (ONE_SEED === undefined) expect(resumed).toBeGreaterThan(0);
+});
