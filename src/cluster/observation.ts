@@ -12,6 +12,7 @@ import type { SyslogStatus } from "./history/syslog-status.ts";
 import type { CertificatesStatus } from "./identity/certificates-status.ts";
 import type { PodStatus } from "./kubernetes/pod.ts";
 import type { UpgradeReport } from "./major/major-upgrade.ts";
+import type { EndingStatus } from "./members/ending.ts";
 import type { FormersReport } from "./members/former-clusters.ts";
 import type { ListenersReport } from "./monitoring/receivers.ts";
 import type { StandbyLimit } from "./parameters/parameter-rules.ts";
@@ -180,6 +181,8 @@ export interface MemberStatus
   readonly upgrade?: UpgradeReport;
   /** Absent: the host's file has no `[pooler]`. */
   readonly pooler?: PoolerStatus;
+  /** Absent: its host or pod does not end, or an older release. */
+  readonly ending?: EndingStatus;
   /** Absent: the host's file has no `[kubernetes]`. */
   readonly pod?: PodStatus;
   /** The host's file has this tag. Absent: it has not, or an older release. */

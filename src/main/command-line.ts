@@ -50,6 +50,10 @@ const ports: CliPorts = {
     (await import("./monitoring/host-sources.ts")).readHostFiles(configPath, process.env, systemClock),
   release: async (...args) => (await import("./takeover/release-command.ts")).release(...args),
   stopPooler: async (configPath) => (await import("./pooler/stop-pooler.ts")).stopPooler(configPath),
+  shutdown: {
+    run: async (request) => (await import("./members/shutdown.ts")).runShutdown(request),
+    cancel: async (host) => (await import("./members/shutdown.ts")).cancelShutdown(host),
+  },
   accessLocally: async (options) => (await import("./roles/local-access-command.ts")).accessLocally(options),
   run: async (options) => (await import("./run-command.ts")).run(options),
   supervise: async (options) => (await import("./supervise-command.ts")).supervise(options),

@@ -7,6 +7,7 @@ import { RetentionHost } from "../agent/backup/retention-host.ts";
 import { RetentionLoop } from "../agent/backup/retention-loop.ts";
 import { StanzaLoop } from "../agent/backup/stanza-loop.ts";
 import { FormerMembers } from "../agent/former-members.ts";
+import { EndingLoop } from "../agent/members/ending-loop.ts";
 import { ScrapeWatch } from "../agent/monitoring/scrape-watch.ts";
 import { WarningWatch } from "../agent/monitoring/warning-watch.ts";
 import { type OwnMember, snapshotOf } from "../agent/own-member.ts";
@@ -136,6 +137,7 @@ export function declareLoops(
       settings: (names, deadlineMs) => probe.settings(names, deadlineMs),
       backends: local.backends,
     }),
+    new EndingLoop({ ...self, supervisor, ask, onNews: wakeMember }),
     new LinkRoleLoop({ ...self, role: local.linkRole }),
     new SourceWatch({ ...self, supervisor, onNews: wakeMember }),
     new BreakGlassLoop({ ...self, supervisor, roles: local.breakGlassRoles }),

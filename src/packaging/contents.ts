@@ -24,6 +24,7 @@ export function contentsOf(say: (...args: readonly string[]) => string): Content
   const files: Files = [
     ["usr/lib/systemd/system/guacamole.service", unit("guacamole.service")],
     ["usr/lib/systemd/system/guacamole-handover.service", unit("guacamole-handover.service")],
+    ["usr/lib/systemd/system/mount.d/guacamole.conf", unit("mounts.conf")],
     ["usr/share/bash-completion/completions/guacamole", say("completion", "bash")],
     ["usr/share/fish/vendor_completions.d/guacamole.fish", say("completion", "fish")],
     ["usr/share/guacamole/before-removal.sh", unit("before-removal.sh")],

@@ -5,7 +5,6 @@
 import { dirname } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
-import { within } from "../base/within.ts";
 import { Front } from "./front/front.ts";
 import type { SupervisorSettings } from "./front/thread-protocol.ts";
 import { OrphanUndertaker } from "./process/orphans.ts";
@@ -20,7 +19,7 @@ export interface RunSupervisorOptions extends SupervisorSettings {
   readonly clock: Clock;
   /** Ends the supervisor. PostgreSQL continues, and the next supervisor finds it (except in a container). */
   readonly shutdown: AbortSignal;
-  /** How long PostgreSQL's stop in a container may stand still. An immediate stop follows, which takes at most six seconds. */
+  /** The deadline of the orderly end that `shutdown` begins in a container. */
   readonly stopMs: number;
 }
 
@@ -41,33 +40,34 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
   const { diskThread, clock, shutdown, stopMs, ...settings } = options;
   process.umask(0o077);
   const connections = new Set<Bun.Socket<Connection>>();
-  const covered = new AbortController();
+  /** The data's volume was mounted over this one, or is about to be unmounted. */
+  const needless = new AbortController();
   let granted = Promise.withResolvers<"granted">();
   const front = new Front({
     diskThread,
     clock,
     onEvent: (event) => broadcast(connections, event),
-    onTurn: (why) => (why === "granted" ? granted.resolve(why) : covered.abort()),
+    onTurn: (why) => (why === "granted" ? granted.resolve(why) : needless.abort()),
   });
   const { link } = front;
   const undertaker = new OrphanUndertaker(process.pid, link.log);
   const run = async (): Promise<void> => {
     const socketPath = await front.begin(settings);
     if (settings.isContainer) undertaker.start();
-    const ending = aborted(AbortSignal.any([shutdown, covered.signal]));
+    const ending = aborted(AbortSignal.any([shutdown, needless.signal]));
     for (;;) {
-      const listener = listen(socketPath, connections, front);
+      const listener = listen(socketPath, connections, front, () => {
+        if (front.isOver && connections.size === 0) needless.abort();
+      });
       await link.call("listening", null);
       const isGranted = (await Promise.race([ending, granted.promise])) === "granted";
+      if (!isGranted && settings.isContainer) await endContainer(front, stopMs);
       if (!isGranted) front.refuseWork();
-      const stopped = !isGranted && settings.isContainer ? stopServers(front, options) : null;
       // First: the runtime removes the file when it stops listening, and would wait for a disk that hangs.
       await link.call("removeSocket", null);
       listener.stop(true);
       if (!isGranted) {
         front.health.close();
-        const stop = await stopped;
-        if (stop?.ok === false) link.log.error("supervisor.stop.failed", { message: stop.message });
         return front.end();
       }
       granted = Promise.withResolvers();
@@ -78,27 +78,17 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
   undertaker.stop();
 }
 
-/** The pooler first, since its transactions may run on this PostgreSQL. */
-async function stopServers(
-  front: Front,
-  { clock, stopMs }: RunSupervisorOptions,
-): ReturnType<Front["handle"]> {
-  const { link } = front;
-  const beganAtMs = clock.nowMs();
-  await within(link.call("stopPooler", null), stopMs / 2, { clock, what: "the pooler's end" }).catch(
-    (error: unknown) => link.log.warn("supervisor.pooler.problem", { problem: messageOf(error) }),
-  );
-  const deadlineMs = Math.max(stopMs / 2, stopMs - (clock.nowMs() - beganAtMs));
-  return front.handle(
-    { kind: "stop", mode: "fast", deadlineMs: Math.round(deadlineMs), whileAdvancing: true },
-    null,
-  );
+/** A container that only gets a signal ends in the same order as after `guacamole shutdown`, which has then left nothing to do. */
+async function endContainer(front: Front, withinMs: number): Promise<void> {
+  // A cancelled end does not keep the container.
+  while (!front.isOver) await front.beginEnd({ withinMs, isFinal: true }).done;
 }
 
 function listen(
   socketPath: string,
   connections: Set<Bun.Socket<Connection>>,
   front: Front,
+  onClosed: () => void,
 ): Bun.UnixSocketListener<Connection> {
   const { lines, health } = front;
   const { log } = front.link;
@@ -112,7 +102,9 @@ function listen(
         },
         close: (socket) => {
           connections.delete(socket);
+          lines.close(socket.data.line);
           health.left(socket.data.line);
+          onClosed();
         },
         error: (_socket, error) => log.warn("supervisor.connection.failed", { message: error.message }),
         drain: (socket) => socket.data.writer.flush(socket),

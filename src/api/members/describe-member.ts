@@ -5,6 +5,7 @@ import { formatPosition } from "../../base/lsn.ts";
 import { isSameAddress } from "../../base/same-address.ts";
 import type { HookResult } from "../../cluster/failover/hooks-status.ts";
 import type { Member, MemberTags } from "../../cluster/member.ts";
+import { WHY_ENDED } from "../../cluster/members/ending.ts";
 import { type MemberStatus, positionOf } from "../../cluster/observation.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { isReigning } from "../../cluster/status/writable.ts";
@@ -43,8 +44,8 @@ export function describeMember(snapshot: ClusterSnapshot, member: Member): Membe
     replayLagBytes: lag?.replayedBytes ?? null,
     upstream,
     follows: state.members.find((each) => isSameAddress(each.postgresAddress, upstream ?? ""))?.name ?? null,
-    reason: status?.reason ?? null,
-    detail: status?.detail ?? null,
+    reason: status?.ending === undefined ? (status?.reason ?? null) : "shutdown",
+    detail: status?.ending === undefined ? (status?.detail ?? null) : WHY_ENDED,
     isLeader: snapshot.raft.leaderId === member.id,
     isVoter: snapshot.raft.voterIds.includes(member.id),
     ...describeVote(snapshot, member),

@@ -81,7 +81,8 @@ export async function describePoolers(snapshot: ClusterSnapshot, ports: ApiPorts
 /** One that waits for the first primary, or for the end of an upgrade, is `starting`, and says so in its `problem`. */
 export function describePoolerTroubles(snapshot: ClusterSnapshot): Warning[] {
   const { reign, featureLevel, following } = snapshot.state;
-  return poolersOf(snapshot).flatMap(({ name, status: { state, problem } }) => {
+  return poolersOf(snapshot).flatMap(({ name, status: { state, problem, closedFor } }) => {
+    if (closedFor === "ending") return [];
     if (following?.source != null && (state === "failing" || state === "closed"))
       return {
         code: "pooler-failing",

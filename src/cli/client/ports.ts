@@ -58,6 +58,11 @@ export interface CliPorts {
   release(configPath: string | null, onChange?: () => void): Promise<Result<Released, string>>;
   /** Ends this host's PgBouncer. `configPath` null: the default. */
   stopPooler(configPath: string | null): Promise<Result<{ readonly wasRunning: boolean }, string>>;
+  /** The orderly end of this host. `cancel` tells whether there was one. */
+  readonly shutdown: {
+    run(request: ShutdownRequest): Promise<ShutdownOutcome>;
+    cancel(host: HostToEnd): Promise<Result<boolean, string>>;
+  };
   /** These resolve with the process's exit code. */
   accessLocally(options: LocalAccessOptions): Promise<number>;
   run(options: RunOptions): Promise<number>;
@@ -83,6 +88,26 @@ export interface LocalAccessOptions {
   /** Arguments for psql. */
   readonly arguments: readonly string[];
 }
+
+export interface HostToEnd {
+  /** Null: the default configuration. */
+  readonly configPath: string | null;
+  /** Null: the configuration names it. */
+  readonly supervisorSocket: string | null;
+}
+
+export interface ShutdownRequest extends HostToEnd {
+  readonly withinMs: number;
+  readonly drainMs: number | undefined;
+  readonly isFinal: boolean;
+  /** Gets a sentence for each wait. */
+  readonly tell: (sentence: string) => void;
+}
+
+/** `older`: the supervisor knows no such end. */
+export type ShutdownOutcome =
+  | { readonly kind: "done" | "usage" | "unreachable" | "failed" | "unknown"; readonly text: string }
+  | { readonly kind: "older" };
 
 export interface RunOptions {
   /** Null: the default configuration. */

@@ -33,7 +33,7 @@ export function superviseCommand(ports: CliPorts, finish: Finish) {
     .option("--container", "stop PostgreSQL when this process stops (default for process 1)")
     .option(
       "--stop-seconds <number>",
-      "how long that stop may stand still, before PostgreSQL is stopped at once",
+      "the time for that stop, which goes as 'guacamole shutdown --seconds' does",
       secondsToStop,
       20,
     )

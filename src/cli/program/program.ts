@@ -20,6 +20,7 @@ import { memberCommand } from "../members/member-commands.ts";
 import { recoverCommand } from "../members/recover-commands.ts";
 import { restartCommand } from "../members/restart-commands.ts";
 import { formCommand, joinCommand } from "../members/setup-commands.ts";
+import { shutdownCommand } from "../members/shutdown-command.ts";
 import { backupStateCommand, consensusCommand } from "../members/state-commands.ts";
 import { maintenanceCommand } from "../members/stop-commands.ts";
 import { upgradeCommand } from "../members/upgrade-commands.ts";
@@ -114,6 +115,7 @@ export function createProgram(
     .addCommand(restartCommand(ports))
     .addCommand(postgresCommand(ports))
     .addCommand(maintenanceCommand(ports))
+    .addCommand(shutdownCommand(ports))
     .addCommand(pauseCommand(ports))
     .addCommand(resumeCommand(ports))
     .commandsGroup("Configure PostgreSQL and the cluster")

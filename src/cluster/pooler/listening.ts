@@ -17,6 +17,7 @@ export const WHY_CLOSED = {
   "login-refused": "PostgreSQL refuses its login, and its member has not given it another",
   "stale-rules":
     "the cluster has replaced its rules for connections, and its member has not given it the new ones",
+  ending: "its host or pod shuts down",
 } as const;
 export type ClosedFor = keyof typeof WHY_CLOSED;
 

@@ -288,16 +288,15 @@ function pooling(view: HealthView | null, query: URLSearchParams): Verdict {
   if (pooler === undefined) return no("this member knows of no pooler on its host");
   if (pooler === "read-only")
     return no("this cluster follows a primary elsewhere, so its poolers serve only reads");
+  // With `http-check disable-on-404`, HAProxy sends no new clients and keeps the present ones.
+  const draining = query.get("drain") === "404" ? ({ status: 404 } as const) : {};
+  if (view.poolerClosedFor === "ending") return { ...no(WHY_CLOSED.ending), ...draining };
   if (pooler === "closed" && view.poolerClosedFor !== undefined)
     return no(`the pooler has closed its port: ${WHY_CLOSED[view.poolerClosedFor]}`);
   if (pooler !== "serving" && pooler !== "paused")
     return no(`the pooler's state is ${pooler}: 'guacamole pooler show' says why`);
   if (memberOf(view)?.stopped?.isHostAway !== true) return yes(`the pooler is ${pooler}`);
-  // With `http-check disable-on-404`, HAProxy sends no new clients and keeps the present ones.
-  return {
-    ...no("this host is under maintenance"),
-    ...(query.get("drain") === "404" ? { status: 404 } : {}),
-  };
+  return { ...no("this host is under maintenance"), ...draining };
 }
 
 /** `?tag_NAME=VALUE` applies to every role of PostgreSQL. */

@@ -65,7 +65,6 @@ invoke() {
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
   if [ "$1" -gt 1 ]; then
-    # Never guacamole-handover.service, whose stop is a switchover.
     invoke try-restart
   elif [ -e $file ]; then
     invoke start
@@ -88,6 +87,8 @@ if [ "$1" -eq 0 ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; f
 %attr(0755,root,root) /usr/bin/guacamole
 /usr/lib/systemd/system/guacamole.service
 /usr/lib/systemd/system/guacamole-handover.service
+%dir /usr/lib/systemd/system/mount.d
+/usr/lib/systemd/system/mount.d/guacamole.conf
 /usr/share/bash-completion/completions/guacamole
 /usr/share/fish/vendor_completions.d/guacamole.fish
 /usr/share/zsh/site-functions/_guacamole

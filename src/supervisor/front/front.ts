@@ -22,6 +22,7 @@ import { DiskWatch } from "../status/disk-watch.ts";
 import { HealthResponder } from "../status/health-responder.ts";
 import type { KnownAlone } from "../status/view-alone.ts";
 import { DiskLink } from "./disk-link.ts";
+import { OrderlyEnd } from "./orderly-end.ts";
 import { ServerGuard } from "./server-guard.ts";
 import type { DiskFacts, DiskNews, SupervisorSettings } from "./thread-protocol.ts";
 
@@ -53,6 +54,15 @@ const HANDLERS: {
     line: number,
   ) => Answer<Kind>;
 } = {
+  "end-host": (front, { begin }) => {
+    if (begin !== undefined) front.beginEnd(begin);
+    return { ending: front.ending?.report ?? null };
+  },
+  "cancel-end": (front) => ({ wasEnding: front.cancelEnd() }),
+  "follow-end": ({ ending }, { word }) => {
+    ending?.hear(word);
+    return { ending: ending?.report ?? null };
+  },
   "list-shared-ports": ({ health }) => ({ sharedPorts: health.sharedPorts }),
   "share-health": ({ health }, { place }, line) => {
     health.share(place, line);
@@ -71,6 +81,8 @@ export class Front {
   readonly #looks = new Set<{ readonly sinceMs: number }>();
   #waiting = 0;
   #isEnding = false;
+  #ending: OrderlyEnd | null = null;
+  #isFinal = false;
   /** The end of PostgreSQL was told from here, and a member counts each that it hears of. */
   #hasToldOfEnd = false;
   #facts: DiskFacts | null = null;
@@ -105,6 +117,42 @@ export class Front {
     return socketPath;
   }
 
+  /** Null: this host does not end. */
+  get ending(): OrderlyEnd | null {
+    return this.#ending;
+  }
+
+  /** The host really stops, and nothing runs here any more. */
+  get isOver(): boolean {
+    return this.#isFinal && this.#ending?.report.step === "stopped";
+  }
+
+  /** One that is under way keeps its deadline. */
+  beginEnd({ withinMs, drainMs, isFinal }: NonNullable<SupervisorRequest<"end-host">["begin"]>): OrderlyEnd {
+    this.#isFinal ||= isFinal === true;
+    this.#ending ??= new OrderlyEnd(
+      {
+        clock: this.#options.clock,
+        log: this.link.log,
+        guard: this.#guard,
+        ask: (request) => this.handle(request, null),
+        hasMember: () => this.lines.hasMember,
+        tellMember: () => this.#options.onEvent({ kind: "ending" }),
+      },
+      withinMs,
+      drainMs,
+    );
+    return this.#ending;
+  }
+
+  /** @returns whether there was one. */
+  cancelEnd(): boolean {
+    const ending = this.#ending;
+    [this.#ending, this.#isFinal] = [null, false];
+    ending?.cancel();
+    return ending !== null;
+  }
+
   /** From now on a member can only look, and stop PostgreSQL. */
   refuseWork(): void {
     this.#isEnding = true;
@@ -127,6 +175,12 @@ export class Front {
     if (request.kind === "look") return this.#look(request, line);
     if (this.#isEnding && request.kind !== "stop")
       return { ok: false, code: "unavailable", message: "the supervisor ends" };
+    if (this.#ending !== null && line !== null) {
+      const refusal = this.#ending.refusalOf(request);
+      if (refusal !== null) return refusal;
+      const before = this.lines.isCurrentMember(line) ? this.#ending.before(request) : null;
+      if (before !== null) await before;
+    }
     // The first request of a member on each connection.
     if (request.kind === "install-certificates" && line !== null) this.lines.claim(line);
     // The compiler does not see that the request and the handler are of the same message.

@@ -58,6 +58,13 @@ export class ServerGuard {
     return lease !== null && this.#options.hostTime.nowMs() < stopsAtMs(lease) ? lease : null;
   }
 
+  /** PostgreSQL is primary under a lease that has missed half of its renewals. */
+  get isLeaseRunningOut(): boolean {
+    const lease = this.#lease;
+    if (lease === null || this.#server === null) return false;
+    return lease.untilMs - this.#options.hostTime.nowMs() < lease.durationMs / 2;
+  }
+
   watch(server: StartedProcess | null): void {
     this.#unwatch?.();
     clearTimeout(this.#endTimer);

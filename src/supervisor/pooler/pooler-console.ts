@@ -151,6 +151,13 @@ export class PoolerConsole {
     for (const word of words.includes(null) ? [""] : words) await this.#ask(`RECONNECT ${word}`);
   }
 
+  /** For its last moments: no pool grows any more, and a session is disconnected once it is seen between two transactions. */
+  async closeBetweenTransactions(): Promise<void> {
+    await this.finishLogins();
+    await this.#set({ server_fast_close: "1" });
+    await this.reconnect();
+  }
+
   /** By name: how often its clients have got a server connection. */
   async uses(): Promise<ReadonlyMap<string, string>> {
     const rows = await this.#ask("SHOW STATS_TOTALS");
@@ -304,6 +311,11 @@ export class PoolerConsole {
     this.#lastAnswer = answer.catch(() => this.doubtLimits());
     return answer;
   }
+}
+
+/** Short, whatever the directory is called, and it leads to no other process. */
+export function socketOf({ pid }: { readonly pid: number }, port: number): string {
+  return `/proc/${pid}/cwd/.s.PGSQL.${port}`;
 }
 
 function serversOf(pool: Row): number {

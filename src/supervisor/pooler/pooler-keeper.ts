@@ -20,6 +20,7 @@ import type { StatePaths } from "../state-directory.ts";
 import { PauseClock } from "./pause-clock.ts";
 import type { PoolRenewal } from "./pool-renewal.ts";
 import { tryServer } from "./pooler-check.ts";
+import { PoolerConsole, socketOf } from "./pooler-console.ts";
 import { PoolerFiles, type Start } from "./pooler-files.ts";
 import { PoolerPort } from "./pooler-port.ts";
 import { PoolerProcess } from "./pooler-process.ts";
@@ -64,6 +65,8 @@ export class PoolerKeeper {
   #timer: Timer | undefined;
   #isSearching = false;
   #isResting = false;
+  #isWithdrawn = false;
+  #finishing: Promise<void> | null = null;
 
   /** Finds the PgBouncer of an earlier supervisor. It is left as it is until the member speaks, but for its pause. */
   constructor(options: PoolerKeeperOptions) {
@@ -121,6 +124,7 @@ export class PoolerKeeper {
 
   /** What the report says instead while the port is closed, or open only for readers. */
   #closure(problem: string | null): Partial<PoolerReport> {
+    if (this.#isWithdrawn) return { state: "closed", closedFor: "ending", problem: WHY_CLOSED.ending };
     const withCause = (why: string) =>
       [why, problem ?? this.#steering?.check.whyFailed].filter((each) => each != null).join("; ");
     if (this.#port.holdsWriters && this.#steering?.isPaused === false)
@@ -166,6 +170,40 @@ export class PoolerKeeper {
     await this.#files.remove();
     [this.#settings, this.#settingsId, this.#problem, this.#startProblem] = [null, null, null, null];
     this.#isResting = false;
+  }
+
+  /**
+   * Its host ends, so it counts as closed, and serves those who still come. One that does not run is not started.
+   *
+   * @param isWithdrawn false: the end was cancelled.
+   * @returns whether PgBouncer runs.
+   */
+  withdraw(isWithdrawn: boolean): boolean {
+    this.#isWithdrawn = isWithdrawn;
+    // The next PgBouncer needs the files and the port of the one that finishes.
+    const goOn = () => this.#isWithdrawn || this.goOn();
+    if (!isWithdrawn) void Promise.allSettled([this.#finishing]).then(goOn);
+    return this.#process.running !== null;
+  }
+
+  /** As `stop`, but a session ends as soon as its transaction has. @throws {Error} if sessions had to be cut off instead. */
+  finish(withinMs: number): Promise<void> {
+    this.#finishing = this.#finish(withinMs);
+    return this.#finishing;
+  }
+
+  async #finish(withinMs: number): Promise<void> {
+    await this.rest();
+    const [{ running }, { start }] = [this.#process, this.#files];
+    if (running === null || start === null) return;
+    const admin = new PoolerConsole(socketOf(running, start.listen.port), this.#options.clock);
+    const problem = await admin.closeBetweenTransactions().then(() => null, messageOf);
+    const stopped = this.#process.stop(problem === null ? withinMs : undefined);
+    // For a session that has come in just before the signal. Without any, PgBouncer has ended by now, and does not answer.
+    await Promise.allSettled([admin.reconnect()]);
+    admin.close();
+    await stopped;
+    if (problem !== null) throw new Error(problem);
   }
 
   /** As `rest`, and PgBouncer ends. */
@@ -271,7 +309,7 @@ export class PoolerKeeper {
   async #run(settings: PoolerSettings): Promise<void> {
     const { clock, log } = this.#options;
     const { program, listen } = settings.host;
-    if (this.#runsAsWanted || clock.nowMs() < this.#failedStarts.retryAtMs) return;
+    if (this.#runsAsWanted || this.#isWithdrawn || clock.nowMs() < this.#failedStarts.retryAtMs) return;
     try {
       const found = await findPgBouncer(program, process.env["PATH"] ?? "");
       if (!found.ok) throw new Error(found.error);

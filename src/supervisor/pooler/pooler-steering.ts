@@ -25,7 +25,7 @@ import { ModeChange } from "./mode-change.ts";
 import type { PauseClock } from "./pause-clock.ts";
 import { PoolRenewal } from "./pool-renewal.ts";
 import { PoolerCheck } from "./pooler-check.ts";
-import { leadsTo, PoolerConsole, takesConnections } from "./pooler-console.ts";
+import { leadsTo, PoolerConsole, socketOf, takesConnections } from "./pooler-console.ts";
 import type { PoolerFiles } from "./pooler-files.ts";
 import { WriterHold } from "./writer-hold.ts";
 
@@ -84,8 +84,7 @@ export class PoolerSteering {
 
   constructor(options: SteeringOptions) {
     const { process, port, clock } = options;
-    // Short, whatever the directory is called, and it leads to no other process.
-    const socketPath = `/proc/${process.pid}/cwd/.s.PGSQL.${port}`;
+    const socketPath = socketOf(process, port);
     this.#options = options;
     this.#console = new PoolerConsole(socketPath, clock);
     this.#modes = new ModeChange(this.#console, (ids, why) => this.#endClients(ids, why));

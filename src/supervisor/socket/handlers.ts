@@ -256,6 +256,8 @@ export const HANDLERS = {
   "end-pooled-clients": async ({ pooler }, { roles }) => ({
     connections: (await pooler.renewal?.disconnect(roles)) ?? NONE_ENDED,
   }),
+  "withdraw-pooler": ({ pooler }, { isOver }) => ({ isRunning: pooler.withdraw(isOver !== true) }),
+  "finish-pooler": ({ pooler }, { withinMs }) => pooler.finish(withinMs),
   "end-pooler": ({ pooler }) => pooler.end(),
   "erase-secrets": ({ pooler, access, configuration }) => {
     access.eraseSecrets();

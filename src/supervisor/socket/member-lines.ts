@@ -5,6 +5,7 @@
 export class MemberLines {
   #accepted = 0;
   #newest = 0;
+  #isNewestOpen = false;
 
   /** A new connection. @returns its number in order. */
   open(): number {
@@ -14,7 +15,17 @@ export class MemberLines {
 
   /** This connection belongs to a member, so the member process of an earlier one is gone. */
   claim(line: number): void {
+    this.#isNewestOpen ||= line >= this.#newest;
     this.#newest = Math.max(this.#newest, line);
+  }
+
+  close(line: number): void {
+    if (line === this.#newest) this.#isNewestOpen = false;
+  }
+
+  /** A member is connected. It may hang. */
+  get hasMember(): boolean {
+    return this.#isNewestOpen;
   }
 
   /** False: a newer member process has spoken since. A connection that is newer still may belong to anybody. */

@@ -18,6 +18,7 @@ import { trusted } from "../../cluster/host-call.ts";
 import { ADVANCING_MS, MACHINE_MESSAGES } from "../../cluster/machine-request.ts";
 import type { PiecePlace } from "../../cluster/major/calls.ts";
 import { UPGRADE_STEPS } from "../../cluster/major/major-upgrade.ts";
+import type { Ending } from "../../cluster/members/ending.ts";
 import {
   accessLines,
   ancestors,
@@ -104,7 +105,9 @@ const LOOK = {
 const STOP = { mode: oneOf(["fast", "immediate"]), deadlineMs: whole, whileAdvancing: flag };
 const SOURCE_HOSTS = { hosts: listOf(upstream), wantsFacts: flag };
 const DRAIN = { server: pooledServer, withinMs: whole, pauseId: optional(text) };
+const FINISH = { withinMs: whole };
 
+const ending = trusted<{ readonly ending: Ending | null }>;
 const ports = trusted<{ readonly sharedPorts: readonly number[] }>;
 const backups = trusted<{ readonly backups: BackupReport }>;
 const restore = trusted<{ readonly restore: RestoreReport | null }>;
@@ -180,6 +183,28 @@ export const MESSAGES = {
     deadlineMs: 5_000,
     lane: "interruptible",
     isOpenToOldMember: true,
+  }),
+
+  /** Tells of the orderly end (`orderly-end.ts`), and begins it unless it is under way. Releases before 0.5.0 refuse it, and the next two. */
+  "end-host": message({
+    request: { begin: optional(object({ withinMs: whole, drainMs: optional(whole), isFinal: flag })) },
+    answer: ending,
+    deadlineMs: 5_000,
+    lane: "front",
+  }),
+  "cancel-end": message({
+    answer: trusted<{ readonly wasEnding: boolean }>,
+    deadlineMs: 5_000,
+    lane: "front",
+  }),
+  /** The member asks how far the end is, and says what a step of it is to wait for. */
+  "follow-end": message({
+    request: {
+      word: optional(object({ step: text, awaited: optional(text), whyNoHandOver: optional(text) })),
+    },
+    answer: ending,
+    deadlineMs: 2_000,
+    lane: "front",
   }),
 
   /** The WAL that was kept before rewinds. */
@@ -511,6 +536,14 @@ export const MESSAGES = {
     answer: connections,
     deadlineMs: ENDING_MS_MAX + 2_000,
   }),
+  /** The pooler no longer counts as serving, and goes on accepting clients. `isOver`: it serves again. */
+  "withdraw-pooler": message({
+    request: { isOver: flag },
+    answer: trusted<{ readonly isRunning: boolean }>,
+    deadlineMs: 1_000,
+  }),
+  /** Its port closes, each client is disconnected between two transactions, and it is not started again. */
+  "finish-pooler": message({ request: FINISH, deadlineMs: ({ withinMs }) => withinMs + 20_000 }),
   "end-pooler": message({ deadlineMs: 20_000 }),
   /** The member was removed: the pooler's files go, and the passwords and keys in rules, parameters and the upstream. */
   "erase-secrets": message({ deadlineMs: 20_000 }),

@@ -248,6 +248,8 @@ export type SupervisorEvent =
   | { readonly kind: "postmaster-started"; readonly pid: number }
   /** A lease is over, and nothing of PostgreSQL runs that reigned under it. */
   | { readonly kind: "lease-ended"; readonly epoch: Epoch }
+  /** The orderly end of this host is under way, or over. Sent each second. */
+  | { readonly kind: "ending" }
   /** A step of a major upgrade has ended. */
   | { readonly kind: "upgrade-stepped" }
   /** Of PostgreSQL's configuration. */

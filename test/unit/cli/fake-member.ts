@@ -102,6 +102,7 @@ export async function startFakeMember(): Promise<FakeMember> {
         recover: NOTHING_TO_RECOVER,
         release: async () => ({ ok: false, error: "there is nothing to release" }),
         stopPooler: nothing,
+        shutdown: { run: async () => ({ kind: "older" }), cancel: nothing },
         examineHost: async () => [],
         readHostFiles: async () => null,
         accessLocally: start,

@@ -87,6 +87,7 @@ spec:
             - --container
             - --socket=/run/guacamole/supervisor.sock
             - --data-dir=/var/lib/postgresql/guacamole/data
+            # For a SIGTERM that no preStop has come before, and for an image of 0.4.0.
             - --stop-seconds={{ sub .Values.terminationGracePeriodSeconds 10 }}
           resources: {{ toJson .Values.postgres.resources }}
           ports:
@@ -99,18 +100,19 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # A switchover is refused while another one runs, or no standby streams yet. When all pods end it never works, and PostgreSQL needs time to stop.
                 command:
                   - sh
                   - -c
                   - |
-                    export GUACAMOLE_REASON="the pod ends"
+                    guacamole shutdown --yes --await-removal --supervisor-socket /run/guacamole/supervisor.sock --seconds {{ sub .Values.terminationGracePeriodSeconds 5 }}
+                    code=$?
+                    [ $code = 2 ] || exit $code
+                    # An image of 0.4.0 has no such command. Its supervisor stops PostgreSQL at SIGTERM.
                     guacamole member await-removal
-                    end=$(($(date +%s) + 30))
-                    while [ "$(date +%s)" -lt $end ]; do
+                    for pause in 2 4 8 0; do
                       guacamole switchover --if-here && exit
                       [ $? = 4 ] && exit
-                      sleep 2
+                      sleep $pause
                     done
                     exit 1
           volumeMounts:

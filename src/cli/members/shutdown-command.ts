@@ -1,0 +1,126 @@
+import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { MEMBER_CONFIG, openClient } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
+import { followOperation } from "../client/follow-operation.ts";
+import type { CliPorts } from "../client/ports.ts";
+import { renderLines } from "../client/render-table.ts";
+import { waitUntil } from "../client/wait.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
+
+const SECONDS_MAX = 3_600;
+const REMOVAL_MS_MAX = 90_000;
+
+/** `guacamole shutdown` */
+export function shutdownCommand(ports: CliPorts) {
+  return new Command("shutdown")
+    .summary("before this host or pod ends: hand over, drain the pooler, stop PostgreSQL")
+    .description(
+      "Prepares this host or pod for its end. The unit guacamole-handover and the Helm chart run it. A primary hands over, running transactions finish, the pooler ends, and PostgreSQL stops cleanly. Nothing starts here until the next boot or container, or until --cancel. It also works without a majority, and without the member. The last third of the time is kept for PostgreSQL's checkpoint, which is never interrupted while it advances.",
+    )
+    .option("--seconds <number>", "the time for all of it", wholeSeconds, 180)
+    .option(
+      "--drain-seconds <number>",
+      "the time for running transactions (default and limit: about half)",
+      wholeSeconds,
+    )
+    .option(
+      "--await-removal",
+      "in a pod: first wait for the member's removal, if the Helm chart has fewer now",
+    )
+    .option("--final", "the host does stop: the supervisor ends after the member, and frees the data's mount")
+    .addOption(
+      new Option("--cancel", "let PostgreSQL and the pooler start again").conflicts([
+        "awaitRemoval",
+        "final",
+      ]),
+    )
+    .option(
+      "--supervisor-socket <path>",
+      "the supervisor's socket (default: as the member's configuration says)",
+    )
+    .option(...MEMBER_CONFIG)
+    .option(...YES)
+    .addHelpText("after", "\nExamples:\n  guacamole shutdown --seconds 120\n  guacamole shutdown --cancel")
+    .action(async (options) => {
+      const { terminal, clock } = ports;
+      const tell = (line: string) => terminal.err(renderLines([line]));
+      const host = { configPath: options.config ?? null, supervisorSocket: options.supervisorSocket ?? null };
+      if (options.cancel === true) {
+        const cancelled = await ports.shutdown.cancel(host);
+        if (!cancelled.ok) throw new CliError(EXIT.unreachable, cancelled.error);
+        terminal.out(
+          cancelled.value
+            ? "The shutdown is cancelled. 'guacamole status' shows when PostgreSQL is back.\n"
+            : "No shutdown has begun here. Nothing was changed.\n",
+        );
+        return;
+      }
+      await warnFirst(
+        ports,
+        options,
+        "This stops PostgreSQL and the pooler on this host, until its next boot.",
+      );
+      const untilMs = clock.nowMs() + options.seconds * 1_000;
+      const despite = (error: unknown): void => {
+        if (!(error instanceof CliError)) throw error;
+        tell(error.message);
+      };
+      if (options.awaitRemoval === true)
+        await awaitRemoval(ports, options, Math.min(REMOVAL_MS_MAX, (options.seconds * 1_000) / 2)).catch(
+          despite,
+        );
+      const ended = await ports.shutdown.run({
+        ...host,
+        withinMs: Math.max(1_000, Math.round(untilMs - clock.nowMs())),
+        drainMs: options.drainSeconds === undefined ? undefined : options.drainSeconds * 1_000,
+        isFinal: options.final === true,
+        tell,
+      });
+      if (ended.kind === "older") {
+        await handOverOnly(ports, options).catch(despite);
+        throw new CliError(
+          EXIT.failed,
+          "The supervisor runs a release before 0.5.0, so PostgreSQL and the pooler were not stopped.",
+          "'guacamole status' says why it is not replaced yet. 'guacamole maintenance on' stops PostgreSQL.",
+        );
+      }
+      if (ended.kind !== "done") throw new CliError(EXIT[ended.kind], ended.text);
+      terminal.out(`${ended.text}\n`);
+    });
+}
+
+/** The others keep a majority only while this member votes for its own removal. @throws {CliError} */
+async function awaitRemoval(
+  ports: CliPorts,
+  { config }: { readonly config?: string | undefined },
+  msMax: number,
+) {
+  const client = await openClient(ports, { config });
+  const { member, isSurplus } = await client.get("/v1/kubernetes/pod");
+  if (!isSurplus) return;
+  // Without a majority nobody removes it. A member ends when it is removed.
+  const isAwaited = async () => {
+    const { members, isCutOff } = await client.get("/v1/cluster");
+    return !isCutOff && members.some(({ name }) => name === member);
+  };
+  if (await waitUntil(ports, msMax, isAwaited, (is) => !is))
+    throw new CliError(EXIT.failed, `${member} is still a member, although the chart has fewer.`);
+}
+
+/** An older supervisor would let the member start PostgreSQL again at once. @throws {CliError} */
+async function handOverOnly(
+  ports: CliPorts,
+  options: { readonly config?: string | undefined },
+): Promise<void> {
+  const client = await openClient(ports, { config: options.config, yes: true });
+  const { reign, freshness, members } = await client.get("/v1/cluster");
+  if (reign?.primary !== freshness.answeredBy) return;
+  const interrupt = members.some(({ pooler }) => pooler !== undefined) || undefined;
+  const begun = await client.post("/v1/switchover", { body: { interrupt }, deadlineMs: 40_000 });
+  if ("status" in begun) await followOperation(ports, client, begun);
+}
+
+function wholeSeconds(text: string): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= SECONDS_MAX) return Number(text);
+  throw new InvalidArgumentError(`Must be a whole number from 1 to ${SECONDS_MAX}.`);
+}

@@ -1,0 +1,224 @@
+/** `guacamole shutdown` on real servers with poolers. Each run has an hour, so whatever it waits for in vain fails the test. */
+import { expect } from "bun:test";
+import { join } from "node:path";
+import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { type ClusterLife, describeLife, socketOf } from "../../support/cluster-life.ts";
+import { OpenSession } from "../../support/pooler/open-session.ts";
+import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import {
+  APP,
+  bringUpPooled,
+  makePooledCluster,
+  through,
+  untilPooled,
+} from "../../support/pooler/pooled-life.ts";
+import { guacamole } from "../../support/tested-binary.ts";
+
+const shutdown = ({ configPath }: LocalMember, ...more: readonly string[]) =>
+  guacamole("shutdown", "--config", configPath, "--seconds", "3600", ...more);
+const direct = (member: LocalMember) => new OpenSession({ ...member, poolerPort: member.postgresPort });
+
+function controlState(life: ClusterLife, { dataDirectory }: LocalMember): string | undefined {
+  const { stdout } = Bun.spawnSync([join(life.binDirectory, "pg_controldata"), dataDirectory], { env: {} });
+  return /cluster state: +(.*)/.exec(stdout.toString())?.[1];
+}
+
+async function poolerCheck(member: LocalMember): Promise<number> {
+  return (await fetch("http://localhost/pooler?drain=404", { unix: socketOf(member) })).status;
+}
+
+/** @returns what commits, and tells whether it is still the same session. */
+async function begin(session: OpenSession, statement: string): Promise<() => Promise<void>> {
+  const pid = await session.begin();
+  expect(await session.ask(statement)).not.toContain("Error");
+  return async () => {
+    expect([await session.ask("SELECT pg_backend_pid()"), await session.ask("COMMIT")]).toEqual([
+      `${pid}`,
+      "",
+    ]);
+  };
+}
+
+async function idle(session: OpenSession): Promise<OpenSession> {
+  expect(await session.ask("SELECT 1")).toBe("1");
+  return session;
+}
+
+/** Until it has said so once more than before. */
+function untilNoted(life: ClusterLife, member: LocalMember, note: string): Promise<void> {
+  const before = life.countEvents(member, note);
+  return life.until(`${member.name} says: ${note}`, async () => life.countEvents(member, note) > before);
+}
+
+/** Short transactions, one after the other, until one cannot begin. @returns the errors of those that had begun. */
+async function keepWriting(session: OpenSession): Promise<readonly string[]> {
+  while (!session.hasEnded && (await session.ask("BEGIN")) === "") {
+    const answers = [
+      await session.ask("INSERT INTO rows SELECT 'busy' FROM pg_sleep(0.5)"),
+      await session.ask("COMMIT"),
+    ];
+    if (answers.join("") !== "") return answers;
+    await Bun.sleep(50);
+  }
+  return [];
+}
+
+async function comeBack(life: ClusterLife, ...members: readonly LocalMember[]): Promise<void> {
+  for (const member of members) expect(await shutdown(member, "--cancel")).toMatchObject({ exitCode: 0 });
+  await life.until("they run", async () =>
+    members.every((each) => life.cluster.postmasterPid(each) !== null),
+  );
+  await life.untilWhole();
+  await untilPooled(life);
+}
+
+async function roles(life: ClusterLife): Promise<readonly [LocalMember, LocalMember, LocalMember]> {
+  const [first, second] = await life.standbys();
+  if (first === undefined || second === undefined) throw new Error("there are two standbys");
+  return [await life.primary(), first, second];
+}
+
+const count = async (life: ClusterLife, text: string) =>
+  life.sql(await life.primary(), `SELECT count(*) FROM rows WHERE text = '${text}'`, APP.database);
+
+describeLife(
+  "the orderly end of a host",
+  () => makePooledCluster(),
+  (part) => {
+    part("three members with poolers", async (life) => {
+      await bringUpPooled(life);
+      expect(await through(life, await life.primary(), "CREATE TABLE rows (text text)")).toMatchObject({
+        exitCode: 0,
+      });
+    });
+
+    part(
+      "a primary lets its transactions end while others write, hands over, and stays down",
+      async (life) => {
+        const [primary, other] = await roles(life);
+        const before = await life.now();
+        const sessions = [direct(primary), new OpenSession(primary), new OpenSession(other)];
+        const commits = await Promise.all(
+          sessions.map((each) => begin(each, "INSERT INTO rows VALUES ('long')")),
+        );
+        const idlers = await Promise.all([direct(primary), new OpenSession(primary)].map(idle));
+        const writers = [direct(primary), direct(primary), direct(primary)];
+        const written = Promise.all(writers.map(keepWriting));
+        const waits = untilNoted(life, primary, "Waiting for running transactions.");
+        const ended = shutdown(primary);
+        await waits;
+        await life.until("its pooler is withdrawn", async () => (await poolerCheck(primary)) === 404);
+        expect(await through(life, primary, "INSERT INTO rows VALUES ('late')")).toMatchObject({
+          exitCode: 0,
+        });
+        for (const commit of commits) await commit();
+        expect(await ended).toMatchObject({ exitCode: 0 });
+        expect((await written).flat()).toEqual([]);
+        await life.successorOf(primary);
+        expect(await count(life, "long")).toBe("3");
+        expect(await life.now()).toMatchObject({
+          switchoverCount: before.switchoverCount + 1,
+          failoverCount: before.failoverCount,
+        });
+
+        await life.cluster.killMemberProcess(primary);
+        await life.cluster.start(primary);
+        await life.until("status says why", async () =>
+          (await life.ask(primary, "status")).stdout.includes("guacamole shutdown --cancel"),
+        );
+        expect(controlState(life, primary)).toBe("shut down");
+        expect([life.cluster.postmasterPid(primary), life.cluster.poolerPid(primary)]).toEqual([null, null]);
+        await Promise.all([...sessions, ...idlers, ...writers].map((each) => each.end()));
+        await comeBack(life, primary);
+      },
+    );
+
+    part("a standby whose member hangs lets its readers and its pooler's sessions finish", async (life) => {
+      await life.command("pooler", "set", "--mode", "session", "--yes");
+      const [, standby] = await roles(life);
+      const [writer, reader] = [new OpenSession(standby), direct(standby)];
+      const commit = await begin(writer, "INSERT INTO rows VALUES ('through')");
+      const endReading = await begin(reader, "SELECT count(*) FROM rows");
+      const idlers = await Promise.all([new OpenSession(standby), direct(standby)].map(idle));
+      standby.process?.kill("SIGSTOP");
+      const drains = untilNoted(life, standby, "Waiting for the pooler's transactions.");
+      const ended = shutdown(standby);
+      await drains;
+      await life.until(
+        "its port is closed",
+        async () => (await through(life, standby, "SELECT")).exitCode !== 0,
+      );
+      const waits = untilNoted(life, standby, "Waiting for running transactions.");
+      await commit();
+      await waits;
+      await endReading();
+      expect(await ended).toMatchObject({ exitCode: 0 });
+      expect([controlState(life, standby), await count(life, "through")]).toEqual([
+        "shut down in recovery",
+        "1",
+      ]);
+      standby.process?.kill("SIGCONT");
+      await Promise.all([writer, reader, ...idlers].map((each) => each.end()));
+      await comeBack(life, standby);
+    });
+
+    part("when all end together, a transaction still commits, and nobody is promoted", async (life) => {
+      const [primary, ...standbys] = await roles(life);
+      const session = direct(primary);
+      const commit = await begin(session, "INSERT INTO rows VALUES ('last')");
+      const note = `Waiting for the primary ${primary.name}, which ends too.`;
+      const waits = Promise.all(standbys.map((each) => untilNoted(life, each, note)));
+      const ended = Promise.all(life.cluster.members.map((each) => shutdown(each)));
+      await waits;
+      await commit();
+      expect((await ended).map(({ exitCode }) => exitCode)).toEqual([0, 0, 0]);
+      expect([primary, ...standbys].map((each) => controlState(life, each))).toEqual([
+        "shut down",
+        "shut down in recovery",
+        "shut down in recovery",
+      ]);
+      await session.end();
+      await comeBack(life, primary, ...standbys);
+      expect(await count(life, "last")).toBe("1");
+    });
+
+    part("a transaction that does not end is cut off in time, and the primary hands over", async (life) => {
+      const primary = await life.primary();
+      const session = direct(primary);
+      await begin(session, "INSERT INTO rows VALUES ('never')");
+      expect(await shutdown(primary, "--drain-seconds", "3")).toMatchObject({ exitCode: 0 });
+      await life.successorOf(primary);
+      expect([controlState(life, primary), await count(life, "never")]).toEqual(["shut down", "0"]);
+      await session.end();
+      await comeBack(life, primary);
+    });
+
+    part("a primary without a majority waits for no handover, no commit and no standby", async (life) => {
+      const [primary, ...standbys] = await roles(life);
+      for (const each of standbys) life.cluster.freezeEverything(each);
+      const stuck = life.sql(primary, "INSERT INTO rows VALUES ('stuck')", APP.database);
+      expect(await shutdown(primary)).toMatchObject({
+        exitCode: 0,
+        stderr: expect.stringContaining("Nothing is handed over"),
+      });
+      expect(await stuck).not.toBe("");
+      expect(controlState(life, primary)).toBe("shut down");
+      for (const each of standbys) life.cluster.thawEverything(each);
+    });
+
+    part(
+      "without a member and a supervisor, PostgreSQL and PgBouncer are stopped all the same",
+      async (life) => {
+        const standby = life.cluster.members.find((each) => life.cluster.postmasterPid(each) !== null);
+        const supervisor = standby === undefined ? null : life.cluster.supervisorPid(standby);
+        if (standby === undefined || supervisor === null) throw new Error("two hosts still run");
+        await life.cluster.killMemberProcess(standby);
+        process.kill(supervisor, "SIGKILL");
+        expect(await shutdown(standby)).toMatchObject({ exitCode: 0 });
+        expect(controlState(life, standby)).toStartWith("shut down");
+        expect(life.cluster.poolerPid(standby)).toBeNull();
+      },
+    );
+  },
+  whyNoPgBouncer(),
+);
