@@ -369,5 +369,5 @@ export const HEALTH_MEANINGS: Readonly<Record<string, string>> = {
   "/liveness": "200: this member works; 503: restart it",
   "/readiness": "200: the primary, or a standby that streams and is not far behind",
   "/pooler":
-    "200: the pooler here serves, or holds its clients for the next primary (?drain=404: that status under maintenance)",
+    "200: the pooler here serves, or holds its clients for the next primary (?drain=404: that status under maintenance, and while the host shuts down)",
 };

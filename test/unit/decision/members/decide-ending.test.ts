@@ -1,0 +1,80 @@
+import { describe, expect, test } from "bun:test";
+import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
+import { type EndingStep, endingTimes } from "../../../../src/cluster/members/ending.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { decideEnding, type EndingView } from "../../../../src/decision/members/decide-ending.ts";
+import { clusterState, clusterView, id, NOW_MS, primary, type Seen, standby } from "../../../support/situation.ts";
+
+const ends = (step: EndingStep, postgres: Seen["postgres"] = standby()): Seen => ({ postgres, more: { ending: { step } } });
+const CALM = { step: "handing-over", isCalm: true, isLate: false } as const;
+const IN_TURN = { ending: { ...CALM, step: "in-turn" } } as const;
+
+/** The decision of one member, in a few words. m1 is primary, and the others stream unless `seen` says otherwise. */
+function decided(
+  self: string,
+  seen: Readonly<Record<string, Seen>> = {},
+  more: Partial<EndingView> = {},
+  state: ClusterState = clusterState(),
+): string {
+  const usual = { m1: { postgres: primary(1, ["m2", "m3"]) }, m2: { postgres: standby() }, m3: { postgres: standby() } };
+  const { observations, voterIds } = clusterView(state, { ...usual, ...seen });
+  const raft = { voterIds, leaderId: id("m2") } as RaftStatus;
+  const times = { nowMs: NOW_MS, nowWallMs: NOW_MS };
+  const decision = decideEnding({
+    snapshot: { selfId: id(self), selfStatus: null, state, raft, appliedIndex: 1, observations, ...times },
+    ...{ ending: CALM, sinceMs: NOW_MS, ledAtMs: NOW_MS, settledAtMs: NOW_MS, attempts: 0, refusal: null },
+    ...more,
+  });
+  if (decision.kind !== "hand-over") return `${decision.kind}: ${decision.why}`;
+  return `to ${decision.target.name}${decision.interrupts ? ", by force" : ""}`;
+}
+
+describe("a primary that ends", () => {
+  test("hands over to a standby that stays", () => {
+    expect(decided("m1", { m2: ends("draining") })).toBe("to m3");
+  });
+
+  test("waits for running transactions until their time is over", () => {
+    expect(decided("m1", {}, { ending: { ...CALM, isCalm: false } })).toBe("wait: running transactions");
+    expect(decided("m1", {}, { ending: { ...CALM, isCalm: false, isLate: true } })).toBe("to m2, by force");
+  });
+
+  test("interrupts at its last attempt, and then gives up", () => {
+    expect([1, 2, 3].map((attempts) => decided("m1", {}, { attempts }))).toEqual([
+      "to m2",
+      "to m2, by force",
+      "go-on: 3 switchovers have failed",
+    ]);
+  });
+
+  test("waits a while for a standby that is about to stream", () => {
+    const seen = { m2: { postgres: standby({ walReceiver: null }) }, m3: ends("stopped") };
+    expect(decided("m1", seen)).toBe("wait: a standby that can take over");
+    expect(decided("m1", seen, { sinceMs: NOW_MS - 20_000 })).toBe("go-on: m2 does not stream");
+  });
+
+  test("waits for no handover that cannot come", () => {
+    const gone = { m2: ends("handing-over"), m3: { postgres: standby(), isConnected: false } };
+    expect(decided("m1", gone)).toBe("go-on: no other member with PostgreSQL stays");
+    expect(decided("m1", {}, { ledAtMs: NOW_MS - 3_000 })).toBe("go-on: the cluster has no majority");
+    expect(decided("m1", {}, { refusal: "no" })).toBe("go-on: the hook before-switchover refuses: no");
+  });
+});
+
+test("of members that end together, standbys outlast the primary's transactions, and stop before it", () => {
+  expect(decided("m2", { m1: ends("draining", primary(1, ["m2", "m3"])) }, IN_TURN)).toStartWith("wait: the primary m1");
+  expect(decided("m2", { m1: ends("in-turn", primary(1, ["m2", "m3"])) }, IN_TURN)).toBe("go-on: null");
+  expect(decided("m1", { m2: ends("in-turn"), m3: ends("stopped") }, IN_TURN)).toBe("wait: standbys that end too");
+  expect(decided("m1", { m2: ends("stopping"), m3: ends("stopped") }, IN_TURN)).toStartWith("go-on");
+});
+
+test("a cluster without a primary of its own has nothing to wait for", () => {
+  expect(decided("m1", {}, {}, clusterState({ reign: null }))).toBe("go-on: null");
+});
+
+test.each([1, 20, 110, 175, 590, 3_600])("a third of %p s is kept for the checkpoint, whatever transactions are given", (seconds) => {
+  const { withdrawMs, drainMs, stopMs } = endingTimes(seconds * 1_000, 3_600_000);
+  expect(withdrawMs).toBeWithin(1, drainMs);
+  expect(drainMs).toBeLessThan(stopMs);
+  expect(stopMs).toBeLessThanOrEqual(Math.ceil((seconds * 2_000) / 3));
+});
