@@ -50,6 +50,8 @@ import { AccessKeeper } from "./pooler/access-keeper.ts";
 import { LogFollower } from "./pooler/log-follower.ts";
 import { OutageWatch } from "./status/outage-watch.ts";
 
+const endMember = () => void process.kill(process.pid, "SIGTERM");
+
 export interface LoopParts {
   readonly self: OwnMember;
   readonly wakeMember: () => void;
@@ -137,7 +139,7 @@ export function declareLoops(
       settings: (names, deadlineMs) => probe.settings(names, deadlineMs),
       backends: local.backends,
     }),
-    new EndingLoop({ ...self, supervisor, ask, onNews: wakeMember }),
+    new EndingLoop({ ...self, supervisor, ask, onNews: wakeMember, endMember }),
     new LinkRoleLoop({ ...self, role: local.linkRole }),
     new SourceWatch({ ...self, supervisor, onNews: wakeMember }),
     new BreakGlassLoop({ ...self, supervisor, roles: local.breakGlassRoles }),

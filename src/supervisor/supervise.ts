@@ -57,7 +57,7 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
     const ending = aborted(AbortSignal.any([shutdown, needless.signal]));
     for (;;) {
       const listener = listen(socketPath, connections, front, () => {
-        if (front.isOver && connections.size === 0) needless.abort();
+        if (front.isHostStopping && connections.size === 0) needless.abort();
       });
       await link.call("listening", null);
       const isGranted = (await Promise.race([ending, granted.promise])) === "granted";

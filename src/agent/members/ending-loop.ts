@@ -14,18 +14,20 @@ export interface EndingLoopOptions extends OwnMember {
   readonly ask: Ask;
   /** The member's status has changed. */
   readonly onNews: () => void;
+  /** As its service manager would in a moment. */
+  readonly endMember: () => void;
 }
 
 type Remembered = Omit<EndingView, "snapshot" | "ending">;
 
 const TURN_MS = 200;
-const STOPPED_MS = 1_000;
+const RETRY_MS = 1_000;
 const PROPOSAL_MS = 5_000;
 
 /** It rests until the supervisor speaks of an end. */
 export class EndingLoop extends LoopBase<EndingLoopOptions> implements SideLoop {
   readonly name = "ending";
-  readonly retryMs = STOPPED_MS;
+  readonly retryMs = RETRY_MS;
   readonly close: () => void;
   #isTold = false;
   #ending: Ending | null = null;
@@ -52,15 +54,19 @@ export class EndingLoop extends LoopBase<EndingLoopOptions> implements SideLoop 
     if (!this.#isTold) return FOR_EVER;
     const before = this.#ending;
     const isAsked = before?.step === "handing-over" || before?.step === "in-turn";
-    const { ending } = await ask(this.options.supervisor, {
+    const { ending, isHostStopping } = await ask(this.options.supervisor, {
       kind: "follow-end",
       ...(isAsked ? { word: { step: before.step, ...this.#word(before) } } : {}),
     });
     this.#ending = ending;
+    if (isHostStopping) {
+      this.options.endMember();
+      return FOR_EVER;
+    }
     if (ending?.step !== before?.step) this.options.onNews();
     if (ending === null) [this.#isTold, this.#remembered] = [false, null];
     else this.#remember();
-    return ending?.step === "stopped" ? STOPPED_MS : TURN_MS;
+    return TURN_MS;
   }
 
   #remember(): Remembered {
@@ -113,6 +119,6 @@ export class EndingLoop extends LoopBase<EndingLoopOptions> implements SideLoop 
     );
     if (result.kind === "applied" && result.outcome.ok) return;
     log.warn("member.not-recorded", { what: "begin-switchover", why: JSON.stringify(result) });
-    await clock.sleep(STOPPED_MS);
+    await clock.sleep(RETRY_MS);
   }
 }

@@ -27,7 +27,10 @@ export function shutdownCommand(ports: CliPorts) {
       "--await-removal",
       "in a pod: first wait for the member's removal, if the Helm chart has fewer now",
     )
-    .option("--final", "the host does stop: the supervisor ends after the member, and frees the data's mount")
+    .option(
+      "--final",
+      "only while the host stops: the member and the supervisor end too, which frees the data's mount",
+    )
     .addOption(
       new Option("--cancel", "let PostgreSQL and the pooler start again").conflicts([
         "awaitRemoval",

@@ -6,6 +6,7 @@ import { directoryId, postgresIn, signalOwn } from "../../outside/own-processes.
 import { hasShutDown } from "../../postgres/control-data.ts";
 import { PoolerProcess } from "../../supervisor/pooler/pooler-process.ts";
 import { findServer } from "../../supervisor/postmaster.ts";
+import { processState } from "../../supervisor/process/process-table.ts";
 import { connectSupervisor } from "../../supervisor/socket/client.ts";
 import type { SupervisorRequest, SupervisorResponse } from "../../supervisor/socket/protocol.ts";
 import { statePaths } from "../../supervisor/state-directory.ts";
@@ -17,6 +18,7 @@ const POLL_MS = 250;
 /** A member has started the next supervisor by then. */
 const ABSENT_MS = 3_000;
 const MUTE_MS = 15_000;
+const GONE_MS = 10_000;
 const WAY_BACK = "Nothing starts here until the next boot, or until 'guacamole shutdown --cancel'.";
 
 interface Places {
@@ -92,10 +94,12 @@ export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOut
       if (ending === null) continue;
       for (const note of ending.notes.slice(told)) tell(note);
       told = ending.notes.length;
-      if (ending.problem !== undefined)
-        return { kind: "failed", text: `PostgreSQL has not ended cleanly: ${ending.problem}. ${WAY_BACK}` };
-      if (ending.step === "stopped") return { kind: "done", text: `PostgreSQL is stopped. ${WAY_BACK}` };
-      continue;
+      if (ending.step !== "stopped") continue;
+      if (isFinal) await untilGone(look.supervisor?.pid);
+      const rest = isFinal ? "" : ` ${WAY_BACK}`;
+      return ending.problem === undefined
+        ? { kind: "done", text: `PostgreSQL is stopped.${rest}` }
+        : { kind: "failed", text: `PostgreSQL has not ended cleanly: ${ending.problem}.${rest}` };
     }
     if (answer.ok && !answer.value.ok && answer.value.code === "unsupported") return { kind: "older" };
     const isAbsent = !answer.ok && answer.error.isAbsent;
@@ -108,6 +112,13 @@ export async function runShutdown(request: ShutdownRequest): Promise<ShutdownOut
     if (isAbsent || clock.nowMs() >= untilMs) return { kind: "unreachable", text: `${why}.` };
   }
   return { kind: "unknown", text: "The shutdown goes on. 'guacamole shutdown --cancel' takes it back." };
+}
+
+/** The supervisor has files open beside the data, and systemd unmounts when this command has ended. A member that hangs keeps it. */
+async function untilGone(pid: number | undefined): Promise<void> {
+  const untilMs = clock.nowMs() + GONE_MS;
+  while (pid !== undefined && processState(pid) !== null && clock.nowMs() < untilMs)
+    await clock.sleep(POLL_MS);
 }
 
 /** PostgreSQL and PgBouncer outlive their supervisor. */

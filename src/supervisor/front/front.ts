@@ -56,12 +56,13 @@ const HANDLERS: {
 } = {
   "end-host": (front, { begin }) => {
     if (begin !== undefined) front.beginEnd(begin);
+    front.isHostStopping = front.isOver;
     return { ending: front.ending?.report ?? null };
   },
   "cancel-end": (front) => ({ wasEnding: front.cancelEnd() }),
-  "follow-end": ({ ending }, { word }) => {
+  "follow-end": ({ ending, isHostStopping }, { word }) => {
     ending?.hear(word);
-    return { ending: ending?.report ?? null };
+    return { ending: ending?.report ?? null, isHostStopping };
   },
   "list-shared-ports": ({ health }) => ({ sharedPorts: health.sharedPorts }),
   "share-health": ({ health }, { place }, line) => {
@@ -74,6 +75,8 @@ export class Front {
   readonly link: DiskLink;
   readonly health: HealthResponder;
   readonly lines = new MemberLines();
+  /** `guacamole shutdown --final` has its result. The member ends now, and then this process, so that no mount is in use. */
+  isHostStopping = false;
   readonly #options: FrontOptions;
   readonly #guard: ServerGuard;
   #disks: DiskWatch | null = null;
@@ -148,7 +151,7 @@ export class Front {
   /** @returns whether there was one. */
   cancelEnd(): boolean {
     const ending = this.#ending;
-    [this.#ending, this.#isFinal] = [null, false];
+    [this.#ending, this.#isFinal, this.isHostStopping] = [null, false, false];
     ending?.cancel();
     return ending !== null;
   }

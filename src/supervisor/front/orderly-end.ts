@@ -64,6 +64,7 @@ export class OrderlyEnd {
   readonly #notes: string[] = [];
   #step: EndingStep = "handing-over";
   #isCalm = false;
+  #isStuck = false;
   #isCancelled = false;
   #problem: string | null = null;
   #word: Word | null = null;
@@ -176,7 +177,7 @@ export class OrderlyEnd {
       isOver = true;
     });
     await clock.sleep(POLL_MS);
-    await this.#until(() => (isOver ? null : "the pooler's transactions"));
+    await this.#until(() => (isOver || this.#isStuck ? null : "the pooler's transactions"));
   }
 
   /** Keeps `isCalm` until the stop. */
@@ -195,6 +196,7 @@ export class OrderlyEnd {
       }
       try {
         const ages = await running.ages();
+        this.#isStuck = running.isStuck;
         [this.#isCalm, failures] = [this.#passedMs >= SPREAD_MS && ages.every((ms) => ms < SHORT_MS), 0];
       } catch (error) {
         failures += 1;

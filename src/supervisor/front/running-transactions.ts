@@ -19,6 +19,8 @@ const RUNNING = `SELECT pid || ' ' || xact_start AS id, wait_event, 1000 * extra
 const END_IDLE = `SELECT count(pg_terminate_backend(pid)) ${SESSIONS} AND state = 'idle'`;
 
 export class RunningTransactions {
+  /** At the last look, commits waited for standbys in vain. */
+  isStuck = false;
   readonly #place: ServerPlace;
   readonly #clock: Clock;
   #session: PoolerSession | null = null;
@@ -37,8 +39,8 @@ export class RunningTransactions {
     const nowMs = this.#clock.nowMs();
     const commits = rows.filter((row) => row["wait_event"] === "SyncRep");
     this.#waiting = new Map(commits.map(({ id }) => [id, this.#waiting.get(id) ?? nowMs]));
-    const isStuck = [...this.#waiting.values()].some((sinceMs) => nowMs - sinceMs >= STUCK_MS);
-    return isStuck ? [] : rows.map(({ ms }) => Number(ms));
+    this.isStuck = [...this.#waiting.values()].some((sinceMs) => nowMs - sinceMs >= STUCK_MS);
+    return this.isStuck ? [] : rows.map(({ ms }) => Number(ms));
   }
 
   /** Ends the sessions that are between two transactions. @throws {Error} as above. */

@@ -24,6 +24,7 @@ const ANSWER_MS = 2_000;
 const QUEUED_MS_MIN = 100;
 const LOGINS_MS_MAX = 1_000;
 const POLL_MS = 2;
+const UNUSED_POLL_MS = 100;
 
 /** A server connection that a client has. */
 export interface Link {
@@ -156,6 +157,15 @@ export class PoolerConsole {
     await this.finishLogins();
     await this.#set({ server_fast_close: "1" });
     await this.reconnect();
+  }
+
+  /** After that and SIGINT: until no application has a server connection. PgBouncer itself also waits for its own to a server that hangs. */
+  async untilUnused(withinMs: number): Promise<void> {
+    // For a session that has come in just before the signal.
+    await this.reconnect();
+    const untilMs = this.#clock.nowMs() + withinMs;
+    const isUsed = async () => (await this.links(() => true)).some(({ role }) => role !== POOLER_ROLE);
+    while (this.#clock.nowMs() < untilMs && (await isUsed())) await this.#clock.sleep(UNUSED_POLL_MS);
   }
 
   /** By name: how often its clients have got a server connection. */

@@ -14,6 +14,7 @@ import {
   type PoolerSettings,
 } from "../../cluster/pooler/pooler.ts";
 import { trustIdOf } from "../../cluster/pooler/server-trust.ts";
+import { signalProcess } from "../../outside/own-processes.ts";
 import { findPgBouncer } from "../../postgres/pooler/pgbouncer.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -199,8 +200,8 @@ export class PoolerKeeper {
     const admin = new PoolerConsole(socketOf(running, start.listen.port), this.#options.clock);
     const problem = await admin.closeBetweenTransactions().then(() => null, messageOf);
     const stopped = this.#process.stop(problem === null ? withinMs : undefined);
-    // For a session that has come in just before the signal. Without any, PgBouncer has ended by now, and does not answer.
-    await Promise.allSettled([admin.reconnect()]);
+    // The console fails when PgBouncer has ended. If it fails before, the stop still has its limit.
+    await Promise.allSettled([admin.untilUnused(withinMs).then(() => signalProcess(running, "SIGQUIT"))]);
     admin.close();
     await stopped;
     if (problem !== null) throw new Error(problem);

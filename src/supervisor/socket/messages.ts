@@ -202,7 +202,7 @@ export const MESSAGES = {
     request: {
       word: optional(object({ step: text, awaited: optional(text), whyNoHandOver: optional(text) })),
     },
-    answer: ending,
+    answer: trusted<{ readonly ending: Ending | null; readonly isHostStopping: boolean }>,
     deadlineMs: 2_000,
     lane: "front",
   }),

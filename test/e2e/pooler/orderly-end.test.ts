@@ -1,4 +1,4 @@
-/** `guacamole shutdown` on real servers with poolers. Each run has an hour, so whatever it waits for in vain fails the test. */
+/** `guacamole shutdown` on real servers with poolers. Most runs have an hour, so a wait in vain fails the test. */
 import { expect } from "bun:test";
 import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
@@ -196,12 +196,14 @@ describeLife(
     part("a primary without a majority waits for no handover, no commit and no standby", async (life) => {
       const [primary, ...standbys] = await roles(life);
       for (const each of standbys) life.cluster.freezeEverything(each);
-      const stuck = life.sql(primary, "INSERT INTO rows VALUES ('stuck')", APP.database);
-      expect(await shutdown(primary)).toMatchObject({
+      const stuck = through(life, primary, "INSERT INTO rows VALUES ('stuck')");
+      const { exitCode, stderr } = await shutdown(primary, "--seconds", "90");
+      expect({ exitCode, stderr }).toEqual({
         exitCode: 0,
         stderr: expect.stringContaining("Nothing is handed over"),
       });
-      expect(await stuck).not.toBe("");
+      expect(stderr).not.toContain("no time left");
+      expect((await stuck).exitCode).not.toBe(0);
       expect(controlState(life, primary)).toBe("shut down");
       for (const each of standbys) life.cluster.thawEverything(each);
     });

@@ -3,9 +3,20 @@ import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
 import { type EndingStep, endingTimes } from "../../../../src/cluster/members/ending.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideEnding, type EndingView } from "../../../../src/decision/members/decide-ending.ts";
-import { clusterState, clusterView, id, NOW_MS, primary, type Seen, standby } from "../../../support/situation.ts";
+import {
+  clusterState,
+  clusterView,
+  id,
+  NOW_MS,
+  primary,
+  type Seen,
+  standby,
+} from "../../../support/situation.ts";
 
-const ends = (step: EndingStep, postgres: Seen["postgres"] = standby()): Seen => ({ postgres, more: { ending: { step } } });
+const ends = (step: EndingStep, postgres: Seen["postgres"] = standby()): Seen => ({
+  postgres,
+  more: { ending: { step } },
+});
 const CALM = { step: "handing-over", isCalm: true, isLate: false } as const;
 const IN_TURN = { ending: { ...CALM, step: "in-turn" } } as const;
 
@@ -16,7 +27,11 @@ function decided(
   more: Partial<EndingView> = {},
   state: ClusterState = clusterState(),
 ): string {
-  const usual = { m1: { postgres: primary(1, ["m2", "m3"]) }, m2: { postgres: standby() }, m3: { postgres: standby() } };
+  const usual = {
+    m1: { postgres: primary(1, ["m2", "m3"]) },
+    m2: { postgres: standby() },
+    m3: { postgres: standby() },
+  };
   const { observations, voterIds } = clusterView(state, { ...usual, ...seen });
   const raft = { voterIds, leaderId: id("m2") } as RaftStatus;
   const times = { nowMs: NOW_MS, nowWallMs: NOW_MS };
@@ -62,9 +77,13 @@ describe("a primary that ends", () => {
 });
 
 test("of members that end together, standbys outlast the primary's transactions, and stop before it", () => {
-  expect(decided("m2", { m1: ends("draining", primary(1, ["m2", "m3"])) }, IN_TURN)).toStartWith("wait: the primary m1");
+  expect(decided("m2", { m1: ends("draining", primary(1, ["m2", "m3"])) }, IN_TURN)).toStartWith(
+    "wait: the primary m1",
+  );
   expect(decided("m2", { m1: ends("in-turn", primary(1, ["m2", "m3"])) }, IN_TURN)).toBe("go-on: null");
-  expect(decided("m1", { m2: ends("in-turn"), m3: ends("stopped") }, IN_TURN)).toBe("wait: standbys that end too");
+  expect(decided("m1", { m2: ends("in-turn"), m3: ends("stopped") }, IN_TURN)).toBe(
+    "wait: standbys that end too",
+  );
   expect(decided("m1", { m2: ends("stopping"), m3: ends("stopped") }, IN_TURN)).toStartWith("go-on");
 });
 
@@ -72,9 +91,12 @@ test("a cluster without a primary of its own has nothing to wait for", () => {
   expect(decided("m1", {}, {}, clusterState({ reign: null }))).toBe("go-on: null");
 });
 
-test.each([1, 20, 110, 175, 590, 3_600])("a third of %p s is kept for the checkpoint, whatever transactions are given", (seconds) => {
-  const { withdrawMs, drainMs, stopMs } = endingTimes(seconds * 1_000, 3_600_000);
-  expect(withdrawMs).toBeWithin(1, drainMs);
-  expect(drainMs).toBeLessThan(stopMs);
-  expect(stopMs).toBeLessThanOrEqual(Math.ceil((seconds * 2_000) / 3));
-});
+test.each([1, 20, 110, 175, 590, 3_600])(
+  "a third of %p s is kept for the checkpoint, whatever transactions are given",
+  (seconds) => {
+    const { withdrawMs, drainMs, stopMs } = endingTimes(seconds * 1_000, 3_600_000);
+    expect(withdrawMs).toBeWithin(1, drainMs);
+    expect(drainMs).toBeLessThan(stopMs);
+    expect(stopMs).toBeLessThanOrEqual(Math.ceil((seconds * 2_000) / 3));
+  },
+);
