@@ -3,4 +3,14 @@ import { serveDiskThread } from "../supervisor/disk-thread.ts";
 import { openLog } from "./process/open-log.ts";
 import { systemClock } from "./process/system-clock.ts";
 
-serveDiskThread(systemClock, ({ dataDirectory }) => openLog({ supervisor: dataDirectory }));
+serveDiskThread(systemClock, ({ dataDirectory }) => {
+  const log = openLog({ supervisor: dataDirectory });
+  return {
+    ...log,
+    forwardLogs: async (paths) => {
+      const { LogForwarder } = await import("./monitoring/log-forwarder.ts");
+      return new LogForwarder(paths, process.env, log, systemClock);
+    },
+    finish: () => log.output.finish(),
+  };
+});

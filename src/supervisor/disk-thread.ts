@@ -50,8 +50,24 @@ type Handlers = {
   readonly [Name in CallName]: (asked: Asked<Name>) => Answered<Name> | Promise<Answered<Name>>;
 };
 
+/** The supervisor's log. */
+export interface SupervisorLog extends Log {
+  /** From now on it carries the logs of the supervisor's programs, too. */
+  readonly forwardLogs?: (paths: StatePaths) => Promise<Forwarding>;
+  /** The last line was logged. */
+  readonly finish?: () => void;
+}
+
+interface Forwarding {
+  /** Passes on the last lines, within a short time. */
+  end(): Promise<void>;
+}
+
 /** Call it once, in the entry file of the thread. */
-export function serveDiskThread(clock: Clock, openLog: (settings: SupervisorSettings) => Log): void {
+export function serveDiskThread(
+  clock: Clock,
+  openLog: (settings: SupervisorSettings) => SupervisorLog,
+): void {
   let begun: DiskWork | null = null;
   const work = (): DiskWork => defined(begun, "the front asks nothing before the beginning");
   const early: Asked<"log">[] = [];
@@ -92,7 +108,9 @@ function tell(message: FromDiskThread): void {
 interface Taken {
   readonly settings: SupervisorSettings;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: SupervisorLog;
+  /** Null on a host, where logs stay in their files. */
+  readonly forwarding: Forwarding | null;
   readonly paths: StatePaths;
   readonly socketPath: string;
   readonly installation: Programs;
@@ -102,7 +120,7 @@ interface Taken {
   readonly before: LockHolder | null;
 }
 
-async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: Log): Promise<Taken> {
+async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: SupervisorLog): Promise<Taken> {
   const { uid, username } = ownUser();
   if (uid === 0) {
     throw new Error(
@@ -145,7 +163,8 @@ async function takeDirectory(settings: SupervisorSettings, clock: Clock, log: Lo
     log.warn("supervisor.program-not-linked", { message: messageOf(error) });
   }
   const installation = new Programs(found.value);
-  return { settings, clock, log, paths, socketPath, installation, username, lock, before };
+  const forwarding = settings.isContainer ? ((await log.forwardLogs?.(paths)) ?? null) : null;
+  return { settings, clock, log, forwarding, paths, socketPath, installation, username, lock, before };
 }
 
 class DiskWork {
@@ -272,7 +291,7 @@ class DiskWork {
   }
 
   async end(): Promise<null> {
-    const { lock, log } = this.#taken;
+    const { lock, log, forwarding } = this.#taken;
     const { pooler } = this.#supervisor;
     // The next supervisor cannot find a PgBouncer whose directory is covered, and needs its port.
     await (this.#isCovered ? pooler.stop() : pooler.rest());
@@ -280,8 +299,10 @@ class DiskWork {
     // The next supervisor may extend it.
     tell({ kind: "lease", lease: null });
     await this.#supervisor.close();
+    await forwarding?.end();
     lock.release();
     log.info("supervisor.ended", {});
+    log.finish?.();
     return null;
   }
 

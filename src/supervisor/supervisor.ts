@@ -36,7 +36,7 @@ import type { Parts } from "./parts.ts";
 import { PoolerKeeper } from "./pooler/pooler-keeper.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
 import type { StopLimit } from "./process/fast-stop.ts";
-import { LogRotation } from "./process/log-rotation.ts";
+import { LOG_BYTES_MAX, LogRotation } from "./process/log-rotation.ts";
 import { processState } from "./process/process-table.ts";
 import type { Programs } from "./programs.ts";
 import { Cloning } from "./replication/cloning.ts";
@@ -61,7 +61,6 @@ import { ExistingData } from "./takeover/existing-data.ts";
 const GUARD_TICK_MS = 20;
 /** In a failover a member looks every few milliseconds, and the guard against `pg_ctl` takes several calls to the disk each time. */
 const GUARD_LOOK_MS = 250;
-const LOG_BYTES_MAX = 16 * 1024 * 1024;
 /** How long an immediate stop may take before it becomes a kill, where a pledge waits for it. */
 const PLEDGE_STOP_MS = 2_000;
 /** How long a standby that is replaced may take to end before it becomes an immediate stop. */

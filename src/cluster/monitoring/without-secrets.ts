@@ -5,6 +5,9 @@ import type { ClusterState } from "../state.ts";
 import { withServerMessages } from "./server-messages.ts";
 import { PLAIN_VALUE } from "./shown-spec.ts";
 
+/** A variable or an option of a command that is named like a key, and its value. */
+const ASSIGNED =
+  /((?:(?:KEY|SECRET|TOKEN|PASS(?:PHRASE)?)(?:_ID)?|(?<=\w-|--)(?:key|secret|token|pass(?:phrase)?)(?:-id)?)=["'\\]*)([^\s"'\\]+)/g;
 /** Secrets that have a form of their own. The first group stays. */
 const FORMS: readonly RegExp[] = [
   /(-----BEGIN [A-Z ]*PRIVATE KEY-----)[^-]*/g,
@@ -16,6 +19,7 @@ const FORMS: readonly RegExp[] = [
   /\b(PASSWORD\s+)E?'(?:[^']|'')*'?/gi,
   // In quotes it may have several words. In a line of a log the quotes are escaped.
   /(passw(?:or)?d\s*=\s*)(?:"(?:[^"\\\n]|\\.)*"?|\\".*|'(?:[^'\\\n]|\\.|'')*'?)/gi,
+  ASSIGNED,
   /\b(https?:\/\/[^\s?"]+\?)[^\s"]+/g,
   // A hook's output, and all that an error of a row filter or a subscription quotes.
   /(the row filter of .*?: ).*/gs,
@@ -45,6 +49,12 @@ export function secretsOf(state: ClusterState): readonly string[] {
   return differing(state, masked(state, STATE_PLACE, mayCarrySecret)).filter(
     (secret) => !/^SCRAM-SHA-256\$|^[0-9a-f]{64}$/.test(secret),
   );
+}
+
+/** The keys that an environment or a command assigns, to look for them in other texts. */
+export function assignedSecrets(text: string): readonly string[] {
+  const values = [...text.matchAll(ASSIGNED), ...text.matchAll(/(PASSWORD=["']*)([^\s"']+)/g)];
+  return values.map(([, , value = ""]) => value.replace(/;$/, ""));
 }
 
 /** The text without the known secrets, and without what has the form of one. */

@@ -1,9 +1,8 @@
-import type { Log } from "../../base/log.ts";
 import { plainValue } from "../../base/plain-text.ts";
-import { type LogFormat, type LogLevel, processLog } from "./process-log.ts";
+import { type LogFormat, type LogLevel, type ProcessLog, processLog } from "./process-log.ts";
 
 /** This process's log, as GUACAMOLE_LOG_LEVEL and GUACAMOLE_LOG_FORMAT want it. @param bound fields of every line. */
-export function openLog(bound: Readonly<Record<string, unknown>>): Log {
+export function openLog(bound: Readonly<Record<string, unknown>>): ProcessLog {
   return processLog(logLevel(), logFormat(), bound);
 }
 

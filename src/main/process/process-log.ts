@@ -2,40 +2,50 @@ import { fstatSync } from "node:fs";
 import pino from "pino";
 import type { Log, LogFields } from "../../base/log.ts";
 import { shortened } from "../../base/shortened.ts";
+import { LogOutput } from "./log-output.ts";
 import { textLine } from "./text-line.ts";
 
-export type LogLevel = "debug" | "info" | "warn" | "error";
-
-/** Unwritten lines are tried again with the next one. Beyond this size new lines are dropped. */
-const UNWRITTEN_BYTES_MAX = 1024 * 1024;
+const LEVELS = ["debug", "info", "warn", "error"] as const;
+export type LogLevel = (typeof LEVELS)[number];
 
 export type LogFormat = "json" | "text";
+
+/** The log of a process, which can carry those of other programs. */
+export interface ProcessLog extends Log {
+  /** A message of another program. That program's settings decide what is logged, so it is written at any level, and whole. */
+  forwarded(fields: LogFields): void;
+  readonly output: LogOutput;
+}
 
 /** An event per line on standard output: `time`, `level`, `event`, and the fields of the event. */
 export function processLog(
   level: LogLevel,
   format: LogFormat,
   bound: Readonly<Record<string, unknown>>,
-): Log {
-  // Synchronous: the line that says why a process ends must be written before it does.
-  const output = pino.destination({ dest: 1, sync: true, maxLength: UNWRITTEN_BYTES_MAX });
-  // A line that cannot be written, because the disk is full or gone, must not stop the work that it is about.
-  output.on("error", () => undefined);
+): ProcessLog {
+  const output = new LogOutput((lines) => logger.warn({ source: "guacamole", lines }, "log.dropped"));
+  process.once("exit", () => output.finish());
   const logger = pino(
     {
-      level,
+      level: "debug",
       base: bound,
       timestamp: pino.stdTimeFunctions.isoTime,
       messageKey: "event",
-      formatters: { level: (label) => ({ level: label }), log: withShortTexts },
+      formatters: { level: (label) => ({ level: label }) },
     },
     toLines(output, format, isJournal(process.env["JOURNAL_STREAM"])),
   );
+  const writing = (own: LogLevel): Log["info"] =>
+    LEVELS.indexOf(own) < LEVELS.indexOf(level)
+      ? () => undefined
+      : (event, fields) => logger[own](withShortTexts(fields ?? {}), event);
   return {
-    error: (event, fields) => logger.error(fields ?? {}, event),
-    warn: (event, fields) => logger.warn(fields ?? {}, event),
-    info: (event, fields) => logger.info(fields ?? {}, event),
-    debug: (event, fields) => logger.debug(fields ?? {}, event),
+    error: writing("error"),
+    warn: writing("warn"),
+    info: writing("info"),
+    debug: writing("debug"),
+    forwarded: (fields) => logger.info(fields, "log.line"),
+    output,
   };
 }
 

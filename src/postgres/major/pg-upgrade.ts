@@ -34,6 +34,8 @@ export interface UpgradeRun {
   /** The old data is a copy, whose WAL nobody needs. */
   readonly isCopy: boolean;
   readonly program: JobProgram;
+  /** Gets the lines of `pg_upgrade` and `initdb`: their steps, without data or keys. */
+  readonly onOutputLine?: (line: string) => void;
 }
 
 const OUTPUT = "pg_upgrade_output.d";
@@ -65,7 +67,8 @@ function runIn(run: UpgradeRun, command: readonly string[]) {
     ...serverEnvironment(process.env, run.made.dataDirectory),
     PGOPTIONS: renderOptions(programSession(run.old.programs.major)),
   };
-  return runProgram({ command, environment, ...run.program });
+  const { program, onOutputLine = () => undefined } = run;
+  return runProgram({ command, environment, ...program, onOutputLine });
 }
 
 /** With the old data's checksums and size of WAL files, and the encoding of the server's roles. `pg_upgrade` sets each database's own. */

@@ -46,6 +46,7 @@ export function runOf(job: UpgradeJob, copy?: readonly [old: string, made: strin
     old: side(installation, copy?.[0] ?? paths.dataDirectory),
     made: side(newPrograms(job), copy?.[1] ?? newDirectory),
     workDirectory: paths.stateDirectory,
+    onOutputLine: (text) => job.log.info("log.line", { source: "upgrade", text }),
     isCopy: copy !== undefined,
     program,
   };

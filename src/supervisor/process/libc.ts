@@ -34,6 +34,7 @@ const LOCK_NB = 4;
 /** The same number on every architecture. */
 const SYS_PIDFD_OPEN = 434;
 const POLLIN = 1;
+const POLLOUT = 4;
 const WNOHANG = 1;
 /** `__WNOTHREAD` of waitpid(2): not the children of other threads. */
 const WNOTHREAD = 0x2000_0000;
@@ -81,6 +82,13 @@ export function hasNoReader(fileDescriptor: number): boolean {
   // Errors and hang-ups are told without being asked for.
   pollRequest.setInt32(4, 0, true);
   return libc.symbols.poll(pollPointer, 1n, 0) === 1;
+}
+
+/** True once a write would not wait: there is room, or it would fail. */
+export function isWritable(fileDescriptor: number, waitMsMax: number): boolean {
+  pollRequest.setInt32(0, fileDescriptor, true);
+  pollRequest.setInt32(4, POLLOUT, true);
+  return libc.symbols.poll(pollPointer, 1n, waitMsMax) === 1;
 }
 
 const timespec = new BigInt64Array(2);

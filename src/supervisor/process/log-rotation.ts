@@ -2,6 +2,8 @@ import { appendFileSync, closeSync, openSync, readSync, rmSync, statSync, trunca
 import { copyFile } from "node:fs/promises";
 import type { Log } from "../../base/log.ts";
 
+/** A log is rotated when it is larger. */
+export const LOG_BYTES_MAX = 16 * 1024 * 1024;
 const LOOK_EVERY_MS = 10_000;
 const CHUNK_BYTES = 1024 * 1024;
 

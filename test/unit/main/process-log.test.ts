@@ -1,7 +1,10 @@
 import { expect, test } from "bun:test";
-import { openSync } from "node:fs";
-import { resolve } from "node:path";
+import { mkdtempSync, openSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
 import { textLine } from "../../../src/main/process/text-line.ts";
+import { OutputPipe } from "../../support/monitoring/output-pipe.ts";
+import { untilTrue } from "../../support/until.ts";
 
 test("a log that cannot be written stops nothing", async () => {
   const log = resolve(import.meta.dir, "../../../src/main/process/process-log.ts");
@@ -17,6 +20,28 @@ test("a log that cannot be written stops nothing", async () => {
     stderr: "pipe",
   });
   expect(await new Response(child.stderr).text()).toBe("went on\n");
+  expect(await child.exited).toBe(0);
+});
+
+test("a pipe that nobody reads stops nothing, and its reader hears later how many lines were dropped", async () => {
+  const log = resolve(import.meta.dir, "../../../src/main/process/process-log.ts");
+  const script = `
+    const { processLog } = await import(${JSON.stringify(log)});
+    const log = processLog("info", "json", {});
+    for (let line = 0; line < 1000; line += 1) log.info("line", { line, a: "é".repeat(3000), b: "x".repeat(3000) });
+    console.error("went on");
+    await Bun.stdin.text();
+  `;
+  const directory = mkdtempSync(join(tmpdir(), "output-"));
+  const output = new OutputPipe(join(directory, "pipe"));
+  rmSync(directory, { recursive: true });
+  const child = Bun.spawn([process.execPath, "-e", script], { stdin: "pipe", stdout: output.writer, stderr: "pipe" });
+  expect(Buffer.from((await child.stderr.getReader().read()).value ?? []).toString()).toBe("went on\n");
+  await untilTrue("the count", () => output.read().at(-1)?.event === "log.dropped");
+  await child.stdin.end();
+  const kept = output.lines.length - 1;
+  expect(output.lines.map(({ line, lines }) => line ?? lines)).toEqual([...Array(kept).keys(), 1000 - kept]);
+  expect(kept).toBeLessThan(200);
   expect(await child.exited).toBe(0);
 });
 
