@@ -30,7 +30,7 @@ function make(): LocalCluster {
 async function supervise(life: ClusterLife): Promise<void> {
   const { dataDirectory } = life.cluster.member("m1");
   const { uid, gid } = postgresUser();
-  const places = ["--data-dir", dataDirectory, "--bin-dir", life.binDirectory];
+  const places = ["--socket", statePaths(dataDirectory).socketFile, "--data-dir", dataDirectory, "--bin-dir", life.binDirectory];
   const before = output.lines.length;
   supervisor = Bun.spawn([testedBinary(), "supervise", "--container", ...places], {
     ...{ uid, gid, cwd: "/", stdout: output.writer },
@@ -98,10 +98,13 @@ describeLife(
       await life.until("it has caught up", async () =>
         output.read().some(({ text }) => text?.endsWith("after the flood")),
       );
-      const dropped = output.lines.filter(({ event }) => event === "log.dropped");
-      expect(dropped.map(({ source }) => source)).toContain("postgresql");
-      const lines = dropped.reduce((sum, each) => sum + (each.lines ?? 0), 0);
-      expect(lines + output.count("postgresql", "LOG:  flooding ")).toBe(FLOOD);
+      const own = output.lines.filter(({ source }) => source === "postgresql");
+      const dropped = own.reduce((sum, { lines = 0 }) => sum + lines, 0);
+      const files = [`${postgresLogFile}.1`, postgresLogFile].map((file) => readFileSync(file, "utf8"));
+      const linesIn = (log: string) =>
+        log.slice(log.indexOf("before the flood"), log.indexOf("after the flood")).split("\n").length;
+      expect(dropped).toBeGreaterThan(0);
+      expect(dropped + linesIn(own.flatMap(({ text }) => text ?? []).join("\n"))).toBe(linesIn(files.join("")));
     });
 
     part("the shutdown checkpoint appears, and the next container repeats nothing", async (life) => {
