@@ -30,7 +30,14 @@ function make(): LocalCluster {
 async function supervise(life: ClusterLife): Promise<void> {
   const { dataDirectory } = life.cluster.member("m1");
   const { uid, gid } = postgresUser();
-  const places = ["--socket", statePaths(dataDirectory).socketFile, "--data-dir", dataDirectory, "--bin-dir", life.binDirectory];
+  const places = [
+    "--socket",
+    statePaths(dataDirectory).socketFile,
+    "--data-dir",
+    dataDirectory,
+    "--bin-dir",
+    life.binDirectory,
+  ];
   const before = output.lines.length;
   supervisor = Bun.spawn([testedBinary(), "supervise", "--container", ...places], {
     ...{ uid, gid, cwd: "/", stdout: output.writer },
@@ -104,17 +111,20 @@ describeLife(
       const linesIn = (log: string) =>
         log.slice(log.indexOf("before the flood"), log.indexOf("after the flood")).split("\n").length;
       expect(dropped).toBeGreaterThan(0);
-      expect(dropped + linesIn(own.flatMap(({ text }) => text ?? []).join("\n"))).toBe(linesIn(files.join("")));
+      expect(dropped + linesIn(own.flatMap(({ text }) => text ?? []).join("\n"))).toBe(
+        linesIn(files.join("")),
+      );
     });
 
     part("the shutdown checkpoint appears, and the next container repeats nothing", async (life) => {
+      // Here it would start a supervisor of its own.
+      await life.cluster.killMemberProcess(life.cluster.member("m1"));
       const before = output.lines.length;
       supervisor.kill("SIGTERM");
       await life.until("it has ended", async () => output.read().at(-1)?.event === "supervisor.ended");
       expect(await supervisor.exited).toBe(0);
       const last = JSON.stringify(output.lines.slice(before));
       expect(last).toMatch(/checkpoint starting: shutdown.*database system is shut down/);
-      await life.cluster.killMemberProcess(life.cluster.member("m1"));
       await supervise(life);
       await life.cluster.start(life.cluster.member("m1"));
       await life.untilWhole();
@@ -137,6 +147,7 @@ describeLife(
 
     part("it ends though nobody reads", async (life) => {
       await raise(life, "repeat('x ', 300)", 1_000);
+      await life.cluster.killMemberProcess(life.cluster.member("m1"));
       supervisor.kill("SIGTERM");
       expect(await supervisor.exited).toBe(0);
     });

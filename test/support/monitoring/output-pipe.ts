@@ -30,7 +30,9 @@ export class OutputPipe {
     for (;;) {
       try {
         const count = readSync(this.#reader, bytes);
-        const lines = (this.#rest + this.#decoder.decode(bytes.subarray(0, count), { stream: true })).split("\n");
+        const lines = (this.#rest + this.#decoder.decode(bytes.subarray(0, count), { stream: true })).split(
+          "\n",
+        );
         this.#rest = lines.pop() ?? "";
         this.lines.push(...lines.map((line) => JSON.parse(line) as OutputLine));
       } catch (error) {
@@ -42,6 +44,7 @@ export class OutputPipe {
 
   /** Reads, and counts the messages of a source that have these words. */
   count(source: string, words: string): number {
-    return this.read().filter((line) => line.source === source && JSON.stringify(line).includes(words)).length;
+    return this.read().filter((line) => line.source === source && JSON.stringify(line).includes(words))
+      .length;
   }
 }

@@ -35,7 +35,11 @@ test("a pipe that nobody reads stops nothing, and its reader hears later how man
   const directory = mkdtempSync(join(tmpdir(), "output-"));
   const output = new OutputPipe(join(directory, "pipe"));
   rmSync(directory, { recursive: true });
-  const child = Bun.spawn([process.execPath, "-e", script], { stdin: "pipe", stdout: output.writer, stderr: "pipe" });
+  const child = Bun.spawn([process.execPath, "-e", script], {
+    stdin: "pipe",
+    stdout: output.writer,
+    stderr: "pipe",
+  });
   expect(Buffer.from((await child.stderr.getReader().read()).value ?? []).toString()).toBe("went on\n");
   await untilTrue("the count", () => output.read().at(-1)?.event === "log.dropped");
   await child.stdin.end();

@@ -1,6 +1,14 @@
 /** The forwarder on real files, with an output that the test stops and lets go on. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { appendFileSync, copyFileSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { LogFields } from "../../../../src/base/log.ts";
@@ -25,7 +33,8 @@ const log = {
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), "forwarder-"));
   paths = statePaths(join(root, "data"));
-  for (const each of [paths.stateDirectory, join(paths.dataDirectory, "log")]) mkdirSync(each, { recursive: true });
+  for (const each of [paths.stateDirectory, join(paths.dataDirectory, "log")])
+    mkdirSync(each, { recursive: true });
   lines = [];
   output.isBehind = false;
 });
@@ -43,21 +52,29 @@ test("a message is one line: when it is whole, with its further lines, and in UT
   write(Buffer.from(" of caf\xe9\nPANIC:  no newline", "latin1"));
   await untilShown("LOG:  half of caf\ufffd");
   await forwarder.end();
-  expect(texts()).toEqual(["LOG:  one", "STATEMENT:  SELECT\n\t1", "LOG:  half of caf\ufffd", "PANIC:  no newline"]);
-});
-
-test.each([20_000, 65_535, 65_536, 200_000])("a message of %d bytes is cut, and the next is whole", async (bytes) => {
-  write(`${"a word\n\t".repeat(bytes).slice(0, bytes - 2)}..\nnext\n`);
-  const tail = new LogTail(null, 0);
-  await tail.look(paths.postgresLogFile);
-  const read: unknown[] = [];
-  while (await tail.read(({ text, isCut }) => read.push([text.length, isCut]) > 0, false));
-  await tail.close();
-  expect(read).toEqual([
-    [MESSAGE_BYTES_MAX, true],
-    [4, false],
+  expect(texts()).toEqual([
+    "LOG:  one",
+    "STATEMENT:  SELECT\n\t1",
+    "LOG:  half of caf\ufffd",
+    "PANIC:  no newline",
   ]);
 });
+
+test.each([20_000, 65_535, 65_536, 200_000])(
+  "a message of %d bytes is cut, and the next is whole",
+  async (bytes) => {
+    write(`${"a word\n\t".repeat(bytes).slice(0, bytes - 2)}..\nnext\n`);
+    const tail = new LogTail(null, 0);
+    await tail.look(paths.postgresLogFile);
+    const read: unknown[] = [];
+    while (await tail.read(({ text, isCut }) => read.push([text.length, isCut]) > 0, false));
+    await tail.close();
+    expect(read).toEqual([
+      [MESSAGE_BYTES_MAX, true],
+      [4, false],
+    ]);
+  },
+);
 
 test("unread lines outlast a rotation and a restart, and none is repeated", async () => {
   let forwarder = start();
@@ -109,7 +126,10 @@ test("the collector is followed into its next file, and into a copy of it", asyn
   const record = (text: string) => `2027-01-31 14:03:00.208 UTC,"${text}\nFROM t"`;
   const add = (name: string, text: string) => appendFileSync(file(name), `${record(text)}\n`);
   const name = (each: string) =>
-    writeFileSync(join(paths.dataDirectory, "current_logfiles"), `csvlog log/${each}.csv\njsonlog log/x.json\n`);
+    writeFileSync(
+      join(paths.dataDirectory, "current_logfiles"),
+      `csvlog log/${each}.csv\njsonlog log/x.json\n`,
+    );
   add("a", "1");
   name("a");
   await untilShown(record("1"));
