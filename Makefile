@@ -51,7 +51,7 @@ IMAGE ?= guacamole:$(VERSION)
 IMAGE_CONTEXT := dist
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-long test-some simulate simulate-long faults soak record record-pages picture bench bench-failover bench-api build prepare package image clean distclean
+.PHONY: help setup demo check static format test test-long test-some simulate simulate-long faults soak record record-pages picture bench bench-failover bench-api build build-arm64 prepare package image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -162,11 +162,14 @@ prepare:
 	  *) $(MAKE) build ;; \
 	esac
 
-package: build $(ARM64_BUN) ## Packages for Debian and Red Hat (amd64, arm64) and for npm, with SHA-256 sums, in dist/packages
+build-arm64: setup $(ARM64_BUN) ## The same executable for arm64, dist/arm64/guacamole
+	@mkdir -p dist/arm64
+	@rm -f dist/arm64/*.js.map
+	@$(COMPILE) --target=bun-linux-arm64 --compile-executable-path=$(ARM64_BUN) --outfile dist/arm64/guacamole
+
+package: build build-arm64 ## Packages for Debian and Red Hat (amd64, arm64) and for npm, with SHA-256 sums, in dist/packages
 	@command -v dpkg-deb >/dev/null || { echo "make package: dpkg-deb is missing (Debian: apt-get install dpkg)" >&2; exit 1; }
 	@command -v rpmbuild >/dev/null || { echo "make package: rpmbuild is missing (Debian: apt-get install rpm)" >&2; exit 1; }
-	@mkdir -p dist/arm64
-	@$(COMPILE) --target=bun-linux-arm64 --compile-executable-path=$(ARM64_BUN) --outfile dist/arm64/guacamole
 	@$(BUN) src/packaging/make-package.ts $(PACKAGE_VERSION) dist/packages amd64=dist/guacamole arm64=dist/arm64/guacamole
 	@cat dist/packages/SHA256SUMS
 

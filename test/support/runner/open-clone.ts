@@ -9,6 +9,7 @@ import { type PostgresUser, postgresUser, succeedsAs } from "../../../src/demo/p
 import { makeReachablePlace } from "../../../src/demo/reachable.ts";
 import { LATER_PGBACKREST_DIRECTORY } from "../backup/later-pgbackrest.ts";
 import { SEAWEEDFS_DIRECTORY } from "../backup/s3-store.ts";
+import { EMULATOR_DIRECTORY } from "../hosts/arm64-emulator.ts";
 import { DEBIAN_BASE } from "../hosts/debian-base.ts";
 import { STOCK_IMAGES } from "../hosts/stock-images.ts";
 import { pgBouncerDirectory, SUITES } from "../pooler/pgbouncer.ts";
@@ -40,6 +41,7 @@ const LINKED: readonly string[] = [
   ".git",
   ".tools/micromamba",
   SEAWEEDFS_DIRECTORY,
+  EMULATOR_DIRECTORY,
   relative(ROOT, DEBIAN_BASE),
   relative(ROOT, STOCK_IMAGES),
 ];

@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { fetchSeaweedFs } from "../backup/s3-store.ts";
+import { needsArm64, prepareArm64 } from "../hosts/arm64-emulator.ts";
 import { makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
 import { makeStockImages } from "../hosts/stock-images.ts";
 import { fetchKubernetes } from "../kubernetes/programs.ts";
@@ -114,6 +115,7 @@ async function main(args: string[]): Promise<number> {
   if (all.flat(2).some(needsPgvector)) prepare(fetchPgvector);
   if (all.flat(2).some(needsSeaweedFs)) prepare(fetchSeaweedFs);
   if (all.flat(2).some(needsImages)) prepare(makeStockImages);
+  if (all.flat(2).some(needsArm64)) prepare(prepareArm64);
   const clone = all.flat(2).some(startsServers) ? openClone() : ownClone;
   if (process.env["RECORD"] === "1" && clone !== ownClone)
     throw new Error(
