@@ -347,6 +347,8 @@ function giveUpInitialization(view: ClusterView, message: string): ClusterDecisi
 function decideReign(view: ClusterView, reign: Reign): ClusterDecision {
   const observation = view.observations.get(reign.primaryId);
   const primary = observation?.status.postgres;
+  // As after a start of all members: it was promoted long ago, and its silence has a limit of its own.
+  if (observation === undefined && reign.lineage !== null) return hold("primary-silent");
   if (
     observation === undefined ||
     primary?.kind !== "primary" ||

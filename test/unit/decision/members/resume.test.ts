@@ -135,6 +135,7 @@ describe("the leader", () => {
     expect(decide(stateWith(), back, since(2_000))).toBe("primary-awaited");
     expect(decide(stateWith(), back, since(7_000))).toStartWith("fence");
     expect(decide(stateWith(), { ...back, m3: at(320) }, since(2_000))).toStartWith("fence");
+    expect(decide(stateWith(), back, { leadingSinceMs: NOW_MS - 100 })).toBe("primary-silent");
     const down = { m2: { postgres: STOPPED }, m3: { postgres: STOPPED } };
     expect(decide(stateWith(), down, since(2_000))).toBe("primary-awaited");
   });
