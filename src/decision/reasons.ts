@@ -83,6 +83,7 @@ export const REASONS = {
   "successor-diverged": "Every standby has WAL that the old primary never had, and lacks some of its WAL.",
   "primary-started-again": "The primary is being restarted in place, as planned.",
   "primary-shutting-down": "The primary shuts down, and no other member could take over.",
+  "primary-ended": "The primary has stopped for the end of its host, and no other member could take over.",
   "primary-awaited": "The members were stopped cleanly. Their primary gets time to come back.",
   "resume-comparing":
     "The primary has ended cleanly. Before it starts again, standbys show where their WAL ends.",

@@ -84,7 +84,9 @@ export function decideResume(view: ClusterView, reign: Reign, lost: Lost): Clust
     postgres.systemIdentifier === view.state.systemIdentifier &&
     postgres.timeline === reign.lineage?.timeline;
   if (status.reason !== "ended-cleanly" || !isOfEpoch) return null;
-  // Whoever stops the server beside its running member does not want it back at once: its host may be about to end.
+  if (status.ending !== undefined)
+    return hasSuccessor(view, reign) ? null : hold("primary-ended", memberName(view.state, reign.primaryId));
+  // Whoever stops the server beside its running member does not want it back at once.
   const wasStopped = status.afterCleanStopMs === undefined && lost.reason !== "lease-ended";
   const isPaused = (view.state.pauses ?? []).length > 0;
   if (wasStopped && (isPaused || hasSuccessor(view, reign))) return null;
@@ -187,20 +189,24 @@ function awaitMember(view: ClusterView, reign: Reign): ClusterDecision | null {
   return nowMs < untilMs ? hold("primary-awaited", memberName(state, reign.primaryId), untilMs) : null;
 }
 
-function isEnding({ postgres, headway, reason }: MemberStatus): boolean {
+function isEnding({ postgres, ending, reason }: MemberStatus): boolean {
   // One that waits for a primary, to be cloned, starts only after a fence.
   const isDown = postgres.kind === "stopped" && postgres.isClean && reason !== "waiting-for-primary";
-  return isDown || headway?.isShuttingDown === true;
+  return isDown || ending !== undefined;
 }
 
 function standbysOf(view: ClusterView, { primaryId }: Reign): readonly Member[] {
   return runningDataMembers(view.state).filter(({ id, data }) => id !== primaryId && data === "ready");
 }
 
+/** One whose host ends would be primary for a few seconds. */
 function hasSuccessor(view: ClusterView, reign: Reign): boolean {
-  return standbysOf(view, reign).some(
-    (member) => heardStandby(view, member.id) !== null && whyNeverPrimary(view.state.spec, member) === null,
-  );
+  return standbysOf(view, reign).some((member) => {
+    const stays = statusIfHeard(view, member.id)?.ending === undefined;
+    return (
+      stays && heardStandby(view, member.id) !== null && whyNeverPrimary(view.state.spec, member) === null
+    );
+  });
 }
 
 /** Since when this leader can have seen the primary down. */

@@ -4,6 +4,7 @@ import { renameSync, rmSync } from "node:fs";
 import { dirname } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { guacamole } from "../../support/tested-binary.ts";
 
 const FILL =
   "DROP TABLE IF EXISTS carts; CREATE UNLOGGED TABLE carts AS SELECT generate_series(1, 1000) AS id";
@@ -21,6 +22,16 @@ async function stopPostgres({ cluster }: ClusterLife, member: LocalMember): Prom
 async function shutDown(life: ClusterLife, members: readonly LocalMember[]): Promise<void> {
   await Promise.all(members.map((member) => life.cluster.killMemberProcess(member)));
   for (const member of members) await stopPostgres(life, member);
+  for (const member of members) await life.cluster.killEverything(member);
+}
+
+/** As hosts that are all shut down at once: each member outlives its server. */
+async function endHosts(life: ClusterLife): Promise<void> {
+  const { members } = life.cluster;
+  const runs = await Promise.all(
+    members.map((each) => guacamole("shutdown", "--config", each.configPath, "--seconds", "3600")),
+  );
+  for (const run of runs) expect(run).toMatchObject({ exitCode: 0 });
   for (const member of members) await life.cluster.killEverything(member);
 }
 
@@ -48,7 +59,7 @@ describeLife(
       await life.bringUp();
       const only = await life.primary();
       const expectKept = await fill(life, only);
-      await shutDown(life, [only]);
+      await endHosts(life);
       await life.cluster.start(only);
       await expectKept();
     });
@@ -81,7 +92,7 @@ describeLife(
       await life.command("topology", "set", "--patience", "20s");
       const [primary, standbys] = [await life.primary(), await life.standbys()];
       const expectKept = await fill(life, primary);
-      await shutDown(life, [primary, ...standbys]);
+      await endHosts(life);
       await Promise.all(standbys.map((each) => life.cluster.start(each)));
       await life.until("the primary is waited for", async () =>
         standbys.some((each) => life.countMemberEvents(each, "primary-awaited") > 0),

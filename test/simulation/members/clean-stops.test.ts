@@ -3,9 +3,9 @@ import { expect, test } from "bun:test";
 import { defined } from "../../../src/base/assert.ts";
 import { messageOf } from "../../../src/base/message-of.ts";
 import { isSettled } from "../../../src/decision/members/decide-stopped-member.ts";
-import { liveWhole } from "./history.ts";
-import { losePower } from "./host.ts";
-import type { Simulation } from "./simulation.ts";
+import { liveWhole } from "../control-plane/history.ts";
+import { losePower } from "../control-plane/host.ts";
+import type { Simulation } from "../control-plane/simulation.ts";
 
 const COUNT = Math.ceil(Number(process.env["CLUSTER_SEEDS"] ?? process.env["SEEDS"] ?? 100) / 8);
 const ONE_SEED = process.env["SEED"];

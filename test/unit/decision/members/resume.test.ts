@@ -129,6 +129,13 @@ describe("the leader", () => {
     expect(decide(stateWith(), { ...ALL, ...ending(1_000) })).toStartWith("fence");
   });
 
+  test("neither starts nor replaces a primary whose host ends together with the others", () => {
+    const ending = { ending: { step: "stopped" } } as const;
+    const all = { m1: ended(ending), m2: at(320, ending), m3: { postgres: STOPPED } };
+    expect(decide(stateWith(), all)).toBe("primary-ended");
+    expect(decide(stateWith(), { ...all, m2: at(320) })).toStartWith("fence");
+  });
+
   test("waits for ports that refuse as for silence, but only after a clean stop of all", () => {
     const since = (ms: number) => ({ leadingSinceMs: NOW_MS - ms, refusedAtMs: NOW_MS });
     const back = { m2: at(320, JUST_STARTED), m3: at(320, JUST_STARTED) };
