@@ -12,6 +12,7 @@ import type { Pause } from "../wakeable-loop.ts";
 import { hintOn, type KubernetesApi, type KubernetesObject } from "./kubernetes-port.ts";
 import {
   APPLIED_ANNOTATION,
+  APPLIED_TO_ANNOTATION,
   appliedMarkOf,
   noteVerdict,
   textIn,
@@ -162,6 +163,7 @@ export class WantedLoop extends LoopBase<WantedLoopOptions> implements SideLoop 
     const annotations = {
       ...metadata.annotations,
       [APPLIED_ANNOTATION]: mark,
+      [APPLIED_TO_ANNOTATION]: consensus.state.clusterId,
       [VERDICT_ANNOTATION]: undefined,
       [SECTIONS_ANNOTATION]: applied.value.join(),
     };

@@ -28,6 +28,8 @@ export function wantedPodsIn(secret: KubernetesObject): Result<WantedPods | null
 
 /** It has `appliedMarkOf` the spec that was applied last. */
 export const APPLIED_ANNOTATION = "guacamole/applied";
+/** It has the id of that cluster. A leader of 0.4.0 does not write it. */
+export const APPLIED_TO_ANNOTATION = "guacamole/applied-to";
 /** It has what has become of a spec that is not applied. */
 export const VERDICT_ANNOTATION = "guacamole/verdict";
 

@@ -3,6 +3,7 @@ import type { KubernetesApi, KubernetesObject } from "../../agent/kubernetes/kub
 import { readSlice } from "../../agent/kubernetes/slice-object.ts";
 import {
   APPLIED_ANNOTATION,
+  APPLIED_TO_ANNOTATION,
   appliedMarkOf,
   textIn,
   verdictIn,
@@ -70,10 +71,15 @@ export class ReleaseReader {
     const { prefix } = this.#wanted;
     const slice = await this.#get("EndpointSlice", `${prefix}-primary`);
     const secret = await this.#get("Secret", `${prefix}-wanted`);
-    const clusterId = slice === null ? undefined : readSlice(slice).stamp?.clusterId;
-    const applied = secret?.metadata.annotations?.[APPLIED_ANNOTATION];
+    const noted = secret?.metadata.annotations ?? {};
+    // After a recovery the slice still names the former cluster.
+    const clusterIds = [
+      noted[APPLIED_TO_ANNOTATION] ?? [],
+      (slice && readSlice(slice).stamp?.clusterId) ?? [],
+    ].flat();
     return {
-      isApplied: secret !== null && clusterId !== undefined && applied === appliedMarkOf(clusterId, secret),
+      isApplied:
+        secret !== null && clusterIds.some((id) => noted[APPLIED_ANNOTATION] === appliedMarkOf(id, secret)),
       verdict: secret && verdictIn(secret),
       pods: await this.#pods(),
     };
