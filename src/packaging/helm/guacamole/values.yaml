@@ -78,7 +78,7 @@ podAnnotations: {}
 disruptionBudget:
   enabled: true
 
-# For the handover, and for PostgreSQL's last checkpoint.
+# For the end of a pod: running transactions get half, and PostgreSQL's last checkpoint at least a third.
 terminationGracePeriodSeconds: 180
 
 # PgBouncer in each pod, behind the Service NAME-pooler. A pod whose pooler does not serve, while another does, is not ready.
