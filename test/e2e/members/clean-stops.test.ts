@@ -102,7 +102,7 @@ describeLife(
     });
 
     part("leave its data alone while it has no majority, also under a lease", async (life) => {
-      await life.command("topology", "set", "--durability", "async");
+      await life.command("topology", "set", "--durability", "async", "--yes");
       const [primary, standbys] = [await life.primary(), await life.standbys()];
       await life.until(
         "it acknowledges alone",

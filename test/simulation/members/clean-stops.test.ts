@@ -52,6 +52,8 @@ const endings = {
     const snapshot = primary.supervisor.volume();
     life.cleanStops.boot(all);
     settle(life);
+    // Until then it resumes once more if no standby has got anything.
+    until(life, "recorded", () => life.world.latest.reign?.resume?.isUsed === true);
     for (const host of all) losePower(host);
     const right = primary.supervisor.volume();
     primary.supervisor.mount(snapshot);
