@@ -4,7 +4,7 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, readlinkSync } from "nod
 import { join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import type { LocalCluster } from "../../src/demo/local-cluster.ts";
-import { archiveOf, OWN_BACKUPS, withBackupDirectory } from "../support/backup/backup-tools.ts";
+import { archiveOf, makeOwned, withBackupDirectory } from "../support/backup/backup-tools.ts";
 import { describeLife, newestPostgres } from "../support/cluster-life.ts";
 import { Arm64, whyNoArm64, whyNoOwnFormats } from "../support/hosts/arm64-emulator.ts";
 import { PatientCluster } from "../support/patient-cluster.ts";
@@ -82,8 +82,14 @@ describeLife(
     });
 
     part("it archives, makes a backup and rehearses it, each by starting itself", async (life) => {
-      await OWN_BACKUPS.setUp(life);
-      await OWN_BACKUPS.backUp(life);
+      const setting = ["backup", "set", "--archive-dir", makeOwned(archiveOf(life)), "--restart"];
+      await life.until("emulation is fast enough for the trial of the archive", async () => {
+        const { exitCode, stderr } = await life.ask(life.cluster.member("m1"), ...setting);
+        if (exitCode !== 0) expect(stderr).toContain("try again");
+        return exitCode === 0;
+      });
+      await life.untilWhole();
+      await life.command("backup", "create");
       expect(readdirSync(archiveOf(life)).filter((name) => /^[0-9A-F]{24}/.test(name))).not.toEqual([]);
       await life.command("backup", "rehearse");
     });
