@@ -45,7 +45,7 @@ RUN mkdir /empty
 
 FROM ${POSTGRES_IMAGE} AS postgres
 ARG MINIMAL=no
-# Another major of PostgreSQL beside the stock image's, for a major upgrade. The stock image's source of packages has them all.
+# Another major of PostgreSQL beside the stock image's, for a major upgrade. It is added to the stock image's source of packages.
 ARG SECOND_MAJOR=""
 # More Debian packages, such as "postgresql-18-pgvector".
 ARG PACKAGES=""
@@ -53,7 +53,7 @@ RUN set -eu; \
     case "${SECOND_MAJOR}" in \
       "") ;; \
       "${PG_MAJOR:-}") echo "SECOND_MAJOR: POSTGRES_IMAGE has ${PG_MAJOR} already; name the other major of the upgrade" >&2; exit 1 ;; \
-      [1-9][0-9]) ;; \
+      [1-9][0-9]) list=/etc/apt/sources.list.d/pgdg.list; [ ! -f $list ] || sed -i "/^deb /s/\$/ ${SECOND_MAJOR}/" $list ;; \
       *) echo "SECOND_MAJOR: '${SECOND_MAJOR}' is no major version; name one, such as 17" >&2; exit 1 ;; \
     esac; \
     set -- ${SECOND_MAJOR:+postgresql-${SECOND_MAJOR}} ${PACKAGES}; \

@@ -178,7 +178,7 @@ export const REASONS = {
   // The member's side.
   witness: "This member has no PostgreSQL.",
   "supervisor-unreachable": "The supervisor does not answer.",
-  "data-directory-foreign": "The data directory holds data of another cluster; it is not touched.",
+  "data-directory-foreign": "The data directory holds data that this member cannot use; it is not touched.",
   "data-directory-missing":
     "The data directory is missing, although this member had data. Mount it again, or rebuild the member with 'guacamole member reinit'.",
   "waiting-for-initialization": "Another member is initialized first.",

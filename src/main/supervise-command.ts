@@ -2,6 +2,7 @@
 import { messageOf } from "../base/message-of.ts";
 import type { SuperviseOptions } from "../cli/client/ports.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
+import { majorOfImage } from "../postgres/stock-image.ts";
 import { installationOf } from "../postgres/versions.ts";
 import { parseWatchdogMode, WATCHDOG_MODES } from "../supervisor/failover/watchdog.ts";
 import { ENVIRONMENT_ID_VARIABLE, watchdogInUse } from "../supervisor/process/started-with.ts";
@@ -20,7 +21,8 @@ export async function supervise({
   watchdog,
   isReplacement,
 }: SuperviseOptions): Promise<number> {
-  const installation = installationOf(binDir, process.env["PATH"] ?? "", majorOfData(dataDir));
+  const major = majorOfData(dataDir) ?? (binDir === null ? majorOfImage(process.env) : null);
+  const installation = installationOf(binDir, process.env["PATH"] ?? "", major);
   if (!installation.ok) return fail(installation.error, EXIT_USAGE);
   const mode = parseWatchdogMode(watchdog.mode);
   if (mode === null) return fail(`--watchdog must be one of ${WATCHDOG_MODES.join(", ")}`, EXIT_USAGE);

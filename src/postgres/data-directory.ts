@@ -8,6 +8,7 @@ import { isMountPoint } from "../disk/mount-point.ts";
 import { type DirectoryId, directoryId } from "../outside/own-processes.ts";
 import { MARKER } from "./data-conventions.ts";
 import { writeDataFile } from "./data-files.ts";
+import { wayOutInImage } from "./stock-image.ts";
 
 /**
  * What a data directory contains, by its files only: nothing, guacamole's data (with its marker), or foreign data, which is never
@@ -57,7 +58,8 @@ export function inspectDataDirectory(dataDirectory: string, major: number): Dire
   if (version !== major) {
     const detail =
       `${dataDirectory} is PostgreSQL ${version}'s, but the programs are PostgreSQL ${major}'s; ` +
-      `install PostgreSQL ${version} as well, or set postgres.bin-dir to where it is`;
+      (wayOutInImage(version) ??
+        `install PostgreSQL ${version} as well, or set postgres.bin-dir to where it is`);
     return { kind: "foreign", detail, isOfOtherMajor: true };
   }
   return { kind: "ours", clusterId };

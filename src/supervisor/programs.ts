@@ -1,5 +1,6 @@
 import { err, ok, type Result } from "../base/result.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
+import { wayOutInImage } from "../postgres/stock-image.ts";
 import { type Installation, installationOf } from "../postgres/versions.ts";
 
 /** PostgreSQL's programs, of the major that the data is: where several are installed, another clone may need others. */
@@ -32,7 +33,7 @@ export class Programs implements Installation {
     if (isFound) return ok(found.value);
     return err(
       `the cluster's PostgreSQL is ${major}, and here are the programs of ${this.major} (${this.binDirectory}): ` +
-        `install PostgreSQL ${major}, or set postgres.bin-dir to where it is`,
+        (wayOutInImage(major) ?? `install PostgreSQL ${major}, or set postgres.bin-dir to where it is`),
     );
   }
 
@@ -46,6 +47,8 @@ export class Programs implements Installation {
     const major = majorOfData(directory) ?? this.major;
     const found = major === this.major ? ok(this.#chosen) : this.ofMajor(major);
     if (found.ok) return found.value;
+    const inImage = wayOutInImage(major);
+    if (inImage !== null) throw new Error(`it is PostgreSQL ${major}'s: ${inImage}`);
     throw new Error(
       `it is PostgreSQL ${major}'s, and this host has ${this.major}. Install PostgreSQL ${major} beside it. If that lies elsewhere, name it as [postgres] bin-dir, and restart guacamole`,
     );

@@ -7,6 +7,7 @@ import { type ControlData, controlOf } from "../../postgres/control-data.ts";
 import { requireMovable } from "../../postgres/major/own-entries.ts";
 import type { UpgradeRun } from "../../postgres/major/pg-upgrade.ts";
 import type { LocalServer } from "../../postgres/major/survey-server.ts";
+import { wayOutInImage } from "../../postgres/stock-image.ts";
 import { isWithin, tablespacesOf } from "../../postgres/tablespaces.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import type { InheritedWal } from "../backup/inherited-wal.ts";
@@ -28,6 +29,8 @@ export type StepResult = Pick<UpgradeReport, "facts" | "made" | "notes">;
 export function newPrograms({ installation, request: { to } }: UpgradeJob): Installation {
   const found = installation.ofMajor(to);
   if (found.ok) return found.value;
+  const inImage = wayOutInImage(to);
+  if (inImage !== null) throw new Error(`PostgreSQL ${to} is not installed: ${inImage}`);
   throw new Error(
     `PostgreSQL ${to} is not installed. It is looked for in /usr/lib/postgresql, /usr/pgsql-*, beside postgres.bin-dir and in guacamole's PATH`,
   );

@@ -13,7 +13,7 @@ import type { PiecePlace } from "../../cluster/major/calls.ts";
 import { holdsData, type UpgradeReport } from "../../cluster/major/major-upgrade.ts";
 import { UPGRADED_DATA } from "../../cluster/member.ts";
 import { unlessMissingSync } from "../../disk/missing.ts";
-import { markDataDirectory } from "../../postgres/data-directory.ts";
+import { markDataDirectory, readMarker } from "../../postgres/data-directory.ts";
 import { removeLent, requireMovable } from "../../postgres/major/own-entries.ts";
 import { removeConfigurations } from "../../postgres/major/pg-upgrade.ts";
 import { withNewData, withPledge, withWal } from "../failover/fencing-state.ts";
@@ -242,7 +242,10 @@ export class Upgrading {
       }
       requireMovable(paths.dataDirectory);
       removeLent(newDirectory);
-      markDataDirectory(newDirectory, data.requireOurs("replace"));
+      // The old major's programs may be gone by now, as with a newer image, and none of them is needed.
+      const old = data.contents();
+      const marker = old.kind === "foreign" && old.isOfOtherMajor ? readMarker(paths.dataDirectory) : null;
+      markDataDirectory(newDirectory, marker?.clusterId ?? data.requireOurs("replace"));
       switching = { epoch, dataId: UPGRADED_DATA + randomUUID(), walDirectory: presentWalOf(paths) };
       this.#job.save({ ...kept, switching });
     }

@@ -10,7 +10,7 @@ import { ClusterStory, LOGIN } from "../cluster-story.ts";
 import { remember, removed } from "../runner/left-behind.ts";
 import { ROOT } from "../source-tree.ts";
 import { NamespaceNetwork } from "./network-namespaces.ts";
-import { PodImages } from "./pod-images.ts";
+import { type Ended, PodImages } from "./pod-images.ts";
 
 const FILE = join(ROOT, "src/packaging/containers/compose.yaml");
 const POSTGRES_PORT = 5432;
@@ -30,6 +30,8 @@ interface Service {
 export class PodCluster extends ClusterStory {
   readonly directory = mkdtempSync(join(tmpdir(), "guacamole-pods-"));
   readonly images = new PodImages(this.directory);
+  /** What a user adds to the file: for each member's container, and for each of PostgreSQL's. */
+  readonly added = { environment: {} as Record<string, string>, volumes: [] as string[] };
   readonly #network = new NamespaceNetwork(3);
 
   constructor() {
@@ -49,6 +51,9 @@ export class PodCluster extends ClusterStory {
     // A namespace stands for the container that holds the network.
     const host = service.network_mode.replace(/^service:|-network$/g, "");
     const namespace = this.#network.hosts[this.names.indexOf(host)]?.name;
+    const isMember = name.endsWith("-member");
+    const volumes = [...service.volumes, ...(isMember ? [] : this.added.volumes)];
+    const environment = { ...service.environment, ...(isMember ? this.added.environment : {}) };
     this.images.podman(
       ...[
         "run",
@@ -61,12 +66,39 @@ export class PodCluster extends ClusterStory {
       ...["--user", service.user, ...(service.read_only ? ["--read-only"] : [])],
       ...(service.shm_size === undefined ? [] : [`--shm-size=${service.shm_size}`]),
       ...service.tmpfs.map((place) => `--tmpfs=${place}`),
-      ...service.volumes.map((volume) => `--volume=${volume}`),
-      ...Object.entries(service.environment ?? {}).map(([key, value]) => `--env=${key}=${value}`),
+      ...volumes.map((volume) => `--volume=${volume}`),
+      ...Object.entries(environment).map(([key, value]) => `--env=${key}=${value}`),
       ...this.#network.hosts.map(({ address }, index) => `--add-host=${this.names[index]}:${address}`),
       service.image,
       ...(service.command ?? []),
     );
+  }
+
+  /** Where the containers reach this process. */
+  get ownAddress(): string {
+    return this.#network.ownAddress;
+  }
+
+  /** Runs a program in a container, while this process goes on. */
+  exec(container: string, ...command: readonly string[]): Promise<Ended> {
+    return this.images.ask("exec", container, ...command);
+  }
+
+  /** The same, which must succeed. @returns its output. */
+  async succeed(container: string, ...command: readonly string[]): Promise<string> {
+    const { exitCode, stdout, stderr } = await this.exec(container, ...command);
+    if (exitCode !== 0) throw new Error(`${command.join(" ")} ended with ${exitCode}: ${stdout}${stderr}`);
+    return stdout.trim();
+  }
+
+  /** Ends a pair in order, and starts it with this image. */
+  async replace(name: string, image: string, volumes: "kept" | "emptied" = "kept"): Promise<void> {
+    const pair = [name, `${name}-member`];
+    for (const container of pair) await this.images.ask("stop", "--time=120", container);
+    this.kill(...pair);
+    const number = this.names.indexOf(name) + 1;
+    if (volumes === "emptied") this.images.podman("volume", "rm", `data${number}`, `member${number}`);
+    for (const container of pair) this.run(container, image);
   }
 
   /** The containers are gone at once, and their volumes stay. */
@@ -81,7 +113,8 @@ export class PodCluster extends ClusterStory {
     return (parse(text, { merge: true }) as { services: Record<string, Service> }).services;
   }
 
-  async startWriting(): Promise<void> {
+  /** @param port on each host: PostgreSQL's, or the pooler's. */
+  async startWriting(port = POSTGRES_PORT): Promise<void> {
     const { reign } = await this.untilWhole();
     const number = this.names.indexOf(reign?.primary ?? "") + 1;
     const socketDirectory = this.images.volume(`sockets${number}`);
@@ -90,7 +123,7 @@ export class PodCluster extends ClusterStory {
       this.#network.hosts.map(({ address }, index) => ({
         name: this.names[index] ?? "",
         host: address,
-        port: POSTGRES_PORT,
+        port,
       })),
     );
   }

@@ -21,6 +21,12 @@ export interface ImageChoices {
   readonly MINIMAL?: string;
 }
 
+export interface Ended {
+  readonly exitCode: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
 export class PodImages {
   readonly #directory: string;
 
@@ -78,6 +84,13 @@ export class PodImages {
     const run = Bun.spawnSync(this.#command(args), { env: this.#environment });
     if (run.success) return run.stdout.toString().trim();
     throw new Error(`podman ${args.join(" ")}: ${run.stderr.toString().slice(-2_000)}`);
+  }
+
+  /** The same while this process goes on, and however it ends. */
+  async ask(...args: readonly string[]): Promise<Ended> {
+    const run = Bun.spawn(this.#command(args), { env: this.#environment, stderr: "pipe" });
+    const [stdout, stderr] = await Promise.all([run.stdout.text(), run.stderr.text()]);
+    return { exitCode: await run.exited, stdout, stderr };
   }
 
   /** The same without waiting. All output goes to this file descriptor. @returns the exit code. */

@@ -20,7 +20,7 @@ const LEFT_OUT = [
 /** What the stock image installs, what the Containerfile adds, and one for `PACKAGES`. */
 const OFFERED = "locales postgresql-17 ca-certificates pgbouncer pgbackrest postgresql-17-pgvector";
 
-/** Like the stock image, it has no CA certificates and no lists of packages, and starts no cluster. */
+/** Like the stock image, it has no CA certificates and no lists of packages, and starts no cluster. Its source names one major, and has only that one here. */
 const POSTGRES = `FROM localhost/debian AS common
 RUN groupadd -r postgres --gid=999 \\
   && useradd -r -g postgres --uid=999 --home-dir=/var/lib/postgresql --shell=/bin/bash postgres \\
@@ -36,7 +36,8 @@ ARG MAJOR
 ARG DATA
 ARG KEPT
 ENV PG_MAJOR=$MAJOR PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/lib/postgresql/$MAJOR/bin PGDATA=$DATA
-RUN apt-get update && apt-get install -y --no-install-recommends postgresql-$MAJOR && rm -rf /var/lib/apt/lists/* \\
+RUN echo "deb [ trusted=yes ] file:${SOURCE_MOUNT} trixie-pgdg main $MAJOR" > /etc/apt/sources.list.d/pgdg.list \\
+  && apt-get update && apt-get install -y --no-install-recommends postgresql-$MAJOR && rm -rf /var/lib/apt/lists/* \\
   && install -d -o postgres -g postgres -m 3777 /var/run/postgresql \\
   && install -d -o postgres -g postgres -m 1777 $KEPT && postgres --version
 VOLUME $KEPT
@@ -77,7 +78,12 @@ for file in apt/*.deb; do
   dpkg-deb --field "$plain"
   printf 'Filename: ./%s\\nSize: %s\\nSHA256: %s\\n\\n' "\${plain#apt/}" "$(stat -c %s "$plain")" "$(sha256sum < "$plain" | cut -c -64)"
 done > Packages
-mv Packages apt
+for component in main 17 18; do
+  place=apt/dists/trixie-pgdg/$component/binary-$(dpkg --print-architecture)
+  mkdir -p $place
+  awk -v RS= -v ORS='\\n\\n' "/^Package: postgresql-$component\\n/" Packages > $place/Packages
+done
+awk -v RS= -v ORS='\\n\\n' '!/^Package: postgresql-1[78]\\n/' Packages > apt/Packages
 
 images() { podman --root="$PWD/storage" --runroot="$run" --storage-driver=overlay --cgroup-manager=cgroupfs --events-backend=none "$@"; }
 stock() {
@@ -89,7 +95,7 @@ trap 'rm -rf "$run"' EXIT
 tar --numeric-owner -C root -c . | images import - localhost/debian
 stock 17 /var/lib/postgresql/data /var/lib/postgresql/data
 stock 18 /var/lib/postgresql/18/docker /var/lib/postgresql
-rm -rf root tree stock storage/libpod
+rm -rf Packages root tree stock storage/libpod
 `;
 
 /** Has `storage`, a store of podman's, and `apt`. */
