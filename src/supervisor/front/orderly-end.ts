@@ -88,9 +88,9 @@ export class OrderlyEnd {
     return { step: this.#step, isCalm: this.#isCalm, isLate: this.#isLate, notes: this.#notes, ...problem };
   }
 
-  /** The member is there. */
+  /** A member that asks, and never says anything to the step that waits for it, gets no answers: the disk thread hangs. */
   hear(word: Word | undefined): void {
-    this.#heardAtMs = this.#options.clock.nowMs();
+    if (word !== undefined || this.#step === "draining") this.#heardAtMs = this.#options.clock.nowMs();
     this.#word = word ?? null;
   }
 

@@ -1,17 +1,16 @@
 /** A pooler that cannot serve does not listen, nobody stays read-only, and PgBouncer's end lets transactions finish. */
 
 import { afterAll, expect } from "bun:test";
-import { chmodSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { WHY_CLOSED } from "../../../src/cluster/pooler/listening.ts";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
-import { statePaths } from "../../../src/supervisor/state-directory.ts";
-import { type ClusterLife, describeLife, stateDirectoryOf } from "../../support/cluster-life.ts";
+import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
+import { asContainer } from "../../support/pooler/as-container.ts";
 import { OpenSession } from "../../support/pooler/open-session.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { bringUpPooled, makePooledCluster, through, untilPooled } from "../../support/pooler/pooled-life.ts";
-import { bareEnvironment, testedBinary } from "../../support/tested-binary.ts";
 
 const refusal = NamespaceNetwork.refusal() ?? whyNoPgBouncer();
 const network = refusal === null ? new NamespaceNetwork(3) : null;
@@ -157,23 +156,8 @@ describeLife(
 
     part("the end of a container lets transactions on its own PostgreSQL finish", async (life) => {
       const m2 = life.cluster.member("m2");
-      const { dataDirectory, host } = m2;
-      const { uid, gid } = statSync(dataDirectory);
-      await life.cluster.killEverything(m2);
-      const user =
-        process.getuid?.() === uid ? [] : ["setpriv", `--reuid=${uid}`, `--regid=${gid}`, "--clear-groups"];
-      const { socketFile } = statePaths(dataDirectory);
-      const places = ["--socket", socketFile, "--data-dir", dataDirectory, "--bin-dir", life.binDirectory];
-      const supervisor = Bun.spawn(
-        [...host.enter, ...user, testedBinary(), "supervise", "--container", ...places],
-        {
-          env: bareEnvironment(),
-          cwd: stateDirectoryOf(m2),
-        },
-      );
-      await life.until("it has the directory", async () => life.cluster.supervisorPid(m2) === supervisor.pid);
-      await life.cluster.start(m2);
-      await untilReadsFrom(life, m2, host.address);
+      const supervisor = await asContainer(life, m2);
+      await untilReadsFrom(life, m2, m2.host.address);
       const reader = new OpenSession(m2, "orders_ro");
       const pid = await reader.begin();
       supervisor.kill("SIGTERM");

@@ -3,6 +3,7 @@ import { expect } from "bun:test";
 import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, socketOf } from "../../support/cluster-life.ts";
+import { asContainer } from "../../support/pooler/as-container.ts";
 import { OpenSession } from "../../support/pooler/open-session.ts";
 import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import {
@@ -63,11 +64,9 @@ async function keepWriting(session: OpenSession): Promise<readonly string[]> {
   return [];
 }
 
-async function comeBack(life: ClusterLife, ...members: readonly LocalMember[]): Promise<void> {
-  for (const member of members) expect(await shutdown(member, "--cancel")).toMatchObject({ exitCode: 0 });
-  await life.until("they run", async () =>
-    members.every((each) => life.cluster.postmasterPid(each) !== null),
-  );
+async function comeBack(life: ClusterLife, member: LocalMember): Promise<void> {
+  expect(await shutdown(member, "--cancel")).toMatchObject({ exitCode: 0 });
+  await life.until("it runs", async () => life.cluster.postmasterPid(member) !== null);
   await life.untilWhole();
   await untilPooled(life);
 }
@@ -164,6 +163,7 @@ describeLife(
 
     part("when all end together, a transaction still commits, and nobody is promoted", async (life) => {
       const [primary, ...standbys] = await roles(life);
+      await life.sql(primary, "CREATE UNLOGGED TABLE kept AS SELECT 1");
       const session = direct(primary);
       const commit = await begin(session, "INSERT INTO rows VALUES ('last')");
       const note = `Waiting for the primary ${primary.name}, which ends too.`;
@@ -178,8 +178,11 @@ describeLife(
         "shut down in recovery",
       ]);
       await session.end();
-      await comeBack(life, primary, ...standbys);
-      expect(await count(life, "last")).toBe("1");
+      await Promise.all(life.cluster.members.map((each) => life.cluster.killEverything(each)));
+      await Promise.all(life.cluster.members.map((each) => life.cluster.start(each)));
+      await life.untilWhole();
+      await untilPooled(life);
+      expect([await count(life, "last"), await life.sql(primary, "TABLE kept")]).toEqual(["1", "1"]);
     });
 
     part("a transaction that does not end is cut off in time, and the primary hands over", async (life) => {
@@ -193,27 +196,54 @@ describeLife(
       await comeBack(life, primary);
     });
 
-    part("a primary without a majority waits for no handover, no commit and no standby", async (life) => {
-      const [primary, ...standbys] = await roles(life);
-      for (const each of standbys) life.cluster.freezeEverything(each);
-      const stuck = through(life, primary, "INSERT INTO rows VALUES ('stuck')");
-      const { exitCode, stderr } = await shutdown(primary, "--seconds", "90");
-      expect({ exitCode, stderr }).toEqual({
-        exitCode: 0,
-        stderr: expect.stringContaining("Nothing is handed over"),
-      });
-      expect(stderr).not.toContain("no time left");
-      expect((await stuck).exitCode).not.toBe(0);
-      expect(controlState(life, primary)).toBe("shut down");
-      for (const each of standbys) life.cluster.thawEverything(each);
+    part("a container that only gets SIGTERM hands over, too", async (life) => {
+      const [, member] = await roles(life);
+      const supervisor = await asContainer(life, member);
+      await life.untilWhole();
+      await life.command("switchover", member.name, "--yes");
+      const { switchoverCount, failoverCount } = await life.untilWhole();
+      supervisor.kill("SIGTERM");
+      expect(await supervisor.exited).toBe(0);
+      await life.successorOf(member);
+      await life.until(
+        "the member has another supervisor",
+        async () => life.cluster.postmasterPid(member) !== null,
+      );
+      expect(await life.untilWhole()).toMatchObject({ switchoverCount: switchoverCount + 1, failoverCount });
+      await untilPooled(life);
     });
+
+    for (const durability of ["quorum", "async"])
+      part(
+        `a primary without a majority waits for no handover, commit or standby: ${durability}`,
+        async (life) => {
+          await life.command("topology", "set", "--durability", durability, "--yes");
+          await life.seen(
+            "that is in force",
+            ({ reign }) => (reign?.cohort.k === 0) === (durability === "async"),
+          );
+          const [primary, ...standbys] = await roles(life);
+          for (const each of standbys) life.cluster.freezeEverything(each);
+          const written = through(life, primary, "INSERT INTO rows VALUES ('alone')");
+          const { exitCode, stderr } = await shutdown(primary, "--seconds", "90");
+          expect([exitCode, controlState(life, primary)]).toEqual([0, "shut down"]);
+          if (durability === "quorum") {
+            expect(stderr).toContain("Nothing is handed over");
+            expect(stderr).not.toContain("no time left");
+          }
+          expect((await written).exitCode === 0).toBe(durability === "async");
+          for (const each of standbys) life.cluster.thawEverything(each);
+          await life.successorOf(primary);
+          await comeBack(life, primary);
+        },
+      );
 
     part(
       "without a member and a supervisor, PostgreSQL and PgBouncer are stopped all the same",
       async (life) => {
-        const standby = life.cluster.members.find((each) => life.cluster.postmasterPid(each) !== null);
-        const supervisor = standby === undefined ? null : life.cluster.supervisorPid(standby);
-        if (standby === undefined || supervisor === null) throw new Error("two hosts still run");
+        const [, standby] = await roles(life);
+        const supervisor = life.cluster.supervisorPid(standby);
+        if (supervisor === null) throw new Error("it has a supervisor");
         await life.cluster.killMemberProcess(standby);
         process.kill(supervisor, "SIGKILL");
         expect(await shutdown(standby)).toMatchObject({ exitCode: 0 });

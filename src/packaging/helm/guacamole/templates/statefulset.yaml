@@ -65,6 +65,8 @@ spec:
             initialDelaySeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            # A member that hangs takes no SIGTERM, and would get the pod's whole grace period.
+            terminationGracePeriodSeconds: 10
           # The next pod may end only when this one receives WAL. Replay does not count, since it may be delayed.
           readinessProbe:
             httpGet: { path: "/readiness?replication_state=streaming&mode=write&lag=16MB", port: 8007 }
