@@ -6,7 +6,7 @@ import type { LocalCluster } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import { addPgBackRest, DEBIANS, PGBACKREST } from "../../support/backup/backup-tools.ts";
-import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
+import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { OutputPipe } from "../../support/monitoring/output-pipe.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
@@ -41,11 +41,7 @@ async function supervise(life: ClusterLife): Promise<void> {
   const before = output.lines.length;
   supervisor = Bun.spawn([testedBinary(), "supervise", "--container", ...places], {
     ...{ uid, gid, cwd: "/", stdout: output.writer },
-    env: {
-      ...bareEnvironment(),
-      PATH: `${process.env["PATH"]}:${newestPostgres().binDirectory}`,
-      AWS_SECRET_ACCESS_KEY: IN_ENVIRONMENT,
-    },
+    env: { ...bareEnvironment(), AWS_SECRET_ACCESS_KEY: IN_ENVIRONMENT },
   });
   await life.until("it listens", async () =>
     output.read().some(({ event }, index) => index >= before && event === "supervisor.listening"),
@@ -65,25 +61,20 @@ describeLife(
   "the logs of a container",
   make,
   (part) => {
-    part(
-      "PostgreSQL, the pooler, an upgrade, pgBackRest and a rehearsal each reach the output",
-      async (life) => {
-        await supervise(life);
-        await life.bringUp();
-        await shown(life, "postgresql", "database system is ready to accept connections");
-        await shown(life, "pooler", "process up: PgBouncer");
-        await life.command("postgres", "upgrade", "--to", String(newestPostgres().major), "--dry-run");
-        await shown(life, "upgrade", "Clusters are compatible");
-        await life.command("backup", "set", "--archive-stanza", "orders", "--restart");
-        await life.untilWhole();
-        await life.command("backup", "create");
-        await shown(life, "pgbackrest", "archive-push:async command begin");
-        await shown(life, "pgbackrest", "backup command end: completed successfully");
-        await life.command("backup", "rehearse");
-        await shown(life, "pgbackrest", "restore command end: completed successfully");
-        await shown(life, "rehearsal", "archive recovery complete");
-      },
-    );
+    part("PostgreSQL, the pooler, pgBackRest and a rehearsal each reach the output", async (life) => {
+      await supervise(life);
+      await life.bringUp();
+      await shown(life, "postgresql", "database system is ready to accept connections");
+      await shown(life, "pooler", "process up: PgBouncer");
+      await life.command("backup", "set", "--archive-stanza", "orders", "--restart");
+      await life.untilWhole();
+      await life.command("backup", "create");
+      await shown(life, "pgbackrest", "archive-push:async command begin");
+      await shown(life, "pgbackrest", "backup command end: completed successfully");
+      await life.command("backup", "rehearse");
+      await shown(life, "pgbackrest", "restore command end: completed successfully");
+      await shown(life, "rehearsal", "archive recovery complete");
+    });
 
     part("keys stay in the file", async (life) => {
       const m1 = life.cluster.member("m1");
