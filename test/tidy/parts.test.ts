@@ -61,7 +61,7 @@ describe("the parts of the tests", () => {
     const filled = Object.keys(LONG_PARTS).filter((name) => pathsOf(LONG_PARTS[name] ?? []).length > 0);
     expect(chosen(true)).toEqual(new Set(filled));
     expect(chosen(false)).toEqual(
-      new Set(filled.filter((name) => !/^(packages|ansible|production|kubernetes|manual-)/.test(name))),
+      new Set(filled.filter((name) => !/^(packages|ansible|production|kubernetes|kubelet|manual-)/.test(name))),
     );
     expect(() => partOfCommit("unknown", true)).toThrow("no hash");
   });

@@ -305,6 +305,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   ansible: onHosts(MANUAL, "ansible"),
   production: onHosts(MANUAL, "production"),
   kubernetes: onHosts(PACKAGES, "kubernetes"),
+  kubelet: onHosts(PACKAGES, "kubelet"),
 
   // The manual: from the installation to daily work.
   "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "first-day", "api", "monitoring"),
@@ -412,6 +413,11 @@ export function needsDebian({ path }: TestRun): boolean {
 /** Whether a run may build container images. */
 export function needsImages({ path }: TestRun): boolean {
   return path.includes(PACKAGES) && !path.includes("rpm-");
+}
+
+/** Whether a run boots the guest that has a kubelet. */
+export function needsGuest({ path }: TestRun): boolean {
+  return path.includes(`${PACKAGES}/kubelet`);
 }
 
 /** Whether a run includes the test that starts Patroni on this machine. */

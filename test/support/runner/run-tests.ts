@@ -12,6 +12,7 @@ import { parseArgs } from "node:util";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { fetchSeaweedFs } from "../backup/s3-store.ts";
 import { needsArm64, prepareArm64 } from "../hosts/arm64-emulator.ts";
+import { makeGuestBase } from "../guest/guest-root.ts";
 import { makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
 import { makeStockImages } from "../hosts/stock-images.ts";
 import { fetchKubernetes } from "../kubernetes/programs.ts";
@@ -28,6 +29,7 @@ import {
   LONG_PARTS,
   lanesOf,
   needsDebian,
+  needsGuest,
   needsImages,
   needsKubernetes,
   needsPatroni,
@@ -112,6 +114,7 @@ async function main(args: string[]): Promise<number> {
   if (all.flat(2).some(startsServers)) prepare(fetchLaterPgBackRest);
   if (all.flat(2).some(needsPatroni)) prepare(fetchPatroni);
   if (all.flat(2).some(needsKubernetes)) prepare(fetchKubernetes);
+  if (all.flat(2).some(needsGuest)) for (const each of [fetchKubernetes, makeGuestBase]) prepare(each);
   if (all.flat(2).some(needsPgvector)) prepare(fetchPgvector);
   if (all.flat(2).some(needsSeaweedFs)) prepare(fetchSeaweedFs);
   if (all.flat(2).some(needsImages)) prepare(makeStockImages);
