@@ -51,7 +51,7 @@ IMAGE ?= guacamole:$(VERSION)
 IMAGE_CONTEXT := dist
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-long test-some simulate simulate-long faults soak record record-pages picture bench bench-failover bench-api build build-arm64 prepare package image clean distclean
+.PHONY: help setup demo check static format test test-long test-release test-some simulate simulate-long faults soak record record-pages picture bench bench-failover bench-api build build-arm64 prepare package image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -105,6 +105,10 @@ test: static build ## Each promise once, on real PostgreSQL too (fifteen minutes
 test-long: build ## All the rest (two hours), or a part of ten minutes: PART=faults (PART=--help lists them)
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@$(RUN_TESTS) $(or $(PART),long)
+
+test-release: build ## Before a release: three members of the chart under a real kubelet, in an emulated guest (root; most of an hour)
+	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
+	@$(RUN_TESTS) --complete before-release
 
 test-some: build ## Some files or folders: TESTS="test/e2e/failover/failover.test.ts test/unit/raft"
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null

@@ -29,7 +29,9 @@ const inPod = (container: string, command: string) => `kubectl exec ${POD} -c ${
 const sql = (story: KubeletCluster, text: string) =>
   story.run(inPod("postgres", `psql -XAtq -v ON_ERROR_STOP=1 -c "${text}"`));
 const untilReady = (story: KubeletCluster) =>
-  story.run(`kubectl wait --for=create pod/${POD}; kubectl wait --for=condition=Ready pod/${POD} --timeout=5m`);
+  story.run(
+    `kubectl wait --for=create pod/${POD}; kubectl wait --for=condition=Ready pod/${POD} --timeout=5m`,
+  );
 const restartsOf = async (story: KubeletCluster) =>
   containersOf(await story.pod(POD)).map(({ name, restartCount }) => [name, restartCount]);
 
@@ -73,7 +75,10 @@ describeStory(
       const log = await story.run(`kubectl logs ${POD} -c postgres`);
       const lines = log.split("\n").map((line) => JSON.parse(line));
       expect(lines).toContainEqual(
-        expect.objectContaining({ source: "postgresql", text: expect.stringContaining("said by PostgreSQL") }),
+        expect.objectContaining({
+          source: "postgresql",
+          text: expect.stringContaining("said by PostgreSQL"),
+        }),
       );
       expect(lines).toContainEqual(expect.objectContaining({ source: "pooler" }));
     });
@@ -82,7 +87,7 @@ describeStory(
       const restarts = "{.status.initContainerStatuses[0].restartCount}";
       const session = await story.run(`{
           echo "SELECT 'before', pg_backend_pid();"
-          until grep -q before session; do sleep 1; done
+          until grep -qs before session; do sleep 1; done
           kill -STOP "$(pgrep -f '^/usr/local/bin/guacamole run$')"
           kubectl wait pod/${POD} --for=jsonpath='${restarts}'=1 --timeout=5m >/dev/null
           kubectl wait pod/${POD} --for=condition=Ready --timeout=1m >/dev/null
@@ -107,7 +112,8 @@ describeStory(
         /supervisor\.end\.begun.*database system is shut down/s,
       );
       const mount = `type=bind,src=${volumeOf(POD)},dst=/volume,options=rbind:ro`;
-      const control = await story.run(`ctr --namespace k8s.io run --rm --mount ${mount} ${POSTGRES_IMAGE} control \\
+      const control =
+        await story.run(`ctr --namespace k8s.io run --rm --mount ${mount} ${POSTGRES_IMAGE} control \\
         sh -c '/usr/lib/postgresql/*/bin/pg_controldata /volume/data'`);
       expect(control).toMatch(/^Database cluster state: +shut down$/m);
     });

@@ -5,6 +5,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import {
   allBut,
+  BEFORE_RELEASE,
   CHECK,
   type Lanes,
   LONG_PARTS,
@@ -21,7 +22,7 @@ const files = readTypeScript("test")
   .filter((path) => path.endsWith(".test.ts"));
 
 const pathsOf = (lanes: Lanes): readonly string[] => lanes.flat().map(({ path }) => path);
-const everything = [TEST, ...Object.values(LONG_PARTS)].flatMap(pathsOf);
+const everything = [TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flatMap(pathsOf);
 
 function isIn(file: string, paths: readonly string[]): boolean {
   return paths.some((path) => file === path || file.startsWith(`${path}/`));
@@ -41,7 +42,7 @@ describe("the parts of the tests", () => {
   });
 
   test("leave out no test by a pattern", () => {
-    const runs = [TEST, ...Object.values(LONG_PARTS)].flat(2);
+    const runs = [TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flat(2);
     expect(files.filter((file) => !isWhole(file, runs))).toEqual([]);
     const some = (...patterns: readonly string[]) => patterns.map((only) => ({ path: "a", only }));
     expect(isWhole("a/b.test.ts", some("one|two", allBut("one|two")))).toBe(true);
@@ -61,7 +62,9 @@ describe("the parts of the tests", () => {
     const filled = Object.keys(LONG_PARTS).filter((name) => pathsOf(LONG_PARTS[name] ?? []).length > 0);
     expect(chosen(true)).toEqual(new Set(filled));
     expect(chosen(false)).toEqual(
-      new Set(filled.filter((name) => !/^(packages|ansible|production|kubernetes|kubelet|manual-)/.test(name))),
+      new Set(
+        filled.filter((name) => !/^(packages|ansible|production|kubernetes|kubelet|manual-)/.test(name)),
+      ),
     );
     expect(() => partOfCommit("unknown", true)).toThrow("no hash");
   });

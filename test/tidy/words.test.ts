@@ -35,7 +35,7 @@ const BANS: readonly Ban[] = [
     instead: "member",
     within: CODE,
     // axe-core's word for elements, and Kubernetes' for hosts.
-    outside: /^test\/(support\/console\/judge-page\.ts|support\/kubernetes\/|packages\/kubernetes)/,
+    outside: /^test\/(support\/console\/judge-page\.ts|support\/kubernetes\/|packages\/kube)/,
     sample: "nodes.map(f)",
   },
   {

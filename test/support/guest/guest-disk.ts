@@ -43,10 +43,13 @@ export function makeGuestDisk(directory: string, images: PodImages, names: reado
   const all = [...names, makeSandboxImage(directory, images)];
   images.podman("save", "--multi-image-archive", "--output", join(directory, "images.tar"), ...all);
   const programs = [...KUBERNETES.map(programPath), COREDNS];
-  const done = Bun.spawnSync(["unshare", "--mount", "--pid", "--fork", "sh", "-euc", RECIPE, "sh", ...programs], {
-    cwd: directory,
-    env: { ...process.env, BASE: GUEST_BASE, INSIDE: join(import.meta.dir, "inside"), CHART },
-  });
+  const done = Bun.spawnSync(
+    ["unshare", "--mount", "--pid", "--fork", "sh", "-euc", RECIPE, "sh", ...programs],
+    {
+      cwd: directory,
+      env: { ...process.env, BASE: GUEST_BASE, INSIDE: join(import.meta.dir, "inside"), CHART },
+    },
+  );
   if (!done.success) throw new Error(`making the guest's disk: ${done.stderr.toString().slice(-2000)}`);
   return join(directory, "disk");
 }

@@ -18,6 +18,8 @@ const IMAGE = `docker.io/library/guacamole:${version}`;
 export const POSTGRES_IMAGE = `${IMAGE}-postgres`;
 /** Of the guest's clock, for one script. Only what hangs takes so long. */
 const SECONDS_MAX = 400;
+/** The same for one event. */
+const WAIT_SECONDS = 200;
 
 export interface ContainerStatus {
   readonly name: string;
@@ -102,7 +104,17 @@ export class KubeletCluster extends ClusterStory {
   /** Waits until a command of the node's shell succeeds. */
   async untilWorks(command: string): Promise<void> {
     await this.run(`until { ${command}; } >/run/$$.last 2>&1; do
-      [ $SECONDS -lt ${SECONDS_MAX - 100} ] || { cat /run/$$.last; exit 1; }; sleep 2; done`);
+      [ $SECONDS -lt ${WAIT_SECONDS} ] || { cat /run/$$.last; exit 1; }; sleep 2; done`);
+  }
+
+  /** Waits until a member says so of the cluster, by the guest's clock. */
+  async untilSeen(isWanted: (seen: ClusterDocument) => boolean): Promise<ClusterDocument> {
+    const uptime = async () => Number.parseFloat(await this.run("cat /proc/uptime"));
+    for (const last = (await uptime()) + WAIT_SECONDS; (await uptime()) < last; await this.run("sleep 3")) {
+      const seen = await this.seenByAny();
+      if (seen !== null && isWanted(seen)) return seen;
+    }
+    throw new Error("waited in vain for the cluster's status");
   }
 
   async write(file: string, text: string): Promise<void> {
@@ -121,7 +133,9 @@ export class KubeletCluster extends ClusterStory {
   /** Waits until a pod is gone. @returns its last status. */
   async untilGone({ metadata: { name, uid } }: SeenPod): Promise<SeenPod> {
     await this.untilWorks(`[ ! -d /var/lib/kubelet/pods/${uid} ]`);
-    await this.untilWorks(`now=$(kubectl get pod ${name} --ignore-not-found -o jsonpath={.metadata.uid}) && [ "$now" != ${uid} ]`);
+    await this.untilWorks(
+      `now=$(kubectl get pod ${name} --ignore-not-found -o jsonpath={.metadata.uid}) && [ "$now" != ${uid} ]`,
+    );
     return JSON.parse(await this.run(`grep '"uid":"${uid}"' /var/log/pods.jsonl | tail -1`));
   }
 

@@ -382,10 +382,14 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   "soak-judges": [paths("test/soak/judges.test.ts")],
 };
 
+/** `make test-release`: too slow for a part, so no commit's hash chooses it. */
+export const BEFORE_RELEASE: Lanes = onHosts(PACKAGES, "kubelet-cluster");
+
 /** What each name on the command line stands for; null: it is none of these, but a path. */
 export function lanesOf(name: string): Lanes | null {
   if (name === "check") return CHECK;
   if (name === "test") return TEST;
+  if (name === "before-release") return BEFORE_RELEASE;
   return Object.hasOwn(LONG_PARTS, name) ? (LONG_PARTS[name] ?? null) : null;
 }
 

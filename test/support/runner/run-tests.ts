@@ -11,8 +11,8 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { fetchSeaweedFs } from "../backup/s3-store.ts";
-import { needsArm64, prepareArm64 } from "../hosts/arm64-emulator.ts";
 import { makeGuestBase } from "../guest/guest-root.ts";
+import { needsArm64, prepareArm64 } from "../hosts/arm64-emulator.ts";
 import { makeDebianBase, whyNoDebian } from "../hosts/debian-base.ts";
 import { makeStockImages } from "../hosts/stock-images.ts";
 import { fetchKubernetes } from "../kubernetes/programs.ts";
@@ -44,7 +44,7 @@ import { closingLine, isSuccess } from "./test-report.ts";
 
 const USAGE = `usage: bun test/support/runner/run-tests.ts [OPTION…] NAME|PATH…
 
-NAME is check, test, long (all that test leaves out), or a part of it: ${Object.keys(LONG_PARTS).join(", ")}.
+NAME is check, test, before-release, long (all that these leave out), or a part of it: ${Object.keys(LONG_PARTS).join(", ")}.
 
   --then-part-of COMMIT   one of these parts afterwards, chosen by the commit's hash
   --complete              the machine should have all that tests need: a skipped test fails, and so does a missing PostgreSQL
