@@ -249,7 +249,7 @@ describeStory(
       const { members } = await story.seen("one is kept", (seen) => seen.members.some(isStopped));
       const kept = members.find(isStopped)?.name ?? "";
       await story.replace(kept, NEW);
-      await untilStatusSays(story, "SECOND_MAJOR=17");
+      await untilStatusSays(story, "foreign-data");
       const rollback = await story.exec(
         "db1-member",
         "guacamole",

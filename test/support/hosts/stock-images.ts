@@ -5,11 +5,13 @@
  */
 import { existsSync, mkdirSync, realpathSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { fetchPostgres } from "../postgres/fetch-postgres.ts";
+import { fetchFromConda } from "../postgres/fetch-postgres.ts";
 import { ROOT } from "../source-tree.ts";
 
 /** Where a build has to mount `PACKAGE_SOURCE`. It is the only source that the images know. */
 export const SOURCE_MOUNT = "/srv/apt";
+
+const HOME_OF_18 = "/usr/lib/postgresql/18";
 
 /** As in a slim image. The JIT compiler goes too: it is half of the image, and PostgreSQL does without. */
 const LEFT_OUT = [
@@ -39,7 +41,8 @@ ENV PG_MAJOR=$MAJOR PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin
 RUN echo "deb [ trusted=yes ] file:${SOURCE_MOUNT} trixie-pgdg main $MAJOR" > /etc/apt/sources.list.d/pgdg.list \\
   && apt-get update && apt-get install -y --no-install-recommends postgresql-$MAJOR && rm -rf /var/lib/apt/lists/* \\
   && install -d -o postgres -g postgres -m 3777 /var/run/postgresql \\
-  && install -d -o postgres -g postgres -m 1777 $KEPT && postgres --version
+  && install -d -o postgres -g postgres -m 1777 $KEPT \\
+  && runuser -u postgres -- /usr/lib/postgresql/$MAJOR/bin/initdb --no-sync /tmp/tried && rm -r /tmp/tried
 VOLUME $KEPT
 STOPSIGNAL SIGINT
 CMD ["postgres"]
@@ -59,15 +62,13 @@ echo 'deb [trusted=yes] file:${SOURCE_MOUNT} ./' > root/etc/apt/sources.list
 printf '#!/bin/sh\\nexit 101\\n' > root/usr/sbin/policy-rc.d
 chmod 755 root/usr/sbin/policy-rc.d
 
-home=tree/usr/lib/postgresql/18
+home=tree${HOME_OF_18}
 mkdir -p tree/DEBIAN $home/lib
 grep -ohE '"(bin/[^"]+|lib/[^"/]+\\.so|share/[^"]+)"' "$1"/conda-meta/postgresql-18*.json "$1"/conda-meta/libpq-18*.json | tr -d '"' |
   grep -v llvmjit | sort -u | tar -C "$1" -ch -T - | tar -C $home -x
 (cd $home && ls bin/* lib/*) | (cd "$1" && xargs -d '\\n' ldd) | sed -n 's/^\\t.* => \\(.*\\) (0x.*/\\1/p' | grep -F "$1/" |
   sed 's,.*/,,' | sort -u | while read -r name; do cp -L "$1/lib/$name" $home/lib; done
-zones=$("$1/bin/pg_config" --configure | sed "s/.*--with-system-tzdata=\\([^']*\\)'.*/\\1/")
-mkdir -p "tree$(dirname "$zones")"
-ln -s /usr/share/zoneinfo "tree$zones"
+ln -s /usr/share/zoneinfo $home/share/zoneinfo
 printf '%s\\n' 'Package: postgresql-18' 'Version: 18' 'Architecture: all' 'Depends: postgresql-common, tzdata' \\
   'Maintainer: tests <tests@localhost>' 'Description: PostgreSQL 18 for tests' > tree/DEBIAN/control
 dpkg-deb --root-owner-group -Znone --build tree apt/postgresql-18.deb
@@ -117,7 +118,9 @@ export function whyNoStockImages(): string | null {
 export function makeStockImages(): void {
   if (existsSync(STOCK_IMAGES) || whyNoStockImages() !== null) return;
   process.stdout.write("tests: making the images that ours are built on, once: some minutes\n");
-  const postgres = realpathSync(dirname(fetchPostgres("18", join(ROOT, ".tools"))));
+  // An installation finds its files only at the path that it was made for.
+  const wanted = ["postgresql=18", `--relocate-prefix=${HOME_OF_18}`];
+  const postgres = realpathSync(dirname(fetchFromConda("image-postgresql-18", wanted, join(ROOT, ".tools"))));
   const unfinished = `${STOCK_IMAGES}.${process.pid}`;
   mkdirSync(join(unfinished, "stock"), { recursive: true });
   try {
