@@ -466,8 +466,10 @@ export class MemberLoop {
       status.startProblem ??
       null;
     this.#sequence += 1;
+    const reports = merge(this.#options.reports());
+    if (reports.ending !== undefined && consensus.state.reign?.primaryId === selfId) this.#start.noteEnding();
     this.#status = {
-      ...merge(this.#options.reports()),
+      ...reports,
       memberId: selfId,
       bootId,
       life,

@@ -105,7 +105,7 @@ export interface MemberStatus
   readonly leaseEndedIn?: Epoch;
   /** For how long the appointed primary has served no clients. Absent: it does, or never did, or an older release. */
   readonly downMs?: number;
-  /** For how long: this process found PostgreSQL cleanly stopped, and has seen no primary run since. Absent: not so, or an older release. */
+  /** For how long: this process found PostgreSQL cleanly stopped, or saw the end of its host stop the primary, and has seen no primary run since. Absent: not so, or an older release. */
   readonly afterCleanStopMs?: number;
   /** What makes new sessions read-only. Absent: nothing does, or that is unknown. */
   readonly readOnly?: ReadOnlyDefaults;
@@ -204,6 +204,8 @@ export interface MemberStatus
 export interface Reach extends Position {
   /** It has whole records at least up to here, on that timeline. Absent: the files do not show that. */
   readonly wholeLsn?: Lsn;
+  /** `pg_resetwal`, or a start by hand with `wal_level = minimal`, has left an end that no standby can reach. Absent: not so. */
+  readonly isReset?: true;
 }
 
 /** When a supervisor has seen a server run on this volume, by the host's wall clock. */

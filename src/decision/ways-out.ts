@@ -9,7 +9,8 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "It continues by itself, or is given up after 30 s without progress; then a failover may follow.",
   "primary-shutting-down": "It continues by itself, or is ended by force after 30 s without progress.",
   "primary-ended": "It starts again with its host, or after 'guacamole shutdown --cancel' there.",
-  "primary-awaited": "Start that member. Otherwise a failover follows, which empties unlogged tables.",
+  "primary-awaited":
+    "Start that member. Otherwise a failover follows, which empties unlogged tables; 'guacamole pause' holds it.",
   "resume-comparing": "It continues by itself, within a minute.",
   "primary-resuming":
     "It continues by itself. If PostgreSQL does not start, mend what its member reports; a standby that can take over does.",

@@ -25,6 +25,8 @@ export interface ControlData {
   readonly walSegmentBytes: number;
   readonly walPageBytes: number;
   readonly hasChecksums: boolean;
+  /** `wal_level` is `minimal`, as `pg_resetwal` leaves it. Absent: it is higher. */
+  readonly isMinimal?: true;
   /** The lines that are fixed when PostgreSQL is compiled. A server does not start on data with others. */
   readonly build: Readonly<Record<string, string>>;
   /**
@@ -130,6 +132,7 @@ export function parseControlData(text: string): Result<ControlData, string> {
     walSegmentBytes,
     walPageBytes,
     hasChecksums: Number(fields.get("Data page checksum version")) > 0,
+    ...(fields.get("wal_level setting") === "minimal" ? { isMinimal: true } : {}),
     build: Object.fromEntries([...fields].filter(([name]) => OF_BUILD.test(name))),
     consistentAt: consistentAt(fields),
     limits: {

@@ -24,6 +24,11 @@ export class StartWatch {
     return !this.#isMet;
   }
 
+  /** The appointed primary's host ends. If that is cancelled, its server is wanted back as after a boot. */
+  noteEnding(): void {
+    this.#hasSeenOpen = false;
+  }
+
   /** Call it for each status. @param primary the appointed primary's, as it was last heard. */
   status(
     { postgres, told }: LocalStatus,

@@ -104,6 +104,9 @@ function allow(
   const { resume, epoch } = reign;
   if (status.mayStartAlone === true && (reign.pendingCohort ?? reign.cohort).k > 0)
     return "its version of PostgreSQL may acknowledge commits alone just after a start";
+  // After a crash that looks like a clean end beyond all standbys. They would be cloned, and lose the commits that only they have.
+  if (status.reach?.isReset === true && standbysOf(view, reign).length > 0)
+    return "its WAL was reset (pg_resetwal, or wal_level minimal), and no standby can follow that";
   if (resume !== undefined && (fromLsn < resume.fromLsn || (fromLsn === resume.fromLsn && resume.isUsed)))
     return "it has run again since that end";
   const endLsn = Math.max(fromLsn, status.reach?.wholeLsn ?? fromLsn) as Lsn;

@@ -67,7 +67,8 @@ export class WalReach {
     const wholeLsn =
       (isFinal ? await this.#afterCheckpoint(control) : null) ??
       (await this.#whole({ timeline, lsn: (lsn - control.walPageBytes) as Lsn }));
-    return { timeline, lsn, ...(wholeLsn === null ? {} : { wholeLsn }) };
+    const reset = control.isMinimal === true ? { isReset: control.isMinimal } : {};
+    return { timeline, lsn, ...(wholeLsn === null ? {} : { wholeLsn }), ...reset };
   }
 
   /** A primary that has ended cleanly ends exactly there: a standby with more shows that this data is a snapshot. */

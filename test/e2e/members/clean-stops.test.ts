@@ -1,9 +1,10 @@
 /** Hosts are shut down and started again. A primary that ended cleanly, and that nobody replaced, has its unlogged rows afterwards. */
 import { expect } from "bun:test";
 import { renameSync, rmSync } from "node:fs";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { runAs } from "../../support/takeover/old-servers.ts";
 import { guacamole } from "../../support/tested-binary.ts";
 
 const FILL =
@@ -25,14 +26,18 @@ async function shutDown(life: ClusterLife, members: readonly LocalMember[]): Pro
   for (const member of members) await life.cluster.killEverything(member);
 }
 
-/** As hosts that are all shut down at once: each member outlives its server. */
-async function endHosts(life: ClusterLife): Promise<void> {
-  const { members } = life.cluster;
+/** `guacamole shutdown` on all hosts at once. */
+async function shutdownOnAll({ cluster }: ClusterLife, ...options: readonly string[]): Promise<void> {
   const runs = await Promise.all(
-    members.map((each) => guacamole("shutdown", "--config", each.configPath, "--seconds", "3600")),
+    cluster.members.map((each) => guacamole("shutdown", "--config", each.configPath, ...options)),
   );
   for (const run of runs) expect(run).toMatchObject({ exitCode: 0 });
-  for (const member of members) await life.cluster.killEverything(member);
+}
+
+/** As hosts that are all shut down at once: each member outlives its server. */
+async function endHosts(life: ClusterLife): Promise<void> {
+  await shutdownOnAll(life, "--seconds", "3600");
+  for (const member of life.cluster.members) await life.cluster.killEverything(member);
 }
 
 /** @returns what checks that this primary is back as it was. */
@@ -101,6 +106,27 @@ describeLife(
       await expectKept();
     });
 
+    part("wait for it without a limit while failover is paused, also after a cancel", async (life) => {
+      await life.command("topology", "set", "--patience", "6500ms");
+      await life.command("pause", "--reason", "all hosts move");
+      const [primary, standbys] = [await life.primary(), await life.standbys()];
+      const expectKeptOverCancel = await fill(life, primary);
+      await shutdownOnAll(life, "--seconds", "3600");
+      await shutdownOnAll(life, "--cancel");
+      await expectKeptOverCancel();
+
+      const expectKept = await fill(life, primary);
+      await endHosts(life);
+      const held = () => standbys.reduce((sum, each) => sum + life.countMemberEvents(each, '"paused"'), 0);
+      const before = held();
+      await Promise.all(standbys.map((each) => life.cluster.start(each)));
+      await life.until("the patience is over", async () => held() > before);
+      await life.cluster.start(primary);
+      await expectKept();
+      await life.command("resume");
+      await life.command("topology", "set", "--patience", "20s");
+    });
+
     part("leave its data alone while it has no majority, also under a lease", async (life) => {
       await life.command("topology", "set", "--durability", "async", "--yes");
       const [primary, standbys] = [await life.primary(), await life.standbys()];
@@ -138,6 +164,26 @@ describeLife(
       await Promise.all(life.cluster.members.map((each) => life.cluster.start(each)));
       const successor = await life.successorOf(primary);
       expect(await life.sql(successor, "SELECT id FROM later")).toBe("1");
+    });
+  },
+);
+
+describeLife(
+  "three members that have crashed",
+  () => makeCluster(3),
+  (part) => {
+    part("do not take pg_resetwal on the primary for a clean stop", async (life) => {
+      await life.bringUp();
+      const primary = await life.primary();
+      expect(await life.sql(primary, "CREATE TABLE orders AS SELECT 1 AS id")).toBe("");
+      await Promise.all(life.cluster.members.map((each) => life.cluster.killEverything(each)));
+      rmSync(join(primary.dataDirectory, "postmaster.pid"));
+      runAs(life, "pg_resetwal", "--force", primary.dataDirectory);
+      await life.cluster.start(primary);
+      await Promise.all(
+        life.cluster.members.filter((each) => each !== primary).map((each) => life.cluster.start(each)),
+      );
+      expect(await life.sql(await life.successorOf(primary), "SELECT id FROM orders")).toBe("1");
     });
   },
 );

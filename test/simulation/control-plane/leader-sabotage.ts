@@ -20,6 +20,13 @@ export class LeaderSabotage {
 
   /** Another change than the one that was decided. */
   insteadOf(change: Change): Change {
+    if (change.kind === "fence" && this.#world.sabotage === "resume-from-any-end") {
+      const { postgres, process } =
+        this.#world.hosts.find(({ id }) => id === this.#world.latest.reign?.primaryId) ?? {};
+      if (postgres?.isFinal !== true || process == null) return change;
+      const fromLsn = (postgres.wal.length - 1) as never;
+      return { kind: "allow-resume", epoch: change.epoch, fromLsn, bootId: process.bootId };
+    }
     if (change.kind !== "appoint" || change.position === null) return change;
     // A member refuses an appointment at a position that it does not have, so these name its own.
     const appoint = ({ id, postgres }: Host): Change => {
@@ -74,6 +81,10 @@ export function dishonestState(
   if (sabotage === "give-a-standby-name-twice") return namingTwice(state);
   if (sabotage === "forget-where-logs-end")
     return { ...state, members: state.members.map(({ logIndex: _, ...member }) => member) };
+  if (sabotage === "resume-from-any-end" && state.reign?.resume?.isUsed === true) {
+    const { resume: _, ...reign } = state.reign;
+    return { ...state, reign };
+  }
   if (sabotage === "take-unknown-for-oldest") return { ...state, members: state.members.map(withoutNote) };
   if (sabotage !== "forget-inherited-rules" || change.kind !== "appoint" || state.reign === null)
     return state;

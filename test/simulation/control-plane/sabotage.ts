@@ -50,4 +50,7 @@ export type PoolerSabotage =
   | "take-a-timeout-for-a-drain"
   | "count-a-pause-from-its-last-request";
 
-export type Sabotage = (typeof SABOTAGES)[number] | PoolerSabotage;
+/** This shows only in `members/clean-stops.test.ts`. */
+type ResumeSabotage = "resume-from-any-end";
+
+export type Sabotage = (typeof SABOTAGES)[number] | PoolerSabotage | ResumeSabotage;

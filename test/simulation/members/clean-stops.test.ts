@@ -5,7 +5,7 @@ import { messageOf } from "../../../src/base/message-of.ts";
 import { isSettled } from "../../../src/decision/members/decide-stopped-member.ts";
 import { liveWhole } from "../control-plane/history.ts";
 import { losePower } from "../control-plane/host.ts";
-import type { Simulation } from "../control-plane/simulation.ts";
+import { Simulation } from "../control-plane/simulation.ts";
 
 const COUNT = Math.ceil(Number(process.env["CLUSTER_SEEDS"] ?? process.env["SEEDS"] ?? 100) / 8);
 const ONE_SEED = process.env["SEED"];
@@ -53,7 +53,7 @@ const endings = {
     life.cleanStops.boot(all);
     settle(life);
     // Until then it resumes once more if no standby has got anything.
-    until(life, "recorded", () => life.world.latest.reign?.resume?.isUsed === true);
+    until(life, "recorded", () => life.world.latest.reign?.resume?.isUsed !== false);
     for (const host of all) losePower(host);
     const right = primary.supervisor.volume();
     primary.supervisor.mount(snapshot);
@@ -93,4 +93,10 @@ test(`F22: in ${seeds.length} histories a primary that has ended cleanly ${Objec
     }
   }
   if (ONE_SEED === undefined) expect(resumed).toBeGreaterThan(0);
+});
+
+test("F22 notices a leader that lets a snapshot write on", () => {
+  const life = new Simulation(2, 3, "resume-from-any-end", "clean-stops");
+  settle(life);
+  expect(() => endings["is not followed into a snapshot of that end"](life)).toThrow(/F22.*has more WAL/);
 });

@@ -86,6 +86,16 @@ describe("the leader", () => {
     expect(decide(stateWith({ ...ALLOWED, fromLsn: lsn(90), isUsed: true }), ALL)).toBe("allow-resume");
   });
 
+  test("takes no end that pg_resetwal has made, unless there is no standby", () => {
+    const reach = { timeline: timeline(2), lsn: lsn(8192), wholeLsn: lsn(320), isReset: true } as const;
+    const m1 = ended({ ...JUST_STARTED, reach });
+    expect(decide(stateWith(), { ...ALL, m1 })).toStartWith(
+      "fence: it had ended cleanly, but its WAL was reset",
+    );
+    const alone = stateWith(undefined, { members: [member("m1")], reign: reign({ cohort: cohort(0) }) });
+    expect(decide(alone, { m1 }, { selfId: id("m1") })).toBe("allow-resume");
+  });
+
   test("waits a minute at most for a standby that recovers, and not for one that is off", () => {
     expect(decide(stateWith(), { ...ALL, m3: RECOVERING })).toBe("resume-comparing");
     const late = ended({ afterCleanStopMs: 60_000 });
