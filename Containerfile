@@ -7,6 +7,7 @@
 # Both run as the same user, which is that of the stock image.
 # Base images are build arguments. They need a shell and glibc (2.17 or newer), which Alpine lacks.
 # With MINIMAL=yes, or on a base without apt, only the packages that other arguments name are installed.
+# A program that a base has already stays as it is: pgBackRest, for one, must have the version of its repository's host.
 
 ARG BASE_IMAGE=debian:bookworm-slim
 ARG POSTGRES_IMAGE=postgres:18
@@ -14,11 +15,14 @@ ARG POSTGRES_IMAGE=postgres:18
 FROM ${BASE_IMAGE} AS sidecar
 ARG MINIMAL=no
 RUN set -eu; \
-    if [ "${MINIMAL}" != yes ] && command -v apt-get >/dev/null; then \
-      apt-get update; \
-      DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates; \
+    case "${MINIMAL}" in ""|no|yes) ;; *) echo "MINIMAL: '${MINIMAL}' is neither yes nor no" >&2; exit 1 ;; esac; \
+    if [ "${MINIMAL}" = yes ] || ! command -v apt-get >/dev/null; then \
+      echo "CA certificates are not added: MINIMAL=yes, or the base has no apt" >&2; \
+    elif ! command -v update-ca-certificates >/dev/null; then \
+      apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates \
+        || { echo "apt could not install ca-certificates. MINIMAL=yes builds without a source of packages" >&2; exit 1; }; \
       rm -rf /var/lib/apt/lists/*; \
-    else echo "CA certificates are not added: MINIMAL=yes, or the base has no apt" >&2; fi
+    fi
 ARG VERSION=unknown
 # The user of the stock PostgreSQL image: the socket's mode is 0660.
 ARG USER_ID=999
@@ -57,11 +61,13 @@ RUN set -eu; \
       *) echo "SECOND_MAJOR: '${SECOND_MAJOR}' is no major version; name one, such as 17" >&2; exit 1 ;; \
     esac; \
     set -- ${SECOND_MAJOR:+postgresql-${SECOND_MAJOR}} ${PACKAGES}; \
-    if [ "${MINIMAL}" != yes ] && command -v apt-get >/dev/null; then set -- ca-certificates pgbouncer pgbackrest "$@"; \
+    if [ "${MINIMAL}" != yes ] && command -v apt-get >/dev/null; then \
+      command -v update-ca-certificates >/dev/null || set -- ca-certificates "$@"; \
+      for each in pgbouncer pgbackrest; do command -v $each >/dev/null || set -- $each "$@"; done; \
     else echo "CA certificates, PgBouncer and pgBackRest are not added: MINIMAL=yes, or the base has no apt" >&2; fi; \
     if [ $# -gt 0 ]; then \
-      apt-get update; \
-      DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends "$@"; \
+      apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends -o Dpkg::Options::=--force-confold "$@" \
+        || { echo "apt could not install $*. MINIMAL=yes, without SECOND_MAJOR and PACKAGES, builds without a source of packages" >&2; exit 1; }; \
       rm -rf /var/lib/apt/lists/*; \
     fi; \
     install -d -m 0750 -o postgres -g postgres /run/guacamole

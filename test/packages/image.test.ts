@@ -129,6 +129,18 @@ describeStory(
         images.build("localhost/tried", testedBinary(), choices);
       expect(trying({ SECOND_MAJOR: "17" })).toThrow("POSTGRES_IMAGE has 17 already");
       expect(trying({ SECOND_MAJOR: "18.1" })).toThrow("'18.1' is no major version");
+      expect(trying({ MINIMAL: "true" })).toThrow("'true' is neither yes nor no");
+      expect(trying({ PACKAGES: "no-such-package" })).toThrow("no-such-package. MINIMAL=yes");
+
+      // A base of the user's own keeps its programs, and its files where a package has one too.
+      const own = "ln -s /bin/true /usr/local/bin/pgbouncer && echo '# own' > /etc/pgbackrest.conf";
+      mkdirSync(join(story.directory, "base"));
+      writeFileSync(join(story.directory, "base/Containerfile"), `FROM localhost/postgres:17\nRUN ${own}\n`);
+      images.buildOwn("localhost/base", join(story.directory, "base"));
+      trying({ POSTGRES_IMAGE: "localhost/base" })();
+      const found = "cat /etc/pgbackrest.conf; ls /usr/sbin/pgbouncer /usr/bin/pgbackrest";
+      expect((await has("localhost/tried-postgres", found)).stdout).toBe("# own\n/usr/bin/pgbackrest\n");
+
       trying({ MINIMAL: "yes", SECOND_MAJOR: "18" })();
       const added = "ls /etc/ssl/certs/ca-certificates.crt /usr/sbin/pgbouncer /usr/bin/pgbackrest";
       expect(await has("localhost/tried-postgres", `${added}; echo none`)).toMatchObject({
@@ -148,7 +160,7 @@ describeStory(
       story.kill("db1");
       images.podman("volume", "prune", "--force");
 
-      const second = /POSTGRES_IMAGE=postgres:18\S* SECOND_MAJOR=(\d+)/.exec(block("both"))?.[1] ?? "none";
+      const second = /POSTGRES_IMAGE=\S*postgres:18\S* SECOND_MAJOR=(\d+)/.exec(block("both"))?.[1] ?? "none";
       build(story, OLD, {});
       build(story, BOTH, { major: 18, SECOND_MAJOR: second, PACKAGES: "postgresql-17-pgvector" });
       build(story, NEW, { major: 18 });
@@ -238,7 +250,8 @@ describeStory(
     });
 
     part("upgrade from 17 to 18, and then need only 18", async (story) => {
-      // The manual wants the newest 18, and conda-forge's may be older than Debian's 17: 18.6 fails on an option that 17.12 gives each column.
+      // The manual wants the newest 18, and conda-forge's may be older than Debian's 17: 18.6 does not know an option that 17.12 gives each
+      // column. A user is refused by the checks, and told to get the newest 18.
       const options = "update pg_attribute set attoptions = null where attoptions::text like '%pg_attver%'";
       for (const database of ["postgres", LOGIN.database])
         await sql(story, `${options} and attrelid >= 16384`, database);

@@ -1,5 +1,6 @@
 # Three members on one machine, to try the images: `GUACAMOLE_SECRET=$(openssl rand -hex 32) docker compose up`.
 # Each member is a pair: PostgreSQL, and guacamole beside it in the same network.
+# PostgreSQL depends on its member, so that it is stopped first: it needs the member to hand over.
 
 # It only holds a pair's network, which would otherwise end with each restart of the container that has it.
 x-network: &network
@@ -49,6 +50,7 @@ services:
   db1:
     <<: *postgres
     network_mode: service:db1-network
+    depends_on: [db1-member]
     volumes: [data1:/var/lib/postgresql/guacamole, sockets1:/run/postgresql, supervisor1:/run/guacamole]
   db1-member:
     <<: *member
@@ -71,6 +73,7 @@ services:
   db2:
     <<: *postgres
     network_mode: service:db2-network
+    depends_on: [db2-member]
     volumes: [data2:/var/lib/postgresql/guacamole, sockets2:/run/postgresql, supervisor2:/run/guacamole]
   db2-member:
     <<: *member
@@ -93,6 +96,7 @@ services:
   db3:
     <<: *postgres
     network_mode: service:db3-network
+    depends_on: [db3-member]
     volumes: [data3:/var/lib/postgresql/guacamole, sockets3:/run/postgresql, supervisor3:/run/guacamole]
   db3-member:
     <<: *member

@@ -16,6 +16,8 @@ const BUILD = ["--isolation=chroot", "--network=host", "--layers"] as const;
 export interface ImageChoices {
   /** That of `POSTGRES_IMAGE`. Absent: 17, the smaller one. */
   readonly major?: 17 | 18;
+  /** In place of the stock image. */
+  readonly POSTGRES_IMAGE?: string;
   readonly SECOND_MAJOR?: string;
   readonly PACKAGES?: string;
   readonly MINIMAL?: string;
@@ -53,7 +55,7 @@ export class PodImages {
     }).map(([key, value]) => `${key}=${value}`);
     const command = ["make", "--old-file=build", "image", ...variables];
     const run = Bun.spawnSync(command, { cwd: ROOT, env: this.#environment });
-    if (!run.success) throw new Error(`make image: ${run.stderr.toString().slice(-2_000)}`);
+    if (!run.success) throw new Error(`make image: ${run.stderr.toString().slice(-4_000)}`);
   }
 
   /** Builds an image of a user's own from the Containerfile in this directory. */
