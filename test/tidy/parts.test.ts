@@ -63,7 +63,9 @@ describe("the parts of the tests", () => {
     expect(chosen(true)).toEqual(new Set(filled));
     expect(chosen(false)).toEqual(
       new Set(
-        filled.filter((name) => !/^(packages|ansible|production|kubernetes|kubelet|manual-)/.test(name)),
+        filled.filter(
+          (name) => !/^(packages|images|shutdowns|ansible|production|kube|helm-|manual-)/.test(name),
+        ),
       ),
     );
     expect(() => partOfCommit("unknown", true)).toThrow("no hash");

@@ -143,6 +143,7 @@ export const TEST: Lanes = [
       "test/simulation/control-plane/windows.test.ts",
       "test/simulation/control-plane/patience.test.ts",
       "test/simulation/members/headway.test.ts",
+      "test/simulation/members/clean-stops.test.ts",
       "test/simulation/control-plane/preferred-zone.test.ts",
       "test/simulation/control-plane/poolers.test.ts",
       "test/simulation/control-plane/side-loops.test.ts",
@@ -302,9 +303,12 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   packages: [
     [...onHosts(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"), ...onHosts(MANUAL, "install")].flat(),
   ],
+  images: onHosts(PACKAGES, "image", "arm64"),
+  shutdowns: [...onHosts(PACKAGES, "reboot"), e2e("orderly-end", "clean-stops", "container-logs")],
   ansible: onHosts(MANUAL, "ansible"),
   production: onHosts(MANUAL, "production"),
   kubernetes: onHosts(PACKAGES, "kubernetes"),
+  "helm-checks": onHosts(PACKAGES, "kubernetes-checks"),
   kubelet: onHosts(PACKAGES, "kubelet"),
 
   // The manual: from the installation to daily work.
