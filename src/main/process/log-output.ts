@@ -3,13 +3,14 @@ import { fstatSync, writeSync } from "node:fs";
 import { isWritable } from "../../supervisor/process/libc.ts";
 
 const STANDARD_OUTPUT = 1;
-/** Beyond this size new lines are dropped. */
+/** Beyond this size lines are dropped, except the newest: those say why a process ends. */
 const UNWRITTEN_BYTES_MAX = 1024 * 1024;
+const NEWEST_LINES = 20;
 /** `PIPE_BUF`: a pipe or a socket that is writable takes so much without waiting, even if its descriptor is a blocking one. */
 const PIECE_BYTES = 4_096;
 const RETRY_MS = { first: 2, last: 500 };
-/** At the end of the process: for a reader that takes nothing, and for all that is left. */
-const LAST_MS = { still: 500, all: 2_000 };
+/** At the end of the process, for all that is left. */
+const LAST_MS_MAX = 2_000;
 
 /** A line is written at once if there is room, so the one that says why a process ends is there before it does. */
 export class LogOutput {
@@ -18,6 +19,8 @@ export class LogOutput {
   readonly #pieceBytes = fstatSync(STANDARD_OUTPUT).isFile() ? Number.POSITIVE_INFINITY : PIECE_BYTES;
   readonly #unwritten: Buffer[] = [];
   #unwrittenBytes = 0;
+  /** They come after the dropped ones. */
+  readonly #newest: string[] = [];
   #dropped = 0;
   #retry: Timer | null = null;
   #retryMs = RETRY_MS.first;
@@ -37,8 +40,9 @@ export class LogOutput {
   write(line: string): void {
     // A thread that is busy logging runs no timer.
     this.#flush();
-    if (this.#dropped > 0 || this.#unwrittenBytes >= UNWRITTEN_BYTES_MAX) {
-      this.#dropped += 1;
+    if (this.#newest.length > 0 || this.#unwrittenBytes >= UNWRITTEN_BYTES_MAX) {
+      this.#newest.push(line);
+      this.#dropped += this.#newest.splice(0, this.#newest.length - NEWEST_LINES).length;
       return;
     }
     const bytes = Buffer.from(line);
@@ -48,11 +52,12 @@ export class LogOutput {
     this.#retryLater();
   }
 
-  /** For the end of the process: waits briefly for a reader that still reads. */
+  /** For the end of the process: waits briefly for the reader. */
   finish(): void {
-    const untilMs = performance.now() + LAST_MS.all;
-    while (this.isBehind && performance.now() < untilMs && isWritable(STANDARD_OUTPUT, LAST_MS.still))
-      if (!this.#flush()) return;
+    const untilMs = performance.now() + LAST_MS_MAX;
+    // A signal ends a wait early. What is writable and takes nothing is full or gone.
+    while (this.isBehind && performance.now() < untilMs)
+      if (isWritable(STANDARD_OUTPUT, RETRY_MS.last) && !this.#flush()) return;
   }
 
   #retryLater(): void {
@@ -78,10 +83,11 @@ export class LogOutput {
       else this.#unwritten[0] = bytes.subarray(count);
     }
     const hasWritten = this.#unwrittenBytes < before;
-    const lines = this.#dropped;
-    if (lines > 0 && this.#unwrittenBytes <= UNWRITTEN_BYTES_MAX / 2) {
+    if (this.#newest.length > 0 && this.#unwrittenBytes <= UNWRITTEN_BYTES_MAX / 2) {
+      const [dropped, newest] = [this.#dropped, this.#newest.splice(0)];
       this.#dropped = 0;
-      this.#onDropped(lines);
+      if (dropped > 0) this.#onDropped(dropped);
+      for (const line of newest) this.write(line);
     }
     return hasWritten;
   }

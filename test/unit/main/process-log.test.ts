@@ -23,7 +23,7 @@ test("a log that cannot be written stops nothing", async () => {
   expect(await child.exited).toBe(0);
 });
 
-test("a pipe that nobody reads stops nothing, and its reader hears later how many lines were dropped", async () => {
+test("a pipe that nobody reads stops nothing, and its reader hears later how many lines were dropped, and the last ones", async () => {
   const log = resolve(import.meta.dir, "../../../src/main/process/process-log.ts");
   const script = `
     const { processLog } = await import(${JSON.stringify(log)});
@@ -41,10 +41,15 @@ test("a pipe that nobody reads stops nothing, and its reader hears later how man
     stderr: "pipe",
   });
   expect(Buffer.from((await child.stderr.getReader().read()).value ?? []).toString()).toBe("went on\n");
-  await untilTrue("the count", () => output.read().at(-1)?.event === "log.dropped");
+  await untilTrue("the last line", () => output.read().at(-1)?.["line"] === 999);
   await child.stdin.end();
-  const kept = output.lines.length - 1;
-  expect(output.lines.map(({ line, lines }) => line ?? lines)).toEqual([...Array(kept).keys(), 1000 - kept]);
+  const kept = output.lines.length - 21;
+  const all = [...Array(1000).keys()];
+  expect(output.lines.map(({ line, lines }) => line ?? lines)).toEqual([
+    ...all.slice(0, kept),
+    980 - kept,
+    ...all.slice(980),
+  ]);
   expect(kept).toBeLessThan(200);
   expect(await child.exited).toBe(0);
 });
