@@ -60,7 +60,9 @@ export function assignedSecrets(text: string): readonly string[] {
 /** The text without the known secrets, and without what has the form of one. */
 export function textWithoutSecrets(text: string, known: readonly string[]): string {
   const withoutKnown = known
-    .filter((secret) => !LIKE_A_WORD.test(secret))
+    .filter((secret) => !LIKE_A_WORD.test(secret) && text.includes(secret))
+    // One may be a part of another.
+    .sort((a, b) => b.length - a.length)
     .reduce((rest, secret) => rest.replaceAll(secret, MASK), text);
   return maskedText(FORMS.reduce((rest, form) => rest.replace(form, `$1${MASK}`), withoutKnown));
 }

@@ -4,16 +4,20 @@ import { dirname, join } from "node:path";
 import type { LogFields } from "../../base/log.ts";
 import { parseJson } from "../../base/nesting.ts";
 import { assignedSecrets, textWithoutSecrets } from "../../cluster/monitoring/without-secrets.ts";
+import { MASK } from "../../cluster/spec/secrets.ts";
 import { checksLogOf } from "../../postgres/backup/check-copy.ts";
 import { withoutQuoted } from "../../postgres/backup/log-without-keys.ts";
 import { recoveryLogOf } from "../../postgres/backup/recover-backup.ts";
 import type { StatePaths } from "../../supervisor/state-directory.ts";
 import { collectedLogs, nullIfAbsent } from "./log-ends.ts";
 import type { TailMessage } from "./log-tail.ts";
+import { type PgBackRestLogs, placePgBackRestLogs } from "./pgbackrest-logs.ts";
 
-const PGBACKREST_VARIABLE = "PGBACKREST_LOG_PATH";
+/** SQL has many ways to quote, also one within another, so where a password ends is not known: the rest of the message goes. */
+const FROM_PASSWORD =
+  /(\b(?:CREATE|ALTER)\s+(?:ROLE|USER|GROUP)\b.*?\b(?:PASSWORD|IDENTIFIED\s+BY)\b\s*|\bpassword\s*=\s*(?=''|\\')).*/is;
 /** Former keys stay known, since unread lines may have them. */
-const SECRETS_MAX = 200;
+const SECRETS_MAX = 1_000;
 /** A key that is cut in two would not be recognised. */
 const CUT_WORD_MAX = 256;
 
@@ -30,19 +34,19 @@ export interface ContainerLog {
 /** The logs of one supervisor's programs. */
 export class ContainerLogs {
   readonly #paths: StatePaths;
-  readonly #environment: string;
-  readonly #pgbackrest: { readonly directory: string; readonly isOurs: boolean };
+  readonly #ofEnvironment: readonly string[];
+  readonly #pgbackrest: PgBackRestLogs;
   #secrets: readonly string[] = [];
 
-  /** @param environment that of the programs. pgBackRest's own place for logs may be read-only, so it is given one there. */
+  /** @param environment that of the programs. It may get a directory for pgBackRest's logs. */
   constructor(paths: StatePaths, environment: Record<string, string | undefined>) {
     this.#paths = paths;
-    this.#environment = Object.entries(environment)
-      .map(([name, value]) => `${name}=${value}`)
-      .join("\n");
-    const named = environment[PGBACKREST_VARIABLE];
-    this.#pgbackrest = { directory: named || join(paths.stateDirectory, "pgbackrest"), isOurs: !named };
-    environment[PGBACKREST_VARIABLE] = this.#pgbackrest.directory;
+    this.#ofEnvironment = Object.entries(environment).flatMap(([name, value = ""]) => [
+      // A key may have spaces or several lines, and each line that a command prints is a message of its own.
+      ...(assignedSecrets(`${name}=x`).length > 0 ? value.split("\n").map((line) => line.trim()) : []),
+      ...assignedSecrets(`${name}=${value}`),
+    ]);
+    this.#pgbackrest = placePgBackRestLogs(paths, environment);
   }
 
   /** @param watch called before a directory is read, with the names in it that bear on the result. */
@@ -50,7 +54,7 @@ export class ContainerLogs {
     const { stateDirectory, dataDirectory, rehearsalWorkDirectory, postgresLogFile, poolerLogFile } =
       this.#paths;
     const { directory, isOurs } = this.#pgbackrest;
-    watch(stateDirectory, /\.log$|^(?:rehearsal|pgbackrest)$/);
+    watch(stateDirectory, /\.log$|^rehearsal$/);
     watch(rehearsalWorkDirectory, /\.log$/);
     watch(dataDirectory, /^current_logfiles/);
     // What cannot be made or listed has no logs: pgBackRest then says so in PostgreSQL's.
@@ -91,13 +95,15 @@ export class ContainerLogs {
   /** A command may print a key that it got from the environment or from its own text. */
   async learnSecrets(): Promise<void> {
     const configuration = (await readFile(this.#paths.configFile, "utf8").catch(nullIfAbsent)) ?? "";
-    const present = assignedSecrets(`${this.#environment}\n${configuration}`);
-    this.#secrets = [...new Set([...present, ...this.#secrets.slice(0, SECRETS_MAX)])];
+    const known = [...this.#ofEnvironment, ...assignedSecrets(configuration), ...this.#secrets];
+    // By its first line a private key is recognised.
+    this.#secrets = [...new Set(known)].filter((each) => !each.startsWith("-----")).slice(0, SECRETS_MAX);
   }
 
   /** The fields of its line, without keys. */
   shown({ path, text, isCut }: TailMessage): LogFields {
-    const masked = (each: string) => textWithoutSecrets(withoutQuoted(each), this.#secrets);
+    const masked = (each: string) =>
+      textWithoutSecrets(withoutQuoted(each).replace(FROM_PASSWORD, `$1${MASK}`), this.#secrets);
     if (!path.endsWith(".json"))
       return isCut ? { text: masked(toLastWord(text)), isCut } : { text: masked(text) };
     const record = isCut ? null : recordIn(text);

@@ -172,7 +172,7 @@ export function leaveEmptyAside(paths: StatePaths, clusterId: ClusterId): void {
   renameDurably(made, paths.asideDirectory);
 }
 
-/** What a command has printed may contain a key, so it stays on this host. */
+/** What a command has printed may contain a key, so it stays out of the member's status. */
 function explain(error: unknown, { stateDirectory }: StatePaths): string {
   if (!(error instanceof CommandFailed)) return messageOf(error);
   const file = join(stateDirectory, "clone.log");

@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { LogFields } from "../../../../src/base/log.ts";
 import { LogForwarder } from "../../../../src/main/monitoring/log-forwarder.ts";
 import { LogTail, MESSAGE_BYTES_MAX } from "../../../../src/main/monitoring/log-tail.ts";
@@ -40,7 +40,8 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true }));
 
-const start = (environment = {}) => new LogForwarder(paths, environment, log, realClock);
+const start = (environment = {}) =>
+  new LogForwarder(paths, Object.assign(environment, { TMPDIR: root }), log, realClock);
 const write = (text: string | Buffer) => appendFileSync(paths.postgresLogFile, text);
 const texts = () => lines.map(({ text, event }) => text ?? event);
 const untilShown = (text: string) => untilTrue(text, () => texts().includes(text));
@@ -120,6 +121,23 @@ test("a rehearsal's log is read to its end though it is removed, and so is the n
   expect(lines.map(({ source }) => source)).toEqual(Array(4).fill("rehearsal"));
 });
 
+test("a restore and a clone's command each have their source, also when they are tried again", async () => {
+  const forwarder = start();
+  const [ofRestore, ofClone] = [
+    join(paths.stateDirectory, "restore.log"),
+    join(paths.stateDirectory, "clone.log"),
+  ];
+  for (const name of ["first", "second"]) {
+    rmSync(ofRestore, { force: true });
+    writeFileSync(ofRestore, `${name} recovery\n`);
+    await untilShown(`${name} recovery`);
+    writeFileSync(ofClone, `${name} failure\n`);
+    await untilShown(`${name} failure`);
+  }
+  await forwarder.end();
+  expect(lines.map(({ source }) => source)).toEqual(["restore", "clone", "restore", "clone"]);
+});
+
 test("the collector is followed into its next file, and into a copy of it", async () => {
   const forwarder = start();
   const file = (name: string) => join(paths.dataDirectory, "log", `${name}.csv`);
@@ -153,7 +171,7 @@ test("keys are masked, and statements stay", async () => {
       "DETAIL:  The failed archive command was: push -k Hush",
       "+ AWS_SECRET_ACCESS_KEY=Hush push --repo1-s3-key-secret=Hush --stanza=orders",
       "refused: Hush-of-file, Hush-of-environment",
-      "STATEMENT:  ALTER ROLE app PASSWORD 'Hush'; SELECT 1 FROM t WHERE key=1\n",
+      "STATEMENT:  SELECT 1 FROM t WHERE key=1; ALTER ROLE app PASSWORD 'Hush'\n",
     ].join("\n"),
   );
   await start({ PGBACKREST_REPO1_CIPHER_PASS: "Hush-of-environment" }).end();
@@ -162,8 +180,46 @@ test("keys are masked, and statements stay", async () => {
     "DETAIL:  The failed archive command was: ***",
     "+ AWS_SECRET_ACCESS_KEY=*** push --repo1-s3-key-secret=*** --stanza=orders",
     "refused: ***, ***",
-    "STATEMENT:  ALTER ROLE app PASSWORD ***; SELECT 1 FROM t WHERE key=1",
+    "STATEMENT:  SELECT 1 FROM t WHERE key=1; ALTER ROLE app PASSWORD ***",
   ]);
+});
+
+test("a password is masked however it is quoted, and a key with spaces or lines in whole", async () => {
+  const quoted = ["$$Hush$$", "E'a\\'Hush'", "U&'Hush'", '"Hush"', "/* new */ 'Hush'", "'a'\n\t'Hush'"];
+  const environment = {
+    WALG_PGP_KEY:
+      "-----BEGIN PGP PRIVATE KEY BLOCK-----\n\nHush+0123456789\n-----END PGP PRIVATE KEY BLOCK-----",
+    CIPHER_PASS: "a Hush of words",
+    SHORT_KEY: "0123456789",
+  };
+  const written = [
+    ...quoted.map((each) => `STATEMENT:  create user app password ${each}`),
+    "STATEMENT:  DO $$BEGIN EXECUTE 'ALTER ROLE app PASSWORD ''Hush'''; END$$",
+    "STATEMENT:  CREATE SUBSCRIPTION s CONNECTION 'host=a password=''a Hush''' PUBLICATION p",
+    "STATEMENT:  SELECT '-----BEGIN PRIVATE KEY-----\n\tHush\n\t-----END PRIVATE KEY-----'",
+    "Hush+0123456789",
+    "refused: a Hush of words",
+  ];
+  const plain = 'FATAL:  password authentication failed for user "app"';
+  write([...written, plain, ""].join("\n"));
+  await start(environment).end();
+  expect(texts().filter((text) => String(text).includes("Hush"))).toEqual([]);
+  expect(texts().slice(written.length)).toEqual([plain]);
+});
+
+test("pgBackRest keeps a log-path that it can write, and else logs apart from the data", async () => {
+  const [file, named] = [join(root, "pgbackrest.conf"), join(root, "named")];
+  writeFileSync(paths.configFile, `archive_command = 'pgbackrest --config=${file} archive-push %p'\n`);
+  writeFileSync(file, `[global]\nlog-path = ${named}\n`);
+  const without: Record<string, string> = {};
+  await start(without).end();
+  expect(dirname(without["PGBACKREST_LOG_PATH"] ?? "")).toBe(root);
+  mkdirSync(named);
+  writeFileSync(join(named, "orders-backup.log"), "P00   INFO: backup command begin\n");
+  const environment = {};
+  await start(environment).end();
+  expect(environment).not.toHaveProperty("PGBACKREST_LOG_PATH");
+  expect(lines).toEqual([{ source: "pgbackrest", text: "P00   INFO: backup command begin" }]);
 });
 
 test("positions that cannot be read or kept are said once, and stop nothing", async () => {
