@@ -60,7 +60,11 @@ export function holdForStorage(
       kind: "ask",
       why: `all hosts are empty, but the cluster has a backup or an archive (${sign}). If their disks are late, mount them, and restart guacamole. If they are lost, run 'guacamole recover from-backup --key FILE' on one host. To begin without that data, name empty storage, or run ${form}`,
     };
-  if (findings === null) return { kind: "wait", why: "it looks for a backup of an earlier cluster" };
+  if (findings === null)
+    return {
+      kind: "wait",
+      why: `it looks for a backup of an earlier cluster. If that storage hangs, ${form} begins without it`,
+    };
   const unread = findings.find((each) => "problem" in each);
   if (unread === undefined) return null;
   return {

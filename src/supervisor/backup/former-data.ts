@@ -1,11 +1,12 @@
 /** Looks into the storage of a cluster that is about to begin empty, for what an earlier one has left there. It writes nothing. */
-import { readdir, readFile } from "node:fs/promises";
-import { dirname } from "node:path";
+import { existsSync } from "node:fs";
+import { lstat, readdir, readFile, realpath } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
 import { messageOf } from "../../base/message-of.ts";
 import { type PgBackRest, placeOfStanza } from "../../cluster/backup/backup-tool.ts";
 import type { StorageFinding } from "../../cluster/backup/storage-finding.ts";
 import { unlessMissing } from "../../disk/missing.ts";
-import { isMountPoint, mountPointsUnder } from "../../disk/mount-point.ts";
+import { isMountPoint } from "../../disk/mount-point.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
 import { describeStanza } from "./pgbackrest-driver.ts";
 
@@ -37,11 +38,24 @@ async function inDirectory(directory: string, fstabFile: string): Promise<string
   const names = await unlessMissing(readdir(directory));
   const found = names?.filter((name) => OF_A_CLUSTER.test(name)).toSorted()[0];
   if (found !== undefined) return found;
-  const fstab = (await unlessMissing(readFile(fstabFile, "utf8"))) ?? "";
-  const away = awaitedMounts(fstab, directory).find((point) => !mountPointsUnder("/").includes(point));
-  if (away !== undefined) throw new Error(`${away} is in ${fstabFile}, and is not mounted`);
+  const place = await placeOf(resolve(directory));
+  for (const point of mountPointsInFstab((await unlessMissing(readFile(fstabFile, "utf8"))) ?? "")) {
+    // A disk that has nothing to do with the directory may hang, or be closed to this user.
+    if (!liesIn(directory, point) && !liesIn(place, point)) continue;
+    if (!existsSync(point) || !isMountPoint(point))
+      throw new Error(`${point} is in ${fstabFile}, and is not mounted`);
+  }
   if (names === null) await requireStorageAbove(directory);
   return null;
+}
+
+/** Without links, also if its end is not made yet. @throws {Error} if a link leads to nothing. */
+async function placeOf(path: string): Promise<string> {
+  const place = await unlessMissing(realpath(path));
+  if (place !== null) return place;
+  if ((await unlessMissing(lstat(path))) !== null)
+    throw new Error(`the link ${path} leads to nothing: mount its disk, or make the directory`);
+  return join(await placeOf(dirname(path)), basename(path));
 }
 
 /** A directory that is not made yet is empty, if what lies above it is more than the place for a disk. */
@@ -50,17 +64,19 @@ async function requireStorageAbove(directory: string): Promise<void> {
   const names = await unlessMissing(readdir(above));
   if (names === null) return requireStorageAbove(above);
   if (names.length === 0 && !isMountPoint(above))
-    throw new Error(`${above} is empty: mount its disk, or make the directory`);
+    throw new Error(`${above} is empty: mount its disk, or make ${directory}`);
 }
 
-/** The second field of each line (`fstab(5)`), if the directory lies there. */
-function awaitedMounts(fstab: string, directory: string): readonly string[] {
+/** The second field of each line (`fstab(5)`), without the root. */
+function mountPointsInFstab(fstab: string): readonly string[] {
   return fstab
     .split("\n")
     .filter((line) => !line.trimStart().startsWith("#"))
     .map((line) => (line.trim().split(/\s+/)[1] ?? "").replaceAll("\\040", " ").replace(/\/+$/, ""))
-    .filter((point) => point.startsWith("/") && `${directory}/`.startsWith(`${point}/`));
+    .filter((point) => point.startsWith("/"));
 }
+
+const liesIn = (path: string, directory: string) => `${path}/`.startsWith(`${directory}/`);
 
 /** @throws {Error} if no repository has the stanza, and one cannot be read. */
 async function inStanza(tool: PgBackRest, dataDirectory: string): Promise<string | null> {

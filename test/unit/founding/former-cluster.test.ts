@@ -1,6 +1,6 @@
 /** Where empty hosts look for a backup of their cluster, what they find there, and what they make of it. */
 import { afterAll, describe, expect, test } from "bun:test";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { directoryCommands } from "../../../src/cluster/backup/archive-setting.ts";
@@ -41,7 +41,10 @@ test("only storage that is known to be empty lets a cluster begin", () => {
     { place: "/b", has: "WAL" },
   ];
   expect(holdForStorage(config, [])).toBeNull();
-  expect(holdForStorage(config, null)?.kind).toBe("wait");
+  expect(holdForStorage(config, null)).toEqual({
+    kind: "wait",
+    why: expect.stringContaining("guacamole form"),
+  });
   expect(holdForStorage(config, [unread])?.why).toMatch(/not known whether \/a .*away.*form --name orders/);
   expect(holdForStorage(config, [unread, found])?.why).toMatch(
     /\/b has WAL.*from-backup.*form --name orders/,
@@ -53,7 +56,10 @@ describe("a look into the storage", () => {
   const root = mkdtempSync(join(tmpdir(), "guacamole-former-"));
   afterAll(() => rmSync(root, { recursive: true }));
   const fstab = join(root, "fstab");
-  writeFileSync(fstab, `# nfs:/a ${root} nfs\nnfs:/b ${root}/late/ nfs defaults 0 0\nproc / proc\n`);
+  writeFileSync(
+    fstab,
+    `# nfs:/a ${root} nfs\nnfs:/b ${root}/late/ nfs defaults 0 0\na / ext4\nproc /proc proc\n`,
+  );
   const look = (made: string, directory: string) => {
     mkdirSync(join(root, made), { recursive: true });
     return findFormerData({ directories: [join(root, directory)], stanzas: [] }, root, fstab);
@@ -78,6 +84,23 @@ describe("a look into the storage", () => {
     expect(await look("bare", "bare/base")).toMatchObject([
       { problem: expect.stringContaining("mount its disk") },
     ]);
+  });
+
+  test("finds nothing on a disk that is mounted as fstab says", async () => {
+    const directories = ["/proc/sys", "/proc/backups/base"];
+    expect(await findFormerData({ directories, stanzas: [] }, root, fstab)).toEqual([]);
+  });
+
+  test("follows a link to the place of a disk", async () => {
+    symlinkSync(join(root, "late"), join(root, "to-late"));
+    symlinkSync(join(root, "late/orders"), join(root, "into-late"));
+    expect(await look("late", "to-late")).toMatchObject([
+      { problem: expect.stringContaining("is not mounted") },
+    ]);
+    for (const directory of ["into-late", "into-late/", "into-late/base"])
+      expect(await look("late", directory)).toMatchObject([
+        { problem: expect.stringContaining("leads to nothing") },
+      ]);
   });
 
   test("does not take a program that fails for an empty repository", async () => {
