@@ -131,6 +131,15 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
       expect(rule).toMatchObject({ verbs: ["get"], resourceNames: expect.any(Array) });
   });
 
+  test("keeps a service mesh out of the hooks, and takes an eviction for no refusal", () => {
+    const { template, podFailurePolicy } = render({}).find("Job").spec;
+    expect(template.metadata.labels["sidecar.istio.io/inject"]).toBe("false");
+    expect(template.metadata.annotations["linkerd.io/inject"]).toBe("disabled");
+    expect(podFailurePolicy.rules).toMatchObject([
+      { action: "Ignore", onPodConditions: [{ type: "DisruptionTarget" }] },
+    ]);
+  });
+
   test("gives the hooks the hash that the pods have, and another with other pods", () => {
     const hashOf = (values: object) => {
       const { find } = render(values);

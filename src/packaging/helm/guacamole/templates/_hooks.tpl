@@ -28,12 +28,22 @@ metadata:
   {{- include "guacamole.hookMetadata" (list $root $moment (index . 2) 0) | nindent 2 }}
 spec:
   backoffLimit: 0
+  # A pod that is evicted has refused nothing, and gets a successor.
+  podFailurePolicy:
+    rules:
+      - { action: Ignore, onPodConditions: [{ type: DisruptionTarget, status: "True" }] }
   # One that has failed stays for its log, and 'helm uninstall' leaves it.
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
       labels:
         {{- include "guacamole.hookLabels" $root | nindent 8 }}
+        # The proxy of a service mesh would never end, and so neither would the Job.
+        sidecar.istio.io/inject: "false"
+        kuma.io/sidecar-injection: disabled
+      annotations:
+        linkerd.io/inject: disabled
+        consul.hashicorp.com/connect-inject: "false"
     spec:
       restartPolicy: Never
       serviceAccountName: {{ $root.Release.Name }}-hook
