@@ -115,7 +115,7 @@ async function commitWhileEnding(
   const { name, uid } = pod.metadata;
   const transaction = story.run(`{
       echo "BEGIN; INSERT INTO ledger VALUES ('${uid}') RETURNING 'open';"
-      until grep -q supervisor.end.begun ${story.logFiles(pod, "postgres")}; do sleep 1; done
+      until grep -qs supervisor.end.begun ${story.logFiles(pod, "postgres")}; do sleep 1; done
       sleep ${HELD_SECONDS}
       echo "COMMIT;"
     } | ${psql(`-h ${name}.orders-members.shop.svc.cluster.local -p 6432`)} >${uid}`);
@@ -145,6 +145,9 @@ describeStory(
   "three members of the chart under a real kubelet",
   () => new KubeletCluster(PROCESSOR_MINUTES),
   (part) => {
+    /** As the last part has left it: each look costs the guest some seconds. */
+    let primary = "";
+
     part("are installed by Helm, and found by their Services' names", async (story) => {
       await story.prepare(...PODS);
       await story.run(`kubectl create secret generic passwords --from-literal password=${LOGIN.password}`);
@@ -163,18 +166,18 @@ describeStory(
         CLIENT,
       ]);
       await story.run("kubectl wait --for=condition=Ready --timeout=5m pod client");
-      await settle(story);
+      primary = await settle(story);
       expect(await story.run(psql("-h orders-standbys -c 'SELECT pg_is_in_recovery()'"))).toBe("t");
     });
 
     part("hand over when the primary's pod is deleted, and fail no transaction", async (story) => {
-      const primary = await settle(story);
       const [pod, before] = [await story.pod(primary), await changesOfPrimary(story)];
       await commitWhileEnding(story, pod, () => story.run(`kubectl delete pod ${primary} --wait=false`));
       await expectOrderlyEnd(story, pod);
-      expect(await settle(story)).not.toBe(primary);
+      primary = await settle(story);
+      expect(primary).not.toBe(pod.metadata.name);
       expect((await changesOfPrimary(story)).slice(before.length)).toMatchObject([
-        { kind: "switchover", from: primary },
+        { kind: "switchover", from: pod.metadata.name },
       ]);
       expect(await countOf(story, pod)).toBe("1");
       expect(await failedTransactions(story)).toEqual([]);
@@ -182,7 +185,7 @@ describeStory(
 
     part("are updated one by one, with switchovers only, and fail no transaction", async (story) => {
       // The first pod to end is a standby's then: its pooler's transaction runs on another pod.
-      if ((await settle(story)) === "orders-2") await guacamole(story, "switchover --to orders-1 --yes");
+      if (primary === "orders-2") await guacamole(story, "switchover --to orders-1 --yes");
       const before = await changesOfPrimary(story);
       const [first, ...others] = await Promise.all([
         story.pod("orders-2"),
@@ -193,7 +196,7 @@ describeStory(
         helm(story, { ...VALUES, podAnnotations: { revision: "second" } }),
       );
       for (const pod of [first, ...others]) await expectOrderlyEnd(story, pod);
-      await settle(story);
+      primary = await settle(story);
       const changes = (await changesOfPrimary(story)).slice(before.length);
       expect(new Set(changes.map(({ kind }) => kind))).toEqual(new Set(["switchover"]));
       expect(new Set(changes.map(({ from }) => from)).size).toBe(changes.length);
@@ -204,7 +207,6 @@ describeStory(
     part(
       "lose no row when the primary's pod is deleted by force, and its successor starts at once",
       async (story) => {
-        const primary = await settle(story);
         const pod = await story.pod(primary);
         await story.run(`kubectl delete pod ${primary} --force`);
         await story.untilGone(pod);
