@@ -117,7 +117,7 @@ describeLife(
 
       const expectKept = await fill(life, primary);
       await endHosts(life);
-      const held = () => standbys.reduce((sum, each) => sum + life.countMemberEvents(each, '"paused"'), 0);
+      const held = () => standbys.reduce((sum, each) => sum + life.countMemberEvents(each, "paused"), 0);
       const before = held();
       await Promise.all(standbys.map((each) => life.cluster.start(each)));
       await life.until("the patience is over", async () => held() > before);
