@@ -14,10 +14,19 @@ import type { FoundingConfig, Hold, SitePlan } from "./founder-options.ts";
 export interface StoragePlaces {
   readonly directories: readonly string[];
   readonly stanzas: readonly PgBackRest[];
+  /** Nothing names them. So one that cannot be read, as on a host without pgBackRest, holds nothing up. Absent: they are named. */
+  readonly isGuess?: true;
 }
 
-/** Those that the host's file or the spec names. A cluster that is to follow makes no data of its own, so it has none to fear. */
-export function storagePlacesOf(tool: HostTool | null, plan: SitePlan | null): StoragePlaces {
+/**
+ * Those that the host's file or the spec names. Without any, the stanza of the cluster's name: a command may have set it, and that is lost with
+ * the cluster. A cluster that is to follow makes no data of its own, so it has none to fear.
+ */
+export function storagePlacesOf(
+  tool: HostTool | null,
+  plan: SitePlan | null,
+  clusterName: string,
+): StoragePlaces {
   if (plan?.follow != null) return { directories: [], stanzas: [] };
   const textAt = (...path: readonly string[]) => {
     const value = path.reduce<unknown>((each, key) => (isRecord(each) ? each[key] : null), plan?.sections);
@@ -26,17 +35,16 @@ export function storagePlacesOf(tool: HostTool | null, plan: SitePlan | null): S
   const command = textAt("postgres", "parameters", "cluster", "archive_command") ?? "";
   const stanza = textAt("backups", "archive", "stanza");
   const call = tool?.kind === "pgbackrest" ? tool : PLAIN_PGBACKREST;
-  const tools = [
-    toolFor(tool, command),
-    toolInCommand(command),
-    stanza === null ? null : ({ ...call, kind: "pgbackrest", stanza, repository: null } as const),
-  ];
+  const named = (name: string) => ({ ...call, kind: "pgbackrest", stanza: name, repository: null }) as const;
+  const tools = [toolFor(tool, command), toolInCommand(command), stanza === null ? null : named(stanza)];
   const directories = [
     ...(tool?.kind === "pg_basebackup" ? [tool.directory, tool.walDirectory] : []),
     textAt("backups", "archive", "directory"),
     directoryInCommand(command),
   ].filter((each): each is string => each?.startsWith("/") === true);
   const stanzas = tools.filter((each) => each?.kind === "pgbackrest");
+  if (directories.length + stanzas.length === 0)
+    return { directories, stanzas: [named(clusterName)], isGuess: true };
   return {
     directories: [...new Set(directories)],
     stanzas: stanzas.filter((each, at) => stanzas.findIndex((other) => other.stanza === each.stanza) === at),

@@ -37,7 +37,9 @@ export function founderOf(
     log,
     member,
     async formerCluster(plan) {
-      const findings = storage.findingsIn(storagePlacesOf(postgres?.backupTool ?? null, plan));
+      const findings = storage.findingsIn(
+        storagePlacesOf(postgres?.backupTool ?? null, plan, founding.clusterName),
+      );
       return holdForStorage(founding, findings) ?? (kubernetes === null ? null : holdForService(kubernetes));
     },
     noteVerdict: (plan, refusal) => noteFirstVerdict(options, clusterName(), plan, refusal),

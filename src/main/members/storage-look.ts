@@ -35,7 +35,9 @@ export class StorageLook {
     const last = this.#last?.key === key ? this.#last : null;
     if (!this.#isLooking && (last === null || clock.nowMs() - last.atMs >= AGAIN_MS)) {
       this.#isLooking = true;
-      void this.#look(config.postgres, places)
+      const { isGuess, ...asked } = places;
+      void this.#look(config.postgres, asked)
+        .then((findings) => findings.filter((each) => isGuess !== true || "has" in each))
         .catch((error: unknown) => [{ place: "the storage", problem: messageOf(error) }])
         .then((findings) => {
           [this.#last, this.#isLooking] = [{ key, findings, atMs: clock.nowMs() }, false];

@@ -4,9 +4,14 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { directoryCommands } from "../../../src/cluster/backup/archive-setting.ts";
+import type { HostTool } from "../../../src/cluster/backup/backup-tool.ts";
 import { holdForStorage, storagePlacesOf } from "../../../src/founding/former-cluster.ts";
 import type { SitePlan } from "../../../src/founding/founder-options.ts";
+import type { MemberProcessOptions } from "../../../src/main/member-options.ts";
+import { StorageLook } from "../../../src/main/members/storage-look.ts";
 import { findFormerData } from "../../../src/supervisor/backup/former-data.ts";
+import { findPostgres } from "../../support/postgres/find-postgres.ts";
+import { realClock } from "../../support/postgres/postgres-clock.ts";
 
 const planOf = (sections: object, follow: SitePlan["follow"] = null) => ({ sections, follow }) as SitePlan;
 const BASEBACKUP = { kind: "pg_basebackup", directory: "/b/base", walDirectory: null } as const;
@@ -18,20 +23,26 @@ const PGBACKREST = {
   repository: null,
 } as const;
 
+const placesOf = (tool: HostTool | null, plan: SitePlan | null) => storagePlacesOf(tool, plan, "orders");
+
+test("where no place is named, the stanza of the cluster's name is tried", () => {
+  expect(placesOf(null, null)).toMatchObject({
+    stanzas: [{ program: "pgbackrest", stanza: "orders" }],
+    isGuess: true,
+  });
+  expect(placesOf(PGBACKREST, planOf({})).stanzas).toEqual([{ ...PGBACKREST, stanza: "orders" }]);
+  expect(placesOf(BASEBACKUP, null)).toEqual({ directories: ["/b/base"], stanzas: [] });
+  expect(placesOf(null, planOf({}, { source: {} })).stanzas).toEqual([]);
+});
+
 test("the places are those of the host's file and of the spec, and none for a cluster that follows", () => {
   const archive = (setting: object) => planOf({ backups: { archive: setting } });
-  expect(storagePlacesOf(null, null)).toEqual({ directories: [], stanzas: [] });
-  expect(storagePlacesOf(BASEBACKUP, archive({ directory: "/b/wal" })).directories).toEqual([
-    "/b/base",
-    "/b/wal",
-  ]);
+  expect(placesOf(BASEBACKUP, archive({ directory: "/b/wal" })).directories).toEqual(["/b/base", "/b/wal"]);
   const commands = planOf({ postgres: { parameters: { cluster: directoryCommands("/b/wal") } } });
-  expect(storagePlacesOf(null, commands).directories).toEqual(["/b/wal"]);
-  expect(storagePlacesOf(PGBACKREST, archive({ stanza: "s" })).stanzas).toEqual([
-    { ...PGBACKREST, stanza: "s" },
-  ]);
-  expect(storagePlacesOf({ ...PGBACKREST, stanza: "s" }, archive({ stanza: "s" })).stanzas).toHaveLength(1);
-  expect(storagePlacesOf(BASEBACKUP, planOf({}, { source: {} })).directories).toEqual([]);
+  expect(placesOf(null, commands).directories).toEqual(["/b/wal"]);
+  expect(placesOf(PGBACKREST, archive({ stanza: "s" })).stanzas).toEqual([{ ...PGBACKREST, stanza: "s" }]);
+  expect(placesOf({ ...PGBACKREST, stanza: "s" }, archive({ stanza: "s" })).stanzas).toHaveLength(1);
+  expect(placesOf(BASEBACKUP, planOf({}, { source: {} })).directories).toEqual([]);
 });
 
 test("only storage that is known to be empty lets a cluster begin", () => {
@@ -108,5 +119,23 @@ describe("a look into the storage", () => {
     expect(await findFormerData({ directories: [], stanzas }, root)).toMatchObject([
       { problem: expect.any(String) },
     ]);
+  });
+
+  test("is not held up by a stanza that nothing names and that cannot be read", async () => {
+    const postgres = { binDir: findPostgres()[0]?.binDirectory, dataDir: join(root, "data") };
+    const options = {
+      clock: realClock,
+      environment: {},
+      selfCommand: [],
+      config: { postgres, watchdog: { mode: "off" } },
+    };
+    const storage = new StorageLook(options as unknown as MemberProcessOptions);
+    const findingsOf = async (stanza: string | null) => {
+      const places = placesOf({ ...PGBACKREST, program: "/bin/false", stanza }, null);
+      while (storage.findingsIn(places) === null) await Bun.sleep(10);
+      return storage.findingsIn(places);
+    };
+    expect(await findingsOf(null)).toEqual([]);
+    expect(await findingsOf("orders")).toMatchObject([{ place: "pgBackRest's stanza orders" }]);
   });
 });
