@@ -38,6 +38,7 @@ import { isAwaitedAfterUpgrade } from "./major/awaited-primary.ts";
 import { decideOtherSystem } from "./major/other-system.ts";
 import { decideUpgradeStop, withUpgradeWork } from "./major/upgrade-member.ts";
 import type { MemberView } from "./member-view.ts";
+import { unlessEnding } from "./members/decide-ending.ts";
 import { decideStoppedMember } from "./members/decide-stopped-member.ts";
 import { decideGoingOn } from "./members/going-on.ts";
 import { decideLeaving, isReleased } from "./members/leaving-member.ts";
@@ -84,7 +85,8 @@ export function decideMember(given: MemberView): Plan {
     view.promises.dataId,
     view.hasAside,
   );
-  return withUpgradeWork(view, unlessSpent(decideServer(view), isRequested ? null : view.triedRemedy));
+  const plan = unlessSpent(decideServer(view), isRequested ? null : view.triedRemedy);
+  return withUpgradeWork(view, unlessEnding(view, plan));
 }
 
 function decideServer(view: MemberView): Plan {

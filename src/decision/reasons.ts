@@ -201,6 +201,7 @@ export const REASONS = {
   "ended-cleanly":
     "PostgreSQL has ended cleanly as primary. It stays stopped until the leader has decided whether it still is.",
   starting: "PostgreSQL is starting.",
+  shutdown: "The member's host or pod shuts down, so nothing starts there.",
   "remedy-failed":
     "A restart or a clone has not helped twice. Find the cause in PostgreSQL's log; 'guacamole member restart' and 'guacamole member reinit' work at once.",
   "not-answering": "PostgreSQL runs, but does not answer.",

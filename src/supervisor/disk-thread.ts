@@ -86,7 +86,6 @@ export function serveDiskThread(
     listening: () => work().listening(),
     request: (asked) => work().request(asked),
     facts: ({ wantsExisting }) => work().facts(wantsExisting),
-    stopPooler: () => work().stopPooler(),
     removeSocket: () => work().removeSocket(),
     standBy: () => work().standBy(),
     end: () => work().end(),
@@ -268,11 +267,6 @@ class DiskWork {
       ...this.#supervisor.facts,
       ...(wantsExisting ? { existingServes: lookAtExisting(dataDirectory, "").serves } : {}),
     };
-  }
-
-  async stopPooler(): Promise<null> {
-    await this.#supervisor.pooler.stop();
-    return null;
   }
 
   removeSocket(): null {

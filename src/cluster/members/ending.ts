@@ -45,6 +45,17 @@ export function endingTimes(withinMs: number, drainMs?: number): EndingTimes {
   };
 }
 
+/** These would start PostgreSQL, or begin work on its data. */
+export const NOT_WHILE_ENDING = [
+  "start",
+  "restart-in-place",
+  "initdb",
+  "take-over",
+  "clone",
+  "rewind",
+  "fetch-wal",
+] as const;
+
 /** Why nothing starts, with the way back. */
 export const WHY_ENDED =
   "its host or pod shuts down, so PostgreSQL starts only after the next boot, or after 'guacamole shutdown --cancel' there";

@@ -135,6 +135,7 @@ export function whyExcluded({ spec }: ClusterState, member: Member, occasion: Oc
 
 function whyDefective(view: ClusterView, member: Member, occasion: Occasion): string | null {
   const status = view.observations.get(member.id)?.status;
+  if (status?.ending !== undefined) return "shuts down";
   const [useless, unfit] = [whyUseless(view, status), whyUnfit(view, status)];
   if (useless !== null) return useless;
   if (occasion === "optional") return unfit === null ? null : `${unfit}, and takes over only if you name it`;

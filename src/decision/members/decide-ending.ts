@@ -1,11 +1,13 @@
 /** What the orderly end of this member's host waits for in the cluster. The supervisor goes on at its deadline, whatever is decided here. */
 import type { MemberId } from "../../base/ids.ts";
 import type { Member } from "../../cluster/member.ts";
-import type { Ending, EndingStep } from "../../cluster/members/ending.ts";
+import { type Ending, type EndingStep, NOT_WHILE_ENDING } from "../../cluster/members/ending.ts";
 import { memberName, type Reign } from "../../cluster/state.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf, viewOf } from "../cluster-snapshot.ts";
 import { dataMembers } from "../cluster-view.ts";
 import { chooseTarget } from "../failover/choose-target.ts";
+import type { MemberView } from "../member-view.ts";
+import { type Plan, wait as waitFor } from "../plan.ts";
 import { isSilent } from "../replication/serves-readers.ts";
 
 export interface EndingView {
@@ -40,6 +42,16 @@ const ATTEMPTS_MAX = 3;
 
 const wait = (why: string): EndingDecision => ({ kind: "wait", why });
 const goOn = (why: string | null = null): EndingDecision => ({ kind: "go-on", why });
+
+/** The member's plan, unless its supervisor would refuse it. A refused clone or rewind would count as a failed one. */
+export function unlessEnding(
+  { observations, selfId }: Pick<MemberView, "observations" | "selfId">,
+  plan: Plan,
+): Plan {
+  if (observations.get(selfId)?.status.ending === undefined) return plan;
+  const isRefused = plan.actions.some(({ kind }) => NOT_WHILE_ENDING.some((each) => each === kind));
+  return isRefused ? waitFor("shutdown") : plan;
+}
 
 /** It waits only for what can come. */
 export function decideEnding(view: EndingView): EndingDecision {

@@ -53,8 +53,6 @@ export interface DiskCalls {
     readonly event: string;
     readonly fields: LogFields;
   }) => null;
-  /** PgBouncer ends with the container: it stops listening, and its transactions get some seconds. */
-  readonly stopPooler: (nothing: null) => null;
   readonly removeSocket: (nothing: null) => null;
   /** Gives the lock to the next supervisor. It is answered only if that one does not come up. */
   readonly standBy: (nothing: null) => null;

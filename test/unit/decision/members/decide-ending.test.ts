@@ -2,10 +2,16 @@ import { describe, expect, test } from "bun:test";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
 import { type EndingStep, endingTimes } from "../../../../src/cluster/members/ending.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { decideEnding, type EndingView } from "../../../../src/decision/members/decide-ending.ts";
+import {
+  decideEnding,
+  type EndingView,
+  unlessEnding,
+} from "../../../../src/decision/members/decide-ending.ts";
+import { act } from "../../../../src/decision/plan.ts";
 import {
   clusterState,
   clusterView,
+  epoch,
   id,
   NOW_MS,
   primary,
@@ -85,6 +91,17 @@ test("of members that end together, standbys outlast the primary's transactions,
     "wait: standbys that end too",
   );
   expect(decided("m1", { m2: ends("stopping"), m3: ends("stopped") }, IN_TURN)).toStartWith("go-on");
+});
+
+test("a member that ends plans nothing that its supervisor would refuse", () => {
+  const { observations } = clusterView(clusterState(), { m2: ends("stopped") });
+  const of = (self: string) => ({ selfId: id(self), observations });
+  const [start, stop] = [
+    act("starting", { kind: "start", epoch: epoch(1) }),
+    act("stopping", { kind: "stop", mode: "fast" }),
+  ];
+  expect(unlessEnding(of("m2"), start)).toMatchObject({ reason: "shutdown", actions: [] });
+  expect([unlessEnding(of("m2"), stop), unlessEnding(of("m3"), start)]).toEqual([stop, start]);
 });
 
 test("a cluster without a primary of its own has nothing to wait for", () => {
