@@ -1,10 +1,11 @@
 /** The member's part of an orderly end: it tells the cluster, hands over, and says what the supervisor is to wait for. */
+import type { Change } from "../../cluster/command.ts";
 import { BEFORE_SWITCHOVER } from "../../cluster/failover/calls.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
 import type { Ending } from "../../cluster/members/ending.ts";
 import { decideEnding, type EndingDecision, type EndingView } from "../../decision/members/decide-ending.ts";
 import { ask } from "../../supervisor/socket/ask.ts";
-import { type OwnMember, propose, snapshotOf } from "../own-member.ts";
+import { type OwnMember, snapshotOf } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { FOR_EVER, type Pause } from "../wakeable-loop.ts";
@@ -108,13 +109,20 @@ export class EndingLoop extends LoopBase<EndingLoopOptions> implements SideLoop 
       this.#remembered = { ...this.#remember(), refusal };
       if (refusal !== null) return;
     }
-    const result = await propose(
-      this.options,
-      {
-        ...{ kind: "begin-switchover", targetId: target.id, operationId: newId(), epoch: reign.epoch },
-        // Below that level no pooler runs.
-        ...(interrupts && featureLevel >= 6 ? { interrupts } : {}),
-      },
+    const change: Change = {
+      ...{ kind: "begin-switchover", targetId: target.id, operationId: newId(), epoch: reign.epoch },
+      // Below that level no pooler runs.
+      ...(interrupts && featureLevel >= 6 ? { interrupts } : {}),
+    };
+    // Somebody on this host has asked for it, so it belongs in the audit trail.
+    const asked = {
+      address: null,
+      request: "guacamole shutdown",
+      reason: "its host or pod shuts down",
+      member: selfId,
+    };
+    const result = await consensus.propose(
+      { id: newId(), atMs: clock.wallMs(), by: "local", change, asked },
       PROPOSAL_MS,
     );
     if (result.kind === "applied" && result.outcome.ok) return;

@@ -52,10 +52,10 @@ function untilNoted(life: ClusterLife, member: LocalMember, note: string): Promi
 }
 
 /** Short transactions, one after the other, until one cannot begin. @returns the errors of those that had begun. */
-async function keepWriting(session: OpenSession): Promise<readonly string[]> {
+async function keepWriting(session: OpenSession, seconds: number): Promise<readonly string[]> {
   while (!session.hasEnded && (await session.ask("BEGIN")) === "") {
     const answers = [
-      await session.ask("INSERT INTO rows SELECT 'busy' FROM pg_sleep(0.5)"),
+      await session.ask(`INSERT INTO rows SELECT 'busy' FROM pg_sleep(${seconds})`),
       await session.ask("COMMIT"),
     ];
     if (answers.join("") !== "") return answers;
@@ -102,7 +102,7 @@ describeLife(
         );
         const idlers = await Promise.all([direct(primary), new OpenSession(primary)].map(idle));
         const writers = [direct(primary), direct(primary), direct(primary)];
-        const written = Promise.all(writers.map(keepWriting));
+        const written = Promise.all(writers.map((each) => keepWriting(each, 0.5)));
         const waits = untilNoted(life, primary, "Waiting for running transactions.");
         const ended = shutdown(primary);
         await waits;
@@ -126,6 +126,9 @@ describeLife(
           (await life.ask(primary, "status")).stdout.includes("guacamole shutdown --cancel"),
         );
         expect(controlState(life, primary)).toBe("shut down");
+        expect(await life.ask(other, "switchover", primary.name, "--yes")).toMatchObject({
+          stderr: expect.stringContaining("shuts down"),
+        });
         expect([life.cluster.postmasterPid(primary), life.cluster.poolerPid(primary)]).toEqual([null, null]);
         await Promise.all([...sessions, ...idlers, ...writers].map((each) => each.end()));
         await comeBack(life, primary);
@@ -192,6 +195,19 @@ describeLife(
       expect(await shutdown(primary, "--drain-seconds", "3")).toMatchObject({ exitCode: 0 });
       await life.successorOf(primary);
       expect([controlState(life, primary), await count(life, "never")]).toEqual(["shut down", "0"]);
+      await session.end();
+      await comeBack(life, primary);
+    });
+
+    part("a transaction that begins late finishes, and the audit trail names the shutdown", async (life) => {
+      const [primary, before] = [await life.primary(), await life.now()];
+      const session = direct(primary);
+      const written = keepWriting(session, 4.5);
+      expect(await shutdown(primary)).toMatchObject({ exitCode: 0 });
+      expect(await written).toEqual([]);
+      await life.successorOf(primary);
+      expect((await life.now()).failoverCount).toBe(before.failoverCount);
+      expect(await life.command("audit")).toContain("shuts down");
       await session.end();
       await comeBack(life, primary);
     });
