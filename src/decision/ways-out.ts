@@ -7,7 +7,8 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "promotion-under-way": "It continues by itself. A promotion that makes no progress is given up after 30 s.",
   "primary-started-again":
     "It continues by itself, or is given up after 30 s without progress; then a failover may follow.",
-  "primary-shutting-down": "It continues by itself, or is ended by force after 30 s without progress.",
+  "primary-shutting-down":
+    "It continues by itself, or is ended by force: after 30 s without progress, or at the deadline of its host's shutdown.",
   "primary-ended": "It starts again with its host, or after 'guacamole shutdown --cancel' there.",
   "primary-awaited":
     "Start that member. Otherwise a failover follows, which empties unlogged tables; 'guacamole pause' holds it.",

@@ -173,9 +173,11 @@ function allowedForMs({ nowWallMs }: ClusterView, { resume }: Reign): number {
 function awaitShutdown(view: ClusterView, reign: Reign, status: MemberStatus): ClusterDecision | null {
   const advancedAtMs = view.nowMs - (status.headway?.advancedAgoMs ?? Number.POSITIVE_INFINITY);
   const untilMs = Math.max(downSinceMs(view, reign, status), advancedAtMs) + UNDER_WAY_MS_MAX;
-  return view.nowMs < untilMs && !hasSuccessor(view, reign)
-    ? hold("primary-shutting-down", memberName(view.state, reign.primaryId), untilMs)
-    : null;
+  if (hasSuccessor(view, reign)) return null;
+  const name = memberName(view.state, reign.primaryId);
+  // The end of a host has its own deadline.
+  if (status.ending !== undefined) return hold("primary-shutting-down", name);
+  return view.nowMs < untilMs ? hold("primary-shutting-down", name, untilMs) : null;
 }
 
 /**

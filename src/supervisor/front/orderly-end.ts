@@ -8,7 +8,13 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { withinOr } from "../../base/within.ts";
-import { type Ending, type EndingStep, endingTimes, WHY_ENDED } from "../../cluster/members/ending.ts";
+import {
+  type Ending,
+  type EndingStep,
+  endingTimes,
+  NOT_WHILE_ENDING,
+  WHY_ENDED,
+} from "../../cluster/members/ending.ts";
 import { signalProcess } from "../../outside/own-processes.ts";
 import type { MessageKind } from "../socket/messages.ts";
 import {
@@ -23,7 +29,7 @@ import type { ServerGuard } from "./server-guard.ts";
 export interface OrderlyEndOptions {
   readonly clock: Clock;
   readonly log: Log;
-  readonly guard: Pick<ServerGuard, "server" | "isLeaseRunningOut">;
+  readonly guard: Pick<ServerGuard, "server" | "isLeaseRunningOut" | "advancedAtMs">;
   /** Never rejects. */
   readonly ask: (request: SupervisorRequest) => Promise<SupervisorResponse | null>;
   readonly hasMember: () => boolean;
@@ -45,13 +51,10 @@ const SHORT_MS = 1_000;
 const LAST_MS = 5_000;
 const FAILURES_MAX = 3;
 const LOOK_MS = 3_000;
-/** A stop that stands still for so long waits for what will not come, such as an archive that is gone. */
+/** A stop that stands still for so long waits no more for the archive or for consumers, and holds up no failover. */
 const STILL_MS = { least: 3_000, most: 30_000 };
-/** These would start PostgreSQL, begin work on its data, or give this process's place to one that knows of no end. */
-const REFUSED: readonly MessageKind[] = [
-  ...(["start", "restart-in-place", "initdb", "take-over"] as const),
-  ...(["clone", "rewind", "fetch-wal", "hand-over"] as const),
-];
+/** The next supervisor would know of no end. */
+const REFUSED: readonly MessageKind[] = [...NOT_WHILE_ENDING, "hand-over"];
 
 export class OrderlyEnd {
   /** Resolves when PostgreSQL is stopped, or the end was cancelled. Never rejects. */
@@ -69,8 +72,8 @@ export class OrderlyEnd {
   #problem: string | null = null;
   #word: Word | null = null;
   #heardAtMs: number;
-  /** The stop of a primary, from its signal on. */
-  #primaryStop: Promise<unknown> | null = null;
+  /** Null: no primary is being stopped. */
+  #primaryStopsSinceMs: number | null = null;
 
   constructor(options: OrderlyEndOptions, withinMs: number, drainMs?: number) {
     this.#options = options;
@@ -110,10 +113,19 @@ export class OrderlyEnd {
   /** What a member's request has to wait for. Null: nothing, so that it keeps its place among the others. */
   before(request: SupervisorRequest): Promise<unknown> | null {
     if (request.kind !== "stop" && request.kind !== "pledge") return null;
-    // The leader takes a primary that shuts down for lost. It commits nothing any more, so force would only cost its clean end.
-    if (this.#primaryStop !== null) return this.#primaryStop;
+    // The leader takes a primary that shuts down for lost. Force would only cost its last transactions, and its clean end.
+    if (this.#primaryStopsSinceMs !== null) return this.#whilePrimaryAdvances();
     const isPlanned = request.kind === "stop" && request.mode === "fast" && request.whileAdvancing === true;
     return isPlanned ? this.#look().then((look) => this.#endSessions(look)) : null;
+  }
+
+  async #whilePrimaryAdvances(): Promise<void> {
+    const { clock, guard } = this.#options;
+    while (
+      this.#primaryStopsSinceMs !== null &&
+      clock.nowMs() - Math.max(this.#primaryStopsSinceMs, guard.advancedAtMs) < STILL_MS.most
+    )
+      await clock.sleep(POLL_MS);
   }
 
   get #passedMs(): number {
@@ -230,15 +242,15 @@ export class OrderlyEnd {
   }
 
   async #stop(): Promise<void> {
-    const { ask, guard, log } = this.#options;
+    const { ask, clock, guard, log } = this.#options;
     const [before, wasRunning] = [await this.#look(), guard.server !== null];
+    if (before?.hasStandbySignal === false) this.#primaryStopsSinceMs = clock.nowMs();
     await this.#endSessions(before);
     const leftMs = this.#withinMs - this.#passedMs - IMMEDIATE_DEADLINE_MS;
     const deadlineMs = Math.round(Math.min(STILL_MS.most, Math.max(STILL_MS.least, leftMs)));
-    const stop = ask({ kind: "stop", mode: "fast", deadlineMs, whileAdvancing: true });
-    if (before?.hasStandbySignal === false) this.#primaryStop = stop;
-    const answer = await stop;
-    this.#primaryStop = null;
+    const cleanWithinMs = Math.round(Math.max(0, leftMs));
+    const answer = await ask({ kind: "stop", mode: "fast", deadlineMs, whileAdvancing: true, cleanWithinMs });
+    this.#primaryStopsSinceMs = null;
     const data = answer?.ok === true ? answer.look.dataDirectory : null;
     if (answer?.ok === false) this.#problem = answer.message;
     else if (wasRunning && data?.kind === "present" && !data.state.startsWith("shut down"))

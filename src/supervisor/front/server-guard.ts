@@ -52,6 +52,11 @@ export class ServerGuard {
     return isSameProcess(pid, startTicks) && processState(pid) !== "stopped" ? `${pid} ${startTicks}` : null;
   }
 
+  /** When a stop last advanced. */
+  get advancedAtMs(): number {
+    return this.#advancedAtMs;
+  }
+
   /** The lease that PostgreSQL may still be primary under. */
   get standingLease(): Lease | null {
     const lease = this.#lease;
@@ -87,11 +92,12 @@ export class ServerGuard {
 
   /** Ends the present server, unless the disk thread answers the same request in a moment. */
   async backUp(request: SupervisorRequest<"stop">, isAnswered: () => boolean): Promise<void> {
-    const { mode, deadlineMs, whileAdvancing } = request;
+    const { mode, deadlineMs, whileAdvancing, cleanWithinMs } = request;
     const server = this.#server;
     await this.#options.clock.sleep(GRACE_MS);
     if (server === null || isAnswered()) return;
-    if (mode === "fast") await this.#end(server, deadlineMs, IMMEDIATE_DEADLINE_MS, whileAdvancing);
+    if (mode === "fast")
+      await this.#end(server, deadlineMs, IMMEDIATE_DEADLINE_MS, whileAdvancing, cleanWithinMs);
     else await this.#end(server, null, deadlineMs);
   }
 
@@ -115,11 +121,12 @@ export class ServerGuard {
     fastMs: number | null,
     immediateMs: number,
     whileAdvancing = false,
+    cleanWithinMs = 0,
   ): Promise<void> {
     const { clock, log } = this.#options;
     if (fastMs !== null) {
       signalProcess(server, "SIGINT");
-      await clock.sleep(fastMs);
+      await clock.sleep(Math.max(fastMs, cleanWithinMs));
       const leftMs = () => this.#advancedAtMs + fastMs + GRACE_MS - clock.nowMs();
       while (whileAdvancing && leftMs() > 0) await clock.sleep(leftMs());
     }

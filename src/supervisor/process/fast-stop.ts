@@ -23,6 +23,8 @@ export interface StopLimit {
   readonly awaitsSessions?: true | undefined;
   /** With `awaitsSessions`: an end by force would empty unlogged tables, so a session that stands still counts too. */
   readonly hasRowsAtStake?: (() => boolean) | undefined;
+  /** With `whileAdvancing`, for the end of a host: until its checkpoint is written it gets this time, however long it stands still. */
+  readonly cleanWithinMs?: number | undefined;
 }
 
 export interface FastStopOptions extends StopLimit {
@@ -74,7 +76,8 @@ export class FastStop {
 
   /** When it is given up, unless it advances before. */
   get untilMs(): number {
-    return this.#untilMs;
+    const { cleanWithinMs = 0 } = this.#options;
+    return this.isWritten ? this.#untilMs : Math.max(this.#untilMs, this.#beganAtMs + cleanWithinMs);
   }
 
   get isWritten(): boolean {
@@ -86,9 +89,10 @@ export class FastStop {
    * PostgreSQL 17 the postmaster gives that signal only after the checkpointer has unmapped all the buffers that it wrote.
    */
   glance(nowMs: number): void {
-    const { postmaster, hasShutDown } = this.#options;
+    const { postmaster, hasShutDown, cleanWithinMs, deadlineMs } = this.#options;
     if (this.isWritten || !hasShutDown()) return;
     this.#writtenAtMs = nowMs;
+    if (cleanWithinMs !== undefined) this.#untilMs = nowMs + deadlineMs;
     for (const pid of this.#spared) {
       const sender = postmaster === null ? null : postgresIn(postmaster.directory, pid);
       if (sender !== null && isOf({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE))

@@ -102,7 +102,13 @@ const LOOK = {
   /** The report has the `headway` of this work. It takes two such looks to see an advance. */
   watches: optional(oneOf(WATCHED_WORK)),
 };
-const STOP = { mode: oneOf(["fast", "immediate"]), deadlineMs: whole, whileAdvancing: flag };
+const STOP = {
+  mode: oneOf(["fast", "immediate"]),
+  deadlineMs: whole,
+  whileAdvancing: flag,
+  /** As in `StopLimit`. */
+  cleanWithinMs: optional(whole),
+};
 const SOURCE_HOSTS = { hosts: listOf(upstream), wantsFacts: flag };
 const DRAIN = { server: pooledServer, withinMs: whole, pauseId: optional(text) };
 const FINISH = { withinMs: whole };

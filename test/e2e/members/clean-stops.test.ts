@@ -9,6 +9,8 @@ import { guacamole } from "../../support/tested-binary.ts";
 
 const FILL =
   "DROP TABLE IF EXISTS carts; CREATE UNLOGGED TABLE carts AS SELECT generate_series(1, 1000) AS id";
+/** Longer than any other stop may stand still. */
+const STILL_MS = 35_000;
 const COUNT = "SELECT count(*) FROM carts";
 const TIMELINE = "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)";
 
@@ -28,15 +30,27 @@ async function shutDown(life: ClusterLife, members: readonly LocalMember[]): Pro
 
 /** `guacamole shutdown` on all hosts at once. */
 async function shutdownOnAll({ cluster }: ClusterLife, ...options: readonly string[]): Promise<void> {
-  const runs = await Promise.all(
-    cluster.members.map((each) => guacamole("shutdown", "--config", each.configPath, ...options)),
+  await Promise.all(cluster.members.map((each) => end(each, ...options)));
+}
+
+async function end({ configPath }: LocalMember, ...more: readonly string[]): Promise<void> {
+  const run = await guacamole("shutdown", "--config", configPath, "--seconds", "3600", ...more);
+  expect(run).toMatchObject({ exitCode: 0 });
+}
+
+/** Its last checkpoint stands still. @returns what lets it go on. */
+async function holdCheckpointer(life: ClusterLife, member: LocalMember): Promise<() => void> {
+  const pid = Number(
+    await life.sql(member, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'"),
   );
-  for (const run of runs) expect(run).toMatchObject({ exitCode: 0 });
+  expect(pid).toBeGreaterThan(1);
+  process.kill(pid, "SIGSTOP");
+  return () => process.kill(pid, "SIGCONT");
 }
 
 /** As hosts that are all shut down at once: each member outlives its server. */
 async function endHosts(life: ClusterLife): Promise<void> {
-  await shutdownOnAll(life, "--seconds", "3600");
+  await shutdownOnAll(life);
   for (const member of life.cluster.members) await life.cluster.killEverything(member);
 }
 
@@ -68,6 +82,26 @@ describeLife(
       await life.cluster.start(only);
       await expectKept();
     });
+
+    part(
+      "keeps them if its last checkpoint stands still for long, but ends before the deadline",
+      async (life) => {
+        const only = await life.primary();
+        const expectKept = await fill(life, only);
+        const goOn = await holdCheckpointer(life, only);
+        const waits = life.countMemberEvents(only, "primary-shutting-down");
+        const ended = end(only);
+        await life.until(
+          "it shuts down",
+          async () => life.countMemberEvents(only, "primary-shutting-down") > waits,
+        );
+        await Bun.sleep(STILL_MS);
+        goOn();
+        await ended;
+        await end(only, "--cancel");
+        await expectKept();
+      },
+    );
 
     part("keeps them if PostgreSQL is stopped beside it", async (life) => {
       const only = await life.primary();
@@ -111,7 +145,7 @@ describeLife(
       await life.command("pause", "--reason", "all hosts move");
       const [primary, standbys] = [await life.primary(), await life.standbys()];
       const expectKeptOverCancel = await fill(life, primary);
-      await shutdownOnAll(life, "--seconds", "3600");
+      await shutdownOnAll(life);
       await shutdownOnAll(life, "--cancel");
       await expectKeptOverCancel();
 
@@ -125,6 +159,14 @@ describeLife(
       await expectKept();
       await life.command("resume");
       await life.command("topology", "set", "--patience", "20s");
+    });
+
+    part("keep their primary if all cancel their shutdown", async (life) => {
+      const [primary, standbys] = [await life.primary(), await life.standbys()];
+      const expectKept = await fill(life, primary);
+      await Promise.all(life.cluster.members.map((each) => end(each)));
+      for (const each of [primary, ...standbys]) await end(each, "--cancel");
+      await expectKept();
     });
 
     part("leave its data alone while it has no majority, also under a lease", async (life) => {

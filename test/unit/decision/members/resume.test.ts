@@ -136,6 +136,10 @@ describe("the leader", () => {
     const ending = (downMs: number) => ({ m1: { ...RECOVERING, more: { downMs } } });
     expect(decide(state, ending(1_000), { selfId: id("m1") })).toBe("primary-shutting-down");
     expect(decide(state, ending(30_000), { selfId: id("m1") })).toStartWith("fence");
+    const ofHost = {
+      m1: { ...RECOVERING, more: { downMs: 300_000, ending: { step: "stopping" } } },
+    } as const;
+    expect(decide(state, ofHost, { selfId: id("m1") })).toBe("primary-shutting-down");
     expect(decide(stateWith(), { ...ALL, ...ending(1_000) })).toStartWith("fence");
   });
 
