@@ -156,6 +156,11 @@ export class Postmaster {
     };
   }
 
+  /** As in `FastStop`. */
+  get commitsNoMore(): boolean {
+    return this.#patientStop?.commitsNoMore === true;
+  }
+
   /** Finds a postmaster that an earlier supervisor started, and watches it. */
   adopt(): void {
     if (this.#running !== null || this.isLent) return;

@@ -233,7 +233,10 @@ export class Supervisor {
       postmaster: this.#postmaster,
       watchdog: options.watchdog,
       log,
-      isPrimary: () => this.#postmaster.running !== null && !isStandby(paths.dataDirectory),
+      isPrimary: () =>
+        this.#postmaster.running !== null &&
+        !this.#postmaster.commitsNoMore &&
+        !isStandby(paths.dataDirectory),
       isPledged: (epoch) => epoch <= fencing.current.pledgedEpoch,
       onReigning: ({ durationMs }) => options.memberGuard?.consider(durationMs),
       onLease: options.front.onLease,

@@ -14,7 +14,7 @@ export interface LeaseKeeperOptions {
   readonly postmaster: Postmaster;
   readonly watchdog: Watchdog;
   readonly log: Log;
-  /** PostgreSQL runs, and its directory says that it was promoted. */
+  /** PostgreSQL runs and can still commit, and its directory says that it was promoted. */
   readonly isPrimary: () => boolean;
   /** This epoch was pledged away: its lease is not extended, and no server is promoted in it. */
   readonly isPledged: (epoch: Epoch) => boolean;
@@ -129,7 +129,7 @@ export class LeaseKeeper {
     this.#options.log.info("supervisor.lease.released", { epoch });
   }
 
-  /** The old server has ended, and the next one starts as a standby. */
+  /** The old server commits nothing any more, and the next one starts as a standby. */
   reignIsOver(): void {
     if (!this.#isReigning) return;
     this.#isReigning = false;
@@ -145,7 +145,9 @@ export class LeaseKeeper {
       this.stopTicking();
       return false;
     }
-    const { hostTime, watchdog, onReigning, log } = this.#options;
+    const { hostTime, watchdog, onReigning, postmaster, log } = this.#options;
+    // Force would only cost the last checkpoint, as when all hosts end together and the majority goes first.
+    if (postmaster.commitsNoMore) this.reignIsOver();
     const nowMs = hostTime.nowMs();
     if (nowMs >= stopsAtMs(lease) && !this.#isEnding) {
       this.#end(lease, nowMs).catch((error: unknown) => {

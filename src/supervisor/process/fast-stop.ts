@@ -61,6 +61,7 @@ export class FastStop {
   /** The members' senders of the last look that were left to run. */
   #spared: readonly number[];
   #hasStandbyConfirmed = false;
+  #commitsNoMore = false;
   /** The consumers' senders that were told to end. Null: they may still finish. */
   #released: ReadonlySet<number> | null = null;
 
@@ -78,6 +79,11 @@ export class FastStop {
   get untilMs(): number {
     const { cleanWithinMs = 0 } = this.#options;
     return this.isWritten ? this.#untilMs : Math.max(this.#untilMs, this.#beganAtMs + cleanWithinMs);
+  }
+
+  /** At the end of a host: every process that could commit has ended, and the postmaster starts no other. */
+  get commitsNoMore(): boolean {
+    return this.#commitsNoMore;
   }
 
   get isWritten(): boolean {
@@ -111,6 +117,7 @@ export class FastStop {
     const senders = titled.filter(({ title }) => title.includes(": walsender "));
     const isSending = this.#endSenders(senders, nowMs);
     if (whileAdvancing !== true || headway === null) return false;
+    this.#commitsNoMore ||= this.#options.cleanWithinMs !== undefined && isPastCommits(titled);
     const sessions = titled.filter(
       ({ pid, title }) => isSession(title) && this.#sessions?.has(pid) !== false,
     );
@@ -178,6 +185,15 @@ export class FastStop {
 
 function isOf({ title }: Pick<Sender, "title">, role: string): boolean {
   return title.includes(`: walsender ${role} `);
+}
+
+/** The background writer counts as a session, and ends only with them. Another's sender may run SQL. */
+function isPastCommits(processes: readonly Sender[]): boolean {
+  const mayCommit = (each: Sender) =>
+    each.title.includes(": walsender ")
+      ? !isOf(each, REPLICATION_ROLE) && !isOf(each, LINK_ROLE)
+      : isSession(each.title);
+  return processes.some(({ title }) => WORKER_TITLES.checkpoint.test(title)) && !processes.some(mayCommit);
 }
 
 /** Or any other process that has to end before the checkpoint begins. */

@@ -184,6 +184,25 @@ describeLife(
       expect(life.cluster.postmasterPid(primary)).toBeNull();
       await Promise.all(standbys.map((each) => life.cluster.start(each)));
       await expectKept();
+    });
+
+    part("let its last checkpoint outlast the lease, when the majority has gone first", async (life) => {
+      const [primary, standbys] = [await life.primary(), await life.standbys()];
+      const expectKept = await fill(life, primary);
+      const goOn = await holdCheckpointer(life, primary);
+      const leases = life.countEvents(primary, "supervisor.lease.ended");
+      const ended = end(primary);
+      await Promise.all(standbys.map((each) => end(each)));
+      for (const each of standbys) await life.cluster.killEverything(each);
+      await life.until(
+        "the lease is over",
+        async () => life.countEvents(primary, "supervisor.lease.ended") > leases,
+      );
+      goOn();
+      await ended;
+      await life.cluster.killEverything(primary);
+      await Promise.all(life.cluster.members.map((each) => life.cluster.start(each)));
+      await expectKept();
       await life.command("topology", "set", "--durability", "quorum");
       await life.until(
         "commits wait for standbys",
