@@ -23,6 +23,7 @@ import { until } from "../support/until.ts";
 
 const STILL_MS = 1_500;
 const STOP = { kind: "stop", mode: "fast", deadlineMs: STILL_MS, whileAdvancing: true } as const;
+const END = { ...STOP, cleanWithinMs: 3_600_000 };
 const STEP_MS = 50;
 
 function processOf({ paths }: TestServer, title: RegExp): OwnProcess | undefined {
@@ -99,6 +100,41 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await stopping;
     });
 
+    describe("at the end of a host", () => {
+      const LEASE_MS = 6_000;
+      const lease = async () => {
+        const stampMs = (await m1.look()).stampMs ?? 0;
+        await m1.ask({ kind: "extend-lease", epoch: epoch(1), stampMs, durationMs: LEASE_MS });
+      };
+      const untilLeaseEnded = () =>
+        until("the lease is over", async () => m1.events.find(({ kind }) => kind === "lease-ended") ?? null);
+
+      test("a checkpoint that stands still outlasts the lease", async () => {
+        using held = hold(m1, "checkpoint");
+        await lease();
+        await m1.ask({ kind: "end-host", begin: { withinMs: 3_600_000 } });
+        await untilLeaseEnded();
+        held[Symbol.dispose]();
+        const ending = await until("it has stopped", async () => {
+          const answer = await m1.respond({ kind: "end-host" });
+          return answer.ok && answer.ending?.step === "stopped" ? answer.ending : null;
+        });
+        expect(ending.problem).toBeUndefined();
+        expect((await m1.look()).dataDirectory).toMatchObject({ state: "shut down" });
+      });
+
+      test("a session that stands still outlasts the limit, but not the lease", async () => {
+        void m1.sqlInBackground("SELECT pg_sleep(3600)");
+        await until("the query runs", async () => processOf(m1, /\] SELECT/) ?? null);
+        using _session = hold(m1, /\] SELECT/);
+        await lease();
+        const [stopped] = await Promise.all([m1.ask(END), untilLeaseEnded()]);
+        expect(stopped.dataDirectory).toMatchObject({ state: "in production" });
+        expect(log()).toContain("took too long");
+        expect(log()).not.toContain("stood still");
+      });
+    });
+
     test("a restart in place waits for a query that takes no signal", async () => {
       m1.sql("CREATE TABLE u AS SELECT 1");
       const { socketDirectory, port } = m1.settings();
@@ -140,34 +176,38 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await expect(forced).rejects.toThrow("did not end cleanly");
     });
 
-    test("an archiver that hangs, and a logical consumer that confirms nothing, cost no clean end", async () => {
-      const parameters = { wal_level: "logical", archive_mode: "on", archive_command: "sleep 600" };
-      for (const [name, value] of Object.entries(parameters)) m1.sql(`ALTER SYSTEM SET ${name} = '${value}'`);
-      await m1.ask({ kind: "restart-in-place", epoch: epoch(1), withinMs: WAIT_MS_MAX, needsLease: false });
-      await until("it serves", async () =>
-        (await m1.probe.look(WAIT_MS_MAX)).kind === "primary" ? true : null,
-      );
-      m1.sql("SELECT pg_create_logical_replication_slot('s', 'test_decoding')");
-      const { socketDirectory, port } = m1.settings();
-      const place = ["-h", socketDirectory, "-p", `${port}`, "-U", "postgres", "-d", "postgres"];
-      const consumer = `${m1.binDirectory}/pg_recvlogical ${place.join(" ")} -S s --start --no-loop -f /dev/null`;
-      m1.runAsOwner([
-        "sh",
-        "-c",
-        `cd ${m1.paths.stateDirectory}; ${consumer} >/dev/null 2>&1 & echo $! >consumer`,
-      ]);
-      const pid = Number(readFileSync(`${m1.paths.stateDirectory}/consumer`, "utf8"));
-      try {
-        await until("it streams", async () =>
-          m1.sql("SELECT state FROM pg_stat_replication") === "streaming" ? true : null,
+    test.each([STOP, END])(
+      "an archiver that hangs, and a logical consumer that confirms nothing, cost no clean end: %j",
+      async (stop) => {
+        const parameters = { wal_level: "logical", archive_mode: "on", archive_command: "sleep 600" };
+        for (const [name, value] of Object.entries(parameters))
+          m1.sql(`ALTER SYSTEM SET ${name} = '${value}'`);
+        await m1.ask({ kind: "restart-in-place", epoch: epoch(1), withinMs: WAIT_MS_MAX, needsLease: false });
+        await until("it serves", async () =>
+          (await m1.probe.look(WAIT_MS_MAX)).kind === "primary" ? true : null,
         );
-        process.kill(pid, "SIGSTOP");
-        m1.sql("CREATE TABLE t AS SELECT 1");
-        expect((await m1.ask(STOP)).dataDirectory).toMatchObject({ state: "shut down" });
-      } finally {
-        process.kill(pid, "SIGKILL");
-      }
-    });
+        m1.sql("SELECT pg_create_logical_replication_slot('s', 'test_decoding')");
+        const { socketDirectory, port } = m1.settings();
+        const place = ["-h", socketDirectory, "-p", `${port}`, "-U", "postgres", "-d", "postgres"];
+        const consumer = `${m1.binDirectory}/pg_recvlogical ${place.join(" ")} -S s --start --no-loop -f /dev/null`;
+        m1.runAsOwner([
+          "sh",
+          "-c",
+          `cd ${m1.paths.stateDirectory}; ${consumer} >/dev/null 2>&1 & echo $! >consumer`,
+        ]);
+        const pid = Number(readFileSync(`${m1.paths.stateDirectory}/consumer`, "utf8"));
+        try {
+          await until("it streams", async () =>
+            m1.sql("SELECT state FROM pg_stat_replication") === "streaming" ? true : null,
+          );
+          process.kill(pid, "SIGSTOP");
+          m1.sql("CREATE TABLE t AS SELECT 1");
+          expect((await m1.ask(stop)).dataDirectory).toMatchObject({ state: "shut down" });
+        } finally {
+          process.kill(pid, "SIGKILL");
+        }
+      },
+    );
 
     test("a standby that polls for WAL does not advance, and a slow promotion does", async () => {
       const m2 = await farm.add("m2");
