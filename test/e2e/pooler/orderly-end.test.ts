@@ -207,7 +207,7 @@ describeLife(
       expect(await written).toEqual([]);
       await life.successorOf(primary);
       expect((await life.now()).failoverCount).toBe(before.failoverCount);
-      expect(await life.command("audit")).toContain("shuts down");
+      expect(await life.command("audit", "--output", "json")).toContain("shuts down");
       await session.end();
       await comeBack(life, primary);
     });
