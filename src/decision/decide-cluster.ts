@@ -549,7 +549,8 @@ function decideLeaderMove(view: ClusterView, reign: Reign): ClusterDecision | nu
   const others = view.voterIds.filter((id) => {
     const stays = view.state.members.some((member) => member.id === id && !member.isLeaving);
     const isReached = isHeard(view, id) && view.observations.get(id)?.isConnected === true;
-    return id !== view.selfId && stays && isReached && !isHostAway(view.state, id);
+    const isGoing = isHostAway(view.state, id) || statusIfHeard(view, id)?.ending !== undefined;
+    return id !== view.selfId && stays && isReached && !isGoing;
   });
   const other = others.find((id) => id !== reign.primaryId) ?? others[0];
   if (other === undefined) return null;

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
 import { type EndingStep, endingTimes } from "../../../../src/cluster/members/ending.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import {
   decideEnding,
   type EndingView,
@@ -102,6 +103,22 @@ test("a member that ends plans nothing that its supervisor would refuse", () => 
   ];
   expect(unlessEnding(of("m2"), start)).toMatchObject({ reason: "shutdown", actions: [] });
   expect([unlessEnding(of("m2"), stop), unlessEnding(of("m3"), start)]).toEqual([stop, start]);
+});
+
+test("the leader leaves the primary's host only for one that does not end", () => {
+  const moved = (seen: Readonly<Record<string, Seen>>) => {
+    const all = {
+      m1: { postgres: primary(1, ["m2", "m3"]) },
+      m2: { postgres: standby() },
+      m3: { postgres: standby() },
+      ...seen,
+    };
+    const decision = decideCluster(clusterView(clusterState(), all, { selfId: id("m1") }));
+    return decision.kind === "transfer-leadership" ? decision.to : null;
+  };
+  expect(moved({})).toBe(id("m2"));
+  expect(moved({ m2: ends("draining") })).toBe(id("m3"));
+  expect(moved({ m2: ends("draining"), m3: ends("draining") })).toBeNull();
 });
 
 test("a cluster without a primary of its own has nothing to wait for", () => {
