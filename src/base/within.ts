@@ -8,7 +8,7 @@ export class DeadlineExceeded extends Error {
   override readonly name = "DeadlineExceeded";
 
   constructor(what: string, deadlineMs: number) {
-    super(`${what}: no answer within ${deadlineMs} ms`);
+    super(`${what}: no answer within ${Math.round(deadlineMs)} ms`);
   }
 }
 
