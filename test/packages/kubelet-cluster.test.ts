@@ -67,9 +67,9 @@ const psql = (more: string) => `kubectl exec -i client -c direct -- psql -XAtq -
 const logOf = (writer: string) => `/var/log/containers/client_shop_${writer}-*.log`;
 const idsIn = (log: string, word: string) => log.match(RegExp(`(?<= ${word} )[-0-9a-f]{36}$`, "gm")) ?? [];
 
-async function helm(story: KubeletCluster, values: object): Promise<void> {
+async function helm(story: KubeletCluster, values: object): Promise<string> {
   await story.write("orders.json", JSON.stringify(values));
-  await story.run("helm upgrade --install orders chart --values orders.json --wait --timeout 6m");
+  return story.run("helm upgrade --install orders chart --values orders.json --wait --timeout 6m");
 }
 
 /** The primary and the others are in their Services, and nothing is wrong. Each writer goes on, and no acknowledged row is lost. @returns the primary. */
@@ -81,12 +81,13 @@ async function settle(story: KubeletCluster): Promise<string> {
   for (const [service, pods] of Object.entries(services))
     await story.untilWorks(`kubectl get endpointslices -l kubernetes.io/service-name=orders-${service} \\
       -o jsonpath='{.items[*].endpoints[?(@.conditions.ready==true)].targetRef.name}' | xargs -n1 | sort | xargs | grep -x '${pods.join(" ")}'`);
-  const acknowledged: string[] = [];
-  for (const writer of Object.keys(WRITERS)) {
-    const before = idsIn(await story.run(`cat ${logOf(writer)}`), "committed").length;
+  const committedBy = async (writer: string) => idsIn(await story.run(`cat ${logOf(writer)}`), "committed");
+  const goOn = async (writer: string) => {
+    const before = (await committedBy(writer)).length;
     await story.untilWorks(`[ $(grep -c ' committed ' ${logOf(writer)}) -gt ${before} ]`);
-    acknowledged.push(...idsIn(await story.run(`cat ${logOf(writer)}`), "committed"));
-  }
+    return committedBy(writer);
+  };
+  const acknowledged = (await Promise.all(Object.keys(WRITERS).map(goOn))).flat();
   const rows = new Set((await story.run(psql("-c 'SELECT id FROM ledger'"))).split("\n"));
   expect(acknowledged.length).toBeGreaterThanOrEqual(Object.keys(WRITERS).length);
   expect(acknowledged.filter((id) => !rows.has(id))).toEqual([]);
@@ -148,10 +149,19 @@ describeStory(
     /** As the last part has left it: each look costs the guest some seconds. */
     let primary = "";
 
-    part("are installed by Helm, and found by their Services' names", async (story) => {
+    part("get a node, and volumes", async (story) => {
       await story.prepare(...PODS);
+      expect(await story.run("kubectl get node guest -o jsonpath={.status.nodeInfo}")).toContain(
+        "containerd://",
+      );
+    });
+
+    part("are installed by Helm, whose hooks see the spec applied", async (story) => {
       await story.run(`kubectl create secret generic passwords --from-literal password=${LOGIN.password}`);
-      await helm(story, VALUES);
+      expect(await helm(story, VALUES)).toContain("The spec is applied.");
+    });
+
+    part("are found by their Services' names", async (story) => {
       const table =
         "CREATE TABLE ledger (id uuid PRIMARY KEY DEFAULT gen_random_uuid()); GRANT ALL ON ledger TO brief; GRANT CONNECT ON DATABASE ledger TO brief";
       const login = `host=orders-primary user=ledger password=${LOGIN.password}`;
