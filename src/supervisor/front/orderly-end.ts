@@ -230,8 +230,10 @@ export class OrderlyEnd {
       signalProcess(server, "SIGTERM");
       const beganAtMs = clock.nowMs();
       for (let passedMs = 0; passedMs < LAST_MS && this.#mayWait; passedMs = clock.nowMs() - beganAtMs) {
-        await running.endIdle();
-        if ((await running.ages()).every((ms) => ms - passedMs > LAST_MS)) break;
+        const sessions = await running.endIdle();
+        const tooOld = (await running.ages()).filter((ms) => ms - passedMs > LAST_MS);
+        // A session that is idle now could begin its next transaction before the stop.
+        if (running.isStuck || tooOld.length >= sessions) break;
         await clock.sleep(LAST_POLL_MS);
       }
     } catch (error) {

@@ -16,7 +16,15 @@ const DATABASES = ["postgres", "template1"];
 const SESSIONS = `FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename NOT IN ('${POOLER_ROLE}', '${REPLICATION_ROLE}')`;
 const RUNNING = `SELECT pid || ' ' || xact_start AS id, wait_event, 1000 * extract(epoch FROM clock_timestamp() - xact_start) AS ms
   ${SESSIONS} AND xact_start IS NOT NULL`;
-const END_IDLE = `SELECT count(pg_terminate_backend(pid)) ${SESSIONS} AND state = 'idle'`;
+/**
+ * A statement sees the sessions as they were at its first look, and each one that it ends takes the processor from it. So it looks again just
+ * before each signal. With thousands of sessions those looks take long, and it leaves the rest to the next statement.
+ */
+const END_IDLE = `SELECT count(*) AS sessions, count(CASE
+    WHEN state <> 'idle' OR clock_timestamp() > statement_timestamp() + interval '1 s' THEN NULL
+    WHEN pg_stat_clear_snapshot() IS NOT NULL
+    THEN (SELECT pg_terminate_backend(again.pid) FROM pg_stat_get_activity(pg_stat_activity.pid) again WHERE again.state = 'idle') END)
+  ${SESSIONS} AND (state IN ('idle', 'active') OR xact_start IS NOT NULL)`;
 
 export class RunningTransactions {
   /** At the last look, commits waited for standbys in vain. */
@@ -43,9 +51,9 @@ export class RunningTransactions {
     return this.isStuck ? [] : rows.map(({ ms }) => Number(ms));
   }
 
-  /** Ends the sessions that are between two transactions. @throws {Error} as above. */
-  async endIdle(): Promise<void> {
-    await this.#ask(END_IDLE);
+  /** Ends the sessions that are between two transactions. @returns how many it has found, idle or not. @throws {Error} as above. */
+  async endIdle(): Promise<number> {
+    return Number((await this.#ask(END_IDLE))[0]?.["sessions"]);
   }
 
   close(): void {
