@@ -90,6 +90,10 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
       /pending restart for shared_buffers\s+Pending restarts happen in the maintenance window/,
     );
     expect(await startTimes(story)).toEqual(started);
+    // A member's status has it only after its next check.
+    await story.seen("each member waits for a restart", ({ members }) =>
+      members.every(({ pendingRestart }) => pendingRestart.length > 0),
+    );
     await succeed(m1, "guacamole maintenance window set --schedule 'every 20s' --duration 19s");
     await story.seen(
       "the restart is over",
