@@ -62,7 +62,10 @@ function starve({ cluster, primary, standbys }: Scene): Injected {
   return { what: "every member", mend };
 }
 
-/** One session commits during the pause. It, the streams and the epoch must all outlast it. */
+/**
+ * One session commits during the pause. It, the streams and the epoch must all outlast it. After 5 s without a network, TCP tries again at 31
+ * times its timeout, which on a busy host is beyond the patience. A standby then dials again, so there only the number of streams must stay.
+ */
 function briefly(inject: Fault["inject"], pauseMs = PAUSE_MS): Fault["inject"] {
   return async (scene) => {
     const { cluster, primary } = scene;
@@ -75,9 +78,11 @@ function briefly(inject: Fault["inject"], pauseMs = PAUSE_MS): Fault["inject"] {
         ([row]) => `pid ${row?.["pid"]}`,
         (error: unknown) => String(error),
       );
+    const mayRedial = inject === cutOff || inject === cutAll;
+    const streams = (pids: string) => (mayRedial ? pids.split(" ").length : pids);
     const look = async () => ({
       session: await commit(),
-      streams: await cluster.sql(primary, SENDERS),
+      streams: streams(await cluster.sql(primary, SENDERS)),
       failovers: (await cluster.failovers()).length,
     });
     const before = await look();
