@@ -60,6 +60,16 @@ export function quorumMsOf({ electionMsMin, suspectMs, isPatient }: Timing): num
   return Math.max(electionMsMin, isPatient === true ? Math.round(suspectMs / 3) : 0);
 }
 
+const CALM_MS_MIN = 500;
+const CALM_MS_MAX = 2_000;
+const LOOKS_PER_PATIENCE = 5;
+
+/** How often a host looks at its server and its disks, and says so, while nothing happens. Proof comes as an event, and waits for no look. */
+export function calmMsOf({ suspectMs, isPatient }: Timing): number {
+  const shareMs = isPatient === true ? Math.round(suspectMs / LOOKS_PER_PATIENCE) : 0;
+  return Math.min(Math.max(CALM_MS_MIN, shareMs), CALM_MS_MAX);
+}
+
 /** The limits that follow from these settings. */
 export function patienceOf(spec: ClusterSpec): Patience {
   const { suspectMs, isPatient, leaseMs } = spec.timing;
