@@ -8,6 +8,15 @@ import { IO_THREADS } from "../../disk/io-threads.ts";
 const SETTINGS: Readonly<Record<string, string>> = {
   // By default the allocator searches a waiting thread's pages for holes ten times a second, which takes a third of the processor time.
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "10000",
+  // It would keep 4 MB of free buffers for 256 of those searches.
+  MIMALLOC_PURGE_HOLES_LARGE_FLOOR: "0",
+  // Code is compiled after 3,000 calls, not 30. Load gets there within a second; a start and a host at rest gain nothing by compiling.
+  BUN_JSC_startupJITDeferralScale: "100",
+  // The runtime collects each heap every second, however little there is to collect. A heap that grows is collected without this timer.
+  BUN_GC_TIMER_INTERVAL: "10000",
+  // Helper threads that mark, and that prepare empty blocks, cost more than they save in heaps this small.
+  BUN_JSC_numberOfGCMarkers: "1",
+  BUN_JSC_useWarmUpMarkedBlocks: "0",
   ...IO_THREADS,
 };
 
@@ -17,7 +26,13 @@ export function applyRuntimeSettings(): void {
   if (!Bun.isStandaloneExecutable) return;
   if (Object.keys(SETTINGS).some((name) => env[name] === undefined) && mayRun(execPath))
     process.execve?.(execPath, [argv0, ...argv.slice(2)], { ...SETTINGS, ...env });
-  for (const [name, value] of Object.entries(SETTINGS)) if (env[name] === value) delete env[name];
+  hideRuntimeSettings();
+}
+
+/** Keeps them from the programs that this thread starts. Each thread has its own copy of the environment that the process began with. */
+export function hideRuntimeSettings(): void {
+  for (const [name, value] of Object.entries(SETTINGS))
+    if (process.env[name] === value) delete process.env[name];
 }
 
 function mayRun(program: string): boolean {

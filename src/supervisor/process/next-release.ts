@@ -41,7 +41,8 @@ function keyOf(program: string): string | null {
 async function versionOutputOf(program: string): Promise<string | null> {
   try {
     const signal = AbortSignal.timeout(VERSION_MS_MAX);
-    const run = Bun.spawn([program, "--version"], { stderr: "ignore", signal, killSignal: "SIGKILL" });
+    const { env } = process;
+    const run = Bun.spawn([program, "--version"], { env, stderr: "ignore", signal, killSignal: "SIGKILL" });
     const output = await run.stdout.text();
     return signal.aborted ? null : output;
   } catch {
