@@ -139,14 +139,18 @@ picture: build ## Take the README's picture of the console anew, on a real clust
 	@$(BUN) test/support/postgres/find-postgres.ts >/dev/null
 	@$(RUN_ENCLOSED) test/support/console/take-picture.ts
 
-bench: build ## Consensus beside etcd, a host at rest beside Patroni, a major upgrade beside pg_upgrade: ratios of one run (as root; ARGS=--help)
+bench: build ## Consensus beside etcd, a host at rest beside Patroni, pgbench beside no manager, a major upgrade beside pg_upgrade: ratios of one run (as root; ARGS=--help)
+	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
+	@$(BUN) test/support/site/patroni-programs.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)
 
 bench-failover: build ## Gaps after each failure: us, Patroni with etcd, pg_auto_failover, bare PostgreSQL (as root; ARGS=--help)
 	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
+	@$(BUN) test/support/site/patroni-programs.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-failover.ts $(ARGS)
 
 bench-api: build ## How fast the API answers, beside Patroni's, in one run (as root; ARGS=--help)
+	@$(BUN) test/support/site/patroni-programs.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-api.ts $(ARGS)
 
 build: setup ## Compile the one executable, dist/guacamole

@@ -18,6 +18,7 @@ import type { Seen } from "./consensus/closed-loop.ts";
 import type { HttpTarget, LoadRequest } from "./consensus/load-client.ts";
 import { GuacamoleServers } from "./failover/rivals/guacamole.ts";
 import { PatroniServers } from "./failover/rivals/patroni.ts";
+import { patroniInstallations } from "./failover/rivals/patroni-installations.ts";
 import { runAndExit, say, testedPostgres, wholeNumber } from "./program.ts";
 import { publishTables } from "./publish.ts";
 
@@ -35,8 +36,8 @@ and what many rules for connections and many declared roles cost ours, which not
   --only WHAT   'speed' or 'amounts': just the one
   --publish     write the table of docs/benchmarks.md anew
 
-It takes root, for network namespaces. Patroni and etcd are looked for on PATH (Debian: patroni, etcd-server); without
-them ours is measured alone.
+It takes root, for network namespaces. Patroni and etcd are those on PATH, or else the distribution's, which are unpacked in
+.tools; without them ours is measured alone.
 `;
 
 const WARM_UP_MS = 1_000;
@@ -100,11 +101,11 @@ async function main(): Promise<void> {
   subjects.push(...(await ourSubjects(ours)));
 
   const isSpeed = flags.only !== "amounts";
+  const [installation] = patroniInstallations(common.postgresVersion);
   if (!isSpeed) say("bench: amounts only");
-  else if (PatroniServers.versions() === null)
-    say("bench: Patroni or etcd is not here; ours is measured alone");
+  else if (installation === undefined) say("bench: Patroni or etcd is not here; ours is measured alone");
   else {
-    const patroni = new PatroniServers("default", common);
+    const patroni = new PatroniServers("default", common, installation);
     cleanUps.add(() => patroni.remove());
     say("bench: Patroni comes up");
     await patroni.bringUp();

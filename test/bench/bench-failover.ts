@@ -92,7 +92,8 @@ Without options: sync mode, tight settings of the peers, ours 3 times, theirs on
   --keep-logs DIR        keep the logs of our members and of their PostgreSQL
 
 It takes root, for network namespaces. Patroni, etcd, HAProxy and pg_auto_failover are looked for on PATH (Debian: patroni,
-etcd-server, haproxy, pg-auto-failover-cli, postgresql-15-auto-failover), PgBouncer first in .tools; who is not there is left out.
+etcd-server, haproxy, pg-auto-failover-cli, postgresql-15-auto-failover), PgBouncer first in .tools, and Patroni last there;
+who is not there is left out.
 A gap is the longest time without an acknowledgement to any of four writers; every acknowledged row is looked for afterwards.
 `;
 
@@ -309,7 +310,7 @@ async function comparePooled(
   const options = { ...common, mode: "sync", parameters: {} } as const;
   const measured = await measurePooled({
     newOurs: (pgbouncer) => new GuacamoleServers({ ...ourOptions("default", options), pgbouncer }),
-    newPatroni: () => (PatroniServers.versions() === null ? null : new PatroniServers("tight", options)),
+    newPatroni: () => PatroniServers.find("tight", options),
     runs: chosenRuns() ?? POOLED_RUNS,
     cleanUps,
     clock: systemClock,
@@ -336,7 +337,7 @@ function newRival({ system, tuning }: Entrant, options: RivalOptions, segmentMb?
     case "bare":
       return tuning === "unmanaged" ? new UnmanagedServers(options) : new BareServers(options);
     case "patroni":
-      return PatroniServers.versions() === null ? null : new PatroniServers(peerTuning, options);
+      return PatroniServers.find(peerTuning, options);
     case "pg_auto_failover":
       return AutoFailoverServers.versions() === null ? null : new AutoFailoverServers(peerTuning, options);
     case "guacamole":

@@ -1,9 +1,9 @@
 /**
- * `make bench`: our consensus beside etcd, what a healthy cluster costs while it is idle, and the pause of a major upgrade. What is
+ * `make bench`: our consensus beside etcd, what a healthy cluster costs at rest and under load, and the pause of a major upgrade. What is
  * compared is measured in turn, in one run, on one machine: look at the ratios first. Failovers are `bench-failover.ts`'s.
  */
 import { randomInt } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { cpus, loadavg, release, tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
@@ -17,14 +17,18 @@ import { ConsensusBench } from "./consensus/consensus-bench.ts";
 import { CONSENSUS_PARTS, type ConsensusPart, DURATIONS, FULL, HOUR_MS, QUICK } from "./consensus/effort.ts";
 import { drawLatencyOverLoad } from "./consensus/latency-plot.ts";
 import { type ConsensusReport, markdown } from "./consensus/report.ts";
-import { GuacamoleServers } from "./failover/rivals/guacamole.ts";
-import { PatroniServers } from "./failover/rivals/patroni.ts";
-import { type IdleCluster, idleTable, measureIdle } from "./idle-bench.ts";
+import { measureIdle } from "./idle/idle-bench.ts";
+import { type IdleReport, idleTable } from "./idle/idle-report.ts";
+import { type Recoveries, recoveryTable, type Throughputs, throughputTable } from "./load/load-report.ts";
+import { measureRecovery } from "./load/recovery-bench.ts";
+import { measurePooler, measureThroughput } from "./load/throughput-bench.ts";
 import { type MajorReport, majorTable, measureMajor } from "./major/major-bench.ts";
 import { say, testedPostgres, wholeNumber } from "./program.ts";
 import { minuteOf, publishTables, versionOf } from "./publish.ts";
+import type { Stage } from "./stage.ts";
 
-type Part = ConsensusPart | "idle" | "major" | "archive";
+const LOAD_PARTS = ["throughput", "pooler", "recovery"] as const;
+type Part = ConsensusPart | (typeof LOAD_PARTS)[number] | "idle" | "major" | "archive";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const PICTURE = join(import.meta.dir, "consensus/latency-over-load.svg");
@@ -35,20 +39,27 @@ const HELP = `make bench ARGS="[what …] [options]"
 
   consensus              ours beside etcd and beside the bare disk
 ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --full: ${full}`).join("\n")}
-  idle                   memory and processor time of a host at rest, beside Patroni with etcd (as root): 2 min
+  idle                   processor time, memory and disk of a host at rest, beside Patroni with etcd (as root): 3.5 min
+  load                   pgbench (as root)
+    throughput           beside the same servers without a manager: 2.5 min; --full: 7 min
+    pooler               through our pooler, beside a plain PgBouncer: 2 min; --full: 6 min
+    recovery             until throughput is back after a crash and a switchover, beside Patroni: 4.5 min; --full: 10 min
   major                  the pause of a major upgrade, beside a bare pg_upgrade --link: 2 min; --full: 6 min
   archive                guacamole wal archive, beside cp with and without a sync: 20 s; --full: 1 min
 
-Without a name: everything, quickly (about 7 min; --full: about 21 min).
+Without a name: everything, quickly (about 18 min; --full: about 46 min).
 
   --full                 more rounds, more kills, longer loads
-  --rounds N             of each load, and of each upgrade
+  --rounds N             of each load, of each upgrade, and of each failure under pgbench
+  --seconds N            at rest (120), of each pgbench (3), or after a failure (12); warm-ups shrink with it
+  --scale N              of pgbench's tables (10; recovery: 40)
   --kills N              of each group's leader
   --hour                 'steady' lasts an hour
   --json FILE            everything that was measured, as JSON
   --publish              write the tables of docs/benchmarks.md anew, with the picture and its data
 
-etcd and Patroni are looked for on PATH (Debian: etcd-server, patroni); without them ours is measured alone.
+etcd and Patroni are looked for on PATH. The distribution's Patroni with its etcd is also unpacked in .tools: 'idle' measures both,
+'recovery' the first. Without them ours is measured alone.
 `;
 
 const { values: flags, positionals } = parseArgs({
@@ -57,6 +68,8 @@ const { values: flags, positionals } = parseArgs({
     full: { type: "boolean", default: false },
     hour: { type: "boolean", default: false },
     rounds: { type: "string" },
+    seconds: { type: "string" },
+    scale: { type: "string" },
     kills: { type: "string" },
     json: { type: "string" },
     publish: { type: "boolean", default: false },
@@ -71,6 +84,8 @@ if (flags.help) {
 
 const cleanUps = new CleanUps();
 const directory = mkdtempSync(join(tmpdir(), "guacamole-bench-"));
+// PostgreSQL's user has files there.
+chmodSync(directory, 0o755);
 // Where it is told to end, too.
 remember({ remove: removeAll });
 
@@ -96,6 +111,10 @@ async function main(parts: ReadonlySet<Part>): Promise<void> {
   try {
     if (consensusParts.size > 0) results["consensus"] = await runConsensus(consensusParts);
     if (parts.has("idle")) results["idle"] = await runIdle();
+    if (parts.has("throughput"))
+      results["throughput"] = await runThroughput("throughput", measureThroughput, 8);
+    if (parts.has("pooler")) results["pooler"] = await runThroughput("pooler", measurePooler, 4);
+    if (parts.has("recovery")) results["recovery"] = await runRecovery();
     if (parts.has("major")) results["major"] = await runMajor();
     if (parts.has("archive")) results["archive"] = runArchive();
   } finally {
@@ -113,7 +132,7 @@ async function runConsensus(parts: ReadonlySet<ConsensusPart>): Promise<Consensu
   const usual = flags.full ? FULL : QUICK;
   const effort = {
     ...usual,
-    rounds: wholeNumber("--rounds", flags.rounds ?? String(usual.rounds)),
+    rounds: chosen("rounds", usual.rounds),
     kills: wholeNumber("--kills", flags.kills ?? String(usual.kills)),
   };
   const bench = new ConsensusBench({
@@ -142,26 +161,67 @@ async function runConsensus(parts: ReadonlySet<ConsensusPart>): Promise<Consensu
   return report();
 }
 
-async function runIdle(): Promise<readonly IdleCluster[]> {
+async function runIdle(): Promise<IdleReport> {
+  const report = await measureIdle(stage(), chosen("seconds", 120));
+  await conclude("idle", idleTable(report), report.versions);
+  return report;
+}
+
+async function runThroughput(
+  name: string,
+  measure: typeof measureThroughput,
+  rounds: number,
+): Promise<Throughputs> {
+  const effort = {
+    rounds: chosen("rounds", flags.full ? 3 * rounds : rounds),
+    seconds: chosen("seconds", 3),
+    scale: chosen("scale", 10),
+  };
+  const report = await measure(stage(), effort);
+  await conclude(name, throughputTable(report), report.versions);
+  return report;
+}
+
+async function runRecovery(): Promise<Recoveries> {
+  const effort = {
+    rounds: chosen("rounds", flags.full ? 5 : 2),
+    seconds: chosen("seconds", 12),
+    scale: chosen("scale", 40),
+  };
+  const report = await measureRecovery(stage(), effort);
+  await conclude("recovery", recoveryTable(report), report.versions);
+  return report;
+}
+
+function stage(): Stage {
   const refusal = NamespaceNetwork.refusal();
   if (refusal !== null) throw new Error(refusal);
   const common = { mode: "sync", ...testedPostgres(), parameters: {}, clock: systemClock } as const;
-  const ours = { tuning: "default", binary: BINARY, integer: randomInteger, logsDirectory: null } as const;
-  const rivals = [
-    new GuacamoleServers({ ...common, ...ours }),
-    ...(PatroniServers.versions() === null ? [] : [new PatroniServers("default", common)]),
-  ];
-  const idle = await measureIdle({ rivals, cleanUps, clock: systemClock, say });
-  const facts = [...idle.map(({ version }) => version), `PostgreSQL ${common.postgresVersion}, ${place()}`];
-  const tables = `${idleTable(idle)}\n\n${facts.join("; ")}; measured ${minuteOf(Date.now())} UTC.`;
+  const ours = {
+    ...common,
+    tuning: "default",
+    binary: BINARY,
+    integer: randomInteger,
+    logsDirectory: null,
+  } as const;
+  return { common, ours, directory, cleanUps };
+}
+
+/** Prints a part's tables, publishes them where that is wanted, and removes its servers. */
+async function conclude(name: string, table: string, versions: readonly string[]): Promise<void> {
+  const facts = [...versions, `PostgreSQL ${testedPostgres().postgresVersion}, ${place()}`];
+  const tables = `${table}\n\n${facts.join("; ")}; measured ${minuteOf(Date.now())} UTC.`;
   process.stdout.write(`\n${tables}\n`);
-  if (flags.publish) publishTables("idle", tables);
+  if (flags.publish) publishTables(name, tables);
   await cleanUps.run();
-  return idle;
+}
+
+function chosen(flag: "rounds" | "seconds" | "scale", usual: number): number {
+  return wholeNumber(`--${flag}`, flags[flag] ?? String(usual));
 }
 
 async function runMajor(): Promise<MajorReport> {
-  const rounds = wholeNumber("--rounds", flags.rounds ?? (flags.full ? "3" : "1"));
+  const rounds = chosen("rounds", flags.full ? 3 : 1);
   const report = await measureMajor(rounds, cleanUps);
   const facts = [
     versionOf(BINARY),
@@ -176,7 +236,7 @@ async function runMajor(): Promise<MajorReport> {
 }
 
 function runArchive(): readonly ArchiveTimes[] {
-  const rounds = wholeNumber("--rounds", flags.rounds ?? (flags.full ? "100" : "30"));
+  const rounds = chosen("rounds", flags.full ? 100 : 30);
   const times = measureArchive(BINARY, directory, rounds);
   const facts = `${versionOf(BINARY)}; ${place()}; measured ${minuteOf(Date.now())} UTC; medians of ${rounds} files, load of the machine ${loadNow().toFixed(1)}.`;
   const tables = `${archiveTable(times)}\n\n${facts}`;
@@ -196,16 +256,17 @@ function publish(report: ConsensusReport): void {
 }
 
 function chosenParts(names: readonly string[]): ReadonlySet<Part> {
-  const all: readonly Part[] = [...CONSENSUS_PARTS, "idle", "major", "archive"];
+  const all: readonly Part[] = [...CONSENSUS_PARTS, "idle", ...LOAD_PARTS, "major", "archive"];
   const groups: Readonly<Record<string, readonly Part[]>> = {
     consensus: CONSENSUS_PARTS,
+    load: LOAD_PARTS,
   };
   if (names.length === 0) return new Set(all);
   return new Set(
     names.flatMap((name) => {
-      const chosen = groups[name] ?? all.filter((part) => part === name);
-      if (chosen.length === 0) throw new Error(`there is no part ${name}; --help lists them`);
-      return chosen;
+      const named = groups[name] ?? all.filter((part) => part === name);
+      if (named.length === 0) throw new Error(`there is no part ${name}; --help lists them`);
+      return named;
     }),
   );
 }

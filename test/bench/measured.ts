@@ -13,3 +13,13 @@ export function percentile(samples: readonly number[], share: number): number {
   const sorted = [...samples].sort((a, b) => a - b);
   return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? Number.NaN;
 }
+
+/** Zero of nothing. */
+export function sum(samples: readonly number[]): number {
+  return samples.reduce((total, sample) => total + sample, 0);
+}
+
+/** NaN of nothing. */
+export function mean(samples: readonly number[]): number {
+  return sum(samples) / samples.length;
+}

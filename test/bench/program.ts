@@ -37,3 +37,10 @@ export function wholeNumber(flag: string, text: string, least = 1): number {
 export function say(line: string): void {
   process.stderr.write(`${line}\n`);
 }
+
+/** What a command prints. @throws with what it complained of. */
+export function output(command: readonly string[]): string {
+  const { success, stdout, stderr } = Bun.spawnSync([...command]);
+  if (!success) throw new Error(`${command.join(" ")} failed: ${stderr}`);
+  return stdout.toString();
+}

@@ -1,4 +1,5 @@
 /** What a process takes from its host, as the kernel counts it. */
+import { dlopen, FFIType, ptr } from "bun:ffi";
 import { readFileSync } from "node:fs";
 
 export interface Memory {
@@ -12,6 +13,11 @@ export interface Memory {
 /** Clock ticks of `/proc/PID/stat` in a second: 100 on every Linux that there is. */
 const TICKS_PER_SECOND = 100;
 
+const libc = dlopen("libc.so.6", {
+  clock_getcpuclockid: { args: [FFIType.i32, FFIType.ptr], returns: FFIType.i32 },
+  clock_gettime: { args: [FFIType.i32, FFIType.ptr], returns: FFIType.i32 },
+}).symbols;
+
 export function memoryOf(pid: number): Memory {
   const text = readFileSync(`/proc/${pid}/smaps_rollup`, "utf8");
   const megabytes = (key: string): number =>
@@ -19,10 +25,19 @@ export function memoryOf(pid: number): Memory {
   return { rssMb: megabytes("Rss"), pssMb: megabytes("Pss"), anonymousMb: megabytes("Anonymous") };
 }
 
-/** Seconds on a processor so far, of all its threads, and of its children that have ended. */
+/**
+ * Seconds on a processor so far: of all its threads to the nanosecond, also of those that have ended; and of its children that have
+ * ended, whose sum the kernel tells only in ticks.
+ */
 export function processorSeconds(pid: number): number {
+  const [clockId, time] = [new Int32Array(1), new BigInt64Array(2)];
+  const isRead =
+    libc.clock_getcpuclockid(pid, ptr(clockId)) === 0 && libc.clock_gettime(clockId[0] ?? 0, ptr(time)) === 0;
+  // This throws where the process has ended.
   const text = readFileSync(`/proc/${pid}/stat`, "utf8");
-  // The name in brackets may hold blanks; utime, stime, cutime and cstime are the 14th to 17th field.
+  if (!isRead) throw new Error(`the processor time of process ${pid} cannot be read`);
+  // The name in brackets may hold blanks; cutime and cstime are the 16th and 17th field.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
-  return fields.slice(11, 15).reduce((ticks, field) => ticks + Number(field), 0) / TICKS_PER_SECOND;
+  const childrenTicks = Number(fields[13]) + Number(fields[14]);
+  return Number(time[0]) + Number(time[1]) / 1e9 + childrenTicks / TICKS_PER_SECOND;
 }

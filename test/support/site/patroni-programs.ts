@@ -41,3 +41,5 @@ export function fetchPatroni(): void {
     rmSync(unfinished, { recursive: true, force: true });
   }
 }
+
+if (import.meta.main) fetchPatroni();

@@ -41,6 +41,7 @@ export class BareServers implements Rival {
   readonly settings: string = "no manager: the steps of a failover, done at once by the benchmark itself";
   readonly hosts: BenchHosts;
   readonly servers: readonly Instance[];
+  readonly #initdbArguments: readonly string[];
   readonly #binDirectory: string;
   readonly #parameters: RivalOptions["parameters"];
   readonly #clock: Clock;
@@ -48,7 +49,11 @@ export class BareServers implements Rival {
   /** The former primary stopped cleanly, so that it can follow its successor as it is. */
   #isFormerClean = false;
 
-  constructor({ mode, binDirectory, postgresVersion, parameters, clock }: RivalOptions) {
+  constructor(
+    { mode, binDirectory, postgresVersion, parameters, clock }: RivalOptions,
+    initdbArguments = INITDB_ARGUMENTS,
+  ) {
+    this.#initdbArguments = initdbArguments;
     this.#parameters = parameters;
     this.mode = mode;
     this.version = `PostgreSQL ${postgresVersion}`;
@@ -68,7 +73,7 @@ export class BareServers implements Rival {
 
   async bringUp(): Promise<void> {
     const primary = this.#primary;
-    await this.#run(primary, "initdb", ["-D", primary.dataDirectory, ...INITDB_ARGUMENTS]);
+    await this.#run(primary, "initdb", ["-D", primary.dataDirectory, ...this.#initdbArguments]);
     const file = join(primary.dataDirectory, "postgresql.conf");
     writeFileSync(file, `${readFileSync(file, "utf8")}\ninclude_if_exists = 'bench.conf'\n`);
     writeFileSync(join(primary.dataDirectory, "pg_hba.conf"), `${TRUST_RULES.join("\n")}\n`);

@@ -155,6 +155,11 @@ export class GuacamoleServers implements Rival {
     return this.servers.map((server, index) => ({ ...server, port: this.#member(index).poolerPort ?? 0 }));
   }
 
+  /** Whether the poolers are to reset a server connection after each transaction. */
+  async setPoolerReset(reset: boolean): Promise<void> {
+    await this.#member(0).api.patch("/v1/pooler", { reset });
+  }
+
   /** Who is primary and who leads, by name. */
   async leaders(): Promise<{ readonly primary: string; readonly leader: string }> {
     const seen = await this.#cluster.anyCluster();

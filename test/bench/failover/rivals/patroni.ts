@@ -1,10 +1,11 @@
-/** Patroni with etcd beside it on the same three hosts, as Debian packages both. */
+/** Patroni with etcd beside it on the same three hosts, of whichever installation. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { type BenchHost, BenchHosts } from "../bench-hosts.ts";
 import type { Mode, PeerTuning, Rival, RivalServer } from "../rival.ts";
 import { PORT, type RivalOptions, serversOn, TRUST_RULES } from "./common-ground.ts";
+import { type PatroniInstallation, patroniInstallations } from "./patroni-installations.ts";
 
 interface Timing {
   readonly patroni: Readonly<Record<string, number>>;
@@ -53,27 +54,26 @@ export class PatroniServers implements Rival {
   readonly settings: string;
   readonly hosts: BenchHosts;
   readonly servers: readonly RivalServer[];
+  readonly #installation: PatroniInstallation;
   readonly #binDirectory: string;
   readonly #parameters: RivalOptions["parameters"];
   readonly #clock: Clock;
   readonly #running = new Map<number, Programs>();
 
-  /** Null: it is not on this machine. */
-  static versions(): string | null {
-    const patroni = Bun.which("patroni");
-    const etcd = Bun.which("etcd");
-    if (patroni === null || etcd === null) return null;
-    const said = (argv: string[], pattern: RegExp): string =>
-      pattern.exec(Bun.spawnSync(argv).stdout.toString())?.[1] ?? "of an unknown version";
-    return `Patroni ${said([patroni, "--version"], /patroni (\S+)/)} with etcd ${said([etcd, "--version"], /etcd Version: (\S+)/)}`;
+  /** Of the first installation. Null: there is none. */
+  static find(tuning: PeerTuning, options: RivalOptions): PatroniServers | null {
+    const [installation] = patroniInstallations(options.postgresVersion);
+    return installation === undefined ? null : new PatroniServers(tuning, options, installation);
   }
 
-  constructor(tuning: PeerTuning, { mode, binDirectory, parameters, clock }: RivalOptions) {
+  constructor(tuning: PeerTuning, options: RivalOptions, installation: PatroniInstallation) {
+    const { mode, binDirectory, parameters, clock } = options;
+    this.#installation = installation;
     this.#parameters = parameters;
     this.tuning = tuning;
     this.mode = mode;
-    this.version = PatroniServers.versions() ?? "";
-    this.settings = `${TIMINGS[tuning].text}${mode === "sync" ? `, synchronous_mode ${synchronousMode()}` : ""}`;
+    this.version = installation.version;
+    this.settings = `${TIMINGS[tuning].text}${mode === "sync" ? `, synchronous_mode ${synchronousMode(installation)}` : ""}`;
     this.#binDirectory = binDirectory;
     this.#clock = clock;
     this.hosts = new BenchHosts(3, clock);
@@ -126,8 +126,9 @@ export class PatroniServers implements Rival {
         ? patroni
         : this.hosts.spawn(
             host,
-            [Bun.which("patroni") ?? "patroni", join(host.directory, "patroni.yml")],
+            [...this.#installation.patroni, join(host.directory, "patroni.yml")],
             "patroni.log",
+            this.#installation.environment,
           ),
     });
   }
@@ -162,8 +163,11 @@ export class PatroniServers implements Rival {
       "initial-cluster-state": "new",
     };
     const argv = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-    const program = Bun.which("etcd") ?? "etcd";
-    return this.hosts.spawn(host, [program, ...argv, ...TIMINGS[this.tuning].etcd], "etcd.log");
+    return this.hosts.spawn(
+      host,
+      [this.#installation.etcd, ...argv, ...TIMINGS[this.tuning].etcd],
+      "etcd.log",
+    );
   }
 
   #configuration({ name, host, dataDirectory, socketDirectory }: RivalServer): unknown {
@@ -176,7 +180,7 @@ export class PatroniServers implements Rival {
       bootstrap: {
         dcs: {
           ...timing.patroni,
-          synchronous_mode: this.mode === "sync" ? synchronousMode() : false,
+          synchronous_mode: this.mode === "sync" ? synchronousMode(this.#installation) : false,
           postgresql: {
             use_pg_rewind: true,
             use_slots: true,
@@ -231,9 +235,8 @@ export class PatroniServers implements Rival {
 }
 
 /** Any one standby may acknowledge, as with the others, where Patroni knows that (from 4.0 on). */
-function synchronousMode(): "quorum" | "on" {
-  const major = /^Patroni (\d+)/.exec(PatroniServers.versions() ?? "")?.[1];
-  return Number(major) >= 4 ? "quorum" : "on";
+function synchronousMode({ major }: PatroniInstallation): "quorum" | "on" {
+  return major >= 4 ? "quorum" : "on";
 }
 
 function isRunning(child: Bun.Subprocess | null): child is Bun.Subprocess {

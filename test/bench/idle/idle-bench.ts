@@ -1,0 +1,173 @@
+/** What a healthy cluster costs its hosts while nothing happens: ours, Patroni's with its etcd, and the floor, during the same seconds. */
+import { chmodSync, copyFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Clock } from "../../../src/base/clock.ts";
+import type { Rival } from "../failover/rival.ts";
+import { GuacamoleServers } from "../failover/rivals/guacamole.ts";
+import { PatroniServers } from "../failover/rivals/patroni.ts";
+import { patroniInstallations } from "../failover/rivals/patroni-installations.ts";
+import { PlainServers } from "../failover/rivals/plain.ts";
+import { superuser } from "../failover/writers.ts";
+import { mean, sum } from "../measured.ts";
+import { output, say } from "../program.ts";
+import { versionOf } from "../publish.ts";
+import { memoryOf, processorSeconds } from "../resources.ts";
+import type { Stage } from "../stage.ts";
+import { CountedDisk } from "./counted-disk.ts";
+import type { IdleCluster, IdleHost, IdleReport } from "./idle-report.ts";
+
+interface Resting extends Pick<IdleCluster, "title" | "kind"> {
+  readonly rival: Rival;
+  readonly disk: CountedDisk;
+}
+
+/** Of the measured time. A runtime compiles and gives memory back for a while after its start. */
+const WARM_UP_SHARE = 1 / 3;
+/** A heap grows between its collections, so one look says little. */
+const MEMORY_LOOKS = 8;
+const DAY_MS = 86_400_000;
+
+/** @param seconds best a multiple of 10, which is Patroni's loop. */
+export async function measureIdle(stage: Stage, seconds: number): Promise<IdleReport> {
+  const { clock } = stage.common;
+  const clusters = await bringUp(stage);
+  // The pages that the set-up has changed would otherwise be written during the measurement.
+  for (const { rival } of clusters) await checkpoint(rival);
+  const warmUpMs = 1_000 * seconds * WARM_UP_SHARE;
+  say(`bench: at rest for ${Math.round(warmUpMs / 1_000)} s, and then measured for ${seconds} s`);
+  await clock.sleep(warmUpMs);
+  const watches = clusters.map((cluster) => watchCluster(cluster, clock));
+  const beganMs = clock.nowMs();
+  for (let look = 1; look <= MEMORY_LOOKS; look++) {
+    await clock.sleep(Math.max(0, beganMs + (1_000 * seconds * look) / (MEMORY_LOOKS + 1) - clock.nowMs()));
+    for (const watch of watches) watch.lookAtMemory();
+  }
+  await clock.sleep(Math.max(0, beganMs + 1_000 * seconds - clock.nowMs()));
+  const measured = watches.map((watch) => watch.end());
+  for (const { title, rival } of clusters)
+    if (!(await rival.isSettled(null))) throw new Error(`${title} is not healthy after its rest`);
+  return { seconds, clusters: measured, versions: [versionOf(stage.ours.binary)] };
+}
+
+async function bringUp({ common, ours, directory, cleanUps }: Stage): Promise<readonly Resting[]> {
+  let disks = 0;
+  const place = (title: string, kind: Resting["kind"], make: () => Rival): Resting => {
+    const disk = new CountedDisk(join(directory, `d${++disks}`));
+    cleanUps.add(() => disk.remove());
+    const rival = disk.holding(make);
+    cleanUps.add(() => rival.remove());
+    return { title, kind, rival, disk };
+  };
+  const own = (["default", "lan"] as const).map((tuning) => {
+    // Two clusters of one file would share its pages, and each seem smaller.
+    const binary = join(directory, `guacamole-${tuning}`);
+    copyFileSync(ours.binary, binary);
+    chmodSync(binary, 0o755);
+    const title = tuning === "lan" ? "guacamole, `lan`" : "guacamole";
+    return place(title, "ours", () => new GuacamoleServers({ ...ours, tuning, binary }));
+  });
+  const peers = patroniInstallations(common.postgresVersion).map((installation) =>
+    place(installation.version, "peer", () => new PatroniServers("default", common, installation)),
+  );
+  if (peers.length === 0) say("bench: there is no Patroni for this PostgreSQL, so it is left out");
+  const floor = place("floor: an empty Bun program, no manager", "floor", () => new PlainServers(common));
+  const empty = compileEmptyProgram(directory);
+  for (const host of floor.rival.hosts.hosts) floor.rival.hosts.spawn(host, [empty], "empty.log");
+  // Patroni mostly waits for its loop, so the others come up meanwhile.
+  const inTurn = async (): Promise<void> => {
+    for (const { rival } of [...own, floor]) await rival.bringUp();
+  };
+  await Promise.all([inTurn(), ...peers.map(({ rival }) => rival.bringUp())]);
+  return [...own, ...peers, floor];
+}
+
+function compileEmptyProgram(directory: string): string {
+  const program = join(directory, "empty");
+  writeFileSync(`${program}.ts`, "setInterval(() => {}, 2 ** 30);\n");
+  output([
+    process.execPath,
+    "build",
+    "--compile",
+    "--bytecode",
+    "--format=esm",
+    `${program}.ts`,
+    "--outfile",
+    program,
+  ]);
+  chmodSync(program, 0o755);
+  return program;
+}
+
+/** Twice around: a standby can follow only a checkpoint that the primary has made. */
+async function checkpoint({ servers }: Rival): Promise<void> {
+  for (const server of [...servers, ...servers]) {
+    const sql = superuser(server);
+    await sql`checkpoint`.finally(() => sql.end({ timeout: 1 }));
+  }
+}
+
+function watchCluster({ title, kind, rival, disk }: Resting, clock: Clock) {
+  const [beforeBytes, beganMs] = [disk.writtenBytes(), clock.nowMs()];
+  const hosts = rival.servers.map((_, index) => watchHost(rival, index, clock));
+  return {
+    lookAtMemory(): void {
+      for (const host of hosts) host.lookAtMemory();
+    },
+    end(): IdleCluster {
+      const measured = hosts.map((host) => host.end());
+      const diskGb = gigabytesADay(disk.writtenBytes() - beforeBytes, clock.nowMs() - beganMs) / hosts.length;
+      return { title, kind, hosts: measured, diskGb };
+    },
+  };
+}
+
+function watchHost({ hosts }: Rival, index: number, clock: Clock) {
+  const processes = () => {
+    const servers = hosts.postgresPids(hosts.host(index));
+    return { servers, managers: hosts.pids(hosts.host(index)).filter((pid) => !servers.includes(pid)) };
+  };
+  const count = () => {
+    const { servers, managers } = processes();
+    const of = (pids: readonly number[]): number => sum(ofLiving(pids, processorSeconds));
+    return { atMs: clock.nowMs(), manager: of(managers), postgres: of(servers) };
+  };
+  const before = count();
+  const memories: Pick<IdleHost, "pssMb" | "anonymousMb">[] = [];
+  return {
+    lookAtMemory(): void {
+      const each = ofLiving(processes().managers, memoryOf);
+      memories.push({
+        pssMb: sum(each.map(({ pssMb }) => pssMb)),
+        anonymousMb: sum(each.map(({ anonymousMb }) => anonymousMb)),
+      });
+    },
+    end(): IdleHost {
+      const after = count();
+      const percent = (whose: "manager" | "postgres"): number =>
+        ((after[whose] - before[whose]) * 100_000) / (after.atMs - before.atMs);
+      return {
+        managerPercent: percent("manager"),
+        postgresPercent: percent("postgres"),
+        pssMb: mean(memories.map(({ pssMb }) => pssMb)),
+        anonymousMb: mean(memories.map(({ anonymousMb }) => anonymousMb)),
+      };
+    },
+  };
+}
+
+function gigabytesADay(bytes: number, forMs: number): number {
+  return (bytes / 1e9) * (DAY_MS / forMs);
+}
+
+function ofLiving<T>(pids: readonly number[], read: (pid: number) => T): readonly T[] {
+  return pids.flatMap((pid) => {
+    try {
+      return [read(pid)];
+    } catch (error) {
+      // It ended meanwhile, and its time is its parent's now.
+      if (error instanceof Error && "code" in error && ["ENOENT", "ESRCH"].includes(String(error.code)))
+        return [];
+      throw error;
+    }
+  });
+}

@@ -1,0 +1,62 @@
+/** The table of hosts at rest. */
+import { mean } from "../measured.ts";
+import { table } from "../publish.ts";
+
+/** The manager is everything on a host that is not PostgreSQL. */
+export interface IdleHost {
+  readonly managerPercent: number;
+  readonly postgresPercent: number;
+  readonly pssMb: number;
+  readonly anonymousMb: number;
+}
+
+export interface IdleCluster {
+  readonly title: string;
+  readonly kind: "ours" | "peer" | "floor";
+  readonly hosts: readonly IdleHost[];
+  /** What reached the device, a host and a day. */
+  readonly diskGb: number;
+}
+
+export interface IdleReport {
+  readonly seconds: number;
+  /** Ours as it comes is the first. */
+  readonly clusters: readonly IdleCluster[];
+  readonly versions: readonly string[];
+}
+
+type Values = (cluster: IdleCluster) => readonly number[];
+
+const each =
+  (of: (host: IdleHost) => number): Values =>
+  ({ hosts }) =>
+    hosts.map(of);
+
+const ROWS: readonly (readonly [title: string, unit: "%" | "MB" | "GB", of: Values])[] = [
+  ["share of a core, the manager", "%", each((host) => host.managerPercent)],
+  ["share of a core, PostgreSQL", "%", each((host) => host.postgresPercent)],
+  ["share of a core, both", "%", each((host) => host.managerPercent + host.postgresPercent)],
+  ["memory of the manager, proportional (PSS)", "MB", each(({ pssMb }) => pssMb)],
+  ["of that, not backed by a file", "MB", each(({ anonymousMb }) => anonymousMb)],
+  ["written to disk a day, both", "GB", ({ diskGb }) => [diskGb]],
+];
+
+/** Each ratio is to the peer that needs least in that row. */
+export function idleTable({ seconds, clusters }: IdleReport): string {
+  const peers = clusters.filter(({ kind }) => kind === "peer");
+  const rows = ROWS.map(([title, unit, of]) => {
+    const text = (value: number): string => value.toFixed(unit === "MB" ? 0 : 2);
+    const cell = (values: readonly number[]): string => {
+      const [least, most] = [text(Math.min(...values)), text(Math.max(...values))];
+      return `${text(mean(values))} ${unit}${least === most ? "" : ` (${least} to ${most})`}`;
+    };
+    const [ours = Number.NaN] = clusters.map(of).map(mean);
+    const best = Math.min(...peers.map(of).map(mean));
+    // A ratio to next to nothing is noise.
+    const ratio = Number(text(best)) === 0 ? "–" : (ours / best).toFixed(2);
+    return [title, ...clusters.map(of).map(cell), ...(peers.length === 0 ? [] : [ratio])];
+  });
+  const ratio = peers.length === 0 ? [] : [`guacamole ÷ ${peers.length > 1 ? "the lighter " : ""}Patroni`];
+  const titles = clusters.map(({ title }) => title);
+  return table([`a host during ${seconds} s: mean of three (least to most)`, ...titles, ...ratio], rows);
+}

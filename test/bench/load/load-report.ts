@@ -1,0 +1,157 @@
+/** The order of turns under load, and the tables of what was measured. */
+import { short } from "../failover/report.ts";
+import { mean, median } from "../measured.ts";
+import { table } from "../publish.ts";
+import type { Recovery } from "./judge-recovery.ts";
+
+/** pgbench's names. */
+export const WORKLOADS = ["tpcb-like", "select-only"] as const;
+export type Workload = (typeof WORKLOADS)[number];
+
+export const FAILURES = ["crash", "switchover"] as const;
+export type Failure = (typeof FAILURES)[number];
+
+interface Measured {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly scale: number;
+  readonly clients: number;
+  readonly versions: readonly string[];
+}
+
+export interface Throughputs extends Measured {
+  /** Ratios are to the last. */
+  readonly columns: readonly {
+    readonly title: string;
+    readonly rounds: readonly Readonly<Record<Workload, number>>[];
+  }[];
+  readonly differing: readonly string[];
+}
+
+export interface RecoveryTrial extends Recovery {
+  readonly failure: Failure;
+  readonly wholeMs: number;
+}
+
+export interface Recoveries extends Measured {
+  readonly buffers: string;
+  readonly columns: readonly { readonly title: string; readonly trials: readonly RecoveryTrial[] }[];
+}
+
+/** Of pgbench's tables with their indexes. */
+const MB_PER_SCALE = 15;
+/** Names and places, which cost nothing. */
+const OF_NO_WEIGHT =
+  /_file$|_director(y|ies)$|^(cluster_name|listen_addresses|port|synchronous_standby_names)$/;
+
+/** Every second round goes backwards, so that a steady drift of the machine favours nobody. */
+export function turnsOf<T>(setUps: readonly T[], rounds: number): readonly T[] {
+  return Array.from({ length: rounds }, (_, round) =>
+    round % 2 === 0 ? setUps : setUps.toReversed(),
+  ).flat();
+}
+
+/** Our settings that the other side does not have, each with the other's value. */
+export function differences(
+  ours: ReadonlyMap<string, string>,
+  theirs: ReadonlyMap<string, string>,
+): readonly string[] {
+  return [...ours]
+    .filter(([name, value]) => theirs.get(name) !== value && !OF_NO_WEIGHT.test(name))
+    .map(([name, value]) => `\`${name}\` ${value || "empty"} (${theirs.get(name) || "empty"})`);
+}
+
+/** A ratio is the mean of the rounds' ratios, with its standard error. */
+export function throughputTable({
+  columns,
+  differing,
+  clients,
+  scale,
+  rounds,
+  seconds,
+}: Throughputs): string {
+  const [ours, peer] = [columns.slice(0, -1), columns.at(-1)];
+  const rows = WORKLOADS.map((workload) => {
+    const ratios = ours.map((column) =>
+      column.rounds.map((round, index) => round[workload] / (peer?.rounds[index]?.[workload] ?? Number.NaN)),
+    );
+    return [
+      `\`${workload}\``,
+      ...columns.map((column) =>
+        spread(
+          column.rounds.map((round) => round[workload]),
+          count,
+        ),
+      ),
+      ...ratios.map(withError),
+    ];
+  });
+  const ratioTitles = ours.map(({ title }) => (ours.length === 1 ? "ratio" : `ratio, ${title}`));
+  const header = [
+    "transactions a second: median (least to most)",
+    ...columns.map(({ title }) => title),
+    ...ratioTitles,
+  ];
+  return [
+    table(header, rows),
+    `${clients} clients, scale ${scale}, ${rounds} rounds of ${seconds} s.`,
+    ...(differing.length === 0
+      ? []
+      : [`Settings that differ, with those of the other side in brackets: ${differing.join(", ")}.`]),
+  ].join("\n\n");
+}
+
+export function recoveryTable({ columns, clients, scale, buffers, rounds, seconds }: Recoveries): string {
+  const orLater = (ms: number): string => (Number.isFinite(ms) ? short(ms) : `over ${seconds} s`);
+  const measures: readonly (readonly [
+    string,
+    (trial: RecoveryTrial) => number,
+    (value: number) => string,
+  ])[] = [
+    ["back at 90 % after", ({ backMs }) => backMs ?? Number.POSITIVE_INFINITY, orLater],
+    ["longest silence", ({ silentMs }) => silentMs, short],
+    [
+      `work done in the next ${seconds} s, of that before`,
+      ({ share }) => 100 * share,
+      (value) => `${count(value)} %`,
+    ],
+    ["three stream again after", ({ wholeMs }) => wholeMs, short],
+  ];
+  const rows = FAILURES.flatMap((failure) =>
+    measures.map(([title, of, text]) => [
+      `${failure}: ${title}`,
+      ...columns.map(({ trials }) =>
+        spread(trials.filter((trial) => trial.failure === failure).map(of), text),
+      ),
+    ]),
+  );
+  const before = columns.map(({ trials }) =>
+    spread(
+      trials.map(({ beforePerSecond }) => beforePerSecond),
+      count,
+    ),
+  );
+  return [
+    table(
+      ["median (least to most)", ...columns.map(({ title }) => title)],
+      [["transactions a second before", ...before], ...rows],
+    ),
+    `${clients} clients, about ${scale * MB_PER_SCALE} MB of tables, \`shared_buffers\` ${buffers}, ${rounds} of each failure.`,
+  ].join("\n\n");
+}
+
+function spread(values: readonly number[], text: (value: number) => string): string {
+  const [least, most] = [text(Math.min(...values)), text(Math.max(...values))];
+  return least === most ? least : `${text(median(values))} (${least} to ${most})`;
+}
+
+function withError(ratios: readonly number[]): string {
+  const middle = mean(ratios);
+  if (ratios.length < 2) return middle.toFixed(2);
+  const error = Math.sqrt(mean(ratios.map((each) => (each - middle) ** 2)) / (ratios.length - 1));
+  return `${middle.toFixed(2)} ± ${error.toFixed(2)}`;
+}
+
+function count(value: number): string {
+  return Math.round(value).toLocaleString("en-US");
+}

@@ -1,0 +1,198 @@
+/** pgbench under guacamole beside the same servers without a manager: directly, and through PgBouncer. */
+import { randomUUID } from "node:crypto";
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { DEFAULT_POOLER } from "../../../src/cluster/pooler/pooler-spec.ts";
+import { postgresUser } from "../../../src/demo/postgres-user.ts";
+import { reachablePgBouncer } from "../../../src/demo/reachable.ts";
+import { findPgBouncer } from "../../../src/postgres/pooler/pgbouncer.ts";
+import { pgBouncerProgram } from "../../support/pooler/pgbouncer.ts";
+import { until } from "../failover/arena.ts";
+import type { RivalServer } from "../failover/rival.ts";
+import { GuacamoleServers } from "../failover/rivals/guacamole.ts";
+import { PlainServers } from "../failover/rivals/plain.ts";
+import { BENCH_USER, connect, superuser } from "../failover/writers.ts";
+import { say } from "../program.ts";
+import type { Stage } from "../stage.ts";
+import { differences, type Throughputs, turnsOf, WORKLOADS, type Workload } from "./load-report.ts";
+import { CLIENT_OPTIONS, CLIENTS, type LoadEffort, Loaded } from "./loaded.ts";
+import { secured } from "./secured.ts";
+
+interface SetUp {
+  readonly title: string;
+  readonly cluster: Loaded;
+  /** Before each turn. @returns where pgbench connects. */
+  entrance(primary: RivalServer): Promise<RivalServer>;
+}
+
+/** The user's, on both sides: the tables fit into the buffers, and their WAL causes no checkpoint. */
+const PARAMETERS = { shared_buffers: "512MB", max_wal_size: "8GB" };
+const POOLER_PORT = 6432;
+
+/** Clients connect to the primary. */
+export async function measureThroughput(stage: Stage, effort: LoadEffort): Promise<Throughputs> {
+  const ours = new Loaded(new GuacamoleServers({ ...stage.ours, parameters: PARAMETERS }), stage);
+  const { plain } = await fillBeside(ours, stage, effort);
+  const differing = differences(await settingsOf(ours), await settingsOf(plain));
+  const entrance = async (primary: RivalServer) => primary;
+  const setUps = [
+    { title: "guacamole", cluster: ours, entrance },
+    { title: "no manager", cluster: plain, entrance },
+  ];
+  return { ...(await takeTurns(setUps, effort)), differing, versions: [ours.rival.version] };
+}
+
+/** Clients connect to the PgBouncer on the primary's host. @throws if there is no PgBouncer. */
+export async function measurePooler(stage: Stage, effort: LoadEffort): Promise<Throughputs> {
+  const found = await findPgBouncer(
+    existsSync(pgBouncerProgram()) ? pgBouncerProgram() : null,
+    process.env["PATH"] ?? "",
+  );
+  if (!found.ok) throw new Error(found.error);
+  const { program: pgbouncer, version } = found.value;
+  const rival = new GuacamoleServers({ ...stage.ours, parameters: PARAMETERS, pgbouncer });
+  const ours = new Loaded(rival, stage);
+  const { plain, tls } = await fillBeside(ours, stage, effort);
+  const plainPooler = startPlainPooler(plain, await plain.settle(), pgbouncer, tls);
+  const ready = async (pooler: RivalServer, { password }: Loaded, reset: boolean) => {
+    await until(
+      stage.common.clock,
+      `a pooler serves ${reset ? "with" : "without"} the reset`,
+      async () => (await doesReset(pooler, password)) === reset,
+    );
+    return pooler;
+  };
+  const own = (title: string, reset: boolean): SetUp => ({
+    title,
+    cluster: ours,
+    async entrance(primary) {
+      await rival.setPoolerReset(reset);
+      return ready(rival.poolers.find(({ name }) => name === primary.name) ?? primary, ours, reset);
+    },
+  });
+  const setUps = [
+    own("guacamole's pooler", true),
+    own("with `--reset no`", false),
+    {
+      title: "plain PgBouncer, no manager",
+      cluster: plain,
+      entrance: () => ready(plainPooler, plain, false),
+    },
+  ];
+  return {
+    ...(await takeTurns(setUps, effort)),
+    differing: [],
+    versions: [rival.version, `PgBouncer ${version}`],
+  };
+}
+
+async function fillBeside(ours: Loaded, stage: Stage, { scale }: LoadEffort) {
+  const tls = secured(stage.directory);
+  const plain = new Loaded(
+    new PlainServers({ ...stage.common, parameters: { ...PARAMETERS, ...tls } }),
+    stage,
+  );
+  for (const cluster of [ours, plain]) await cluster.fill(scale, PARAMETERS);
+  return { plain, tls };
+}
+
+/** Every process of the other cluster is stopped during a turn, so that neither takes the processor from the other. */
+async function takeTurns(setUps: readonly SetUp[], effort: LoadEffort) {
+  const frozen = new Map<Loaded, readonly number[]>();
+  const columns = setUps.map(({ title }) => ({ title, rounds: [] as Record<Workload, number>[] }));
+  for (const setUp of turnsOf(setUps, effort.rounds)) {
+    const { cluster, title } = setUp;
+    for (const other of setUps.map((each) => each.cluster)) {
+      if (other === cluster || frozen.has(other)) continue;
+      // What its standbys have left to replay belongs to its own turn.
+      await other.settle();
+      const { hosts } = other.rival;
+      frozen.set(
+        other,
+        hosts.freeze(() => hosts.hosts.flatMap((host) => hosts.pids(host))),
+      );
+    }
+    cluster.rival.hosts.wake(frozen.get(cluster) ?? []);
+    frozen.delete(cluster);
+    const measured = await turn(setUp, effort.seconds);
+    columns[setUps.indexOf(setUp)]?.rounds.push(measured);
+    say(`bench: ${title}: ${WORKLOADS.map((each) => `${each} ${Math.round(measured[each])}/s`).join(", ")}`);
+  }
+  return { ...effort, clients: CLIENTS, columns };
+}
+
+async function turn({ cluster, entrance }: SetUp, seconds: number): Promise<Record<Workload, number>> {
+  const server = await entrance(await cluster.settle());
+  // It vacuums the small tables, opens a pooler's connections, and lets pass what a cluster does after its pause.
+  await cluster.run(server, [...CLIENT_OPTIONS, "--time=1"]);
+  const perSecond = async (workload: Workload): Promise<number> => {
+    const printed = await cluster.run(server, [
+      ...CLIENT_OPTIONS,
+      "--no-vacuum",
+      `--builtin=${workload}`,
+      `--time=${seconds}`,
+    ]);
+    const found = /^tps = ([\d.]+)/m.exec(printed)?.[1];
+    if (found === undefined) throw new Error(`pgbench tells no throughput: ${printed}`);
+    return Number(found);
+  };
+  return { "tpcb-like": await perSecond("tpcb-like"), "select-only": await perSecond("select-only") };
+}
+
+async function settingsOf(cluster: Loaded): Promise<ReadonlyMap<string, string>> {
+  const sql = superuser(await cluster.settle());
+  const rows = await sql<
+    { name: string; value: string }[]
+  >`select name, current_setting(name) as value from pg_settings order by name`.finally(() =>
+    sql.end({ timeout: 1 }),
+  );
+  return new Map(rows.map(({ name, value }) => [name, value]));
+}
+
+/** Whether a setting is gone in the next transaction. Null: the pooler does not serve yet. */
+async function doesReset(pooler: RivalServer, password: string): Promise<boolean | null> {
+  const [sql, mark] = [connect(pooler, password), randomUUID()];
+  try {
+    await sql.unsafe(`set bench.mark = '${mark}'`).simple();
+    const [row] = await sql.unsafe("select current_setting('bench.mark', true) as mark").simple();
+    return row?.["mark"] !== mark;
+  } catch {
+    // That is what the caller waits for.
+    return null;
+  } finally {
+    await sql.end({ timeout: 1 });
+  }
+}
+
+/** PgBouncer's defaults but for TLS, passwords, the mode and the sizes. It ends with its host. */
+function startPlainPooler(
+  { rival: { hosts, servers }, password }: Loaded,
+  primary: RivalServer,
+  pgbouncer: string,
+  tls: ReturnType<typeof secured>,
+): RivalServer {
+  const host = hosts.host(servers.indexOf(primary));
+  const [users, file] = [join(host.directory, "users.txt"), join(host.directory, "pgbouncer.ini")];
+  writeFileSync(users, `"${BENCH_USER}" "${password}"\n`);
+  writeFileSync(
+    file,
+    `[databases]
+* = host=${primary.host} port=${primary.port}
+[pgbouncer]
+listen_addr = ${primary.host}
+listen_port = ${POOLER_PORT}
+unix_socket_dir =
+auth_type = scram-sha-256
+auth_file = ${users}
+client_tls_sslmode = require
+client_tls_key_file = ${tls.ssl_key_file}
+client_tls_cert_file = ${tls.ssl_cert_file}
+server_tls_sslmode = require
+pool_mode = transaction
+default_pool_size = ${DEFAULT_POOLER.poolSize}
+max_client_conn = ${DEFAULT_POOLER.maxClients}
+`,
+  );
+  hosts.spawn(host, [reachablePgBouncer(postgresUser(), pgbouncer, host.directory), file], "pgbouncer.log");
+  return { ...primary, port: POOLER_PORT };
+}

@@ -1,0 +1,111 @@
+import { describe, expect, test } from "bun:test";
+import { type IdleCluster, idleTable } from "../../bench/idle/idle-report.ts";
+import { judgeRecovery } from "../../bench/load/judge-recovery.ts";
+import { differences, recoveryTable, throughputTable, turnsOf } from "../../bench/load/load-report.ts";
+
+const commits = (fromMs: number, toMs: number, perSecond: number) =>
+  Array.from(
+    { length: ((toMs - fromMs) * perSecond) / 1_000 },
+    (_, index) => fromMs + (1_000 * index) / perSecond,
+  );
+const judge = (...after: readonly number[][]) =>
+  judgeRecovery([...after.flat(), ...commits(-5_000, 0, 100)], 5_000, 10_000);
+const EFFORT = { rounds: 2, seconds: 10, scale: 1, clients: 8, versions: [] };
+
+describe("throughput is back", () => {
+  test("at the end of the silence, if it is whole at once", () => {
+    expect(judge(commits(1_000, 11_000, 100))).toEqual({
+      beforePerSecond: 100,
+      silentMs: 1_000,
+      backMs: 1_000,
+      share: 0.9,
+    });
+  });
+
+  test("not by what is served before a switchover stops the primary", () => {
+    expect(judge(commits(0, 3_000, 100), commits(3_500, 10_000, 100)).backMs).toBe(3_500);
+  });
+
+  test("once two seconds have 90 %, and not by a shorter burst", () => {
+    const { backMs } = judge(
+      commits(1_000, 1_500, 150),
+      commits(1_500, 6_000, 50),
+      commits(6_000, 10_000, 100),
+    );
+    expect(backMs).toBe(5_600);
+  });
+
+  test("at 90 %, and never below", () => {
+    expect(judge(commits(1_000, 10_000, 90)).backMs).toBe(1_000);
+    expect(judge(commits(1_000, 10_000, 89)).backMs).toBeNull();
+  });
+
+  test("not if the silence lasts to the end", () => {
+    expect(judge(commits(0, 3_000, 100))).toMatchObject({ backMs: null, silentMs: 7_010 });
+    expect(judge()).toMatchObject({ backMs: null, silentMs: 10_000, share: 0 });
+  });
+
+  test("is not judged without commits before", () => {
+    expect(() => judgeRecovery(commits(0, 5_000, 100), 5_000, 5_000)).toThrow("nothing was committed");
+  });
+});
+
+describe("the tables under load", () => {
+  test("every second round goes backwards", () => {
+    expect(turnsOf(["a", "b", "c"], 3).join("")).toBe("abccbaabc");
+  });
+
+  test("a ratio compares turns of the same round", () => {
+    const column = (title: string, ...all: number[]) => ({
+      title,
+      rounds: all.map((each) => ({ "tpcb-like": each, "select-only": each })),
+    });
+    const text = throughputTable({
+      ...EFFORT,
+      columns: [column("ours", 900, 2_000), column("plain", 1_000, 2_000)],
+      differing: [],
+    });
+    expect(text).toContain("| `tpcb-like` | 1,450 (900 to 2,000) | 1,500 (1,000 to 2,000) | 0.95 ± 0.05 |");
+  });
+
+  test("settings differ, names and places do not", () => {
+    const settings = (value: string) =>
+      new Map([
+        ["fsync", "on"],
+        ["wal_log_hints", value],
+        ["hba_file", value],
+        ["port", value],
+      ]);
+    expect(differences(settings("on"), settings("off"))).toEqual(["`wal_log_hints` on (off)"]);
+  });
+
+  test("a throughput that did not come back counts as the longest time", () => {
+    const rest = { beforePerSecond: 1, silentMs: 1, share: 1, wholeMs: 1 };
+    const trials = [500, null, 700].map((backMs) => ({ ...rest, failure: "crash" as const, backMs }));
+    expect(recoveryTable({ ...EFFORT, buffers: "", columns: [{ title: "ours", trials }] })).toContain(
+      "| crash: back at 90 % after | 700 ms (500 ms to over 10 s) |",
+    );
+  });
+});
+
+describe("the table at rest", () => {
+  const cluster = (kind: IdleCluster["kind"], managerPercent: number, pssMb: number): IdleCluster => ({
+    title: kind,
+    kind,
+    hosts: [{ managerPercent, postgresPercent: 0, pssMb, anonymousMb: 0 }],
+    diskGb: 0,
+  });
+
+  test("holds ours against the lighter peer of each row, and not against the floor", () => {
+    const clusters = [
+      cluster("ours", 1, 60),
+      cluster("peer", 2, 40),
+      cluster("peer", 0.5, 50),
+      cluster("floor", 0.1, 7),
+    ];
+    const text = idleTable({ seconds: 120, clusters, versions: [] });
+    expect(text).toContain("| 1.00 % | 2.00 % | 0.50 % | 0.10 % | 2.00 |");
+    expect(text).toContain("| 60 MB | 40 MB | 50 MB | 7 MB | 1.50 |");
+    expect(text).toContain("| 0.00 GB | – |");
+  });
+});
