@@ -303,7 +303,7 @@ export interface DiskStatus {
   readonly lastSyncMs: number | null;
   /**
    * For how long the present test has been waiting, or all tests have failed. Null: the last test succeeded, and none
-   * is running.
+   * has been running for a tenth of a second.
    */
   readonly pendingMs: number | null;
   readonly freeBytes: number;

@@ -312,9 +312,14 @@ export class MemberProcess {
       supervisor,
       listener: defined(this.#listener, "the API listens before the control plane starts"),
       health: () => api.health(),
-      sources: () => [consensus.state, memberLoop.status],
+      state: () => consensus.state,
+      status: () => memberLoop.status,
       clock,
     });
+    supervisor.onLook = () => {
+      this.#healthRelay?.noteLook();
+      this.#connectionLimit?.look();
+    };
     this.#sideLoops.add(this.#stranded, this.#healthRelay);
     this.#sideLoops.start(consensus);
   }

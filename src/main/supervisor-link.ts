@@ -10,7 +10,7 @@ import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { OwnTls, OwnTlsInUse } from "../cluster/identity/own-tls.ts";
 import type { DiskStatus, SupervisorStatus } from "../cluster/observation.ts";
-import type { HealthNotice, HealthPlace } from "../cluster/status/health-notice.ts";
+import type { HealthNotice, HealthPlace, Hearing } from "../cluster/status/health-notice.ts";
 import { processStartTicks } from "../supervisor/process/process-table.ts";
 import {
   replaceSupervisorProcess,
@@ -76,7 +76,9 @@ export class SupervisorLink implements SupervisorPort {
   #stalledDisks: readonly DiskStatus[] = [];
   #ownInUse: OwnTlsInUse | null | undefined = null;
   /** What the supervisor was last asked to answer for. */
-  #shared: { readonly client: SupervisorClient; readonly key: string; isTaken: boolean } | null = null;
+  #shared: { readonly client: SupervisorClient; readonly key: string; takes: Hearing } | null = null;
+  /** Called when a plain look has been sent. */
+  onLook: () => void = () => undefined;
   #connecting: Promise<SupervisorClient> | null = null;
   readonly #release: SupervisorRelease;
 
@@ -95,7 +97,10 @@ export class SupervisorLink implements SupervisorPort {
     // It would take the server for a member.
     if (!this.#knowsSites && isAboutOutside(request))
       return { ok: false, code: "unsupported", message: KNOWS_NO_SITES };
-    const response = await client.request<Kind>(request);
+    const isPlainLook = request.kind === "look" && Object.keys(request).length === 1;
+    const asked = isPlainLook ? client.look() : client.request<Kind>(request);
+    if (isPlainLook) this.onLook();
+    const response = (await asked) as SupervisorResponse<Kind>;
     if (!response.ok && response.disks !== undefined) this.#stalledDisks = response.disks;
     if (!response.ok) return response;
     this.#release.saw(response.look);
@@ -157,22 +162,29 @@ export class SupervisorLink implements SupervisorPort {
     return this.#ownInUse;
   }
 
-  /** It answers load balancers there while this member does not, from what it was told last. */
-  shareHealth(place: HealthPlace, notice: HealthNotice): void {
+  /** How the present supervisor learns that this member lives. */
+  get hearing(): Hearing {
+    return this.#shared !== null && this.#shared.client === this.#client ? this.#shared.takes : "nothing";
+  }
+
+  /** It answers load balancers there while this member does not, from what it was told last. @param calmMs as in `share-health`. */
+  shareHealth(place: HealthPlace, notice: HealthNotice, calmMs?: number): void {
     const client = this.#client;
     if (client === null) return;
-    const key = JSON.stringify(place);
+    const offer = { place, ...(calmMs === undefined ? {} : { calmMs }) };
+    const key = JSON.stringify(offer);
     if (this.#shared?.client === client && this.#shared.key === key) {
-      if (this.#shared.isTaken) client.tell({ health: notice });
+      if (this.#shared.takes !== "nothing") client.tell({ health: notice });
       return;
     }
-    const shared = { client, key, isTaken: false };
+    const shared = { client, key, takes: "nothing" as Hearing };
     this.#shared = shared;
-    client.request({ kind: "share-health", place }).then(
+    client.request({ kind: "share-health", ...offer }).then(
       (answer) => {
         // One of an older release does not know the word, and answers nobody.
-        shared.isTaken = answer.ok;
-        if (answer.ok) client.tell({ health: notice });
+        if (!answer.ok) return;
+        shared.takes = answer.hearsLooks === true ? "looks" : "notices";
+        client.tell({ health: notice });
       },
       // The connection ended, or the answer is late: the supervisor may have the ports, and is asked anew.
       () => {

@@ -7,7 +7,6 @@ import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
 import { Front } from "./front/front.ts";
 import type { SupervisorSettings } from "./front/thread-protocol.ts";
-import { OrphanUndertaker } from "./process/orphans.ts";
 import { LineFraming } from "./socket/line-framing.ts";
 import { parseEnvelope, parseNotice } from "./socket/parse-request.ts";
 import type { SupervisorEvent } from "./socket/protocol.ts";
@@ -50,10 +49,8 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
     onTurn: (why) => (why === "granted" ? granted.resolve(why) : needless.abort()),
   });
   const { link } = front;
-  const undertaker = new OrphanUndertaker(process.pid, link.log);
   const run = async (): Promise<void> => {
     const socketPath = await front.begin(settings);
-    if (settings.isContainer) undertaker.start();
     const ending = aborted(AbortSignal.any([shutdown, needless.signal]));
     for (;;) {
       const listener = listen(socketPath, connections, front, () => {
@@ -75,7 +72,7 @@ export async function runSupervisor(options: RunSupervisorOptions): Promise<void
     }
   };
   await Promise.race([run(), link.broken]);
-  undertaker.stop();
+  front.orphans.stop();
 }
 
 /** A container that only gets a signal ends in the same order as after `guacamole shutdown`, which has then left nothing to do. */

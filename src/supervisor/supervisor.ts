@@ -47,20 +47,37 @@ import { type Look, WalReach } from "./replication/wal-reach.ts";
 import { Restarting } from "./restarting.ts";
 import { BreakGlassAccess } from "./roles/break-glass-access.ts";
 import { type AnsweringParts, type DiskKind, HANDLERS, type Handlers } from "./socket/handlers.ts";
-import { MESSAGES } from "./socket/messages.ts";
-import type { SupervisorReport, SupervisorRequest, SupervisorResponse } from "./socket/protocol.ts";
+import { MESSAGES, type MessageKind } from "./socket/messages.ts";
+import type {
+  Answered,
+  MovingReport,
+  SupervisorReport,
+  SupervisorRequest,
+  SupervisorResponse,
+} from "./socket/protocol.ts";
 import { notRunning, RequestRefused, refuseIf, refuseSuperseded, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
+import { KeptReport } from "./status/kept-report.ts";
 import { reportData } from "./status/report-data.ts";
 import { reportPostmaster } from "./status/report-postmaster.ts";
+import { reportSigns } from "./status/report-signs.ts";
 import type { SupervisorOptions } from "./supervisor-options.ts";
 import { ExistingData } from "./takeover/existing-data.ts";
 
 const GUARD_TICK_MS = 20;
 /** In a failover a member looks every few milliseconds, and the guard against `pg_ctl` takes several calls to the disk each time. */
 const GUARD_LOOK_MS = 250;
+/** At rest an edit of its files shows in the signs. */
+const GUARD_CALM_MS = 30_000;
+/** These come at rest, and change nothing in a report but what is new in each. */
+const QUIET_KINDS: ReadonlySet<MessageKind> = new Set([
+  "extend-lease",
+  "keep-pooler",
+  "describe-pooler",
+  "list-local-access",
+]);
 /** How long an immediate stop may take before it becomes a kill, where a pledge waits for it. */
 const PLEDGE_STOP_MS = 2_000;
 /** How long a standby that is replaced may take to end before it becomes an immediate stop. */
@@ -96,6 +113,7 @@ export class Supervisor {
   readonly #standby: StandbyFiles;
   readonly #spare: SpareWal;
   #guardLookedAtMs = Number.NEGATIVE_INFINITY;
+  readonly #kept = new KeptReport();
   readonly #logs: LogRotation;
   readonly #leases: LeaseKeeper;
   readonly #breakGlass: BreakGlassAccess;
@@ -269,7 +287,7 @@ export class Supervisor {
       fetching: new Fetching(parts),
       restarting: this.#restarting,
     };
-    this.#logs.start();
+    this.#logs.start(clock);
     this.#spare.removeAside();
   }
 
@@ -329,7 +347,11 @@ export class Supervisor {
       const arrival = { isCurrentMember, stopCount: this.#task.stopCount };
       // The compiler does not see that the request and the handler are of the same message.
       const carryOut = async () => this.#handlers[request.kind](this.#answering, request as never, arrival);
-      const answer = await (lane === "queue" ? this.#task.enqueue(carryOut) : carryOut());
+      const inTurn = () => (lane === "queue" ? this.#task.enqueue(carryOut) : carryOut());
+      const isQuiet = QUIET_KINDS.has(request.kind);
+      const answer = await (isQuiet || request.kind === "look" ? inTurn() : this.#kept.during(inTurn));
+      if (request.kind === "look" && request.since !== undefined) return await this.#lookSince(request.since);
+      if (isQuiet) return { ok: true, ...answer, look: (await this.#lookSince(0)).look };
       return { ok: true, ...answer, look: await this.#look(request.kind === "look" ? request : {}) };
     } catch (error) {
       if (error instanceof RequestRefused) return { ok: false, code: error.code, message: error.message };
@@ -519,6 +541,7 @@ export class Supervisor {
   }
 
   #postmasterExited(exit: PostmasterExit): void {
+    this.#kept.doubt();
     this.#data.forgetControl();
     const { code, signal, logTail, wasStopped, isBeforeData } = exit;
     this.#starting.forget();
@@ -531,7 +554,26 @@ export class Supervisor {
     void Promise.allSettled([this.#data.readControl(), this.#watch.look()]);
   }
 
-  async #look(asked: Look = {}): Promise<SupervisorReport> {
+  /** A report is named by its stamp. */
+  async #lookSince(since: number): Promise<Answered<"look">> {
+    const { clock, hostTime, front } = this.#options;
+    const [nowMs, stampMs] = [clock.nowMs(), hostTime.nowMs()];
+    this.#logs.offer();
+    const kept = this.#kept.find(reportSigns(this.#answering, front.disks()), nowMs);
+    if (kept?.stampMs === undefined) {
+      const look = await this.#look({}, this.#kept.isCalm(nowMs));
+      this.#kept.keep(look, nowMs);
+      return { ok: true, look, revision: look.stampMs ?? 0 };
+    }
+    this.#watch.glance();
+    const { current: presence } = this.#watch.presence;
+    const moving: MovingReport = { stampMs, lease: this.#leases.held, ...(presence && { presence }) };
+    if (since !== kept.stampMs) return { ok: true, look: { ...kept, ...moving }, revision: kept.stampMs };
+    // The front adds the disks, and the client the rest.
+    return { ok: true, look: moving as SupervisorReport, isUnchanged: true };
+  }
+
+  async #look(asked: Look = {}, isCalm = false): Promise<SupervisorReport> {
     await this.#watch.look();
     // First: all that the report says is at least as new as its stamp.
     const stampMs = this.#options.hostTime.nowMs();
@@ -542,9 +584,9 @@ export class Supervisor {
     const isRecovering = lent === null && isStandby(this.#paths.dataDirectory);
     const standby = isRecovering ? await this.#standby.look(asked) : {};
     this.#configuration.tellTolerated();
-    if (stampMs - this.#guardLookedAtMs >= GUARD_LOOK_MS) {
+    if (stampMs - this.#guardLookedAtMs >= (isCalm ? GUARD_CALM_MS : GUARD_LOOK_MS)) {
       this.#guardLookedAtMs = stampMs;
-      void this.#configuration.guard.look(() => this.#task.work === null);
+      void this.#configuration.guard.look(() => this.#task.work === null, isCalm);
       if (this.#configuration.base.needsLook) void this.#configuration.base.check();
     }
     const { problem } = this.#starting;

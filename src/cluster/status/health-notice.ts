@@ -23,7 +23,10 @@ export interface PortCertificate {
   readonly serverName?: string;
 }
 
-/** What the member tells its supervisor several times a second. */
+/** What a supervisor takes for the member's word of life. `nothing`: it shares no port, or not yet. */
+export type Hearing = "nothing" | "notices" | "looks";
+
+/** What the member tells its supervisor at each change. */
 export interface HealthNotice {
   readonly view: HealthView | null;
   /** What else stands in the answers to GET. */

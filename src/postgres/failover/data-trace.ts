@@ -2,11 +2,12 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
+import { ok } from "../../base/result.ts";
 import type { FoundData, WalPage } from "../../cluster/failover/noted-data.ts";
-import { formOf, readControlData } from "../control-data.ts";
+import { type ControlData, formOf, readControlData } from "../control-data.ts";
 import { isToRecover, readMarker } from "../data-directory.ts";
 import { newestHistory, readAncestors } from "../wal/timeline-history.ts";
-import { newestWalPage, walPagesAt } from "../wal/wal-pages.ts";
+import { newestWalPage, nextWalFiles, walPagesAt } from "../wal/wal-pages.ts";
 
 /** Of a server that accepts writes, or ended while it did. A crashed one that starts as a standby has another state soon. */
 const PRIMARY_STATES: ReadonlySet<string> = new Set(["in production", "shutting down", "shut down"]);
@@ -15,6 +16,28 @@ export interface ReadTrace {
   readonly found: FoundData;
   /** The newest page of the WAL that will not change, with its file. Null: there is none. */
   readonly newest: { readonly page: WalPage; readonly file: string } | null;
+  /** Nothing is added to the WAL without a change of one of these. */
+  readonly growing: readonly string[];
+  readonly control: KnownControl;
+}
+
+/** What `pg_controldata` said of a control file with this `checkpointKey`. */
+export interface KnownControl {
+  readonly key: string;
+  readonly data: ControlData;
+}
+
+/**
+ * The bytes of a control file from which a trace is made: system, versions, state, and the checkpoint with its redo position and timeline.
+ * A standby also writes the file whenever its minimum recovery point moves, and a timeline that is new there has a history file.
+ */
+export function checkpointKey(dataDirectory: string): string {
+  return keyOf(controlBytes(dataDirectory));
+}
+
+/** Between the two ranges of ControlFileData stands the time of the last write. */
+function keyOf(control: Buffer): string {
+  return control.toString("hex", 0, 20) + control.toString("hex", 32, 52);
 }
 
 /**
@@ -24,14 +47,17 @@ export interface ReadTrace {
  * Otherwise a clone that starts could show its source's checkpoint, from which it goes back, without the label that says so.
  *
  * @param pageLsn where the page is that was noted before. Null: none was.
+ * @param known of the same running server: `pg_controldata` is not started while it holds.
  */
 export async function readDataTrace(
   binDirectory: string,
   dataDirectory: string,
   pageLsn: Lsn | null = null,
+  known: KnownControl | null = null,
 ): Promise<ReadTrace | null> {
   const before = controlBytes(dataDirectory);
-  const control = await readControlData(binDirectory, dataDirectory);
+  const key = keyOf(before);
+  const control = known?.key === key ? ok(known.data) : await readControlData(binDirectory, dataDirectory);
   const walDirectory = join(dataDirectory, "pg_wal");
   if (!control.ok || !existsSync(walDirectory)) return null;
   const { systemIdentifier, state, timeline, checkpointTimeline, checkpointLsn, redoLsn } = control.value;
@@ -51,9 +77,11 @@ export async function readDataTrace(
     pages: pageLsn === null ? [] : walPagesAt(walDirectory, pageLsn, form),
   };
   const newest = newestWalPage(walDirectory, form, checkpointLsn);
+  const growing = [walDirectory, ...nextWalFiles(walDirectory, form, checkpointLsn)];
+  const read = { key, data: control.value };
   return controlBytes(dataDirectory).equals(before)
-    ? { found, newest }
-    : readDataTrace(binDirectory, dataDirectory, pageLsn);
+    ? { found, newest, growing, control: read }
+    : readDataTrace(binDirectory, dataDirectory, pageLsn, known && read);
 }
 
 /** Empty: there is no control file. */

@@ -20,6 +20,18 @@ export function newestWalPage(
   });
 }
 
+/** The files of which PostgreSQL writes one next, unless it makes a new one: the last that it wrote, and the first few that it has not. */
+export function nextWalFiles(walDirectory: string, form: WalForm, checkpointLsn: Lsn): readonly string[] {
+  const { begun } = sortWal(walDirectory, form, checkpointLsn);
+  const timeline = Math.max(...begun.map((segment) => segment.timeline));
+  // A standby may still be on an earlier timeline than its newest file.
+  const last = [begun, begun.filter((segment) => segment.timeline === timeline)].flatMap((segments) => {
+    const written = segments.findIndex((segment) => !isUnwritten(walDirectory, segment, form));
+    return written === -1 ? segments : segments.slice(0, written + 1);
+  });
+  return [...new Set(last.map(({ name }) => join(walDirectory, name)))];
+}
+
 /** The end of the last page that was begun, on any timeline. Null: there is none. */
 export function endOfWalPages(walDirectory: string, form: WalForm, checkpointLsn: Lsn): Lsn | null {
   return inNewestSegment(

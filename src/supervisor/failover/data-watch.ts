@@ -11,8 +11,15 @@ import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { type NotedData, whyOther } from "../../cluster/failover/noted-data.ts";
 import { syncPath } from "../../disk/durable-file.ts";
+import { stampOf } from "../../disk/file-stamp.ts";
+import { MARKER } from "../../postgres/data-conventions.ts";
 import { majorOfData, markDataDirectory } from "../../postgres/data-directory.ts";
-import { type ReadTrace, readDataTrace } from "../../postgres/failover/data-trace.ts";
+import {
+  checkpointKey,
+  type KnownControl,
+  type ReadTrace,
+  readDataTrace,
+} from "../../postgres/failover/data-trace.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import type { LocalData } from "../local-data.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -37,7 +44,7 @@ export interface DataWatchOptions {
   readonly log: Log;
 }
 
-/** How often the data of a running server is noted, and other data is tested again. */
+/** How often the data of a running server is noted if it has changed, and other data is tested again. */
 const EVERY_MS = 5_000;
 /** The Raft log notes nothing of data without an id. */
 const WITHOUT_ID_EVERY_MS = 500;
@@ -57,6 +64,8 @@ export class DataWatch {
   #checked = NEVER;
   #isNoting = false;
   #readAtMs = Number.NEGATIVE_INFINITY;
+  /** The last note of the running server, all of which is on disk, and the signs from before it was read. */
+  #last: { readonly read: ReadTrace; readonly signs: string } | null = null;
 
   constructor(options: DataWatchOptions) {
     this.#options = options;
@@ -70,6 +79,11 @@ export class DataWatch {
     } catch (error) {
       this.#options.log.warn("supervisor.data.not-watched", { why: messageOf(error) });
     }
+  }
+
+  /** In place of `look`, while the same server runs on a directory that is known to be unchanged. */
+  glance(): void {
+    if (this.#options.clock.nowMs() - this.#readAtMs >= EVERY_MS) void this.look();
   }
 
   /** Call it before the data is started or adopted: files may have changed beside an unchanged control file. */
@@ -103,6 +117,7 @@ export class DataWatch {
 
   async #check(file: ControlFile): Promise<void> {
     const { data, fencing, clock, log } = this.#options;
+    this.#last = null;
     // A note of the running server may still be written meanwhile, with a page that was not looked for.
     const before = data.noted;
     const read = await this.#read(file, before);
@@ -125,10 +140,14 @@ export class DataWatch {
   }
 
   /** Null: it cannot be read, or other data has been put there for a reason meanwhile. */
-  async #read({ inode }: ControlFile, noted: NotedData | null): Promise<ReadTrace | null> {
+  async #read(
+    { inode }: ControlFile,
+    noted: NotedData | null,
+    known: KnownControl | null = null,
+  ): Promise<ReadTrace | null> {
     const { paths, installation, isChanging, data } = this.#options;
     const pageLsn = noted?.page?.lsn ?? null;
-    const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, pageLsn);
+    const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, pageLsn, known);
     return isChanging() || data.isDistrusted || this.#controlFile()?.inode !== inode ? null : read;
   }
 
@@ -148,16 +167,32 @@ export class DataWatch {
   async #noteRunning(): Promise<void> {
     const { fencing, paths, isChanging, isFollowing, clock } = this.#options;
     const { walEpoch } = fencing.current;
-    const read = await this.#read(this.#checked, null);
+    const last = this.#last;
+    const signs = this.#signs(last?.read.growing ?? []);
+    // A snapshot of a volume on which nothing has been written since is as good as the volume.
+    if (signs === last?.signs) return;
+    const read = await this.#read(this.#checked, null, last?.read.control);
     if (read === null) return;
     // What is noted must survive a power failure, or the data would seem to be another.
-    for (const file of [join(paths.dataDirectory, "global", "pg_control"), read.newest?.file])
-      if (file !== undefined) await syncPath(file);
+    if (read.control.key !== last?.read.control.key)
+      await syncPath(join(paths.dataDirectory, "global", "pg_control"));
+    if (read.newest !== null && !Bun.deepEquals(read.newest, last?.read.newest))
+      await syncPath(read.newest.file);
     const isSame = this.#controlFile()?.inode === this.#checked.inode && !isChanging();
     if (!isSame || walEpoch !== fencing.current.walEpoch) return;
     this.#note(read);
     // Unknown data follows nobody. So its gap stays the newest one, however often the host restarts.
     if (read.found.isPrimary || isFollowing()) await this.presence.see(Math.floor(clock.wallMs()));
+    this.#last = { read, signs };
+  }
+
+  /** All that a note and the presence depend on. It reads no WAL. */
+  #signs(walFiles: readonly string[]): string {
+    const { paths, fencing, data, isFollowing, remainsStandby } = this.#options;
+    const { dataDirectory } = paths;
+    const files = stampOf([dataDirectory, join(dataDirectory, MARKER), ...walFiles]);
+    const known = [fencing.current, data.noted === null, isFollowing(), remainsStandby()];
+    return `${checkpointKey(dataDirectory)} ${files} ${JSON.stringify(known)}`;
   }
 
   #note({ found, newest }: ReadTrace): void {

@@ -6,9 +6,10 @@ import { open, rename } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Presence } from "../../cluster/observation.ts";
 import { syncPath } from "../../disk/durable-file.ts";
+import { FirstSector, SECTOR_BYTES } from "../../disk/sector.ts";
 import { readJson } from "../json-file.ts";
 
-/** Without the older ones a snapshot may pass, but nothing else fails. */
+/** Without the older ones a snapshot may pass, but nothing else fails. So many fit into a sector. */
 const GAPS_MAX = 8;
 
 /** After a start of the supervisor. Null: nothing is known. */
@@ -28,6 +29,8 @@ export function withLook(before: Presence | null, wallMs: number): Presence {
 export class PresenceBook {
   readonly #file: string;
   #presence: Presence | null;
+  /** Null: this process has not made the file yet, so it may be missing, or shorter. */
+  #sector: FirstSector | null = null;
 
   constructor(file: string, wallMs: number) {
     this.#file = file;
@@ -45,12 +48,20 @@ export class PresenceBook {
   /** Not with `writeDurably`, which would hold up a pledge while the disk is slow. */
   async see(wallMs: number): Promise<void> {
     const presence = withLook(this.#presence, wallMs);
+    const [text, sector] = [JSON.stringify(presence), this.#sector];
+    // After a failure the file is made anew.
+    this.#sector = null;
+    await (sector === null ? this.#make(text) : sector.overwrite(text));
+    this.#sector = sector ?? new FirstSector(this.#file);
+    this.#presence = presence;
+  }
+
+  async #make(text: string): Promise<void> {
     const aside = `${this.#file}.new`;
     await using file = await open(aside, "w", 0o600);
-    await file.writeFile(`${JSON.stringify(presence)}\n`);
+    await file.writeFile(text.padEnd(SECTOR_BYTES));
     await file.sync();
     await rename(aside, this.#file);
     await syncPath(dirname(this.#file));
-    this.#presence = presence;
   }
 }

@@ -11,7 +11,7 @@ import {
 import type { StatePaths } from "../state-directory.ts";
 import { debiansReach, debiansStamp, keepFromDebian } from "./debians-reach.ts";
 
-/** Debian's files are looked at in one of so many looks: every ten seconds, at rest. */
+/** Debian's files are looked at in one of so many looks, and in each at rest, where looks are rare. */
 const LOOKS_PER_DEBIAN = 20;
 
 /** Keeps the guard in the data directory. A clone, a rewind and a restore replace its files, and so does a tool such as Ansible. */
@@ -60,19 +60,19 @@ export class GuardKeeper {
    *
    * @param isIdle false while the supervisor replaces the data.
    */
-  async look(isIdle: () => boolean): Promise<void> {
+  async look(isIdle: () => boolean, isAtRest = false): Promise<void> {
     if (!this.#isWatched || this.#isLooking || !isIdle()) return;
     this.#isLooking = true;
     try {
       // For a server that an earlier supervisor has started, or that was slow to listen.
       await this.dropOptions();
-      if (this.#looks++ % LOOKS_PER_DEBIAN === 0) await this.#lookAtDebian();
+      if (this.#looks++ % LOOKS_PER_DEBIAN === 0 || isAtRest) await this.#lookAtDebian();
       const { dataDirectory } = this.#places;
       const stamp = await guardStampOf(this.#places);
       // Whoever still writes the file would lose the rest if it were replaced now.
-      const isAtRest = stamp === this.#seen;
+      const isWritten = stamp === this.#seen;
       this.#seen = stamp;
-      if (!isAtRest || stamp === this.#checked) return;
+      if (!isWritten || stamp === this.#checked) return;
       if (!(await isDataGuarded(this.#places))) {
         if (!isIdle()) return;
         // Other data gets the guard when it is configured as the cluster's.

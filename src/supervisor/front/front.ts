@@ -6,8 +6,10 @@
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
+import { Chore } from "../process/chore.ts";
 import { clientSocketOf } from "../process/client-socket.ts";
 import { hostTime } from "../process/host-time.ts";
+import { OrphanUndertaker } from "../process/orphans.ts";
 import { parentOf } from "../process/process-table.ts";
 import { MemberLines } from "../socket/member-lines.ts";
 import {
@@ -46,6 +48,9 @@ const WAITING_MAX = 1_000;
 /** A disk that hangs does not hold up the end of the tests for longer. */
 const DISKS_STOP_MS = 500;
 
+/** How often orphans are looked for. Longer than a calm pace, so that the member's looks see to it. */
+const ORPHANS_MS = 2_200;
+
 /** The handlers of the lane `front`. `line`: the number of the connection. */
 const HANDLERS: {
   readonly [Kind in KindIn<"front">]: (
@@ -65,9 +70,10 @@ const HANDLERS: {
     return { ending: ending?.report ?? null, isHostStopping };
   },
   "list-shared-ports": ({ health }) => ({ sharedPorts: health.sharedPorts }),
-  "share-health": ({ health }, { place }, line) => {
-    health.share(place, line);
-    return { sharedPorts: health.sharedPorts };
+  "share-health": (front, { place, calmMs }, line) => {
+    front.health.share(place, line, calmMs);
+    front.pace(calmMs ?? 0);
+    return { sharedPorts: front.health.sharedPorts, hearsLooks: true };
   },
 };
 
@@ -80,6 +86,8 @@ export class Front {
   readonly #options: FrontOptions;
   readonly #guard: ServerGuard;
   #disks: DiskWatch | null = null;
+  /** Started only in a container. */
+  readonly orphans: Chore;
   /** The looks that the disk thread has not answered, oldest first. */
   readonly #looks = new Set<{ readonly sinceMs: number }>();
   #waiting = 0;
@@ -97,6 +105,8 @@ export class Front {
     this.#options = options;
     this.link = new DiskLink(options.diskThread, (news) => this.#hear(news));
     const { log } = this.link;
+    const undertaker = new OrphanUndertaker(process.pid, log);
+    this.orphans = new Chore(ORPHANS_MS, clock, () => undertaker.look());
     this.#guard = new ServerGuard({
       clock,
       hostTime: hostTime(),
@@ -115,9 +125,16 @@ export class Front {
   /** @returns the path of the socket, which is free. @throws {Error} as `runSupervisor` does. */
   async begin(settings: SupervisorSettings): Promise<string> {
     const { paths, socketPath } = await this.link.call("begin", settings);
-    this.#disks = new DiskWatch(paths, this.#options.clock);
+    this.#disks = new DiskWatch(paths, this.#options.clock, () => this.#options.onEvent({ kind: "disks" }));
+    this.#disks.noteServer(this.#guard.server !== null);
     this.#disks.start();
+    if (settings.isContainer) this.orphans.start();
     return socketPath;
+  }
+
+  /** As in `share-health`. */
+  pace(calmMs: number): void {
+    this.#disks?.pace(calmMs);
   }
 
   /** Null: this host does not end. */
@@ -226,7 +243,7 @@ export class Front {
       const response = await this.link.call("request", { request, line, disks: this.#diskStatus });
       if (response?.ok !== true) return response;
       const { hasStandbySignal = true, promises } = response.look;
-      this.#facts = { ...this.#facts, hasStandbySignal, promises };
+      if (!("isUnchanged" in response)) this.#facts = { ...this.#facts, hasStandbySignal, promises };
       return { ...response, look: { ...response.look, disks: this.#diskStatus } };
     } catch (error) {
       return { ok: false, code: "unavailable", message: messageOf(error) };
@@ -236,6 +253,9 @@ export class Front {
   }
 
   async #look(request: SupervisorRequest, line: number | null): Promise<SupervisorResponse | null> {
+    this.health.hearLook(line);
+    this.#disks?.offer();
+    this.orphans.offer();
     const atOnce = this.#stalledAnswer();
     if (atOnce !== null) return atOnce;
     const look = { sinceMs: this.#options.clock.nowMs() };
@@ -301,8 +321,10 @@ export class Front {
 
   #hear(news: DiskNews): void {
     if (news.kind === "event") this.#pass(news.event);
-    else if (news.kind === "server") this.#guard.watch(news.server);
-    else if (news.kind === "lease") this.#guard.enforce(news.lease);
+    else if (news.kind === "server") {
+      this.#guard.watch(news.server);
+      this.#disks?.noteServer(news.server !== null);
+    } else if (news.kind === "lease") this.#guard.enforce(news.lease);
     else if (news.kind === "stop-advances") this.#guard.noteAdvance();
     else this.#options.onTurn(news.kind);
   }

@@ -13,6 +13,7 @@ const SYMBOLS = {
   adjtimex: { args: [FFIType.ptr], returns: FFIType.i32 },
   clock_gettime: { args: [FFIType.i32, FFIType.ptr], returns: FFIType.i32 },
   waitpid: { args: [FFIType.i32, FFIType.ptr, FFIType.i32], returns: FFIType.i32 },
+  waitid: { args: [FFIType.i32, FFIType.u32, FFIType.ptr, FFIType.i32], returns: FFIType.i32 },
   socket: { args: [FFIType.i32, FFIType.i32, FFIType.i32], returns: FFIType.i32 },
   connect: { args: [FFIType.i32, FFIType.ptr, FFIType.u32], returns: FFIType.i32 },
   setfsuid: { args: [FFIType.u32], returns: FFIType.i32 },
@@ -126,6 +127,17 @@ export function ioctlInteger(fileDescriptor: number, request: number, value: num
 /** Takes note of the end of a child, so that its entry in the process table goes. False: it still runs, or is no child of this thread. */
 export function buryChild(pid: number): boolean {
   return libc.symbols.waitpid(pid, null, WNOHANG | WNOTHREAD) === pid;
+}
+
+const P_ALL = 0;
+const WEXITED = 4;
+const WNOWAIT = 0x0100_0000;
+const siginfo = new Int32Array(32);
+
+/** Whether `buryChild` would find one. It buries none, and spares a look at the whole process table. */
+export function hasDeadChild(): boolean {
+  const found = libc.symbols.waitid(P_ALL, 0, ptr(siginfo.fill(0)), WEXITED | WNOHANG | WNOWAIT | WNOTHREAD);
+  return found === 0 && siginfo[0] !== 0;
 }
 
 const AF_UNIX = 1;

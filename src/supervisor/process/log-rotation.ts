@@ -1,6 +1,8 @@
 import { appendFileSync, closeSync, openSync, readSync, rmSync, statSync, truncateSync } from "node:fs";
 import { copyFile } from "node:fs/promises";
+import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
+import { Chore } from "./chore.ts";
 
 /** A log is rotated when it is larger. */
 export const LOG_BYTES_MAX = 16 * 1024 * 1024;
@@ -15,7 +17,7 @@ export class LogRotation {
   readonly #paths: readonly string[];
   readonly #maxBytes: number;
   readonly #log: Log;
-  #timer: Timer | null = null;
+  #chore: Chore | null = null;
   #under: Promise<void> = Promise.resolve();
 
   constructor(paths: readonly string[], maxBytes: number, log: Log) {
@@ -24,15 +26,20 @@ export class LogRotation {
     this.#log = log;
   }
 
-  start(): void {
-    this.#timer ??= setInterval(() => {
+  start(clock: Clock): void {
+    this.#chore ??= new Chore(LOOK_EVERY_MS, clock, () => {
       this.#under = this.#under.then(() => this.rotate());
-    }, LOOK_EVERY_MS);
+    });
+    this.#chore.start();
+  }
+
+  /** As in `Chore`. */
+  offer(): void {
+    this.#chore?.offer();
   }
 
   async stop(): Promise<void> {
-    if (this.#timer !== null) clearInterval(this.#timer);
-    this.#timer = null;
+    this.#chore?.stop();
     await this.#under;
   }
 

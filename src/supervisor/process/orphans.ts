@@ -7,35 +7,23 @@
  * at two looks in a row is an orphan.
  */
 import type { Log } from "../../base/log.ts";
-import { buryChild } from "./libc.ts";
+import { buryChild, hasDeadChild } from "./libc.ts";
 import { zombiesOf } from "./process-table.ts";
-
-const LOOK_INTERVAL_MS = 2_000;
 
 /** Reaps the orphans of the process that runs this. */
 export class OrphanUndertaker {
   readonly #pid: number;
   readonly #log: Log;
   #seen: ReadonlySet<number> = new Set();
-  #timer: Timer | null = null;
 
   constructor(pid: number, log: Log) {
     this.#pid = pid;
     this.#log = log;
   }
 
-  start(): void {
-    this.#timer ??= setInterval(() => this.look(), LOOK_INTERVAL_MS);
-  }
-
-  stop(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
-    this.#timer = null;
-  }
-
   /** @returns the reaped process ids: dead now, and at the previous look. */
   look(): readonly number[] {
-    const dead = zombiesOf(this.#pid);
+    const dead = hasDeadChild() ? zombiesOf(this.#pid) : [];
     const buried = dead.filter((pid) => this.#seen.has(pid) && buryChild(pid));
     this.#seen = new Set(dead.filter((pid) => !buried.includes(pid)));
     if (buried.length > 0) this.#log.debug("supervisor.orphans.buried", { count: buried.length });

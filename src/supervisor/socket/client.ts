@@ -10,6 +10,7 @@ import {
   type MemberNotice,
   type RequestOfKind,
   type SupervisorEvent,
+  type SupervisorReport,
   type SupervisorResponse,
   unknownKindWords,
 } from "./protocol.ts";
@@ -29,6 +30,14 @@ export async function connectSupervisor(
   return connected.ok ? ok(client) : connected;
 }
 
+function withSameParts(report: SupervisorReport, before: SupervisorReport): SupervisorReport {
+  const parts = Object.entries(report).map(([field, part]) => {
+    const was = before[field as keyof SupervisorReport];
+    return [field, Bun.deepEquals(part, was) ? was : part];
+  });
+  return Object.fromEntries(parts) as SupervisorReport;
+}
+
 /** A connection to a supervisor. When it ends, all open requests reject, and a new one is needed. */
 export class SupervisorClient implements Askable {
   readonly #clock: Clock;
@@ -42,6 +51,8 @@ export class SupervisorClient implements Askable {
   /** The kinds of message that this supervisor knows. Null: it has not told them. */
   #understood: ReadonlySet<string> | null = null;
   #told: { readonly health: MemberNotice["health"]; readonly line: Uint8Array } | null = null;
+  /** The last whole report of a look, and its name in the supervisor. */
+  #seen: { readonly report: SupervisorReport; readonly revision: number } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -95,6 +106,17 @@ export class SupervisorClient implements Askable {
     } finally {
       this.#open.delete(id);
     }
+  }
+
+  /** A look that asks for nothing more. What has not changed since the last one does not travel, and is the same object. */
+  async look(): Promise<SupervisorResponse<"look">> {
+    const seen = this.#seen;
+    const response = await this.request({ kind: "look", since: seen?.revision ?? 0 });
+    if (!response.ok) return response;
+    if (response.isUnchanged === true) return { ok: true, look: { ...seen?.report, ...response.look } };
+    const report = seen === null ? response.look : withSameParts(response.look, seen.report);
+    this.#seen = { report, revision: response.revision ?? 0 };
+    return { ok: true, look: report };
   }
 
   /** Says something that is not answered. What is said again and again is serialised once. */

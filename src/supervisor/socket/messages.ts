@@ -101,6 +101,11 @@ const LOOK = {
   wantsKinds: flag,
   /** The report has the `headway` of this work. It takes two such looks to see an advance. */
   watches: optional(oneOf(WATCHED_WORK)),
+  /**
+   * The asker has the report that was answered with this `revision`; 0: none. If that still holds, the answer has `isUnchanged`, and its
+   * report is only a `MovingReport`. Releases before 0.5.0 ignore it.
+   */
+  since: optional(duration),
 };
 const STOP = {
   mode: oneOf(["fast", "immediate"]),
@@ -126,7 +131,11 @@ export const MESSAGES = {
 
   look: message({
     request: LOOK,
-    answer: trusted<{ readonly understands?: readonly string[] }>,
+    answer: trusted<{
+      readonly understands?: readonly string[];
+      readonly revision?: number;
+      readonly isUnchanged?: true;
+    }>,
     deadlineMs: ({ isPatient }) => (isPatient ? 5_000 : 2_000),
     lane: "interruptible",
   }),
@@ -173,8 +182,9 @@ export const MESSAGES = {
   "list-shared-ports": message({ answer: ports, deadlineMs: 2_000, lane: "front", isOpenToOldMember: true }),
   /** The member answers load balancers there; the supervisor does when the member does not. Null: it lets go of the ports. */
   "share-health": message({
-    request: { place: nullable(healthPlace) },
-    answer: ports,
+    // With `calmMs` the member's looks are its word of life, and come this often. Releases before 0.5.0 ignore it, and lack `hearsLooks`.
+    request: { place: nullable(healthPlace), calmMs: optional(duration) },
+    answer: trusted<{ readonly sharedPorts: readonly number[]; readonly hearsLooks?: true }>,
     deadlineMs: 5_000,
     lane: "front",
     isOpenToOldMember: true,

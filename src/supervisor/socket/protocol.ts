@@ -178,6 +178,9 @@ export interface SupervisorReport {
   readonly upgrade?: UpgradeReport;
 }
 
+/** What is new in each report. It is all that a look with `since` is told while the rest is as it was then. */
+export type MovingReport = Pick<SupervisorReport, "stampMs" | "lease" | "disks" | "presence">;
+
 /** What the process that replays WAL is doing. It tells when to read the files, and never how much WAL there is. */
 export interface Replay {
   /** Where the segment begins that it has open. Null: it has none. */
@@ -250,6 +253,8 @@ export type SupervisorEvent =
   | { readonly kind: "lease-ended"; readonly epoch: Epoch }
   /** The orderly end of this host is under way, or over. Sent each second. */
   | { readonly kind: "ending" }
+  /** A disk has become full, or refuses writes, or does so no more. */
+  | { readonly kind: "disks" }
   /** A step of a major upgrade has ended. */
   | { readonly kind: "upgrade-stepped" }
   /** Of PostgreSQL's configuration. */

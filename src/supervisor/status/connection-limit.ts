@@ -6,7 +6,7 @@
  */
 import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
 import type { Log } from "../../base/log.ts";
-import { endConnection, type TcpConnection, tcpConnection } from "../process/libc.ts";
+import { endConnection, hostUptimeMs, type TcpConnection, tcpConnection } from "../process/libc.ts";
 
 export interface AcceptedConnection extends Pick<TcpConnection, "client"> {
   readonly file: number;
@@ -18,14 +18,17 @@ export interface ConnectionLimitOptions {
   readonly log: Log;
   /** Absent: `CONNECTIONS_MAX`, and half of this process's file descriptors at most. */
   readonly connectionsMax?: number;
+  /** Its owner calls `look` often enough whenever connections can come, so it sets no timer. */
+  readonly isDriven?: true;
 }
 
 /** Far above what load balancers, monitoring and people need together. */
 const CONNECTIONS_MAX = 4_096;
 const LOOK_MS = 100;
-/** While there is no crowd, and one would have to open so many connections in this time to take all descriptors. */
-const CALM_MS = 500;
-export const CALM_DESCRIPTORS_MIN = 16_384;
+/** While there is no crowd, one would have to open more connections than this in a millisecond to take all descriptors between two looks. */
+const CONNECTIONS_PER_MS = 32;
+/** Longer than a member's calm pace, so its looks leave the timer nothing to do. */
+const CALM_MS_MAX = 2_500;
 /** The log names a crowd this often. */
 const TELL_MS = 60_000;
 
@@ -33,42 +36,44 @@ export class ConnectionLimit {
   readonly #options: ConnectionLimitOptions;
   readonly #descriptorsMax = descriptorsMax();
   readonly #connectionsMax: number;
-  #timer: Timer;
+  #timer: Timer | undefined;
+  #isStopped = false;
   #ended = 0;
-  #quietMs = TELL_MS;
+  #toldAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ConnectionLimitOptions) {
     this.#options = options;
     this.#connectionsMax =
       options.connectionsMax ?? Math.min(CONNECTIONS_MAX, Math.floor(this.#descriptorsMax / 2));
-    this.#timer = this.#lookIn(LOOK_MS);
+    this.#lookIn(LOOK_MS);
   }
 
   stop(): void {
+    this.#isStopped = true;
     clearTimeout(this.#timer);
   }
 
-  #lookIn(delayMs: number): Timer {
-    return setTimeout(() => {
-      this.#quietMs += delayMs;
-      this.#look();
-    }, delayMs).unref();
+  #lookIn(delayMs: number): void {
+    clearTimeout(this.#timer);
+    if (this.#options.isDriven !== true) this.#timer = setTimeout(() => this.look(), delayMs).unref();
   }
 
-  #look(): void {
+  /** Call it when the thread is awake anyway: that puts the timer off. */
+  look(): void {
+    if (this.#isStopped) return;
     const next = nextDescriptor() ?? this.#descriptorsMax;
-    const isCalm = next < this.#connectionsMax / 2 && this.#descriptorsMax >= CALM_DESCRIPTORS_MIN;
-    this.#timer = this.#lookIn(isCalm ? CALM_MS : LOOK_MS);
+    const calmMs = Math.min(CALM_MS_MAX, this.#descriptorsMax / CONNECTIONS_PER_MS);
+    this.#lookIn(next < this.#connectionsMax / 2 ? Math.max(LOOK_MS, calmMs) : LOOK_MS);
     // A new descriptor gets the lowest free number. So there cannot be more connections than that, but for those that a crowd left behind.
     if (next > this.#connectionsMax) this.#endSurplus();
-    if (this.#ended === 0 || this.#quietMs < TELL_MS) return;
+    if (this.#ended === 0 || hostUptimeMs() - this.#toldAtMs < TELL_MS) return;
     this.#options.log.warn("connections.ended", {
       ended: this.#ended,
       connectionsMax: this.#connectionsMax,
       ports: this.#options.ports(),
     });
     this.#ended = 0;
-    this.#quietMs = 0;
+    this.#toldAtMs = hostUptimeMs();
   }
 
   /** Their list needs a descriptor itself. Without one, every number is in use. */

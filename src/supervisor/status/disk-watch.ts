@@ -3,22 +3,28 @@ import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
 import { MARKER } from "../../postgres/data-conventions.ts";
+import { Chore } from "../process/chore.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { DiskProbe, exists, PROBE_FILE, type ProbedPlace } from "./disk-probe.ts";
 
-const INTERVAL_MS = 1_000;
+/** However often the member looks. */
+const INTERVAL_MS_MIN = 1_000;
 
-/** Tests the disks that PostgreSQL and its supervisor depend on, each separately. */
+/** Tests the disks that PostgreSQL and its supervisor depend on, each device separately, and once. */
 export class DiskWatch {
   readonly #places: readonly ProbedPlace[];
-  readonly #probes: readonly DiskProbe[];
+  readonly #probes: DiskProbe[] = [];
   readonly #clock: Clock;
-  #timer: Timer | null = null;
+  readonly #chore: Chore;
+  #hasServer = false;
 
-  constructor(paths: StatePaths, clock: Clock) {
+  /** @param onChange as in `ProbedPlace`. */
+  constructor(paths: StatePaths, clock: Clock, onChange: () => void = () => undefined) {
     this.#clock = clock;
     this.#places = placesOf(paths);
-    this.#probes = this.#places.map((place) => new DiskProbe(place, clock));
+    for (const place of this.#places)
+      this.#probes.push(new DiskProbe({ ...place, onChange }, clock, [...this.#probes]));
+    this.#chore = new Chore(INTERVAL_MS_MIN, clock, () => this.#begin());
   }
 
   get status(): readonly DiskStatus[] {
@@ -26,14 +32,28 @@ export class DiskWatch {
   }
 
   start(): void {
-    this.#begin();
-    this.#timer ??= setInterval(() => this.#begin(), INTERVAL_MS);
+    this.#chore.start();
+  }
+
+  /** The member looks this often at rest. */
+  pace(calmMs: number): void {
+    this.#chore.everyMs = Math.max(INTERVAL_MS_MIN, calmMs);
+  }
+
+  /** As in `Chore`. */
+  offer(): void {
+    this.#chore.offer();
+  }
+
+  /** A server may have ended for want of room, and without one the directories come and go. */
+  noteServer(isRunning: boolean): void {
+    this.#hasServer = isRunning;
+    for (const probe of this.#probes) probe.doubt();
   }
 
   /** Ends the tests and removes their files. It waits for a hanging disk at most `deadlineMs`. */
   async stop(deadlineMs: number): Promise<void> {
-    if (this.#timer !== null) clearInterval(this.#timer);
-    this.#timer = null;
+    this.#chore.stop();
     const idle = Promise.all(this.#probes.map((probe) => probe.idle()));
     const removed = idle.then(() =>
       Promise.all(this.#places.map(({ directory }) => rm(join(directory, PROBE_FILE), { force: true }))),
@@ -42,7 +62,10 @@ export class DiskWatch {
   }
 
   #begin(): void {
-    for (const probe of this.#probes) probe.begin();
+    for (const probe of this.#probes) {
+      if (!this.#hasServer) probe.doubt();
+      probe.begin();
+    }
   }
 }
 

@@ -28,12 +28,12 @@ export interface HealthResponderOptions {
 
 /** While the member is gone or silent. */
 const TICK_MS = 100;
-/** A member that speaks is heard again before this time, so nothing wakes this process in between. */
+/** A member that speaks is heard again within this time beyond its pace, so nothing wakes this process in between. */
 const FIRST_TICK_MS = 300;
-/** The most impatient load balancers give a server up after three checks of half a second: the third is to be answered. */
+/** Beyond its pace. The most impatient load balancers give a server up after three checks of half a second: the third is to be answered. */
 const SILENCE_MS = 700;
-/** This process stood still for so long itself: what the member said meanwhile has not been read yet. */
-const OWN_PAUSE_MS = 400;
+/** A tick is so late because this process stood still itself: what the member said meanwhile has not been read yet. */
+const OWN_PAUSE_MS = 300;
 
 interface Told {
   /** Parsed only for an answer: few notices are ever needed. */
@@ -50,7 +50,9 @@ export class HealthResponder {
   #line: number | null = null;
   #told: Told | null = null;
   #heardAtMs = 0;
-  #tickedAtMs = 0;
+  /** How often the member looks. 0: its looks do not count, and it sends notices several times a second. */
+  #calmMs = 0;
+  #tickAtMs = 0;
   readonly #next = new NextRelease();
   #given: Listener = "first";
   #problem: string | null = null;
@@ -59,7 +61,11 @@ export class HealthResponder {
 
   constructor(options: HealthResponderOptions) {
     this.#options = options;
-    this.#connectionLimit = new ConnectionLimit({ ports: () => this.sharedPorts, log: options.log });
+    this.#connectionLimit = new ConnectionLimit({
+      ports: () => this.sharedPorts,
+      log: options.log,
+      isDriven: true,
+    });
   }
 
   /** Where this process listens now. */
@@ -69,8 +75,9 @@ export class HealthResponder {
   }
 
   /** The member listens there, and answers from now on. */
-  share(place: HealthPlace | null, line: number): void {
+  share(place: HealthPlace | null, line: number, calmMs = 0): void {
     this.#close();
+    this.#calmMs = calmMs;
     this.#place = place;
     this.#line = place === null ? null : line;
     this.#noteHeard();
@@ -81,8 +88,18 @@ export class HealthResponder {
   hear(read: () => HealthNotice, line: number): void {
     if (line !== this.#line) return;
     this.#told = { read, server: this.#options.server() };
+    this.#noteLife();
+  }
+
+  /** A look has come on this connection. */
+  hearLook(line: number | null): void {
+    if (line !== null && line === this.#line && this.#calmMs > 0) this.#noteLife();
+  }
+
+  #noteLife(): void {
     this.#noteHeard();
     this.#steer();
+    this.#connectionLimit.look();
     if (this.#place !== null) void this.#next.look(this.#place.program);
   }
 
@@ -103,23 +120,23 @@ export class HealthResponder {
 
   #noteHeard(): void {
     this.#heardAtMs = this.#options.clock.nowMs();
-    this.#tickedAtMs = this.#heardAtMs;
-    this.#tickIn(FIRST_TICK_MS);
+    this.#tickIn(this.#calmMs + FIRST_TICK_MS);
   }
 
   #tickIn(delayMs: number): void {
     clearTimeout(this.#timer);
+    this.#tickAtMs = this.#options.clock.nowMs() + delayMs;
     this.#timer = setTimeout(() => this.#tick(), delayMs);
   }
 
   #tick(): void {
     const nowMs = this.#options.clock.nowMs();
-    if (nowMs - this.#tickedAtMs > OWN_PAUSE_MS)
-      this.#heardAtMs = Math.max(this.#heardAtMs, nowMs - OWN_PAUSE_MS);
-    this.#tickedAtMs = nowMs;
+    if (nowMs - this.#tickAtMs > OWN_PAUSE_MS)
+      this.#heardAtMs = Math.max(this.#heardAtMs, nowMs - this.#calmMs - SILENCE_MS + OWN_PAUSE_MS);
     this.#steer();
     if (this.#place === null) return;
     this.#tickIn(TICK_MS);
+    this.#connectionLimit.look();
     void this.#next.look(this.#place.program);
     if (this.#line !== null) return;
     if (this.#next.sharesPorts) {
@@ -133,7 +150,8 @@ export class HealthResponder {
 
   /** A member that is there and says nothing gets no connection. Without one, whoever comes next has to ask for them. */
   #steer(): void {
-    const isSilent = this.#line !== null && this.#options.clock.nowMs() - this.#heardAtMs > SILENCE_MS;
+    const isSilent =
+      this.#line !== null && this.#options.clock.nowMs() - this.#heardAtMs > this.#calmMs + SILENCE_MS;
     const wanted = isSilent ? "second" : "first";
     if (wanted === this.#given || this.#ports.length === 0) return;
     giveConnectionsTo(wanted);

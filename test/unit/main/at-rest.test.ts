@@ -14,15 +14,14 @@ import { LoopDriver, SideLoops } from "../../../src/agent/side-loops.ts";
 import { HealthRelay } from "../../../src/agent/status/health-relay.ts";
 import type { ApiListener } from "../../../src/api/server/listen-api.ts";
 import { findWarnings } from "../../../src/api/status/warnings.ts";
+import { calmMsOf } from "../../../src/cluster/failover/patience.ts";
 import type { MemberConfig } from "../../../src/main/config/config.ts";
 import { declareLoops } from "../../../src/main/loops.ts";
 import { Notifier } from "../../../src/main/monitoring/notifier.ts";
-import type { SupervisorLink } from "../../../src/main/supervisor-link.ts";
 import { Watchdog } from "../../../src/supervisor/failover/watchdog.ts";
 import { hostTime } from "../../../src/supervisor/process/host-time.ts";
 import { Programs } from "../../../src/supervisor/programs.ts";
 import { createStateDirectory, statePaths } from "../../../src/supervisor/state-directory.ts";
-import { CALM_DESCRIPTORS_MIN, descriptorsMax } from "../../../src/supervisor/status/connection-limit.ts";
 import { DiskWatch } from "../../../src/supervisor/status/disk-watch.ts";
 import { HealthResponder } from "../../../src/supervisor/status/health-responder.ts";
 import { Supervisor } from "../../../src/supervisor/supervisor.ts";
@@ -58,11 +57,11 @@ const PRIMARY: Budget = {
   "subscriptions: SQL sampleSubscriptions": 1,
 };
 const LEADER: Budget = { ...MEMBER, "leader-loop: turns": 120 };
+/** No timer rings: all is done when the member looks. */
 const SUPERVISOR: Budget = {
-  "health-relay: turns": 300,
-  "connection-limit: wake-ups": descriptorsMax() < CALM_DESCRIPTORS_MIN ? 600 : 120,
-  "disk-watch: wake-ups": 60,
-  "log-rotation: wake-ups": 6,
+  "health-relay: turns": 47,
+  "health-relay: notices built": 12,
+  "health-relay: notices": 12,
 };
 
 const MINUTE_MS = 60_000;
@@ -181,23 +180,37 @@ test("the timers of a supervisor that hears its member stay within their budget"
     server: () => supervisor.server,
   });
   const place = { secure: null, plain: null, program: process.execPath };
-  responder.share(place, 1);
-  const link: Pick<SupervisorLink, "shareHealth"> = {
-    shareHealth: (_, notice) => responder.hear(() => notice, 1),
-  };
+  const timing = { ...STATE.spec.timing, suspectMs: 6_500, isPatient: true } as const;
+  const [state, calmMs] = [{ ...STATE, spec: { ...STATE.spec, timing } }, calmMsOf(timing)];
+  responder.share(place, 1, calmMs);
+  disks.pace(calmMs);
   const relay = new HealthRelay({
-    supervisor: link as SupervisorLink,
+    supervisor: {
+      hearing: "looks",
+      shareHealth: (_, notice) => {
+        clock.count("notices");
+        responder.hear(() => notice, 1);
+      },
+    },
     listener: { place } as unknown as ApiListener,
     health: () => {
       clock.count("notices built");
       return { view: null, body: {} };
     },
-    sources: () => [STATE],
+    state: () => state,
+    status: () => null,
     clock,
   });
   const driver = new LoopDriver(relay, { clock, log: QUIET });
   driver.start(null);
-  const tooOften = await overspent(clock, SUPERVISOR);
+  const looks = setInterval(() => {
+    relay.noteLook();
+    responder.hearLook(1);
+    disks.offer();
+    void supervisor.handle({ kind: "look", since: 0 });
+  }, calmMs);
+  const tooOften = await overspent(clock, { ...SUPERVISOR, "the test: wake-ups": 47 });
+  clearInterval(looks);
   await driver.stop();
   responder.close();
   await disks.stop(0);

@@ -25,13 +25,13 @@ async function probed(probe: DiskProbe) {
   return probe.status;
 }
 
-test("a probe reports the duration of a sync and the free space, and leaves an empty file", async () => {
+test("a probe reports the duration of a sync and the free space, and leaves a file of one block", async () => {
   const status = await probed(probeOf(root));
   expect(status).toMatchObject({ place: "data", pendingMs: null, isFull: false });
   expect(status?.lastSyncMs).toBeGreaterThanOrEqual(0);
   expect(status?.freeBytes).toBeGreaterThan(0);
   expect(status?.totalBytes).toBeGreaterThanOrEqual(status?.freeBytes ?? Number.POSITIVE_INFINITY);
-  expect(statSync(join(root, PROBE_FILE)).size).toBe(0);
+  expect(statSync(join(root, PROBE_FILE)).size).toBe(4_096);
 });
 
 test("without a directory nothing is written or reported", async () => {
@@ -39,6 +39,7 @@ test("without a directory nothing is written or reported", async () => {
   expect(await probed(probe)).toBeNull();
   expect(readdirSync(root)).toEqual([]);
   mkdirSync(join(root, "absent"));
+  probe.doubt();
   expect(await probed(probe)).not.toBeNull();
   rmSync(join(root, "absent"), { recursive: true });
   expect(await probed(probe)).toBeNull();
