@@ -40,9 +40,9 @@ export interface Recoveries extends Measured {
 
 /** Of pgbench's tables with their indexes. */
 const MB_PER_SCALE = 15;
-/** Names and places, which cost nothing. */
+/** Names and places, which cost nothing, and sums of other settings. */
 const OF_NO_WEIGHT =
-  /_file$|_director(y|ies)$|^(cluster_name|listen_addresses|port|synchronous_standby_names)$/;
+  /_file$|_director(y|ies)$|^shared_memory_size|^(cluster_name|listen_addresses|port|synchronous_standby_names)$/;
 
 /** Every second round goes backwards, so that a steady drift of the machine favours nobody. */
 export function turnsOf<T>(setUps: readonly T[], rounds: number): readonly T[] {

@@ -8,6 +8,9 @@ const DEFAULTS = { wal_log_hints: "off", wal_receiver_status_interval: "10s", re
 export class PlainServers extends BareServers {
   constructor(options: RivalOptions) {
     const withoutChecksums = INITDB_ARGUMENTS.filter((each) => each !== "-k");
-    super({ ...options, parameters: { ...DEFAULTS, ...options.parameters } }, withoutChecksums);
+    super({ ...options, parameters: { ...DEFAULTS, ...options.parameters } }, [
+      ...withoutChecksums,
+      "--locale=C.UTF-8",
+    ]);
   }
 }
