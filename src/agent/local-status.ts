@@ -94,6 +94,8 @@ export interface LocalStatus {
 }
 
 export interface ReadOptions {
+  /** A glance may do for SQL's look. */
+  readonly isAtRest?: boolean;
   /** Also how far a standby gets with the WAL that it has: it takes a look at many files. */
   readonly wantsWal?: boolean;
   /** Also `neededLimits`: it takes a program. */
@@ -320,8 +322,8 @@ async function readPostgres(
   const [deadlineMs, instance] = [isFrozen ? FROZEN_DEADLINE_MS : PROBE_DEADLINE_MS, instanceOf(supervisor)];
   const isStandby = supervisor.hasStandbySignal === true;
   const asked = await (isStandby && options.unopened !== undefined
-    ? options.unopened.look(local.probe, deadlineMs, instance)
-    : local.probe.look(deadlineMs, instance));
+    ? options.unopened.look(local.probe, deadlineMs, instance, options.isAtRest)
+    : local.probe.look(deadlineMs, instance, options.isAtRest));
   if (asked.kind === "standby" || asked.kind === "primary") return complete(asked, local, supervisor, watch);
   const refusal = asked.kind === "closed" ? asked.refusal : undefined;
   if (asked.kind === "closed" && asked.outside?.isStandby === false && options.witnesses !== undefined) {

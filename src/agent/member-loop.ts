@@ -6,6 +6,7 @@
  */
 
 import { messageOf } from "../base/message-of.ts";
+import { calmMsOf } from "../cluster/failover/patience.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type {
   FencingState,
@@ -16,14 +17,13 @@ import type {
 } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
 import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
-import { mayDegrade } from "../cluster/spec/spec.ts";
-import { type ClusterState, type CohortName, leaseMsOf, newestCohort } from "../cluster/state.ts";
+import { type ClusterState, type CohortName, newestCohort } from "../cluster/state.ts";
 import { decideMember } from "../decision/decide-member.ts";
 import { primaryChanges } from "../decision/failover/primary-changes.ts";
 import { needsLease } from "../decision/failover/quorum.ts";
 import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/failover/reign-seen.ts";
 import type { MemberView, WalReach } from "../decision/member-view.ts";
-import type { Action, Pace, Plan } from "../decision/plan.ts";
+import { type Action, type Pace, type Plan, wait } from "../decision/plan.ts";
 import { REASONS } from "../decision/reasons.ts";
 import { servedRole } from "../decision/served-role.ts";
 import { feederWal } from "../decision/site/follow-source.ts";
@@ -45,6 +45,7 @@ import {
   readLocalStatus,
   type WatchPrimary,
 } from "./local-status.ts";
+import { ATTENTIVE_MS, AWAKE_MS, attentionMs, BUSY_MS, expectingMs, SOON_MS } from "./look-pace.ts";
 import { newsOf } from "./news.ts";
 import type { OwnMember } from "./own-member.ts";
 import type { HooksPort, LocalPostgres } from "./ports.ts";
@@ -60,10 +61,11 @@ import { endsServer, isFailoverStep, keyOf, mayOvertake, stepOf, workToWatch } f
 import { HealthChecks } from "./status/health-checks.ts";
 import { loginLocks } from "./status/login-locks.ts";
 import { witnessesOf } from "./status/outside-view.ts";
+import { RestWatch } from "./status/rest-watch.ts";
 import { SilenceWatch } from "./status/silence-watch.ts";
 import { UnopenedStandby } from "./status/unopened-standby.ts";
 import { TriedRemedies } from "./tried-remedies.ts";
-import { WakeableLoop } from "./wakeable-loop.ts";
+import { untilBeatMs, WakeableLoop } from "./wakeable-loop.ts";
 
 /** Fields of the member's status. One that is null or undefined is left out. */
 export type Reports = { readonly [Field in keyof MemberStatus]?: MemberStatus[Field] | null | undefined };
@@ -87,23 +89,6 @@ export interface MemberLoopOptions extends Omit<OwnMember, "status" | "newId"> {
   readonly reports: () => readonly Reports[];
 }
 
-/** How often to look while nothing happens. Events wake the loop at once. */
-const CALM_MS = 500;
-/** While long work runs: its progress is worth telling. */
-const BUSY_MS = 200;
-const SOON_MS = 20;
-/** From this share of `suspectMs` on a silent primary's stream is watched closely. */
-const SUSPICION_SHARE = 0.75;
-const ATTENTION_MS_MIN = 100;
-/** How often a leased primary looks, and so renews its lease: some may be lost. */
-const LOOKS_PER_LEASE = 12;
-/** A commit that has been waiting for standbys for so long is watched closely. */
-const WAIT_MS_NOTICED = 150;
-const URGENT_MS = 4;
-/** How often to look once a wait has lasted longer than `PATIENCE_MS`. */
-const IMPATIENT_MS = 100;
-const PATIENCE_MS = 1_000;
-const RESIGNED_MS = 10_000;
 /** A primary that removes WAL faster than a standby gets it from the archive has to be cloned. */
 const FETCHES_MAX = 3;
 
@@ -115,12 +100,13 @@ interface Running {
 export class MemberLoop {
   readonly #options: MemberLoopOptions;
   readonly #loop: WakeableLoop;
+  readonly #rest: RestWatch;
   readonly #retryLater = new RetryLater();
   readonly #unsubscribe: (() => void)[] = [];
   #running: Running | null = null;
   readonly #synchronous = new SynchronousWatch();
   readonly #watch = new PrimaryWatch();
-  readonly #unopened = new UnopenedStandby(() => this.#loop.wake());
+  readonly #unopened = new UnopenedStandby(() => this.wake());
   readonly streaming = new StreamingMonitor();
   readonly #checks: HealthChecks | null;
   readonly #silence = new SilenceWatch();
@@ -170,14 +156,17 @@ export class MemberLoop {
   constructor(options: MemberLoopOptions) {
     this.#options = options;
     const { local, clock } = options;
-    const wake = (): void => this.#loop.wake();
+    const wake = (): void => this.wake();
+    this.#rest = new RestWatch(options.selfId);
     this.#checks = local === null ? null : new HealthChecks(local.probe, clock, wake, loginLocks(options));
     this.#streams = local === null ? null : new StreamKeeper(local, clock, options.log);
     this.#copies = new CopyWatch(local, clock, options.log);
     this.#loop = new WakeableLoop(options.clock, async () => {
       const delayMs = await this.#turn();
-      this.#turnedAtMs = options.clock.nowMs();
-      return delayMs;
+      const nowMs = clock.nowMs();
+      this.#turnedAtMs = nowMs;
+      const calmMs = calmMsOf(options.consensus.state.spec.timing);
+      return Math.min(delayMs, this.#rest.isAtRest(nowMs) ? untilBeatMs(nowMs, calmMs, SOON_MS) : AWAKE_MS);
     });
   }
 
@@ -201,8 +190,9 @@ export class MemberLoop {
     if (this.#awaited.reason === "waiting-for-lease") this.#loop.wake();
   }
 
-  /** Another loop has news for the status. */
+  /** Something has happened, such as news for the status from another loop. */
   wake(): void {
+    this.#rest.stir(this.#options.clock.nowMs());
     this.#loop.wake();
   }
 
@@ -220,7 +210,7 @@ export class MemberLoop {
           if (event.kind === "lease-ended") this.#leaseEnded = { leaseEndedIn: event.epoch };
           this.#lastView = null;
           this.#failedStarts.note(event, wasStarting, this.#isOutOfSpace);
-          this.#loop.wake();
+          this.wake();
         }),
       );
     }
@@ -234,9 +224,12 @@ export class MemberLoop {
 
   /** Heartbeats and WAL positions are no news: a new state is, another leader, a connection, a primary that changed. */
   #onConsensus(): void {
-    const { state } = this.#options.consensus;
-    const others = newsOf(this.#options.consensus, this.#primary(), this.#options.selfId);
-    if (state === this.#seen?.state && others === this.#seen.others) return;
+    const { consensus, selfId, clock } = this.#options;
+    const { state } = consensus;
+    const others = newsOf(consensus, this.#primary(), selfId);
+    const isRoused = this.#rest.noteOthers(consensus, clock.nowMs());
+    if (state === this.#seen?.state && others === this.#seen.others && !isRoused) return;
+    this.#rest.stir(clock.nowMs());
     const isNextStep = stepOf(state) !== stepOf(this.#seen?.state);
     this.#seen = { state, others };
     if (!isNextStep || !this.#actOnLastLook()) this.#loop.wake();
@@ -277,6 +270,7 @@ export class MemberLoop {
     return { primaryFromLsn: status.postgres.walFromLsn, epoch: status.promises.walEpoch };
   }
 
+  /** @returns milliseconds until the next look at the latest. */
   async #turn(): Promise<number> {
     const { local, selfId, consensus } = this.#options;
     const performed = this.#performed;
@@ -287,6 +281,7 @@ export class MemberLoop {
     const wantsWal = primaryWal !== null && this.streaming.isLookDue(this.#options.clock.nowMs());
     const wanted = {
       wantsWal,
+      isAtRest: this.#rest.isAtRest(beganAtMs),
       wantsLimits: consensus.state.following != null,
       witnesses: () => witnessesOf(consensus.state, consensus.observations, selfId),
       unopened: this.#unopened,
@@ -303,8 +298,8 @@ export class MemberLoop {
       this.#fetches = 0;
     this.#isOutOfSpace = status.lacksWalRoom === true || status.disks.some(({ isFull }) => isFull);
     if (local === null) {
-      this.#publish(status, { reason: "witness", detail: null, actions: [], pace: "calm" }, cohortKnown);
-      return CALM_MS;
+      this.#publish(status, wait("witness"), cohortKnown);
+      return Infinity;
     }
     // Half of it may have been seen before a plan was through: it would be begun again, and a clone replaced by another.
     if (performed !== this.#performed) return 0;
@@ -369,8 +364,12 @@ export class MemberLoop {
     this.#backupClone.notePlan(plan);
     this.#copies.note(view, plan, status.work, nowMs);
     this.#publish({ ...status, postgres: judged }, plan, cohortKnown);
-    const streamMs = this.#streams?.isInDoubt === true ? ATTENTION_MS_MIN : CALM_MS;
-    const delayMs = Math.min(this.#carryOut(plan, local), this.#attentionMs(status), streamMs);
+    const delayMs = Math.min(
+      this.#carryOut(plan, local),
+      attentionMs(status, plan, consensus.state, this.#primary(), this.#options.clock.nowMs()),
+      this.#isStreamEnding(postgres) ? SOON_MS : Infinity,
+      this.#streams?.isInDoubt === true ? ATTENTIVE_MS : Infinity,
+    );
     this.#deciding?.resolve(plan);
     this.#deciding = null;
     return delayMs;
@@ -384,22 +383,6 @@ export class MemberLoop {
     if (postgres.kind === "primary") return this.#acting === "stop" || this.#deciding !== null;
     const isStreaming = postgres.kind === "standby" && postgres.walReceiver !== null;
     return isStreaming && this.#primary()?.status.postgres.kind !== "primary";
-  }
-
-  /** A lease must be renewed, a commit that waits be noticed, and a stream of a primary that falls silent be looked at in time. */
-  #attentionMs({ postgres, postmasterState }: LocalStatus): number {
-    if (postmasterState === "stopped") return ATTENTION_MS_MIN;
-    if (this.#isStreamEnding(postgres)) return SOON_MS;
-    const { reign, spec } = this.#options.consensus.state;
-    const primary = this.#primary();
-    if (postgres.kind === "standby" && primary !== null)
-      return Math.max(ATTENTION_MS_MIN, this.#untilSuspicionMs(primary));
-    if (postgres.kind !== "primary" || reign === null) return CALM_MS;
-    if (needsLease(this.#options.consensus.state))
-      return leaseMsOf(this.#options.consensus.state) / LOOKS_PER_LEASE;
-    const waitsMs = postgres.commitWaitMs ?? 0;
-    if (waitsMs >= WAIT_MS_NOTICED) return SOON_MS;
-    return mayDegrade(spec) ? WAIT_MS_NOTICED : CALM_MS;
   }
 
   async #reload(local: LocalPostgres): Promise<void> {
@@ -445,13 +428,15 @@ export class MemberLoop {
     this.#noteSpec(status, plan);
     const { selfId, bootId, life, upgradedAtMs, version, release, consensus, hooks } = this.#options;
     const access = accessStatus(consensus.state, status);
-    const checks = this.#checks?.consider(
-      status.postgres,
-      status.postmasterState,
-      status.instance,
-      status.refusal,
-    );
-    const held = this.#retryLater.whyHeld(keyOf(plan), this.#options.clock.nowMs());
+    const nowMs = this.#options.clock.nowMs();
+    const isInDoubt = this.#running !== null || this.#watch.isAnyMute || this.#checks?.isFailing === true;
+    this.#rest.noteLook(status, plan, consensus, isInDoubt, nowMs);
+    const { postgres, postmasterState, instance, refusal } = status;
+    const checks = this.#checks?.consider(postgres, postmasterState, instance, refusal, {
+      restingMs: this.#rest.isAtRest(nowMs) ? calmMsOf(consensus.state.spec.timing) : null,
+      isPrimaryRefusing: this.#primary()?.status.checks?.refusal !== undefined,
+    });
+    const held = this.#retryLater.whyHeld(keyOf(plan), nowMs);
     const hasLastWords = plan.reason === "starting" && status.fatal !== undefined;
     const lastWords = hasLastWords ? `PostgreSQL has ended with ${status.fatal}` : undefined;
     const whyShut = status.postgres.kind === "standby" ? status.postgres.whyShut : undefined;
@@ -489,10 +474,10 @@ export class MemberLoop {
       featureLevel: FEATURE_LEVEL,
       ...(upgradedAtMs === undefined ? {} : { upgradedAtMs }),
       postmasterState: status.postmasterState,
-      ...this.#silence.status(this.#options.clock.nowMs()),
+      ...this.#silence.status(nowMs),
       ...this.#leaseEnded,
-      ...this.#start.status(status, this.#primary()?.status, this.#options.clock.nowMs()),
-      ...this.#down.status(this.#options.clock.nowMs()),
+      ...this.#start.status(status, this.#primary()?.status, nowMs),
+      ...this.#down.status(nowMs),
       disks: status.disks,
       lease: status.lease ?? null,
       ...(cohortKnown === null ? {} : { cohortKnown }),
@@ -542,38 +527,18 @@ export class MemberLoop {
     if (delayMs > 0) return Math.min(delayMs, paceMs);
     const promise = this.#perform(plan, key, local).finally(() => {
       if (this.#running?.promise === promise) this.#running = null;
-      this.#loop.wake();
+      this.wake();
     });
     this.#running = { plan, promise };
     return BUSY_MS;
   }
 
-  /** Milliseconds until the next look. What was expected soon and did not come is not looked for as often any more. */
+  /** Milliseconds until the next look. */
   #paceMs({ reason, pace }: Plan): number {
     const nowMs = this.#options.clock.nowMs();
     const isNew = reason !== this.#awaited.reason || pace !== this.#awaited.pace;
     if (isNew) this.#awaited = { reason, pace, sinceMs: nowMs };
-    if (pace === "calm") return this.#mayHaveLostPrimary() ? SOON_MS : CALM_MS;
-    const awaitedMs = nowMs - this.#awaited.sinceMs;
-    if (awaitedMs > RESIGNED_MS) return CALM_MS;
-    if (awaitedMs > PATIENCE_MS) return IMPATIENT_MS;
-    return pace === "urgent" ? URGENT_MS : SOON_MS;
-  }
-
-  /** The primary's member is silent: whether its WAL stream is too is what the leader waits to hear. */
-  #mayHaveLostPrimary(): boolean {
-    const isStreaming =
-      this.#status?.postgres.kind === "standby" && this.#status.postgres.walReceiver !== null;
-    const primary = this.#primary();
-    if (!isStreaming || primary === null) return false;
-    return !primary.isConnected || this.#untilSuspicionMs(primary) <= 0;
-  }
-
-  /** The primary's status comes in twice a second: only longer silence means something. */
-  #untilSuspicionMs(primary: Observation): number {
-    const { timing } = this.#options.consensus.state.spec;
-    const silentMs = this.#options.clock.nowMs() - primary.heardAtMs;
-    return timing.suspectMs * SUSPICION_SHARE - silentMs;
+    return expectingMs(pace, nowMs - this.#awaited.sinceMs);
   }
 
   /** Whether another look, at the present state, gives the same plan, and nothing has overtaken the plan. */

@@ -4,7 +4,7 @@ import type { BackupTool } from "../cluster/backup/backup-tool.ts";
 import type { HooksStatus } from "../cluster/failover/hooks-status.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { DiskStatus } from "../cluster/observation.ts";
-import type { CheckQuestion, CheckResult, ProbedStatus } from "../cluster/probed-server.ts";
+import type { CheckQuestion, CheckResult, ProbedStatus, Signs } from "../cluster/probed-server.ts";
 import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import type { ReplicationReport } from "../cluster/replication/logical-replication.ts";
 import type { SeenLogicalSlots } from "../cluster/replication/logical-slots.ts";
@@ -35,8 +35,13 @@ export interface SupervisorPort extends Askable {
 
 /** The SQL connection to the local PostgreSQL. */
 export interface ProbePort {
-  /** @param instance names the server that runs. Absent: not known. */
-  look(deadlineMs: number, instance?: string | null): Promise<ProbedStatus>;
+  /**
+   * @param instance names the server that runs. Absent: not known.
+   * @param isAtRest what no sign shows to have changed need not be read again.
+   */
+  look(deadlineMs: number, instance?: string | null, isAtRest?: boolean): Promise<ProbedStatus>;
+  /** Of the last look, if that was at rest. Absent or null: there are none, so everything is in doubt. */
+  readonly signs?: Signs | null;
   provision(deadlineMs: number): Promise<void>;
   /** @param moreMs asked at each deadline for how much longer it may take. */
   checkpoint(deadlineMs: number, isBeforeStop?: boolean, moreMs?: () => Promise<number>): Promise<void>;

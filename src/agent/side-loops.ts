@@ -12,7 +12,7 @@ import { isOpen, type MemberStatus } from "../cluster/observation.ts";
 import { maskedText } from "../cluster/spec/secrets.ts";
 import type { Reports } from "./member-loop.ts";
 import type { OwnMember } from "./own-member.ts";
-import { FOR_EVER, type Pause, WakeableLoop } from "./wakeable-loop.ts";
+import { FOR_EVER, type Pause, untilBeatMs, WakeableLoop } from "./wakeable-loop.ts";
 
 /** Each of its functions may throw. */
 export interface SideLoop {
@@ -60,8 +60,15 @@ export abstract class LoopBase<Options = OwnMember> {
   }
 }
 
-type Parts = { readonly clock: Clock; readonly log: Log };
+interface Parts {
+  readonly clock: Clock;
+  readonly log: Log;
+  /** The pace of the member's looks at rest. Absent or null: it is not known. */
+  readonly calmMs?: () => number | null;
+}
 
+/** A pause of this length ends with a look of the member, and costs no wake-up of its own. */
+const LONG_PAUSE_MS = 5_000;
 const RETRY_MS = [1_000, 5_000] as const;
 /** A server that restarts, or an election, fails some turns and needs nobody. */
 const LASTING_MS = 10_000;
@@ -73,8 +80,11 @@ export class SideLoops {
   readonly #parts: Parts;
   readonly #drivers = new Map<SideLoop, LoopDriver>();
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  /** Set once the member has a cluster. */
+  calmMs: () => number | null = () => null;
+
+  constructor({ clock, log }: Omit<Parts, "calmMs">) {
+    this.#parts = { clock, log, calmMs: () => this.calmMs() };
   }
 
   /** They report from now on. */
@@ -209,9 +219,15 @@ export class LoopDriver implements Driver {
     }
     if (this.#isLogged) this.#parts.log.info("loop.recovered", { loop: this.loop.name });
     [this.#failure, this.#retryMs, this.#isLogged] = [null, 0, false];
-    if (typeof pause === "number") return pause;
-    const { until } = pause;
-    return { ...pause, until: () => this.#call(until, true) };
+    if (typeof pause === "number") return this.#onBeat(pause);
+    const { until, atMostMs } = pause;
+    const limit = atMostMs === undefined ? {} : { atMostMs: this.#onBeat(atMostMs) };
+    return { ...limit, until: () => this.#call(until, true) };
+  }
+
+  #onBeat(pauseMs: number): number {
+    const calmMs = pauseMs < LONG_PAUSE_MS ? null : this.#parts.calmMs?.();
+    return calmMs == null ? pauseMs : untilBeatMs(this.#parts.clock.nowMs(), calmMs, pauseMs);
   }
 
   #call<T>(callback: () => T, fallback: T): T {

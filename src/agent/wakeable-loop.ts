@@ -20,6 +20,11 @@ export const FOR_EVER: Idle = { until: () => false };
 /** What a turn asks for: the milliseconds until the next one, or none for now. */
 export type Pause = number | Idle;
 
+/** Until the first beat that is at least `leastMs` away. Loops that sleep until a beat of the same pace share one wake-up of their thread. */
+export function untilBeatMs(nowMs: number, paceMs: number, leastMs: number): number {
+  return Math.ceil(Math.ceil((nowMs + leastMs) / paceMs) * paceMs - nowMs);
+}
+
 /**
  * A loop whose turn starts after an event, and at the latest after the time that the last turn asked for.
  *

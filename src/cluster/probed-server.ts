@@ -21,6 +21,25 @@ export interface CheckQuestion {
   readonly withParameters: boolean;
   /** A session is ended if it keeps logins out while its commit waits for a standby. Absent: none is. */
   readonly freesLogins?: true;
+  /** Whether a primary writes a little WAL. Absent: unless others have written some since the check before. */
+  readonly writes?: boolean;
+  /** Catalogs may have changed since the check before. Absent: only if `withParameters`. */
+  readonly isAfterWal?: boolean;
+  /** The session stays for the next check. `any`: and that of the last one will do. Absent: only where logins are logged. */
+  readonly keepsSession?: "new" | "any";
+}
+
+/** What a glance at a server shows, as reasons for a check. The texts are only good to be compared. */
+export interface Signs {
+  /** Changes with all WAL that is written or replayed. */
+  readonly wal: string;
+  /** Changes when a file comes or goes that logins may need. */
+  readonly files: string;
+  /** Changes with a reload, a setting of a role, the state of a slot, a failure of the archive, and when connections run out. */
+  readonly settings: string;
+  /** WAL waits for the disk, and none has reached it since the look before. */
+  readonly isFlushOwed: boolean;
+  readonly archives: boolean;
 }
 
 /** `unknown`: not asked, or the server said itself why it did not (it is there, then). */

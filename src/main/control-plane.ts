@@ -23,6 +23,7 @@ import { err, ok } from "../base/result.ts";
 import { toolInUse } from "../cluster/backup/archive-setting.ts";
 import { PREPARE } from "../cluster/backup/calls.ts";
 import { BEFORE_SWITCHOVER } from "../cluster/failover/calls.ts";
+import { calmMsOf } from "../cluster/failover/patience.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
 import type { Ask } from "../cluster/host-calls.ts";
 import type { HostMeasures } from "../cluster/monitoring/host-measures.ts";
@@ -248,6 +249,7 @@ async function startLoops(
     roomWatch,
     gauges,
   ].filter((loop) => loop !== null);
+  sideLoops.calmMs = () => calmMsOf(consensus.state.spec.timing);
   sideLoops.add(...loops);
   // First, so that it hears first of each step of a failover.
   memberLoop.start();

@@ -125,6 +125,7 @@ const lookQuery = (walNames: string): string => `
         LIMIT ${UNGUARDED_MAX}
       ) AS unguarded
     ) END AS unguarded,
+    (SELECT concat(count(*), ' ', sum(xmin::text::bigint)) FROM pg_db_role_setting) AS role_settings,
     CASE WHEN is_standby OR NOT EXISTS (
       SELECT FROM pg_roles WHERE rolname = '${REPLICATION_ROLE}' AND rolreplication AND rolcanlogin
     ) THEN false ELSE
@@ -286,6 +287,8 @@ export interface ProbeRow {
   readonly standbys: readonly StandbyRow[] | null;
   readonly waiting_commits: readonly string[] | null;
   readonly unguarded: readonly string[] | null;
+  /** Changes with the settings of any role or database. */
+  readonly role_settings?: string;
   readonly is_provisioned: boolean;
 }
 

@@ -8,7 +8,7 @@ import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
 import type { CheckResult, OutsideLook, ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
 import { AllLoginsRefused, LacksPrivilege, type Login, NOT_ACCEPTING, SUPERUSER } from "./login-fallbacks.ts";
-import { openSession } from "./own-session.ts";
+import { openSession, type SuperuserHome } from "./own-session.ts";
 import {
   PENDING_QUERY,
   type PendingRow,
@@ -17,6 +17,7 @@ import {
 } from "./parameters/settings-query.ts";
 import { LOOK_QUERY, MONITOR_LOOK_QUERY, type ProbeRow, WRITE_STATEMENTS } from "./probe-query.ts";
 import { parseOutside, parseProbeRow, type SystemRow } from "./probe-row.ts";
+import { superuserSession } from "./session-settings.ts";
 import {
   CACHE_SUPERUSERS_QUERY,
   CATALOG_NAMES_QUERY,
@@ -42,7 +43,8 @@ export class DeadlinePassed extends Error {
   override readonly name = "DeadlinePassed";
 }
 
-interface Place {
+/** Where the server listens. */
+export interface Place {
   readonly socketDirectory: string;
   readonly port: number;
   readonly clock: Clock;
@@ -215,8 +217,27 @@ export async function warm(
   await byDeadline(clock, untilMs, Promise.all(asked));
 }
 
+/** In a session of its own. */
+export async function readSettings(
+  options: Place,
+  { database, major }: SuperuserHome,
+  names: readonly string[] | null,
+  untilMs: number,
+): Promise<Omit<ServerSettings, "takenOut">> {
+  const place = { ...options, user: SUPERUSER, database };
+  try {
+    // As any session has them: only what would end it is put aside, and read from where a RESET would take it.
+    return await settingsBy(options.clock, openSession(place, { idleTimeout: 5 }), names, untilMs);
+  } catch (error) {
+    if (error instanceof DeadlinePassed || NOT_ACCEPTING.has(errorCode(error))) throw error;
+    // No session is like that: what keeps them all out is among the settings that are to be read.
+    const ours = openSession(place, { idleTimeout: 5, settings: superuserSession(major) });
+    return await settingsBy(options.clock, ours, names, untilMs);
+  }
+}
+
 /** Ends the session afterwards. */
-export async function settingsBy(
+async function settingsBy(
   clock: Clock,
   sql: postgres.Sql,
   names: readonly string[] | null,

@@ -3,7 +3,13 @@ import type { Clock } from "../base/clock.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Preparation, WalEnd } from "../cluster/backup/backup.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
-import type { CheckQuestion, CheckResult, ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
+import type {
+  CheckQuestion,
+  CheckResult,
+  ProbedServer,
+  ProbedStatus,
+  Signs,
+} from "../cluster/probed-server.ts";
 import type { KeepSettings } from "../cluster/replication/kept-wal.ts";
 import { MEMBER_SLOT_PREFIX, type SeenLogicalSlots } from "../cluster/replication/logical-slots.ts";
 import type { SeenSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
@@ -57,9 +63,9 @@ import {
   makeWitness,
   PREPARED,
   pendingRestart,
+  readSettings,
   requireTrust,
   type Session,
-  settingsBy,
   UNKNOWN,
   warm,
   writeLittle,
@@ -69,7 +75,8 @@ import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./replication/logical-slots
 import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
 import { plainSession, superuserSession } from "./session-settings.ts";
 import { CROWD_QUERY, EVICT_QUERY } from "./status/crowd-query.ts";
-import { DATABASES_QUERY, troublesIn } from "./status/database-trial.ts";
+import { areAllFaulty, DATABASES_QUERY, troublesIn } from "./status/database-trial.ts";
+import { Glances } from "./status/glance.ts";
 import { KEPT_MS, KeptSession } from "./status/kept-session.ts";
 import { isLockTimeout, LOCK_QUERY, type LockRow, lockWaitOf } from "./status/lock-witness.ts";
 import { withServersReadOnly } from "./status/read-only-query.ts";
@@ -82,8 +89,6 @@ export interface ProbeOptions {
   /** The verifier that the members' role is created with. Absent or null: none. */
   readonly memberVerifier?: () => string | null;
 }
-
-const DATABASES_TRIED = 3;
 
 /** After a check has used up its time, a second witness gets so much more. */
 const WITNESS_MS = 1_000;
@@ -99,6 +104,7 @@ const UNSEEN_LOCK: LockWait = { catalog: null, holderPid: null };
 export class Probe {
   readonly #options: ProbeOptions;
   readonly #logins: LoginFallbacks;
+  readonly #glances: Glances;
   #looking: LookingSession | null = null;
   /** A login that waits for a lock keeps its connection, also if we give it up. So this one waits for all, and no other is begun meanwhile. */
   #waiting: postgres.Sql | null = null;
@@ -106,8 +112,8 @@ export class Probe {
   #witnessedLsn: number | null = null;
   /** Not in yet, and to become the one that looks. */
   readonly #entering: KeptSession<LookingSession>;
-  /** Not in yet, or each new connection would be a line in a log. */
-  readonly #checking: KeptSession<Session & { checks: number }>;
+  /** Not in yet, or kept on request, or each new connection would be a line in a log. */
+  readonly #checking: KeptSession<Session & { checks: number; isOnRequest?: boolean }>;
   /** For what takes long: a checkpoint must not stand in the way of a look. */
   #working: postgres.Sql | null = null;
   /** Where WAL ended at the last check. */
@@ -125,6 +131,7 @@ export class Probe {
   constructor(options: ProbeOptions) {
     this.#options = options;
     this.#logins = new LoginFallbacks(options.clock);
+    this.#glances = new Glances(options.clock);
     this.#entering = new KeptSession(options.clock);
     this.#checking = new KeptSession(options.clock);
   }
@@ -138,8 +145,13 @@ export class Probe {
     };
   }
 
-  /** Looks once, in one round trip, at the server that `instance` names. Never rejects: what cannot be seen is said with its reason. */
-  async look(deadlineMs: number, instance = this.#instance): Promise<ProbedStatus> {
+  get signs(): Signs | null {
+    return this.#glances.signs;
+  }
+
+  /** Looks once at the server that `instance` names. Never rejects: what cannot be seen is said with its reason. */
+  async look(deadlineMs: number, instance = this.#instance, isAtRest = false): Promise<ProbedStatus> {
+    this.#glances.signs = null;
     if (instance !== this.#instance) {
       // It may be of another major, and would refuse sessions with settings that it does not have.
       [this.#instance, this.#major, this.#lostMemory, this.#full] = [instance, null, null, null];
@@ -151,7 +163,7 @@ export class Probe {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
     if (this.#waiting !== null && this.#looking === null) return this.#lookLockedOut(untilMs);
     try {
-      return await this.#lookOnce(untilMs);
+      return await this.#lookOnce(untilMs, isAtRest);
     } catch (error) {
       if (isLockTimeout(error)) return this.#lookLockedOut(untilMs);
       // While logins wait, no other session could take its place.
@@ -286,13 +298,7 @@ export class Probe {
     const told = this.#logins.refusal;
     if (told?.cause === "memory") this.#lostMemory = told;
     if (this.#lostMemory !== null || told?.cause !== "fault") return this.#lostMemory ?? told ?? this.#full;
-    for (const database of this.#databases.filter((name) => name !== "postgres").slice(0, DATABASES_TRIED)) {
-      const sql = openSession({ ...this.#options, user: SUPERUSER, database }, { idleTimeout: 5 });
-      const answer = await this.#within(untilMs, sql.unsafe("SELECT")).then(() => null, refusalOf);
-      sql.end({ timeout: 0 }).catch(ignoreClosed);
-      if (answer?.cause !== "fault") return null;
-    }
-    return told;
+    return (await areAllFaulty(this.#options, this.#databases, untilMs)) ? told : null;
   }
 
   /** Who has the WAL senders and connections. Rejects if it took too long. */
@@ -340,13 +346,7 @@ export class Probe {
 
   /** Logical replication slots, and the physical ones of members. Rejects if it took too long. */
   async logicalSlots(deadlineMs: number): Promise<SeenLogicalSlots> {
-    const [row] = await this.#ask<SeenLogicalSlots>(
-      LOGICAL_SLOTS_QUERY,
-      [MEMBER_SLOT_PREFIX, RETENTION_SLOT_PREFIX],
-      deadlineMs,
-    );
-    if (row === undefined) throw new Error("the query for logical replication slots answers with no row");
-    return row;
+    return this.#askRow(LOGICAL_SLOTS_QUERY, [MEMBER_SLOT_PREFIX, RETENTION_SLOT_PREFIX], deadlineMs);
   }
 
   /** Writes the running transactions into WAL. Rejects with PostgreSQL's message. */
@@ -366,9 +366,8 @@ export class Probe {
   }
 
   /**
-   * Opens a connection of its own, as a client does, and where `isPrimary` has a little WAL written unless others wrote some
-   * since the check before; `withParameters` also asks what waits for a start. Never rejects. A server that answers with an error
-   * does not hang: that is no failure, but may be a refusal. Nor is a wait for a lock a failure.
+   * Opens a connection of its own, as a client does, and asks the question. Never rejects. A server that answers with an error does not
+   * hang: that is no failure, but may be a refusal. Nor is a wait for a lock a failure.
    */
   async check(question: CheckQuestion, deadlineMs: number): Promise<CheckResult> {
     const { clock } = this.#options;
@@ -383,7 +382,7 @@ export class Probe {
     if (checked.connection !== "failed" && checked.write !== "failed") {
       this.#witnessedLsn = null;
       // If that fails, the next look tells why.
-      if (question.withParameters && this.#looking !== null)
+      if ((question.withParameters || question.isAfterWal === true) && this.#looking !== null)
         await warm(this.#options.clock, this.#looking, untilMs).catch(ignoreClosed);
       return checked;
     }
@@ -468,10 +467,16 @@ export class Probe {
 
   /** Rejects where there is no connection, or nothing to be learnt by it. */
   async #checkBy(login: Login, question: CheckQuestion, untilMs: number): Promise<CheckResult> {
-    const session = await this.#checking.take(login, async () => {
+    const open = async () => {
       const lasting = { idleTimeout: 2 * (KEPT_MS / 1_000), isPatient: true } as const;
       return { login, sql: await this.#open(login, untilMs, lasting, withServersReadOnly), checks: 0 };
-    });
+    };
+    const { keepsSession } = question;
+    const session = await this.#checking.take(
+      login,
+      open,
+      (kept) => !kept.isOnRequest || keepsSession === "any",
+    );
     const { sql } = session;
     const isNew = session.checks === 0;
     let isKept = false;
@@ -482,7 +487,11 @@ export class Probe {
       if (question.withParameters || this.#full !== null)
         this.#full = await this.#within(untilMs, whyFull(sql));
       const checked = await this.#checkFurther(sql, row, login, question, untilMs);
-      isKept = row.is_logged && mayStand(login.database) && checked.write !== "failed";
+      session.isOnRequest = !row.is_logged;
+      isKept =
+        (row.is_logged || keepsSession !== undefined) &&
+        mayStand(login.database) &&
+        checked.write !== "failed";
       return isNew ? { ...checked, isAdmitted: true } : checked;
     } catch (error) {
       isKept = error instanceof DeadlinePassed && session.checks === 0 && mayStand(login.database);
@@ -498,14 +507,14 @@ export class Probe {
     sql: postgres.Sql,
     { lsn }: CheckRow,
     login: Login,
-    { isPrimary, withParameters }: CheckQuestion,
+    { isPrimary, withParameters, writes }: CheckQuestion,
     untilMs: number,
   ): Promise<CheckResult> {
     try {
       if (isPrimary && lsn !== "") {
         const isIdle = lsn === this.#flushedLsn;
         this.#flushedLsn = lsn;
-        if (isIdle) await this.#within(untilMs, writeLittle(sql));
+        if (writes ?? isIdle) await this.#within(untilMs, writeLittle(sql));
       }
     } catch (error) {
       if (error instanceof postgres.PostgresError) return { ...UNKNOWN, connection: "works" };
@@ -525,19 +534,8 @@ export class Probe {
     names: readonly string[] | null,
     deadlineMs: number,
   ): Promise<Omit<ServerSettings, "takenOut">> {
-    const untilMs = this.#options.clock.nowMs() + deadlineMs;
     requireEntry(this.home);
-    const { database, major } = this.home;
-    const place = { ...this.#options, user: SUPERUSER, database };
-    try {
-      // As any session has them: only what would end it is put aside, and read from where a RESET would take it.
-      return await settingsBy(this.#options.clock, openSession(place, { idleTimeout: 5 }), names, untilMs);
-    } catch (error) {
-      if (error instanceof DeadlinePassed || NOT_ACCEPTING.has(errorCode(error))) throw error;
-      // No session is like that: what keeps them all out is among the settings that are to be read.
-      const ours = openSession(place, { idleTimeout: 5, settings: superuserSession(major) });
-      return await settingsBy(this.#options.clock, ours, names, untilMs);
-    }
+    return readSettings(this.#options, this.home, names, this.#options.clock.nowMs() + deadlineMs);
   }
 
   async close(): Promise<void> {
@@ -549,10 +547,12 @@ export class Probe {
     await Promise.all([...kept, ...open.map((sql) => sql?.end({ timeout: 0 }))]);
   }
 
-  async #lookOnce(untilMs: number): Promise<ProbedServer> {
+  async #lookOnce(untilMs: number, isAtRest = false): Promise<ProbedServer> {
     const standing = this.#looking;
     if (standing !== null && !this.#logins.isBetterThan(standing.login)) {
       try {
+        if (isAtRest && standing.catalogNames !== undefined)
+          return await this.#glances.look(standing, untilMs);
         return await lookBy(this.#options.clock, standing, untilMs);
       } catch (error) {
         // Whatever was changed since it came in: another login may still work.

@@ -1,6 +1,9 @@
 /** The ports of one member of a healthy cluster in which nothing happens. Each call is counted. */
 import type { Consensus } from "../../src/cluster/consensus.ts";
+import { REPLICATION_ROLE } from "../../src/cluster/hba/hba-own.ts";
 import type { MemberStatus } from "../../src/cluster/observation.ts";
+import type { Signs } from "../../src/cluster/probed-server.ts";
+import { NEW_CLUSTER_SPEC } from "../../src/cluster/spec/spec.ts";
 import type { OwnPostgres } from "../../src/main/local-postgres.ts";
 import type { SupervisorLink } from "../../src/main/supervisor-link.ts";
 import type { SupervisorReport } from "../../src/supervisor/socket/protocol.ts";
@@ -19,6 +22,7 @@ import {
 
 /** m1 is primary, and m2 leads. */
 export const STATE = clusterState({
+  spec: NEW_CLUSTER_SPEC,
   // Without names of hosts, which a program would be started for.
   members: [1, 2, 3].map((n) =>
     member(`m${n}`, { peerAddress: `127.0.0.${n}:8009`, postgresAddress: `127.0.0.${n}:5432` }),
@@ -32,13 +36,15 @@ const { observations: OBSERVED } = clusterView(STATE, {
   m3: { postgres: STANDBY_SEEN },
 });
 
+const SIGNS: Signs = { wal: "", files: "", settings: "", isFlushOwed: false, archives: false };
+
 /** A port that counts each call. What has no answer here is answered with nothing. */
 function counted<Port>(clock: CountingClock, port: string, answers: Record<string, unknown>): Port {
   const call = (name: string) => async () => {
     clock.count(`${port} ${name}`);
     return answers[name];
   };
-  return new Proxy({}, { get: (_, name) => call(String(name)) }) as Port;
+  return new Proxy({}, { get: (_, name) => (name === "signs" ? SIGNS : call(String(name))) }) as Port;
 }
 
 export function consensusOf(name: string, clock: CountingClock): Consensus {
@@ -102,7 +108,15 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
     hasStandbySignal: name !== "m1",
     breakGlass: [],
   };
-  const asPrimary = { ...seen, synchronousStandbyNames: synchronous.names, waitingCommits: [] };
+  const standbys = seen.standbys.map((each, pid) => ({
+    ...each,
+    pid,
+    role: REPLICATION_ROLE,
+    get replied() {
+      return String(clock.nowMs());
+    },
+  }));
+  const asPrimary = { ...seen, standbys, synchronousStandbyNames: synchronous.names, waitingCommits: [] };
   const young = { database: "postgres", age: 1 };
   const supervisor = {
     request: async ({ kind }: { readonly kind: string }) => {

@@ -26,6 +26,10 @@ export interface WatchedPrimary {
 const KEPT_UP_MS = 10_000;
 
 const GONE_MS_MIN = 10_000;
+/** A standby replies every second, also if it gets no WAL. */
+const REPLY_MS_MAX = 1_200;
+/** A standby that had all WAL at the look before counts as lacking some for no longer than this, however long ago that look was. */
+const UNSEEN_MS_MAX = 500;
 
 /** A standby replies every second. After this time without a reply it counts as gone, although its WAL sender stays for minutes. */
 export function goneMsOf(spec: ClusterSpec): number {
@@ -43,9 +47,13 @@ export class PrimaryWatch {
   /** By the process id of the WAL sender. */
   #replies: ReadonlyMap<number, { readonly replied: string | null; readonly sinceMs: number }> = new Map();
   #gone: readonly WalSender[] = [];
+  #isAnyMute = false;
   #waitingSinceMs: ReadonlyMap<string, number> = new Map();
   /** By the process id of the WAL sender. */
-  #flushes: ReadonlyMap<number, { readonly lsn: Lsn | null; readonly sinceMs: number }> = new Map();
+  #flushes: ReadonlyMap<
+    number,
+    { readonly lsn: Lsn | null; readonly sinceMs: number; readonly isComplete: boolean }
+  > = new Map();
   /** By the process id of the WAL sender: a position that the standby has yet to flush, and since when the primary has it. */
   #owed: ReadonlyMap<number, { readonly lsn: Lsn; readonly sinceMs: number }> = new Map();
   /** When a standby was slow last. By its name, since a slow one may also lose its connection. */
@@ -55,6 +63,11 @@ export class PrimaryWatch {
   /** The WAL senders that the last look left out. */
   get gone(): readonly WalSender[] {
     return this.#gone;
+  }
+
+  /** A standby that is not gone yet owes a reply. On an idle primary only a test write shows whether it is stuck. */
+  get isAnyMute(): boolean {
+    return this.#isAnyMute;
   }
 
   /** Adds a look. Durations count from the first look with the condition. */
@@ -69,7 +82,9 @@ export class PrimaryWatch {
         const last = flushes.get(pid);
         const hasMoved = last === undefined || last.lsn !== flushedLsn;
         const isComplete = flushedLsn !== null && flushedLsn >= writtenLsn;
-        return [pid, { lsn: flushedLsn, sinceMs: hasMoved || isComplete ? nowMs : last.sinceMs }];
+        if (hasMoved || isComplete) return [pid, { lsn: flushedLsn, sinceMs: nowMs, isComplete }];
+        const sinceMs = last.isComplete ? Math.max(last.sinceMs, nowMs - UNSEEN_MS_MAX) : last.sinceMs;
+        return [pid, { lsn: flushedLsn, sinceMs, isComplete }];
       }),
     );
     this.#observePace(writtenLsn, standbys, nowMs);
@@ -101,6 +116,9 @@ export class PrimaryWatch {
       }),
     );
     this.#gone = senders.filter(({ pid }) => nowMs - (this.#replies.get(pid)?.sinceMs ?? nowMs) >= goneMs);
+    this.#isAnyMute = [...this.#replies.values()].some(
+      ({ sinceMs }) => nowMs - sinceMs >= REPLY_MS_MAX && nowMs - sinceMs < goneMs,
+    );
     return senders.filter((sender) => !this.#gone.includes(sender));
   }
 
@@ -129,6 +147,7 @@ export class PrimaryWatch {
     this.#owed = new Map();
     this.#replies = new Map();
     this.#gone = [];
+    this.#isAnyMute = false;
     this.#slowAtMs.clear();
     this.#rivals.forget();
   }

@@ -24,6 +24,7 @@ import { ask } from "../../supervisor/socket/ask.ts";
 import { type OwnMember, servesWrites } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { Reread, walSignOf } from "../status/reread.ts";
 
 /** The break-glass roles on the local primary. Each method rejects on failure. */
 export interface BreakGlassRolesPort {
@@ -39,7 +40,7 @@ export interface BreakGlassLoopOptions extends OwnMember {
 
 /** While a grant is open or has just ended. */
 const ATTENTIVE_MS = 500;
-/** A role can come with a clone, from a backup, or by hand, so the member looks this often. */
+/** A role can come with a clone, from a backup, or by hand, so the member looks this often if WAL was written. */
 const CALM_MS = 10_000;
 /** Failed steps are not repeated in every turn. */
 const AGAIN_MS = 3_000;
@@ -58,6 +59,8 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
   #isLookOwed = false;
   /** Roles that gained superuser power, by the break-glass role of that time. They must be reported. */
   readonly #leftBehind = new Map<string, readonly string[]>();
+  /** Of a look that has found no grant and no role. */
+  readonly #nothing = new Reread();
 
   wakesOn(): string {
     // A grant's time begins when it becomes known, also during a long turn.
@@ -80,6 +83,13 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
   async turn(): Promise<number> {
     this.#noteOpen();
     const { breakGlass = [] } = this.options.consensus.state;
+    const [sign, nowMs] = [this.#sign(), this.options.clock.nowMs()];
+    if (!this.#nothing.isDue(sign, nowMs)) {
+      await this.#noteLocalAccess();
+      return CALM_MS;
+    }
+    this.#nothing.note(null, nowMs);
+    let isNothing = false;
     try {
       const guarded = await this.#guarded();
       // A supervisor that does not know grants does not know records of local access either.
@@ -89,6 +99,7 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
       await this.#noteLeftBehind();
       const after = steps.length === 0 ? guarded : await this.#guarded();
       this.#note(after ?? [], guarded === null && breakGlass.length > 0 ? OLD_SUPERVISOR : null);
+      isNothing = guarded?.length === 0 && steps.length === 0 && this.#leftBehind.size === 0;
       if (failures.length > 0) throw new Error(failures.join("; "));
     } catch (error) {
       this.#note(this.#status?.grants ?? [], breakGlass.length > 0 ? messageOf(error) : null);
@@ -96,7 +107,18 @@ export class BreakGlassLoop extends LoopBase<BreakGlassLoopOptions> implements S
     }
     const isStanding = breakGlass.some(({ ended }) => ended === null);
     const isCalm = !isStanding && !this.#isLookOwed && this.#status?.problem == null;
+    if (isCalm && isNothing) this.#nothing.note(sign, nowMs);
     return isCalm ? CALM_MS : ATTENTIVE_MS;
+  }
+
+  /** Changes with whatever may bring a grant or a role. A standby's roles are not looked at. */
+  #sign(): string | null {
+    const status = this.options.status();
+    const wal = walSignOf(status);
+    if (wal === null) return null;
+    const server =
+      status?.postgres.kind === "primary" ? `${servesWrites(this.options)} ${wal}` : status?.instance;
+    return `${this.wakesOn()} ${server}`;
   }
 
   /** Reports local access on this host to the cluster. The file of each record stays until that is committed. */

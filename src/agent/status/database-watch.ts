@@ -9,6 +9,7 @@ import {
 } from "../../cluster/status/database-troubles.ts";
 import type { OwnMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import { Reread, walSignOf } from "./reread.ts";
 
 export interface DatabaseWatchOptions extends OwnMember {
   /** Both reject if they learn nothing. */
@@ -46,6 +47,7 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
   readonly reports = () => ({ databases: this.#status });
   /** What was found holds for the host, and outlives a restart of PostgreSQL. */
   #tried = new Map<string, Tried>();
+  readonly #names = new Reread();
   #listedAtMs = Number.NEGATIVE_INFINITY;
   /** Null: nothing is known yet. */
   #status: DatabasesStatus | null = null;
@@ -59,18 +61,26 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
     if (!isOpen(status()?.postgres)) return TURN_MS;
     if (clock.nowMs() - this.#listedAtMs >= LIST_MS) await this.#list();
     const { name, dueMs } = this.#next();
-    if (name === undefined || dueMs > clock.nowMs()) return Math.max(PAUSE_MS, dueMs - clock.nowMs());
+    if (name === undefined || dueMs > clock.nowMs()) return this.#pauseMs();
     // First: a database that tells nothing must not keep the others waiting.
     this.#tried.set(name, { atMs: clock.nowMs(), troubles: this.#tried.get(name)?.troubles ?? null });
     this.#tried.set(name, { atMs: clock.nowMs(), troubles: await server.tryDatabase(name, DEADLINE_MS) });
     this.#sumUp();
-    return PAUSE_MS;
+    return this.#pauseMs();
+  }
+
+  #pauseMs(): number {
+    const { name, dueMs } = this.#next();
+    return name === undefined ? LIST_MS : Math.max(PAUSE_MS, dueMs - this.options.clock.nowMs());
   }
 
   async #list(): Promise<void> {
-    const { server, clock } = this.options;
+    const { server, clock, status } = this.options;
     this.#listedAtMs = clock.nowMs();
+    const sign = walSignOf(status());
+    if (!this.#names.isDue(sign, this.#listedAtMs)) return;
     const names = await server.databases(DEADLINE_MS);
+    this.#names.note(sign, this.#listedAtMs);
     const never = { atMs: Number.NEGATIVE_INFINITY, troubles: null };
     this.#tried = new Map(names.map((name) => [name, this.#tried.get(name) ?? never]));
     if (this.#status !== null || names.length === 0) this.#sumUp();

@@ -1,6 +1,7 @@
 /**
  * What a look over a connection that stands cannot tell: whether a *new* connection is taken, and whether WAL can still be
- * written. Asked once a second, beside the member's loop: what hangs here must not hold up a pledge.
+ * written. Asked beside the member's loop: what hangs here must not hold up a pledge. That is once a second, and at rest as
+ * `resting-checks.ts` says.
  */
 import type { Clock } from "../../base/clock.ts";
 import { type Lsn, mayBeInsideRecord } from "../../base/lsn.ts";
@@ -13,16 +14,17 @@ import {
   type StandbyStatus,
   servedAs,
 } from "../../cluster/observation.ts";
-import type { CheckResult } from "../../cluster/probed-server.ts";
+import type { CheckQuestion, CheckResult } from "../../cluster/probed-server.ts";
 import type { LockWait } from "../../cluster/status/obstacles.ts";
 import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
 import type { ProbePort } from "../ports.ts";
+import { RestingChecks } from "./resting-checks.ts";
 
 const CHECK_MS = 1_000;
 const CHECK_DEADLINE_MS = 1_000;
 /** After a failure. Both together are the time after which a failover begins: only a server that hangs takes that long, not a busy one. */
 const SECOND_DEADLINE_MS = 3_000;
-/** The member's loop looks several times a second. After a longer gap this process was paused, and nobody looked at PostgreSQL. */
+/** The member's loop looks every two seconds at least. After a longer gap this process was paused, and nobody looked at PostgreSQL. */
 const PAUSED_MS = 3_000;
 /** A commit that did not wait for the disk is on it after this time. */
 const FLUSHED_MS = 1_000;
@@ -43,7 +45,16 @@ export interface LoginLocks {
   readonly onEnded: (pid: number) => void;
 }
 
+/** What else the member knows at a look. */
+export interface Circumstances {
+  /** The pace of its looks. Null: it is not at rest. */
+  readonly restingMs: number | null;
+  /** Only then anybody asks when a standby has let a session in. */
+  readonly isPrimaryRefusing: boolean;
+}
+
 export class HealthChecks {
+  readonly #resting = new RestingChecks();
   readonly #probe: ProbePort;
   readonly #clock: Clock;
   readonly #onNews: () => void;
@@ -97,6 +108,13 @@ export class HealthChecks {
     };
   }
 
+  /** The last check has failed, was refused, or has waited for a lock. */
+  get isFailing(): boolean {
+    const { refusal, entry } = this.#answers;
+    const since = this.#connectionFailingSinceMs ?? this.#writeFailingSinceMs;
+    return (since ?? this.#lockWait ?? refusal ?? entry) != null;
+  }
+
   /** Null: this server was not seen to refuse sessions. */
   refusalOf(instance: string | null): LastingRefusal | null {
     if (this.#refusing === null || instance !== this.#instance) return null;
@@ -119,6 +137,7 @@ export class HealthChecks {
     postmasterState: PostmasterState | null,
     named: string | null = null,
     seen: Refusal | null = null,
+    { restingMs, isPrimaryRefusing }: Circumstances = { restingMs: null, isPrimaryRefusing: true },
   ): Checks {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#consideredAtMs > PAUSED_MS) this.#countAnew(nowMs);
@@ -134,8 +153,11 @@ export class HealthChecks {
     if (instance !== this.#instance) this.#refusing = null;
     this.#noteRefusal(seen ?? this.#answers.refusal ?? null, postgres, nowMs);
     this.#instance = instance;
-    const [refusal, admitted] = [this.refusalOf(instance), this.#admitted];
-    if (isUp && !this.#isAsking && nowMs - this.#askedAtMs >= CHECK_MS) this.#ask(postgres, nowMs);
+    const [refusal, admitted] = [this.refusalOf(instance), isPrimaryRefusing ? this.#admitted : null];
+    if (isUp && !this.#isAsking && nowMs - this.#askedAtMs >= CHECK_MS) {
+      const question = this.#questionDue(postgres.kind === "primary", restingMs, nowMs);
+      if (question !== null) this.#ask(question, postgres, nowMs);
+    }
     const sinceOf = (sinceMs: number | null) => (sinceMs === null ? null : Math.round(nowMs - sinceMs));
     return {
       connectionFailingMs: sinceOf(this.#connectionFailingSinceMs),
@@ -181,24 +203,29 @@ export class HealthChecks {
     if (this.#refusing !== null) this.#refusing = { ...this.#refusing, sinceMs: nowMs };
   }
 
-  #ask(postgres: PostgresStatus, nowMs: number): void {
-    const isPrimary = postgres.kind === "primary";
-    this.#isAsking = true;
-    this.#askedAtMs = nowMs;
-    const instance = this.#instance;
+  #questionDue(isPrimary: boolean, restingMs: number | null, nowMs: number): CheckQuestion | null {
     const isOwed = this.#answers.limits === undefined || this.#parametersOwed > 0;
+    const signs = this.#probe.signs ?? null;
+    if (restingMs !== null && signs !== null && !isOwed) {
+      const { limits: _, ...warnings } = this.told;
+      const isWarning = Object.keys(warnings).length > 0;
+      return this.#resting.questionDue({ isPrimary, signs, isWarning, paceMs: restingMs }, nowMs);
+    }
     const withParameters = isOwed || this.#checkCount % CHECKS_PER_PENDING === 0;
     this.#parametersOwed = Math.max(0, this.#parametersOwed - 1);
     this.#checkCount += 1;
+    return { isPrimary, withParameters };
+  }
+
+  #ask(asked: CheckQuestion, postgres: PostgresStatus, nowMs: number): void {
+    this.#isAsking = true;
+    this.#askedAtMs = nowMs;
+    const instance = this.#instance;
     const isFailing = this.#connectionFailingSinceMs !== null || this.#writeFailingSinceMs !== null;
     const deadlineMs = isFailing ? SECOND_DEADLINE_MS : CHECK_DEADLINE_MS;
     const mayBeDeadlocked =
-      isPrimary && this.#lockWait !== undefined && this.#locks?.isStandbyKeptOut() === true;
-    const question = {
-      isPrimary,
-      withParameters,
-      ...(mayBeDeadlocked ? ({ freesLogins: true } as const) : {}),
-    };
+      asked.isPrimary && this.#lockWait !== undefined && this.#locks?.isStandbyKeptOut() === true;
+    const question = mayBeDeadlocked ? ({ ...asked, freesLogins: true } as const) : asked;
     void this.#probe.check(question, deadlineMs).then(({ endedPid, ...result }) => {
       if (endedPid !== undefined) this.#locks?.onEnded(endedPid);
       this.#isAsking = false;
@@ -229,7 +256,7 @@ export class HealthChecks {
   get #news(): string {
     const { limits, refusal } = this.#answers;
     const failing = [this.#connectionFailingSinceMs, this.#writeFailingSinceMs].map((ms) => ms !== null);
-    return [...failing, limits === undefined, refusal?.cause].join(" ");
+    return [...failing, limits === undefined, refusal?.cause, this.#lockWait === undefined].join(" ");
   }
 
   #forget(): void {

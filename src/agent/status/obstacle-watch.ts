@@ -17,7 +17,8 @@ export interface ObstacleWatchOptions extends HorizonWatchOptions {
 
 const TURN_MS = 2_000;
 /** Each name takes a process. */
-const NAMES_MS = 10_000;
+const NAMES_MS = 30_000;
+const UNRESOLVED_MS = 10_000;
 
 export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
   readonly #horizon = new HorizonWatch(this.options);
@@ -45,9 +46,10 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
   }
 
   /** Open connections need no name, so nothing else shows this before a failover or a restart needs new ones. */
-  async #resolveNames(): Promise<number> {
+  async #resolveNames(): Promise<Pause> {
     const { selfId, consensus, local, whyUnresolved } = this.options;
-    const hosts = consensus.state.members
+    const { members } = consensus.state;
+    const hosts = members
       .filter(({ id }) => id !== selfId)
       .flatMap(({ kind, peerAddress, postgresAddress }) =>
         kind === "data" && local !== null ? [peerAddress, postgresAddress] : [peerAddress],
@@ -59,7 +61,9 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
       return why === null ? [] : [{ host, why }];
     });
     this.#names = (await Promise.all(asked)).flat();
-    return NAMES_MS;
+    const until = () => consensus.state.members !== members;
+    if (hosts.length === 0) return { until };
+    return this.#names.length === 0 ? NAMES_MS : UNRESOLVED_MS;
   }
 
   /** The primary that this standby has been told to follow, or the head of a site that follows, if it does not stream from there. */

@@ -13,6 +13,7 @@ import {
 import type { OwnMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { ifVisible, localPlaces, type MemberPaths, measureTakers, type Place } from "./disk-places.ts";
+import { Reread, walSignOf } from "./reread.ts";
 
 export interface RoomWatchOptions extends OwnMember {
   readonly paths: MemberPaths;
@@ -36,6 +37,8 @@ interface Seen {
 /** Places that are looked at one after the other, so that a disk that hangs holds one thread at most. */
 interface Lane {
   readonly places: () => Promise<readonly Place[]>;
+  /** Which places there are, and on which devices. A tablespace comes with WAL. */
+  readonly layout: Reread;
   seen: readonly Seen[];
   isBusy: boolean;
 }
@@ -102,10 +105,16 @@ export class RoomWatch extends LoopBase<RoomWatchOptions> implements SideLoop {
       this.options.log.debug("disk.not-looked", { problem: messageOf(error) });
       return null;
     };
-    const seen: Seen[] = [];
-    for (const place of (await lane.places().catch(unread)) ?? []) {
-      const one = await ifVisible(readPlace(place, seen)).catch(unread);
-      if (one !== null) seen.push(one);
+    const [sign, nowMs] = [walSignOf(this.options.status()), this.options.clock.nowMs()];
+    const isKnown = lane.seen.length > 0 && !lane.layout.isDue(sign, nowMs);
+    const again = isKnown ? await ifVisible(withRoomNow(lane.seen)).catch(unread) : null;
+    const seen = again ?? [];
+    if (again === null) {
+      for (const place of (await lane.places().catch(unread)) ?? []) {
+        const one = await ifVisible(readPlace(place, seen)).catch(unread);
+        if (one !== null) seen.push(one);
+      }
+      lane.layout.note(sign, nowMs);
     }
     lane.seen = seen;
     lane.isBusy = false;
@@ -155,7 +164,7 @@ function lanesOf(paths: MemberPaths): readonly Lane[] {
   // Backups are often on a network, and must not hide the other disks when that is away.
   const places: Lane["places"][] = [() => localPlaces(paths)];
   if (backups !== null) places.push(async () => [["backups", backups]]);
-  return places.map((each) => ({ places: each, seen: [], isBusy: false }));
+  return places.map((each) => ({ places: each, layout: new Reread(), seen: [], isBusy: false }));
 }
 
 async function readPlace([place, named]: Place, before: readonly Seen[]): Promise<Seen> {
@@ -163,6 +172,16 @@ async function readPlace([place, named]: Place, before: readonly Seen[]): Promis
   const same = before.find((each) => each.device === device);
   if (same !== undefined) return { ...same, place };
   return { place, path: await realpath(named), device, room: await roomOf(named) };
+}
+
+/** Asks each device once. */
+async function withRoomNow(before: readonly Seen[]): Promise<Seen[]> {
+  const seen: Seen[] = [];
+  for (const each of before) {
+    const room = seen.find(({ device }) => device === each.device)?.room ?? (await roomOf(each.path));
+    seen.push({ ...each, room });
+  }
+  return seen;
 }
 
 /** The room on the file system of a directory. */

@@ -34,10 +34,15 @@ export class UnopenedStandby {
   }
 
   /** Asks a standby by SQL. One that gave no answer is waited for beside the loop, so that no step of a failover waits for it. */
-  async look(probe: ProbePort, deadlineMs: number, instance: string | null): Promise<ProbedStatus> {
+  async look(
+    probe: ProbePort,
+    deadlineMs: number,
+    instance: string | null,
+    isAtRest = false,
+  ): Promise<ProbedStatus> {
     if (instance !== this.#instance)
       [this.#instance, this.#replayedLsn, this.#unanswered] = [instance, null, null];
-    const seen = this.#unanswered ?? (await probe.look(deadlineMs, instance));
+    const seen = this.#unanswered ?? (await probe.look(deadlineMs, instance, isAtRest));
     if (seen.kind !== "unresponsive") return seen;
     this.#unanswered = seen;
     if (this.#isAsking) return seen;

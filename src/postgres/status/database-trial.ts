@@ -2,7 +2,11 @@
 import postgres from "postgres";
 import { POOLER_DATABASE } from "../../cluster/pooler/pooler-access.ts";
 import type { DatabaseTrouble } from "../../cluster/status/database-troubles.ts";
+import { SUPERUSER } from "../login-fallbacks.ts";
+import { openSession } from "../own-session.ts";
+import { byDeadline, ignoreClosed, type Place } from "../probe-session.ts";
 import { identifier } from "../quote-sql.ts";
+import { refusalOf } from "./refusals.ts";
 
 /** Templates are left alone: a session in one holds up `CREATE DATABASE`. A limit of -2 marks a database whose `DROP` was cut short. */
 export const DATABASES_QUERY = `
@@ -58,6 +62,23 @@ interface CollationRow {
 }
 
 type Found = Omit<DatabaseTrouble, "database">;
+
+const DATABASES_TRIED = 3;
+
+/** Whether the first few of the applications' databases refuse a login for a fault. */
+export async function areAllFaulty(
+  place: Place,
+  databases: readonly string[],
+  untilMs: number,
+): Promise<boolean> {
+  for (const database of databases.filter((name) => name !== "postgres").slice(0, DATABASES_TRIED)) {
+    const sql = openSession({ ...place, user: SUPERUSER, database }, { idleTimeout: 5 });
+    const answer = await byDeadline(place.clock, untilMs, sql.unsafe("SELECT")).then(() => null, refusalOf);
+    sql.end({ timeout: 0 }).catch(ignoreClosed);
+    if (answer?.cause !== "fault") return false;
+  }
+  return true;
+}
 
 /** Rejects if the session cannot be opened, or ends. */
 export async function troublesIn(sql: postgres.Sql): Promise<readonly Found[]> {

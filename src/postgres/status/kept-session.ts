@@ -18,10 +18,10 @@ export class KeptSession<S extends Session> {
     this.#clock = clock;
   }
 
-  /** The kept session if it is of this login and young enough, or else a new one. The caller keeps it again, or ends it. */
-  async take(login: Login, open: () => Promise<S>): Promise<S> {
+  /** The kept session if it is of this login, young enough and wanted, or else a new one. The caller keeps it again, or ends it. */
+  async take(login: Login, open: () => Promise<S>, isWanted = (_: S) => true): Promise<S> {
     const [kept, nowMs] = [this.#session, this.#clock.nowMs()];
-    if (kept?.login === login && nowMs - (this.#sinceMs.get(kept) ?? nowMs) < KEPT_MS) {
+    if (kept?.login === login && isWanted(kept) && nowMs - (this.#sinceMs.get(kept) ?? nowMs) < KEPT_MS) {
       this.#session = null;
       return kept;
     }

@@ -12,6 +12,7 @@ import type {
   CheckResult,
   OutsideLook,
   ProbedStatus,
+  Signs,
 } from "../../../src/cluster/probed-server.ts";
 import { deadlineMsOf, type MessageKind } from "../../../src/supervisor/socket/messages.ts";
 import type {
@@ -263,6 +264,12 @@ export class ModelProbePort implements ProbePort {
     this.#process = process;
   }
 
+  get signs(): Signs {
+    const { wal, isSick, isDiskStuck } = this.#host.postgres;
+    const settings = JSON.stringify(parametersOf(this.#host.postgres));
+    return { wal: `${wal.length}`, files: `${isSick}`, settings, isFlushOwed: isDiskStuck, archives: false };
+  }
+
   look(deadlineMs: number): Promise<ProbedStatus> {
     const { postgres } = this.#host;
     const mute: ProbedStatus = { kind: "unresponsive", detail: "no answer in time" };
@@ -278,7 +285,7 @@ export class ModelProbePort implements ProbePort {
     });
   }
 
-  check({ isPrimary, withParameters }: CheckQuestion, deadlineMs: number): Promise<CheckResult> {
+  check({ isPrimary, withParameters, writes }: CheckQuestion, deadlineMs: number): Promise<CheckResult> {
     const { postgres } = this.#host;
     let isConnected = false;
     const late = (): CheckResult => ({
@@ -297,7 +304,7 @@ export class ModelProbePort implements ProbePort {
       isConnected = true;
       const parameters = withParameters ? parametersOf(postgres) : {};
       if (!isPrimary) return { connection: "works", write: "unknown", detail: null, ...parameters };
-      if (postgres.isDiskStuck) return null;
+      if (postgres.isDiskStuck && writes !== false) return null;
       return { connection: "works", write: "works", detail: null, ...parameters };
     });
   }

@@ -33,22 +33,22 @@ import { id, NOW_MS } from "../../support/situation.ts";
 type Budget = Readonly<Record<string, number>>;
 
 const MEMBER: Budget = {
-  "member-loop: turns": 120,
-  "member-loop: supervisor look": 120,
-  "member-loop: SQL look": 120,
-  "member-loop: SQL check": 60,
-  "member-loop: statuses": 120,
+  "member-loop: turns": 47,
+  "member-loop: supervisor look": 47,
+  "member-loop: SQL look": 47,
+  "member-loop: SQL check": 6,
+  "member-loop: statuses": 47,
   "databases: turns": 14,
-  "databases: SQL databases": 12,
+  "databases: SQL databases": 1,
   "databases: SQL tryDatabase": 2,
-  "host-names: turns": 6,
   "break-glass: turns": 6,
-  "break-glass: supervisor look": 6,
+  "break-glass: supervisor look": 1,
   "break-glass: supervisor list-local-access": 6,
 };
 const PRIMARY: Budget = {
   ...MEMBER,
-  "break-glass: SQL look": 6,
+  "member-loop: SQL check": 12,
+  "break-glass: SQL look": 1,
   "crowding: turns": 12,
   "crowding: SQL crowd": 12,
   "horizon: turns": 1,
@@ -56,7 +56,7 @@ const PRIMARY: Budget = {
   "subscriptions: turns": 2,
   "subscriptions: SQL sampleSubscriptions": 1,
 };
-const LEADER: Budget = { ...MEMBER, "leader-loop: turns": 120 };
+const LEADER: Budget = { ...MEMBER, "leader-loop: turns": 140 };
 /** No timer rings: all is done when the member looks. */
 const SUPERVISOR: Budget = {
   "health-relay: turns": 47,
