@@ -54,6 +54,8 @@ export interface LeaderLoopOptions extends Omit<OwnMember, "status"> {
 
 /** Silence causes no event, so the loop looks this often, unless the cluster is at rest. */
 const LOOK_MS = 50;
+/** Nobody asks for more, and a time that ticks would keep the status changing. */
+const HELD_MS_MAX = 5_000;
 const PROPOSE_DEADLINE_MS = 5_000;
 /** Votes and transfers need messages to take effect, so asking earlier would only repeat them. */
 const REPEAT_MS = 200;
@@ -105,7 +107,8 @@ export class LeaderLoop {
   /** The leader's last decision with its reason. Null: another member leads. */
   get decision(): Leading | null {
     if (this.#decision === null) return null;
-    const heldMs = Math.round(this.#options.clock.nowMs() - this.#decision.sinceMs);
+    const sinceMs = this.#options.clock.nowMs() - this.#decision.sinceMs;
+    const heldMs = Math.min(Math.round(sinceMs), HELD_MS_MAX);
     const returning = this.#returnWaits === null ? {} : { returnWaits: this.#returnWaits };
     const leading = { ...told(this.#decision), heldMs, ...returning };
     return this.#config === null ? leading : { ...leading, voters: told(this.#config) };
@@ -117,11 +120,15 @@ export class LeaderLoop {
   }
 
   start(): void {
-    this.#unsubscribe = this.#options.consensus.onChange(() => {
+    const { consensus, clock } = this.#options;
+    this.#unsubscribe = consensus.onChange((isNews = true) => {
       this.#noteLeader();
       this.#noteReign();
-      if (this.#isLeading() || this.#decision !== null) this.#loop.wake();
-    });
+      const { leadingSinceMs } = consensus.raft;
+      if (!this.#isLeading() && this.#decision === null) return;
+      if (isNews || !this.#rest.sleepsThrough(clock.nowMs())) this.#loop.wake();
+      else if (leadingSinceMs !== null) this.#grants.consider(leadingSinceMs);
+    }, true);
     this.#loop.start();
   }
 
@@ -168,6 +175,7 @@ export class LeaderLoop {
       this.#replay = null;
       this.#able = [];
       this.#grants.forget();
+      this.#rest.end();
       return { until: () => this.#isLeading() };
     }
     this.#grants.consider(raft.leadingSinceMs);

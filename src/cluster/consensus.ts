@@ -11,14 +11,19 @@ export interface Consensus {
   readonly raft: RaftStatus;
   /** By member. On the leader: received statuses. On other members: those that the leader has forwarded, with their age. */
   readonly observations: ReadonlyMap<MemberId, Observation>;
-  /** Called after any change of the above. Returns a function that stops the calls. */
-  onChange(listener: () => void): () => void;
+  /**
+   * Called after any change of the above, and after each status of this member. Returns a function that stops the calls.
+   *
+   * @param listener `isNews` is false if only positions and times have moved, or nothing has.
+   * @param hearsMoves it is also called when only another member's positions have moved.
+   */
+  onChange(listener: (isNews?: boolean) => void, hearsMoves?: boolean): () => void;
   /**
    * Has a command committed, whoever leads, and resolves once it was applied *here* too. Repeating a command is harmless. `unknown`
    * after the deadline: it may still take effect.
    */
   propose(command: Command, deadlineMs: number): Promise<ProposeResult>;
-  /** Sets this member's status. It goes to the leader at once, and with each answered heartbeat. */
+  /** Sets this member's status. A changed one goes to the leader at once; of any other the next answered heartbeat tells the age. */
   publish(status: MemberStatus): void;
   /**
    * Calls another member's main thread. Rejects after the deadline. Null: everybody that this member is connected with, also those that it

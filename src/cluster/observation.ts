@@ -335,7 +335,7 @@ export interface Checks {
 export interface Leading {
   readonly reason: string;
   readonly text: string;
-  /** For how long the reason has been the same. Absent: release 0.2.0. */
+  /** For how long the reason has been the same; it may stop counting at five seconds. Absent: release 0.2.0. */
   readonly heldMs?: number;
   /** Absent: the leader has not decided about the voters yet. */
   readonly voters?: { readonly reason: string; readonly text: string };

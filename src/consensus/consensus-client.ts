@@ -20,6 +20,7 @@ import type { ClusterState } from "../cluster/state.ts";
 import type { PeerProof } from "../peer/transport-options.ts";
 import { withParts } from "./state-parts.ts";
 import { withTimes } from "./status/observation-times.ts";
+import { contentOf, isNews } from "./status/status-content.ts";
 import {
   EXIT_CONSENSUS_BROKEN,
   EXIT_REMOVED,
@@ -91,7 +92,8 @@ class ConsensusClient implements MemberConsensus {
   formerMembers: readonly HeardFormer[] = [];
   readonly #options: ConsensusOptions;
   readonly #worker: Worker;
-  readonly #listeners = new Set<() => void>();
+  /** With whether each hears moves. */
+  readonly #listeners = new Map<(isNews: boolean) => void, boolean>();
   readonly #requests = new Map<RequestId, (message: FromWorker) => void>();
   readonly #observations = new Map<MemberId, Observation>();
   readonly #started = Promise.withResolvers<void>();
@@ -104,7 +106,9 @@ class ConsensusClient implements MemberConsensus {
   /** Add it to a time of the worker to get a time of `clock`. */
   #offsetMs = 0;
   #nextRequest = 1;
-  #isNotifying = false;
+  /** What the listeners have not been told yet. */
+  readonly #untold = new Set<"news" | "own" | "move">();
+  #ownContent = "";
   /** Messages for the worker, sent once per turn: one message costs as much as many together. */
   #unsaid: ToWorker[] = [];
   #isEnded = false;
@@ -163,8 +167,8 @@ class ConsensusClient implements MemberConsensus {
     return this.#observations;
   }
 
-  onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
+  onChange(listener: (isNews: boolean) => void, hearsMoves = false): () => void {
+    this.#listeners.set(listener, hearsMoves);
     return () => this.#listeners.delete(listener);
   }
 
@@ -186,8 +190,11 @@ class ConsensusClient implements MemberConsensus {
     const { clock, memberId } = this.#options;
     const nowMs = clock.nowMs();
     this.#observations.set(memberId, { status, statusAtMs: nowMs, heardAtMs: nowMs, isConnected: true });
-    this.#post({ type: "publish", status, atMs: nowMs - this.#offsetMs });
-    this.#notify();
+    const [before, content] = [this.#ownContent, contentOf(status)];
+    this.#ownContent = content;
+    const told = content === before ? status.sequence : status;
+    this.#post({ type: "publish", status: told, atMs: nowMs - this.#offsetMs });
+    this.#notify(isNews(before, content) ? "news" : "own");
   }
 
   call(to: MemberId | null, method: string, payload: unknown, deadlineMs: number): Promise<unknown> {
@@ -334,7 +341,8 @@ class ConsensusClient implements MemberConsensus {
       }
       case "observations":
         this.#takeObservations(message);
-        break;
+        this.#notify(message.isNews ? "news" : "move");
+        return;
       default: {
         const { requestId } = message;
         const resolve = this.#requests.get(requestId);
@@ -345,7 +353,7 @@ class ConsensusClient implements MemberConsensus {
     }
     const isReady = this.#appliedIndex >= (this.#options.readyFromIndex ?? 0);
     if (this.#state !== null && this.#raft !== null && isReady) this.#started.resolve();
-    this.#notify();
+    this.#notify("news");
   }
 
   #takeObservations(message: FromWorker & { type: "observations" }): void {
@@ -363,21 +371,22 @@ class ConsensusClient implements MemberConsensus {
     if (this.#reported === null) return;
     const { observations, times } = this.#reported;
     observations.forEach((found, index) => {
-      const id = found.status.memberId;
-      // The latest published status may not have come back yet.
-      if (id !== this.#options.memberId)
-        this.#observations.set(id, withTimes(found, times, index, this.#offsetMs));
+      this.#observations.set(found.status.memberId, withTimes(found, times, index, this.#offsetMs));
     });
   }
 
   /** Once for all messages of a turn. */
-  #notify(): void {
-    if (this.#isNotifying) return;
-    this.#isNotifying = true;
-    setImmediate(() => {
-      this.#isNotifying = false;
+  #notify(what: "news" | "own" | "move"): void {
+    const untold = this.#untold;
+    const isPlanned = untold.size > 0;
+    untold.add(what);
+    if (isPlanned) return;
+    (what === "own" ? queueMicrotask : setImmediate)(() => {
+      const [hasNews, isForAll] = [untold.has("news"), untold.has("news") || untold.has("own")];
+      untold.clear();
       if (this.#isEnded) return;
-      for (const listener of [...this.#listeners]) listener();
+      for (const [listener, hearsMoves] of [...this.#listeners])
+        if (isForAll || hearsMoves) listener(hasNews);
     });
   }
 

@@ -26,6 +26,7 @@ import { FormerWatch } from "./former-watch.ts";
 import { GuardedStore } from "./guarded-store.ts";
 import { IncomingCalls } from "./incoming-calls.ts";
 import { lastWorkOf } from "./last-work.ts";
+import type { LeaderContact } from "./leadership/leader-contact.ts";
 import type { LeaderWatch } from "./leadership/leader-watch.ts";
 import { type StepDownPorts, stepDownThen } from "./leadership/step-down.ts";
 import { LifeEvidence } from "./life-evidence.ts";
@@ -49,9 +50,10 @@ import { seededRandom } from "./seeded-random.ts";
 import type { SnapshotTraffic } from "./snapshots/snapshot-traffic.ts";
 import type { StatusExchange } from "./status/status-exchange.ts";
 import { StatusPublisher } from "./status-publisher.ts";
-import { type DueTicks, type TickMode, type TickTiming, ticksOf } from "./tick-schedule.ts";
+import { type DueTicks, followerTicks, type TickTiming, ticksOf } from "./tick-schedule.ts";
 import { TickTimer } from "./tick-timer.ts";
 import {
+  makeContact,
   makeExchange,
   makeProposals,
   makeReads,
@@ -102,6 +104,7 @@ export class ConsensusWorker {
   readonly #incoming: IncomingCalls;
   readonly #news: StatusPublisher;
   readonly #watch: LeaderWatch;
+  readonly #contact: LeaderContact;
   readonly #waker: TickTimer;
   readonly #questions: RequestHandler;
   #node: RaftNode;
@@ -109,7 +112,7 @@ export class ConsensusWorker {
   #ticks: TickTiming;
   #raft: NodeStatus;
   #leadingSinceMs: number | null = null;
-  #leaderHeardAtMs: number;
+  #isDigestOwed = false;
   #isTurnPlanned = false;
   #isLeaving = false;
   #isEnded = false;
@@ -133,9 +136,7 @@ export class ConsensusWorker {
     }
     this.#identity = identity;
     this.#store = new SqliteLogStore(database, loggedRules(log));
-    const nowMs = ports.nowMs();
     this.#waker = this.#makeWaker();
-    this.#leaderHeardAtMs = nowMs;
     this.#guarded = new GuardedStore({
       store: this.#store,
       keepReserve: () => this.#store.keepReserve(),
@@ -147,6 +148,7 @@ export class ConsensusWorker {
     this.#formers = this.#makeFormers();
     const core = this.#asCore();
     this.#exchange = makeExchange(core);
+    this.#contact = makeContact(core);
     this.#incoming = new IncomingCalls((requestId, from, method, payload) =>
       this.#ports.post({ type: "incoming", requestId, from, method, payload }),
     );
@@ -191,13 +193,16 @@ export class ConsensusWorker {
 
   /** Handles a request of the main thread, except `clock` and `start`, which the creator of this object answers. */
   receive(message: ToWorker): void {
-    this.#guard(() => this.#questions.fromMain(message));
+    this.#guard(() => {
+      if (this.#raft.role === "leader") this.#catchUp();
+      this.#questions.fromMain(message);
+    });
   }
 
   // --- Time -------------------------------------------------------------------------------------------------------
 
   #wake({ ticks, lostTicks }: DueTicks): void {
-    for (let tick = 1; tick <= ticks; tick += 1) this.#node.tick(tick === ticks ? 1 + lostTicks : 1);
+    if (ticks > 0) this.#node.tick(ticks + lostTicks, ticks);
     this.#turn();
     this.#snapshots.look();
     if (this.#leadingSinceMs !== null) {
@@ -208,11 +213,18 @@ export class ConsensusWorker {
     this.#waker.sleep();
   }
 
-  #mode(): TickMode {
-    if (this.#raft.role === "leader") return "leading";
-    const quietMs = this.#ports.nowMs() - this.#leaderHeardAtMs;
+  /** An event interrupts a sleep, whose time must not count against what begins now. */
+  #catchUp(): void {
+    const ticks = this.#waker.takePassed();
+    if (ticks > 0) this.#node.tick(ticks, ticks);
+  }
+
+  /** Null: this member has no leader, or misses it. */
+  #sleepTicks(): number | null {
     const isLed = this.#raft.role === "follower" && this.#raft.leaderId !== null;
-    return isLed && quietMs < 2 * this.#timing.heartbeatMs ? "following" : "watchful";
+    if (isLed) return followerTicks(this.#ticks, this.#contact.quietMs);
+    const ticks = this.#node.ticksUntilBeat;
+    return ticks !== null && this.#isDigestOwed ? Math.min(ticks, this.#ticks.heartbeatTicks) : ticks;
   }
 
   // --- One turn ---------------------------------------------------------------------------------------------------
@@ -226,6 +238,11 @@ export class ConsensusWorker {
     });
   }
 
+  #inTurn(step: () => void): void {
+    this.#guard(step);
+    this.#planTurn();
+  }
+
   #turn(): void {
     if (this.#isEnded) return;
     if (this.#pendingChange.attempt(this.#node, this.#raft)) this.#postRaft();
@@ -234,9 +251,11 @@ export class ConsensusWorker {
       if (this.#guarded.keepRoom(() => this.#node.compact(TRAILING_ON_FULL_DISK))) this.#postRaft();
     });
     this.#followTiming();
-    if (this.#raft.role === "leader") this.#exchange.sendDigest(this.#timing.heartbeatMs);
+    this.#isDigestOwed = this.#raft.role === "leader" && this.#exchange.sendDigest(this.#timing.heartbeatMs);
     this.#postState();
     this.#news.postObservations();
+    if (this.#raft.role === "leader") this.#waker.hurry();
+    this.#transport.lookIfDue();
   }
 
   /** The only function that writes to disk. */
@@ -290,14 +309,11 @@ export class ConsensusWorker {
 
   #onMessage(message: Message): void {
     const { type } = message;
-    if (type === "heartbeat" || type === "append") {
-      const nowMs = this.#ports.nowMs();
-      if (message.term >= this.#raft.term) {
-        this.#leaderHeardAtMs = nowMs;
-        this.#waker.leaderHeard(nowMs);
-      }
-      if (type === "heartbeat") this.#exchange.heartbeatHeard();
-    }
+    if ((type === "heartbeat" || type === "append") && message.term >= this.#raft.term) {
+      this.#contact.heard();
+      this.#waker.leaderHeard(this.#ports.nowMs());
+      if (type === "heartbeat") this.#waker.sleep();
+    } else this.#catchUp();
     this.#node.receive(message);
     this.#planTurn();
   }
@@ -308,7 +324,7 @@ export class ConsensusWorker {
     return new RaftNode({
       id: this.#identity.memberId,
       store: this.#guarded,
-      transport: this.#transport,
+      transport: { send: (message) => this.#transport.send(message, this.#exchange.agesBeside(message)) },
       random: seededRandom(this.#start.seed),
       timing: this.#ticks,
       limits: this.#start.limits ?? {},
@@ -322,8 +338,7 @@ export class ConsensusWorker {
   #makeWaker(): TickTimer {
     return new TickTimer({
       nowMs: () => this.#ports.nowMs(),
-      mode: () => this.#mode(),
-      heartbeatTicks: () => this.#ticks.heartbeatTicks,
+      sleepTicks: () => this.#sleepTicks(),
       lateLimitMs: () => this.#timing.electionMsMin / 2,
       onWake: (due) => this.#guard(() => this.#wake(due)),
     });
@@ -338,7 +353,12 @@ export class ConsensusWorker {
       incoming: this.#incoming,
       post: (message) => this.#ports.post(message),
       planTurn: () => this.#planTurn(),
-      publish: (status, atMs) => this.#exchange.publish(status, atMs),
+      publish: (status, atMs) => {
+        // The heartbeats keep a follower's timer from ever firing, so this is what shows how late its thread wakes.
+        const nowMs = this.#ports.nowMs();
+        this.#waker.lateness.add(nowMs - atMs, nowMs, this.#timing.electionMsMin / 2);
+        this.#exchange.publish(status, atMs);
+      },
       renew: (credentials) => this.#transport.renew(credentials),
       call: (to, method, payload, deadlineMs) =>
         to === null
@@ -391,6 +411,7 @@ export class ConsensusWorker {
       log: this.#log,
       onStranger: (socket, stranger) => void this.#formers.meet(socket, stranger),
       patienceMs: () => (this.#store.state === null ? 0 : patienceOf(this.#store.state.spec).hostMs),
+      isAtRest: () => this.#ticks.slackTicks > 0 && this.#sleepTicks() !== null,
       onLook: () => void this.#formers.look(),
       disk: {
         life: crypto.randomUUID(),
@@ -402,16 +423,10 @@ export class ConsensusWorker {
       },
       events: {
         onMessage: (message) => this.#guard(() => this.#onMessage(message)),
-        onStatus: (from, status) =>
-          this.#guard(() => {
-            this.#exchange.takeStatus(from, status);
-            this.#planTurn();
-          }),
-        onDigest: (from, digest) =>
-          this.#guard(() => {
-            this.#exchange.takeDigest(from, digest);
-            this.#planTurn();
-          }),
+        onStatus: (from, status) => this.#inTurn(() => this.#exchange.takeStatus(from, status)),
+        onDigest: (from, digest) => this.#inTurn(() => this.#exchange.takeDigest(from, digest)),
+        onAges: (from, ages) => this.#inTurn(() => this.#exchange.takeAges(from, ages)),
+        onMissed: (id, address) => void this.#contact.missed(id, address),
         onCall: (from, method, payload) => this.#questions.fromMember(from, method, payload),
         onBulkCall: (from, method, payload) => this.#snapshots.onBulkCall(from, method, payload),
         onRemoved: (_, index) => this.#guard(() => this.#leave(index)),
@@ -435,7 +450,7 @@ export class ConsensusWorker {
       state: () => this.#store.state,
       credentials: () => this.#transport.credentials(),
       isConnected: (id) => this.#transport.isConnected(id),
-      hasLeader: () => this.#mode() !== "watchful",
+      hasLeader: () => this.#sleepTicks() !== null,
       nowMs: () => this.#ports.nowMs(),
       wallMs: () => this.#ports.wallMs(),
       onHeard: (formers) => this.#ports.post({ type: "formers", formers }),
@@ -474,8 +489,14 @@ export class ConsensusWorker {
 
   #onConnected(id: MemberId, isConnected: boolean): void {
     this.#exchange.connected(id, isConnected);
+    const isLeaderLost = !isConnected && id === this.#raft.leaderId;
+    if (isLeaderLost) this.#catchUp();
     if (isConnected) this.#snapshots.connected(id);
     else this.#node.reportUnreachable(id);
+    if (isLeaderLost) {
+      this.#contact.broke();
+      this.#waker.sleep();
+    }
     this.#planTurn();
   }
 

@@ -29,7 +29,7 @@ export interface RequestPorts {
   post(message: FromWorker): void;
   /** Raft has new work. */
   planTurn(): void;
-  publish(status: MemberStatus, atMs: number): void;
+  publish(status: MemberStatus | number, atMs: number): void;
   call(to: MemberId | null, method: string, payload: unknown, deadlineMs: number): Promise<unknown>;
   renew(credentials: PeerProof): void;
   wantConfig(target: ConfigTarget): void;

@@ -24,7 +24,8 @@ export interface PublisherPorts {
 export class StatusPublisher {
   readonly #ports: PublisherPorts;
   #state: ClusterState | null = null;
-  #posted: { readonly version: number; readonly times: ObservationTimes } | null = null;
+  #posted: { readonly version: number; readonly news: number; readonly times: ObservationTimes } | null =
+    null;
   #followers = "";
   #followersAtMs = Number.NEGATIVE_INFINITY;
 
@@ -81,14 +82,17 @@ export class StatusPublisher {
 
   postObservations(): void {
     const { board } = this.#ports;
-    const observations = board.observations(this.#ports.nowMs());
-    if (board.version === this.#posted?.version) {
+    const { version, news } = board.ofOthers;
+    const own = board.own?.status;
+    const observations = board.observations(this.#ports.nowMs()).filter(({ status }) => status !== own);
+    if (version === this.#posted?.version) {
       writeTimes(this.#posted.times, observations);
       return;
     }
     const times = newTimes(observations);
-    this.#posted = { version: board.version, times };
-    this.#ports.post({ type: "observations", observations, times });
+    const isNews = news !== this.#posted?.news;
+    this.#posted = { version, news, times };
+    this.#ports.post({ type: "observations", observations, times, isNews });
   }
 }
 

@@ -3,7 +3,7 @@
  * allows. Time during which the process did not run does not count for the election timeout. Otherwise a paused follower could depose a
  * leader whose heartbeats wait in its sockets.
  */
-import { quorumMsOf } from "../cluster/failover/patience.ts";
+import { beatSlackMsOf, quorumMsOf } from "../cluster/failover/patience.ts";
 import type { Timing as SpecTiming } from "../cluster/spec/spec.ts";
 
 /** Small enough for every heartbeat interval. Larger ticks would also make election timeouts equal. */
@@ -11,17 +11,15 @@ export const TICK_MS = 5;
 /** How often a member wakes while it has no leader, or has not heard it for two heartbeats. */
 const WATCHFUL_MS = 10;
 
-/** How many heartbeats a follower sleeps: fewer than the five of the shortest election timeout, so it is never late. */
+/** How many heartbeats a follower sleeps after the slack: fewer than the five of the shortest election timeout, so it is never late. */
 const FOLLOWER_SLEEP_HEARTBEATS = 4;
-
-/** What a member waits for: to send heartbeats, to receive them, or an election. */
-export type TickMode = "leading" | "following" | "watchful";
 
 export interface TickTiming {
   readonly heartbeatTicks: number;
   readonly electionTicksMin: number;
   readonly electionTicksMax: number;
   readonly quorumTicks: number;
+  readonly slackTicks: number;
 }
 
 /** The cluster's timing in ticks. */
@@ -32,7 +30,19 @@ export function ticksOf(timing: SpecTiming): TickTiming {
     electionTicksMin: Math.max(1, Math.round(electionMsMin / TICK_MS)),
     electionTicksMax: Math.max(1, Math.round(electionMsMax / TICK_MS)),
     quorumTicks: Math.max(1, Math.round(quorumMsOf(timing) / TICK_MS)),
+    slackTicks: Math.floor(beatSlackMsOf(timing) / TICK_MS),
   };
+}
+
+/**
+ * For how many ticks a follower sleeps after it has heard its leader.
+ *
+ * @param quietMs since then.
+ * @returns null if two heartbeats are overdue.
+ */
+export function followerTicks({ heartbeatTicks, slackTicks }: TickTiming, quietMs: number): number | null {
+  const isLed = quietMs < (slackTicks + 2 * heartbeatTicks) * TICK_MS;
+  return isLed ? slackTicks + FOLLOWER_SLEEP_HEARTBEATS * heartbeatTicks : null;
 }
 
 export interface DueTicks {
@@ -54,20 +64,26 @@ export class TickSchedule {
     this.#wakeAtMs = nowMs;
   }
 
-  /** A leader was heard: earlier silence does not count. */
+  /** A leader was heard: earlier silence does not count, nor does a pause of this process, which may lead before it next wakes. */
   leaderHeard(nowMs: number): void {
+    this.#loseLateness(nowMs);
+    this.#lostMs = 0;
     this.#countedToMs = Math.max(this.#countedToMs, nowMs);
   }
 
-  /** For how long to sleep now, in milliseconds. */
-  plan(nowMs: number, mode: TickMode, heartbeatTicks: number): number {
+  /** Whether the planned wake-up is later than so many ticks after those that were counted. */
+  sleepsBeyond(ticks: number): boolean {
+    return this.#wakeAtMs > this.#countedToMs + (ticks + 1) * TICK_MS;
+  }
+
+  /**
+   * For how long to sleep now, in milliseconds.
+   *
+   * @param ticks from the last counted one until something is due. Null: an election may come at any time.
+   */
+  plan(nowMs: number, ticks: number | null): number {
     this.#loseLateness(nowMs);
-    const heartbeatMs = heartbeatTicks * TICK_MS;
-    const wakeAtMs = {
-      leading: this.#countedToMs + heartbeatMs,
-      following: this.#countedToMs + FOLLOWER_SLEEP_HEARTBEATS * heartbeatMs,
-      watchful: nowMs + WATCHFUL_MS,
-    }[mode];
+    const wakeAtMs = ticks === null ? nowMs + WATCHFUL_MS : this.#countedToMs + ticks * TICK_MS;
     this.#wakeAtMs = Math.max(wakeAtMs, nowMs);
     return this.#wakeAtMs - nowMs;
   }
@@ -80,6 +96,13 @@ export class TickSchedule {
   /** By how much a wake-up at `nowMs` is later than planned. */
   lateMs(nowMs: number): number {
     return Math.max(0, nowMs - this.#wakeAtMs);
+  }
+
+  /** The time that has passed during a sleep. A delay is left to the wake-up, which reads the sockets first. */
+  takePassed(nowMs: number): number {
+    const ticks = Math.max(0, Math.floor((Math.min(nowMs, this.#wakeAtMs) - this.#countedToMs) / TICK_MS));
+    this.#countedToMs += ticks * TICK_MS;
+    return ticks;
   }
 
   /** The time since the last call. */

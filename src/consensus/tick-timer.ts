@@ -1,11 +1,11 @@
 /** Wakes the worker when Raft's clock must advance, and measures the delay. */
 import { EventLoopDelay } from "./status/event-loop-delay.ts";
-import { type DueTicks, type TickMode, TickSchedule } from "./tick-schedule.ts";
+import { type DueTicks, TickSchedule } from "./tick-schedule.ts";
 
 export interface WakerPorts {
   nowMs(): number;
-  mode(): TickMode;
-  heartbeatTicks(): number;
+  /** As `TickSchedule.plan` takes them. */
+  sleepTicks(): number | null;
   /** A leader that wakes later than this again and again is about to lose its followers. */
   lateLimitMs(): number;
   /** Time has passed. If this thread was late, waiting messages were read before. */
@@ -29,12 +29,23 @@ export class TickTimer {
     this.#schedule.leaderHeard(nowMs);
   }
 
+  /** The ticks of the present sleep so far. They belong before the event that interrupts it. */
+  takePassed(): number {
+    return this.#schedule.takePassed(this.#ports.nowMs());
+  }
+
+  /** Plans anew if something is due before the next wake-up. It is never put off, so that events cannot keep it from coming. */
+  hurry(): void {
+    if (this.#timer !== null && this.#schedule.sleepsBeyond(this.#ports.sleepTicks() ?? 0)) this.sleep();
+  }
+
   /** Plans the next wake-up in place of the present one. */
   sleep(): void {
     if (this.#isStopped) return;
     if (this.#timer !== null) clearTimeout(this.#timer);
-    const { nowMs, mode, heartbeatTicks, lateLimitMs } = this.#ports;
-    const sleepMs = this.#schedule.plan(nowMs(), mode(), heartbeatTicks());
+    const { nowMs, sleepTicks, lateLimitMs } = this.#ports;
+    // A timer counts whole milliseconds, and one that is early would need another for the last tick.
+    const sleepMs = Math.ceil(this.#schedule.plan(nowMs(), sleepTicks())) + 1;
     this.#timer = setTimeout(() => {
       this.#timer = null;
       const wokenMs = nowMs();

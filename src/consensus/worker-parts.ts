@@ -4,12 +4,14 @@ import { dirname } from "node:path";
 import type { LogIndex, MemberId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
+import { isPortRefusing } from "../peer/port-refusal.ts";
 import type { HostReport } from "../peer/status-codec.ts";
 import type { PeerTransport } from "../peer/transport.ts";
 import type { NodeStatus, RaftNode } from "../raft/node.ts";
 import type { StoreIdentity } from "../store/identity.ts";
 import type { SqliteLogStore } from "../store/sqlite-log-store.ts";
 import type { GuardedStore } from "./guarded-store.ts";
+import { LeaderContact } from "./leadership/leader-contact.ts";
 import { LeaderWatch } from "./leadership/leader-watch.ts";
 import type { ProposalQueue } from "./proposals/proposal-queue.ts";
 import { Proposals } from "./proposals/proposals.ts";
@@ -66,6 +68,21 @@ export function makeExchange(core: WorkerCore): StatusExchange {
     isConnected: (id) => transport.isConnected(id),
     sendStatus: (to, status) => transport.sendStatus(to, status),
     sendDigest: (to, digest) => transport.sendDigest(to, digest),
+    takesAges: (id) => transport.takesAges(id),
+  });
+}
+
+export function makeContact(core: WorkerCore): LeaderContact {
+  return new LeaderContact({
+    nowMs: () => core.nowMs(),
+    leaderId: () => core.raft().leaderId,
+    isRefusing: isPortRefusing,
+    onGone: (leaderId) =>
+      core.guard(() => {
+        core.log.info("raft.leader-gone", { leaderId });
+        core.node().reportGone(leaderId);
+        core.turn();
+      }),
   });
 }
 

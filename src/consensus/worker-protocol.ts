@@ -44,7 +44,8 @@ export type ToWorker =
       readonly command: Command;
       readonly deadlineMs: number;
     }
-  | { readonly type: "publish"; readonly status: MemberStatus; readonly atMs: number }
+  /** A status that says the same as the last one is only its sequence number. */
+  | { readonly type: "publish"; readonly status: MemberStatus | number; readonly atMs: number }
   | {
       readonly type: "call";
       readonly requestId: RequestId;
@@ -86,6 +87,8 @@ export type FromWorker =
       readonly type: "observations";
       readonly observations: readonly Observation[];
       readonly times: ObservationTimes;
+      /** False: only positions and times have moved. */
+      readonly isNews: boolean;
     }
   | { readonly type: "proposed"; readonly requestId: RequestId; readonly result: ProposeResult }
   | { readonly type: "barred"; readonly requestId: RequestId; readonly result: BarrierResult }

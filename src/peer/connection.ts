@@ -13,6 +13,7 @@ import { type Delivery, Outbox } from "./outbox.ts";
 import { PeerError } from "./peer-error.ts";
 import { PendingCalls } from "./pending-calls.ts";
 import type { SecureSocket } from "./secure-socket.ts";
+import type { Ages } from "./status-codec.ts";
 
 export interface ConnectionLimits {
   /** The largest queue for a slow peer. */
@@ -35,6 +36,8 @@ export const DEFAULT_CONNECTION_LIMITS: ConnectionLimits = {
 export const LOOK_EVERY_MS = 1000;
 /** A ping is sent after this many looks without any data. */
 const LOOKS_BEFORE_PING = 2;
+/** Each ping wakes two hosts. At rest the heartbeats show who lives, and a connection that is needed and gives no answer is pinged at once. */
+const LOOKS_BEFORE_PING_AT_REST = 10;
 const LOOKS_BEFORE_CLOSE_MIN = 5;
 
 /** After how many looks without any data a connection is closed. An idle one has been quiet for some when an outage begins. */
@@ -43,6 +46,8 @@ export function looksBeforeClose(patienceMs: number): number {
 }
 
 const ID_BYTES = 8;
+const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder("utf-8", { fatal: true });
 
 export interface ConnectionEvents {
   /** The other side has sent its hello, and everything can be sent. Called once, before any frame. */
@@ -112,8 +117,12 @@ export class Connection {
   }
 
   /** Best effort: the message is dropped if the connection is gone, or if it is too slow and the message will be repeated. */
-  sendRaft(payload: Uint8Array, isUrgent: boolean): void {
-    this.#send("raft", payload, { kind: isUrgent ? "urgent" : "repeated" });
+  sendRaft(payload: Uint8Array, isUrgent: boolean, ages: Ages | null = null): void {
+    // In one write, so that the other side wakes once. Ages that wait would be wrong when they arrive.
+    if (ages !== null && !this.#isBlocked && !this.#isClosed) {
+      const frames = [encodeFrame("raft", payload), encodeFrame("ages", jsonBytes(ages))];
+      this.#isBlocked = !this.#socket.write(Buffer.concat(frames));
+    } else this.#send("raft", payload, { kind: isUrgent ? "urgent" : "repeated" });
   }
 
   /** Best effort. A newer value replaces a waiting one. */
@@ -136,14 +145,20 @@ export class Connection {
   }
 
   /** Call it about once a second. It sends a ping to a silent peer, and closes the connection if there is no answer. */
-  look(patienceMs: number): void {
+  look(patienceMs: number, isAtRest = false): void {
     this.#looksInSilence += 1;
-    if (this.#looksInSilence >= looksBeforeClose(patienceMs)) this.close("nothing was heard for seconds");
-    else if (this.#looksInSilence >= LOOKS_BEFORE_PING) this.ping();
+    if (this.#looksInSilence >= looksBeforeClose(patienceMs) && this.#isAwaited)
+      this.close("nothing was heard for seconds");
+    else if (
+      this.#looksInSilence >= (isAtRest && !this.#isAwaited ? LOOKS_BEFORE_PING_AT_REST : LOOKS_BEFORE_PING)
+    )
+      this.ping();
   }
 
   /** Sends a ping now. */
   ping(): void {
+    // However long it was idle, it gets the same time to answer.
+    if (!this.#isAwaited) this.#looksInSilence = Math.min(this.#looksInSilence, LOOKS_BEFORE_PING);
     this.#isAwaited = true;
     this.#send("ping", new Uint8Array(), { kind: "urgent" });
   }
@@ -312,12 +327,12 @@ export class Connection {
 /** @throws {MalformedError} if it is not JSON, or too deep. */
 export function parsePayload(payload: Uint8Array): unknown {
   try {
-    return parseJson(new TextDecoder("utf-8", { fatal: true }).decode(payload));
+    return parseJson(DECODER.decode(payload));
   } catch (error) {
     throw new MalformedError(`a payload that ${error instanceof TooDeepError ? TOO_DEEP : "is not JSON"}`);
   }
 }
 
 function jsonBytes(value: unknown): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(value));
+  return ENCODER.encode(JSON.stringify(value));
 }

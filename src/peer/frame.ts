@@ -22,6 +22,7 @@ export const FRAME_KINDS = [
   "ping",
   "pong",
   "bytes",
+  "ages",
 ] as const;
 export type FrameKind = (typeof FRAME_KINDS)[number];
 

@@ -20,14 +20,15 @@ export interface Hello {
   readonly logIndex?: LogIndex;
   /** The sender was removed, and has erased the cluster's secrets. It wants nothing else. */
   readonly isErased?: true;
+  /** The sender understands the frame `ages`. Absent: a release before 0.5.0. */
+  readonly takesAges?: true;
 }
 
 export function parseHello(value: unknown): Hello | null {
   if (typeof value !== "object" || value === null) return null;
-  const { protocol, clusterId, memberId, recoveryEpoch, purpose, life, logIndex, isErased } = value as Record<
-    string,
-    unknown
-  >;
+  const fields = value as Record<string, unknown>;
+  const { protocol, clusterId, memberId, recoveryEpoch, purpose, life, logIndex, isErased, takesAges } =
+    fields;
   if (typeof protocol !== "number" || typeof clusterId !== "string" || typeof memberId !== "string")
     return null;
   if (typeof recoveryEpoch !== "number" || (purpose !== "raft" && purpose !== "bulk")) return null;
@@ -40,6 +41,7 @@ export function parseHello(value: unknown): Hello | null {
     ...(typeof life === "string" ? { life } : {}),
     ...(typeof logIndex === "number" ? { logIndex: logIndex as LogIndex } : {}),
     ...(isErased === true ? { isErased } : {}),
+    ...(takesAges === true ? { takesAges } : {}),
   };
 }
 

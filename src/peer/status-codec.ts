@@ -33,6 +33,25 @@ export interface DigestEntry {
   readonly isConnected: boolean;
 }
 
+/** A status by its age alone: all statuses of this process from the number `since` up to `sequence` say the same. */
+export interface Repeat {
+  readonly memberId: MemberId;
+  readonly bootId: string;
+  readonly since: number;
+  readonly sequence: number;
+  readonly statusAgeMs: number;
+  readonly heardAgeMs: number;
+}
+
+/** What travels with a heartbeat in place of an unchanged digest, and with its answer in place of an unchanged status. */
+export interface Ages {
+  readonly repeats: readonly Repeat[];
+  /** Null: of a leader. */
+  readonly host: HostReport | null;
+  /** The sender was told the age of a status that it does not have, and needs all of it. */
+  readonly isLacking: boolean;
+}
+
 const POSTGRES_KINDS: ReadonlySet<string> = new Set<PostgresStatus["kind"]>([
   "unknown",
   "witness",
@@ -51,6 +70,21 @@ export function parseAgedStatus(value: unknown, from: MemberId): AgedStatus {
   const parsed = parseStatus(status);
   if (parsed.memberId !== from) throw new MalformedError(`a status of ${parsed.memberId}, sent by ${from}`);
   return { status: parsed, ageMs: duration(ageMs), host: (host ?? null) === null ? null : parseHost(host) };
+}
+
+/** @throws {MalformedError} if it is something else. */
+export function parseAges(value: unknown): Ages {
+  const { repeats, host, isLacking } = record(value, "a list of ages");
+  if (!Array.isArray(repeats)) throw new MalformedError("ages that are not a list");
+  for (const item of repeats) {
+    const repeat = record(item, "a repeated status");
+    text(repeat, "memberId");
+    text(repeat, "bootId");
+    counts(repeat, ["since", "sequence"]);
+    duration(repeat["statusAgeMs"]);
+    duration(repeat["heardAgeMs"]);
+  }
+  return { repeats, host: (host ?? null) === null ? null : parseHost(host), isLacking: isLacking === true };
 }
 
 function parseHost(value: unknown): HostReport {

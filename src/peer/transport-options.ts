@@ -5,7 +5,7 @@ import type { Message } from "../raft/engine/message.ts";
 import type { ConnectionLimits } from "./connection.ts";
 import type { DiskFacts, OtherDisk } from "./other-disk.ts";
 import type { SecureSocket } from "./secure-socket.ts";
-import type { AgedStatus, DigestEntry } from "./status-codec.ts";
+import type { AgedStatus, Ages, DigestEntry } from "./status-codec.ts";
 import type { Stranger } from "./stranger.ts";
 
 /** The identity of this member, and its proof. */
@@ -28,6 +28,9 @@ export interface TransportEvents {
   onMessage(message: Message): void;
   onStatus(from: MemberId, status: AgedStatus): void;
   onDigest(from: MemberId, digest: readonly DigestEntry[]): void;
+  onAges?(from: MemberId, ages: Ages): void;
+  /** The connection to this member has closed, or a new one to this address has failed. */
+  onMissed?(id: MemberId, address: string): void;
   /** Returns the answer. If it rejects, the caller gets the message. */
   onCall(from: MemberId, method: string, payload: unknown): Promise<unknown>;
   /** The same on a bulk connection. Bytes are sent unchanged. */
@@ -57,6 +60,8 @@ export interface TransportOptions {
   readonly onStranger?: (socket: SecureSocket, stranger: Stranger) => void;
   /** A silent connection stays open for at least so long. Absent: for some seconds. */
   readonly patienceMs?: () => number;
+  /** Idle connections are tested rarely then. Absent: never. */
+  readonly isAtRest?: () => boolean;
   /** Called about once a second. */
   readonly onLook?: () => void;
 }

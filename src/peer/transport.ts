@@ -16,15 +16,16 @@ import {
   type ConnectionLimits,
   DEFAULT_CONNECTION_LIMITS,
   LOOK_EVERY_MS,
-  parsePayload,
 } from "./connection.ts";
+import { deliver } from "./deliver.ts";
 import { dialMember, whoIs } from "./dial-member.ts";
 import type { Frame } from "./frame.ts";
 import { type Hello, PROTOCOL_VERSION, type Purpose } from "./hello.ts";
 import { isExpectedAt, type Link, needsDial, newLink, type PeerAddress, REDIAL_MS_MIN } from "./link.ts";
 import { LogLimiter } from "./log-limiter.ts";
+import { LookTimer } from "./look-timer.ts";
 import { MalformedError } from "./malformed.ts";
-import { decodeMessage, encodeMessage } from "./message-codec.ts";
+import { encodeMessage } from "./message-codec.ts";
 import {
   ALIVE_METHOD,
   isAlive,
@@ -35,7 +36,7 @@ import {
 } from "./other-disk.ts";
 import { PeerError } from "./peer-error.ts";
 import { type Credentials, listenSecurely, type SecureListener, type SecureSocket } from "./secure-socket.ts";
-import { type AgedStatus, type DigestEntry, parseAgedStatus, parseDigest } from "./status-codec.ts";
+import type { AgedStatus, Ages, DigestEntry } from "./status-codec.ts";
 import { strangerAt } from "./stranger.ts";
 import type { PeerProof, TransportOptions } from "./transport-options.ts";
 
@@ -90,7 +91,7 @@ export class PeerTransport implements Transport {
   #server: SecureListener | null = null;
   /** The bound port. Null before `listen()`. */
   #port: number | null = null;
-  #lookTimer: ReturnType<typeof setInterval> | null = null;
+  #lookTimer: LookTimer | null = null;
   #looks = 0;
   #isClosed = false;
 
@@ -123,7 +124,7 @@ export class PeerTransport implements Transport {
       );
     }
     this.#port = this.#server.port;
-    this.#lookTimer = setInterval(() => this.#look(), LOOK_EVERY_MS);
+    this.#lookTimer = new LookTimer(() => this.#look());
     return Promise.resolve(this.#port);
   }
 
@@ -187,13 +188,23 @@ export class PeerTransport implements Transport {
     }
   }
 
-  send(message: Message): void {
-    this.#route(message.to)?.sendRaft(encodeMessage(message), !ORDINARY.has(message.type));
+  /** @param ages only for a member that `takesAges`. */
+  send(message: Message, ages: Ages | null = null): void {
+    this.#route(message.to)?.sendRaft(encodeMessage(message), !ORDINARY.has(message.type), ages);
     const link = this.#links.get(message.to);
     if (link === undefined) return;
     const nowMs = performance.now();
     link.unansweredSinceMs ??= nowMs;
     if (nowMs - link.unansweredSinceMs >= UNANSWERED_MS) this.#probe(link);
+  }
+
+  takesAges(id: MemberId): boolean {
+    return this.#route(id)?.hello?.takesAges === true;
+  }
+
+  /** Call it when the thread is awake anyway. */
+  lookIfDue(): void {
+    this.#lookTimer?.offer();
   }
 
   sendStatus(to: MemberId, status: AgedStatus): void {
@@ -271,7 +282,8 @@ export class PeerTransport implements Transport {
   /** Closes everything. No callback is called afterwards. */
   close(): void {
     this.#isClosed = true;
-    if (this.#lookTimer !== null) clearInterval(this.#lookTimer);
+    this.#lookTimer?.stop();
+    this.#lookTimer = null;
     for (const link of this.#links.values()) this.#forget(link);
     for (const connection of [...this.#unlinked]) connection.close(null);
     for (const close of [...this.#openBulk]) close();
@@ -431,6 +443,7 @@ export class PeerTransport implements Transport {
       if (!needsDial(link)) return;
       this.#complain(link, reason);
       this.#lost(link, spentMs);
+      if (this.#isCurrent(link)) this.#options.events.onMissed?.(link.id, address);
     };
     const giveUp = dialMember({
       ...this.#dialOptions(link, "raft"),
@@ -510,7 +523,7 @@ export class PeerTransport implements Transport {
   #greeting(purpose: Purpose): Hello {
     const { disk } = this.#options;
     const facts = disk === undefined ? {} : { life: disk.life, logIndex: disk.logIndex() };
-    return { ...this.#hello, purpose, ...facts };
+    return { ...this.#hello, purpose, ...facts, takesAges: true };
   }
 
   /** The member cannot be reached: report that at once, and try again, soon at first. The time that an attempt took counts as pause. */
@@ -562,25 +575,12 @@ export class PeerTransport implements Transport {
     };
   }
 
-  #onFrame(connection: Connection, { kind, payload }: Frame): void {
-    const { events } = this.#options;
+  #onFrame(connection: Connection, frame: Frame): void {
     const from = connection.peerId;
     if (this.#doubted.has(connection)) return;
     if (this.#incomingBulk.get(from) === connection)
-      throw new MalformedError(`a ${kind} on a bulk connection`);
-    switch (kind) {
-      case "raft":
-        events.onMessage(decodeMessage(payload, from, this.#hello.memberId));
-        return;
-      case "status":
-        events.onStatus(from, parseAgedStatus(parsePayload(payload), from));
-        return;
-      case "digest":
-        events.onDigest(from, parseDigest(parsePayload(payload)));
-        return;
-      default:
-        throw new MalformedError(`a ${kind} where none can be`);
-    }
+      throw new MalformedError(`a ${frame.kind} on a bulk connection`);
+    deliver(frame, from, this.#hello.memberId, this.#options.events);
   }
 
   #onCall(connection: Connection, method: string, payload: unknown): Promise<unknown> {
@@ -618,11 +618,12 @@ export class PeerTransport implements Transport {
     this.#options.onLook?.();
     if (this.#server === null) this.#reopen();
     const patienceMs = this.#options.patienceMs?.() ?? 0;
+    const isAtRest = this.#options.isAtRest?.() ?? false;
     for (const link of this.#links.values()) {
       if (link.outgoing?.isAwaited === true) this.#probe(link);
-      link.outgoing?.look(patienceMs);
+      link.outgoing?.look(patienceMs, isAtRest);
     }
-    for (const connection of this.#unlinked) connection.look(patienceMs);
+    for (const connection of this.#unlinked) connection.look(patienceMs, isAtRest);
   }
 }
 

@@ -78,12 +78,17 @@ export class RaftNode {
   }
 
   /**
-   * One tick. After a long pause, deliver messages that wait in the sockets first, then tick once.
+   * One tick, or as many as `ticks`. After a long pause, deliver messages that wait in the sockets first, then tick once.
    *
    * @param trueTicks the ticks that really passed: a leader's authority ends with them.
    */
-  tick(trueTicks = 1): void {
-    this.#engine.tick(trueTicks);
+  tick(trueTicks = 1, ticks = 1): void {
+    this.#engine.tick(trueTicks, ticks);
+  }
+
+  /** Until a leader's next heartbeat is due. Null: this member does not lead. */
+  get ticksUntilBeat(): number | null {
+    return this.#engine.ticksUntilBeat;
   }
 
   receive(message: Message): void {
@@ -134,6 +139,11 @@ export class RaftNode {
   /** The connection to this member broke. */
   reportUnreachable(id: MemberId): void {
     this.#engine.reportUnreachable(id);
+  }
+
+  /** This member's process has ended, by proof. If it led, an election begins without a timeout. */
+  reportGone(id: MemberId): void {
+    this.#engine.reportGone(id);
   }
 
   /**

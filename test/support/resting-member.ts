@@ -48,7 +48,7 @@ function counted<Port>(clock: CountingClock, port: string, answers: Record<strin
 }
 
 export function consensusOf(name: string, clock: CountingClock): Consensus {
-  const listeners = new Set<() => void>();
+  const listeners = new Set<(isNews: boolean) => void>();
   const voters = STATE.members.map((each) => each.id);
   const consensus = {
     state: STATE,
@@ -68,13 +68,13 @@ export function consensusOf(name: string, clock: CountingClock): Consensus {
       const times = { heardAtMs: clock.nowMs(), statusAtMs: clock.nowMs() };
       return new Map([...OBSERVED].map(([each, seen]) => [each, { ...seen, ...times }]));
     },
-    onChange: (listener: () => void) => {
+    onChange: (listener: (isNews: boolean) => void) => {
       listeners.add(listener);
       return () => listeners.delete(listener);
     },
     publish: (_: MemberStatus) => {
       clock.count("statuses");
-      for (const listener of listeners) listener();
+      for (const listener of listeners) listener(false);
     },
     propose: async () => {
       clock.count("proposals");

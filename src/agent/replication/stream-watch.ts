@@ -6,10 +6,10 @@
 import type { Lsn } from "../../base/lsn.ts";
 import type { Patience } from "../../cluster/failover/patience.ts";
 import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts";
-import { type SeenUpstream, UNHEARD_MS } from "../../decision/replication/stream-ends.ts";
+import type { SeenUpstream } from "../../decision/replication/stream-ends.ts";
 
 /** After how long without a sign the port is asked, how often, and from when on the upstream is silent. */
-const NEAR = { askAfterMs: UNHEARD_MS, askEveryMs: 300, silentMs: 900, redialMs: 0 };
+const NEAR = { askEveryMs: 300, silentMs: 900, redialMs: 0 };
 const FAR = { askAfterMs: 4_000, askEveryMs: 1_000, silentMs: 6_000, redialMs: 10_000 };
 /** An answer, or WAL that was announced, gets this long to arrive. */
 const UNDER_WAY_MS = 200;
@@ -106,7 +106,7 @@ export class StreamWatch {
     const isStreaming = standby?.walReceiver?.status === "streaming";
     noteSigns(line, isStreaming ? standby : null, upstream, nowMs);
 
-    const times = upstream.isFar ? FAR : NEAR;
+    const times = upstream.isFar ? FAR : { ...NEAR, askAfterMs: patience.hearsayMs };
     const signlessMs = nowMs - line.signAtMs;
     const wantsSign = isStreaming
       ? line.lackingSinceMs === null &&

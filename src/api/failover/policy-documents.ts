@@ -142,12 +142,13 @@ export const TimingSchema = t.Object(
       minimum: 10,
       maximum: 60_000,
       description:
-        "How often the Raft leader sends a heartbeat. At most a fifth of `electionMsMin`, and a quarter of `suspectMs`",
+        "How often the Raft leader sends a heartbeat; with `isPatient` a group at rest has as few as two a second. At most a fifth of `electionMsMin`, and a quarter of `suspectMs`",
     }),
     electionMsMin: t.Integer({
       minimum: 50,
       maximum: 600_000,
-      description: "The shortest silence of the Raft leader after which a voter begins an election",
+      description:
+        "The shortest silence of the Raft leader after which a voter begins an election. The longer pause between heartbeats at rest is added, and a leader whose port refuses is not waited for",
     }),
     electionMsMax: t.Integer({
       minimum: 60,

@@ -125,7 +125,7 @@ export function describeScheduled(state: ClusterState): ScheduledSwitchoverDocum
   };
 }
 
-/** An ordinary failover is over by then: whoever followed advice meanwhile would only be in its way. */
+/** An ordinary failover is over by then: whoever followed advice meanwhile would only be in its way. `heldMs` counts no further. */
 const ADVICE_AFTER_MS = 5_000;
 
 /** What the leader reports, and what a person can do about it. */

@@ -9,6 +9,8 @@ import { REFUSAL_MS_MAX } from "../status/refusal.ts";
 export interface Patience {
   /** A host, or the network to it. */
   readonly hostMs: number;
+  /** A follower's word of another member, which has waited for two heartbeats. After that nothing ends, but the port is asked. */
+  readonly hearsayMs: number;
   /** A sync of a small file. */
   readonly diskMs: number;
   /** A postmaster that the kernel shows as stopped. */
@@ -27,6 +29,8 @@ export interface Patience {
   readonly leaseMs: number;
 }
 
+/** A leader tells of the others at least twice a second. */
+const HEARSAY_MS = 650;
 /** A debugger stops a postmaster for less. */
 const FROZEN_MS_MIN = 700;
 /** A shorter limit would replace busy servers. */
@@ -52,12 +56,31 @@ export function basisOf({
   return PROVEN.has(reason) ? "proof" : "silence";
 }
 
+/** Followers hear of each other through the leader, so what they know is up to twice as old. */
+const REST_BEAT_MS_MAX = 500;
+const BEATS_PER_PATIENCE = 13;
+
+/**
+ * How much later than `heartbeatMs` the next heartbeat comes while the Raft group is at rest. Each limit on the silence of a connected member
+ * that is shorter than the patience grows by as much.
+ */
+export function beatSlackMsOf({ heartbeatMs, suspectMs, isPatient }: Timing): number {
+  const restBeatMs = Math.min(Math.round(suspectMs / BEATS_PER_PATIENCE), REST_BEAT_MS_MAX);
+  return isPatient === true ? Math.max(0, restBeatMs - heartbeatMs) : 0;
+}
+
+/** From the last heartbeat of a leader that falls silent until an election has begun. */
+export function electionMsOf(timing: Timing): number {
+  return timing.electionMsMax + beatSlackMsOf(timing);
+}
+
 /**
  * For how long a Raft leader may hear no quorum. On busy hosts answers are late, and a leader that gives up for that renews no lease; nor
  * does the next one, whose answers are as late. The limit leaves most of the patience to an election, for a leader that is heard and deaf.
  */
-export function quorumMsOf({ electionMsMin, suspectMs, isPatient }: Timing): number {
-  return Math.max(electionMsMin, isPatient === true ? Math.round(suspectMs / 3) : 0);
+export function quorumMsOf(timing: Timing): number {
+  const { electionMsMin, suspectMs, isPatient } = timing;
+  return Math.max(electionMsMin + beatSlackMsOf(timing), isPatient === true ? Math.round(suspectMs / 3) : 0);
 }
 
 const CALM_MS_MIN = 500;
@@ -79,6 +102,7 @@ export function patienceOf(spec: ClusterSpec): Patience {
   const renewedMs = isPatient === true ? Math.max(suspectMs, diskStallMs) + RENEWAL_MS : null;
   return {
     hostMs: suspectMs,
+    hearsayMs: HEARSAY_MS + beatSlackMsOf(spec.timing),
     diskMs: diskStallMs,
     frozenMs: Math.max(FROZEN_MS_MIN, pauseMs),
     serverMs: Math.max(SERVER_MS_MIN, pauseMs, diskStallMs),

@@ -247,7 +247,7 @@ export function isLeased({ durability }: ClusterSpec): boolean {
 }
 
 export interface Timing {
-  /** The time between two heartbeats of the Raft leader. */
+  /** The time between two heartbeats of the Raft leader. With `isPatient` they are rarer at rest (`beatSlackMsOf`). */
   readonly heartbeatMs: number;
   /** A follower that hears nothing starts an election after a random time between these two. */
   readonly electionMsMin: number;

@@ -2,8 +2,8 @@
 
 /** Ten seconds of a leader's wake-ups. */
 const SAMPLES_MAX = 200;
-/** With fewer samples the 99th percentile means nothing. */
-const SAMPLES_MIN = 20;
+/** With fewer samples the second largest means nothing. A follower at rest has one for each status of its member. */
+const SAMPLES_MIN = 4;
 const WINDOW_MS = 10_000;
 
 interface Sample {

@@ -5,12 +5,15 @@
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { MemberStatus, Observation } from "../../cluster/observation.ts";
-import type { AgedStatus, DigestEntry } from "../../peer/status-codec.ts";
+import type { AgedStatus, DigestEntry, Repeat } from "../../peer/status-codec.ts";
+import { contentOf, isNews } from "./status-content.ts";
 
 interface Row {
   status: MemberStatus | null;
-  /** The status without its sequence number, to recognise changes. */
+  /** To recognise changes. Empty: the next status counts as changed. */
   content: string;
+  /** From this sequence number on all statuses are known to have said the same. */
+  since: number;
   statusAtMs: number;
   heardAtMs: number;
   /** By this member's own connection. */
@@ -29,6 +32,9 @@ export class ObservationBoard {
   #leaderId: MemberId | null = null;
   #version = 0;
   #news = 0;
+  #ownVersion = 0;
+  #ownNews = 0;
+  #sequences = 0;
 
   constructor(ownId: MemberId) {
     this.#ownId = ownId;
@@ -37,6 +43,16 @@ export class ObservationBoard {
   /** Grows with every change, except the times at which members were heard or repeated their status. */
   get version(): number {
     return this.#version;
+  }
+
+  /** `version` and `news` without this member's own statuses, which its main thread has already. */
+  get ofOthers(): { readonly version: number; readonly news: number } {
+    return { version: this.#version - this.#ownVersion, news: this.#news - this.#ownNews };
+  }
+
+  /** Grows whenever whoever has the last digest could no longer make the present one of `repeats`. */
+  get edition(): number {
+    return this.#version + this.#sequences;
   }
 
   /** How many members are known. */
@@ -70,22 +86,71 @@ export class ObservationBoard {
       row.pastBootIds.add(status.bootId);
       return false;
     }
-    const content = contentOf(status);
-    const isNew = content !== row.content;
-    const isNews = isNew && content.replace(MOVING, "") !== row.content.replace(MOVING, "");
     if (isOtherLife) {
       row.pastBootIds.add(row.status?.bootId ?? "");
       row.statusAtMs = 0;
     }
-    if (row.isPast) this.#version += 1;
+    // A status in between may have been another.
+    row.since = status.sequence;
+    this.#sequences += 1;
+    return this.#replace(row, status, contentOf(status), nowMs - ageMs);
+  }
+
+  /**
+   * A status by its age alone. It has the same effect as all of it.
+   *
+   * @returns as `takeStatus`. Null: the status that it repeats is not known here.
+   */
+  takeRepeat(
+    { memberId, bootId, since, sequence, statusAgeMs, heardAgeMs }: Repeat,
+    nowMs: number,
+  ): boolean | null {
+    const row = this.#rows.get(memberId);
+    if (row?.status == null) return null;
+    if (row.status.bootId === bootId ? row.status.sequence < since : !row.pastBootIds.has(bootId))
+      return null;
+    row.heardAtMs = Math.max(row.heardAtMs, nowMs - heardAgeMs);
+    if (row.status.bootId !== bootId || sequence < row.status.sequence) return false;
+    if (sequence === row.status.sequence) {
+      row.statusAtMs = Math.max(row.statusAtMs, nowMs - statusAgeMs);
+      return false;
+    }
+    const content = row.content || contentOf(row.status);
+    return this.#replace(row, { ...row.status, sequence }, content, nowMs - statusAgeMs);
+  }
+
+  #replace(row: Row, status: MemberStatus, content: string, atMs: number): boolean {
+    const isNew = content !== row.content;
+    const versions = Number(isNew || row.isPast);
+    const news = Number(row.isPast || isNews(row.content, content));
+    this.#version += versions;
+    this.#news += news;
+    if (status.memberId === this.#ownId) {
+      this.#ownVersion += versions;
+      this.#ownNews += news;
+    }
     row.status = status;
     row.isPast = false;
     row.content = content;
-    row.statusAtMs = Math.max(row.statusAtMs, nowMs - ageMs);
-    row.heardAtMs = Math.max(row.heardAtMs, nowMs - ageMs);
-    if (isNew) this.#version += 1;
-    if (isNews) this.#news += 1;
+    row.statusAtMs = Math.max(row.statusAtMs, atMs);
+    row.heardAtMs = Math.max(row.heardAtMs, atMs);
     return isNew;
+  }
+
+  /** A member's status by its age alone, in whole milliseconds. Null: it has none. */
+  repeatOf(memberId: MemberId, nowMs: number): Repeat | null {
+    const row = this.#rows.get(memberId);
+    if (row?.status == null) return null;
+    const { bootId, sequence } = row.status;
+    const statusAgeMs = Math.max(0, Math.ceil(nowMs - row.statusAtMs));
+    const heardAgeMs = memberId === this.#ownId ? 0 : Math.max(0, Math.ceil(nowMs - row.heardAtMs));
+    return { memberId, bootId, since: row.since, sequence, statusAgeMs, heardAgeMs };
+  }
+
+  /** This member's own status. Null: it has none yet. */
+  get own(): { readonly status: MemberStatus; readonly atMs: number } | null {
+    const row = this.#rows.get(this.#ownId);
+    return row?.status == null ? null : { status: row.status, atMs: row.statusAtMs };
   }
 
   /** The leader's knowledge of all members. This member knows its own status better. */
@@ -100,6 +165,7 @@ export class ObservationBoard {
       if (row.isConnectedThere !== isConnected) {
         row.isConnectedThere = isConnected;
         this.#version += 1;
+        this.#news += 1;
       }
     }
   }
@@ -156,7 +222,9 @@ export class ObservationBoard {
       if (ids.has(id) || id === this.#ownId) continue;
       this.#rows.delete(id);
       if (isConnectedHere) this.#row(id).isConnectedHere = true;
-      if (status !== null) this.#version += 1;
+      if (status === null) continue;
+      this.#version += 1;
+      this.#news += 1;
     }
   }
 
@@ -182,6 +250,7 @@ export class ObservationBoard {
       row = {
         status: null,
         content: "",
+        since: 0,
         statusAtMs: 0,
         heardAtMs: 0,
         isConnectedHere: false,
@@ -195,27 +264,6 @@ export class ObservationBoard {
   }
 }
 
-/** What changes with every status of a server that is written to. The leader decides by it, and the next regular digest tells the others. */
-const MOVING = /"(?:(?:written|flushed|received|replayed)Lsn|heldMs|bytesPerSecond)":\d+/g;
-
-/** The parts of a status that the leader should learn at once: not milliseconds and bytes that change all the time. */
-function contentOf({ lease, disks, checks, ...status }: MemberStatus): string {
-  return JSON.stringify({
-    ...status,
-    sequence: 0,
-    logIndex: 0,
-    lease: lease?.epoch ?? null,
-    disks: disks?.map(({ place, isFull, pendingMs }) => [place, isFull, slowSteps(pendingMs)]),
-    checks: checks && [
-      slowSteps(checks.connectionFailingMs),
-      slowSteps(checks.writeFailingMs),
-      slowSteps(checks.postmasterStoppedMs),
-      checks.lockWait,
-      checks.refusal && [checks.refusal.cause, slowSteps(checks.refusal.forMs)],
-    ],
-  });
-}
-
 /**
  * Statuses with a process counter are compared by it. For others the time must do, which can be wrong if a status waited for a frozen
  * process, because its age is from when it was sent.
@@ -223,12 +271,6 @@ function contentOf({ lease, disks, checks, ...status }: MemberStatus): string {
 function isEarlierLife({ life }: MemberStatus, row: Row, atMs: number): boolean {
   const known = row.status?.life;
   return life === undefined || known === undefined ? atMs < row.statusAtMs : life < known;
-}
-
-const SLOW_STEP_MS = 250;
-
-function slowSteps(durationMs: number | null): number {
-  return Math.floor((durationMs ?? 0) / SLOW_STEP_MS);
 }
 
 function isNewer(row: Row, status: MemberStatus): boolean {

@@ -5,8 +5,10 @@
  * needs enough pledges under both rules, so it does not matter when the primary's sessions notice the change. A step is settled only
  * once enough standbys of the new cohort have everything that the old rule may have acknowledged.
  */
+
 import type { MemberId } from "../../base/ids.ts";
 import { isCascaded, isInOtherZone, isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { beatSlackMsOf } from "../../cluster/failover/patience.ts";
 import { isNamedIn } from "../../cluster/failover/synchronous-standby-names.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { PrimaryStatus, StandbyConnection } from "../../cluster/observation.ts";
@@ -220,7 +222,8 @@ function isStalled(view: ClusterView, { commitWaitMs = null }: PrimaryStatus): b
 /** The standby is connected, but has not flushed missing WAL for a while; or its member has just fallen silent. */
 function isStuck(view: ClusterView, primary: PrimaryStatus, id: MemberId): boolean {
   const stuckMs = connectionOf(view, primary, id)?.stuckMs ?? 0;
-  return stuckMs >= STALL_MS || (isStalled(view, primary) && silentMs(view, id) >= STALL_MS);
+  const isSilent = silentMs(view, id) >= STALL_MS + beatSlackMsOf(view.state.spec.timing);
+  return stuckMs >= STALL_MS || (isStalled(view, primary) && isSilent);
 }
 
 /** The change between acknowledging alone under a lease and a quorum. `as-it-is`: no lease is involved. */

@@ -5,6 +5,7 @@
 
 import type { MemberId } from "../../base/ids.ts";
 import type { Position } from "../../base/lsn.ts";
+import { electionMsOf } from "../../cluster/failover/patience.ts";
 import { forecastReplay, type ReplayForecast } from "../../cluster/failover/replay-forecast.ts";
 import { mayDegrade } from "../../cluster/spec/spec.ts";
 import { type Cohort, type FailoverRecord, leaseMsOf, memberName, type Reign } from "../../cluster/state.ts";
@@ -162,7 +163,7 @@ function explainSuccession(
   }
   const { spec } = view.state;
   // Nobody reacts before there is a new leader, which is elected within this time.
-  const electionMs = leaderId === null || lost.has(leaderId) ? spec.timing.electionMsMax : 0;
+  const electionMs = leaderId === null || lost.has(leaderId) ? electionMsOf(spec.timing) : 0;
   const detectionMs = detectionOf(view, reign, leaderId, electionMs);
   // A lease is renewed all the time, so its end counts from the loss. A new leader counts from its election.
   const endsMs = needsLease(view.state)

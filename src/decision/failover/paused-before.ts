@@ -1,5 +1,6 @@
 /** For the history: when the pause of writes at a change of the primary begins and ends, as the leader sees it. */
 
+import { electionMsOf } from "../../cluster/failover/patience.ts";
 import { downForMs } from "../../cluster/failover/write-pause.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { Reign } from "../../cluster/state.ts";
@@ -25,14 +26,15 @@ export function pausedBeforeMs(
       downMs === null && isAway(primary.status) && (primary.status.featureLevel ?? 0) >= TELLS_DOWN_LEVEL;
     return isUnseen ? null : Math.round(Math.max(downMs ?? 0, detectionMs));
   }
-  const { electionMsMax, suspectMs } = view.state.spec.timing;
+  const { timing } = view.state.spec;
+  const electionMs = electionMsOf(timing);
   const silentMs = view.nowMs - primary.heardAtMs;
   // PostgreSQL may have outlived its member by days. Standbys notice the end of a stream within `suspectMs`.
-  const unstreamedMs = view.nowMs - (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) + suspectMs;
+  const unstreamedMs = view.nowMs - (view.streamedAtMs ?? Number.NEGATIVE_INFINITY) + timing.suspectMs;
   const sinceMs = Math.min(silentMs, unstreamedMs);
   // The judgement counts from this leader's election. Before that election nobody has looked, and the primary may have served.
-  if (downMs === null && sinceMs > detectionMs + electionMsMax) return null;
-  return Math.round(Math.max(downMs ?? 0, Math.min(sinceMs, detectionMs + electionMsMax)));
+  if (downMs === null && sinceMs > detectionMs + electionMs) return null;
+  return Math.round(Math.max(downMs ?? 0, Math.min(sinceMs, detectionMs + electionMs)));
 }
 
 function isAway({ postgres: { kind } }: MemberStatus): boolean {

@@ -67,7 +67,7 @@ function decideRemoval(
   return propose({ kind: "forget-member", memberId: id }, "member-removed");
 }
 
-/** Members repeat their status twice a second. An older one may be outdated. */
+/** A member looks every two seconds at least (`calmMsOf`), and its next answered heartbeat says so. An older status may be outdated. */
 const STATUS_MS_MAX = 5_000;
 
 /**

@@ -95,7 +95,7 @@ function whyLost(view: MemberView, source: Upstream, limitMs: number, nowMs: num
   const seen = memberAt(view, address);
   const nextId = following?.headId ?? reign?.primaryId;
   if (nextId === undefined || nextId === seen?.id) return null;
-  const hasOther = nextId === view.selfId || isHeard(view.observations.get(nextId), nowMs);
+  const hasOther = nextId === view.selfId || isHeard(view, view.observations.get(nextId), nowMs);
   const isSilent = nowMs - (seen?.observation?.heardAtMs ?? Number.NEGATIVE_INFINITY) >= limitMs;
   return hasOther && isSilent ? "its source's member is silent, while another server can be copied" : null;
 }

@@ -3,14 +3,12 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { isSameAddress } from "../../base/same-address.ts";
+import { patienceOf } from "../../cluster/failover/patience.ts";
 import { type Observation, servedAs, type WalSender } from "../../cluster/observation.ts";
 import { memberById, standbyNameOf } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { feederId, seenSource } from "../site/follow-source.ts";
 import { chooseUpstream } from "./choose-upstream.ts";
-
-/** A member's status comes in twice a second. */
-export const UNHEARD_MS = 650;
 
 /** The server that a standby streams from, or connects to. */
 export interface SeenUpstream {
@@ -39,7 +37,7 @@ export function seeUpstream(view: MemberView, nowMs: number): SeenUpstream | nul
   const theirs = seen.observation && servedAs(seen.observation.status.postgres);
   const lsn =
     theirs?.kind === "primary" ? theirs.writtenLsn : theirs?.kind === "standby" ? theirs.receivedLsn : null;
-  const isTold = lsn !== null && isHeard(seen.observation, nowMs);
+  const isTold = lsn !== null && isHeard(view, seen.observation, nowMs);
   return {
     address,
     isFar: false,
@@ -73,9 +71,15 @@ export function memberAt(
   return member === undefined ? null : { id: member.id, observation: observations.get(member.id) };
 }
 
-/** Its latest status is not overdue. */
-export function isHeard(observation: Observation | undefined, nowMs: number): observation is Observation {
-  return observation?.isConnected === true && nowMs - observation.heardAtMs < UNHEARD_MS;
+/** Word of it is not overdue. */
+export function isHeard(
+  { state }: Pick<MemberView, "state">,
+  observation: Observation | undefined,
+  nowMs: number,
+): observation is Observation {
+  return (
+    observation?.isConnected === true && nowMs - observation.heardAtMs < patienceOf(state.spec).hearsayMs
+  );
 }
 
 /** TCP backs off in each direction by itself, so WAL may arrive again long before the replies do. */
@@ -104,7 +108,7 @@ export function sendersInTheWay(
     if (postgres.standbys.some((each) => each.name === name)) return true;
     const member = state.members.find(({ id }) => standbyNameOf(state, id) === name);
     const seen = member === undefined ? undefined : observations.get(member.id);
-    if (!isHeard(seen, nowMs)) return false;
+    if (!isHeard(view, seen, nowMs)) return false;
     const theirs = seen.status.postgres;
     if (theirs.kind !== "standby") return theirs.kind === "stopped" || theirs.kind === "absent";
     // A receiver that is only silent stays while its replay is behind, and PostgreSQL would start no other before.

@@ -9,11 +9,30 @@ import type { EngineState } from "./state.ts";
 type VoteRequest = Extract<Message, { type: "pre-vote" | "vote" }>;
 type VoteResponse = Extract<Message, { type: "pre-vote-response" | "vote-response" }>;
 
-/** One tick of a member that does not lead. After the election timeout it asks whether it could win (Raft §5.2). */
-export function tickElection(state: EngineState): void {
-  state.quietTicks += 1;
-  state.electionElapsed += 1;
+/** Time passes for a member that does not lead. After the election timeout it asks whether it could win (Raft §5.2). */
+export function tickElection(state: EngineState, ticks: number): void {
+  state.quietTicks += ticks;
+  state.electionElapsed += ticks;
   if (state.electionElapsed >= state.patienceTicks && state.isPromotable) startPreVote(state);
+}
+
+/** The connection to the leader broke, so its silence is no rest. */
+export function endSlack(state: EngineState): void {
+  state.quietTicks = Math.max(0, state.quietTicks);
+  state.electionElapsed = Math.max(0, state.electionElapsed);
+}
+
+/**
+ * This member has proof that its leader's process has ended. It is loyal no more, and campaigns without a timeout. All voters learn that
+ * within a moment, so they take turns, a heartbeat apart, and the first waits until the others have their proof, too.
+ */
+export function giveUpLeader(state: EngineState): void {
+  const { heartbeatTicks, electionTicksMin } = state.timing;
+  const voters = votersOf(state.membership.latest.config);
+  const turn = voters.filter((id) => id !== state.leaderId && id < state.id).length;
+  state.leaderId = null;
+  state.quietTicks = Math.max(state.quietTicks, electionTicksMin);
+  state.electionElapsed = state.patienceTicks - Math.ceil((turn + 1 / 3) * heartbeatTicks);
 }
 
 /** Asks whether a campaign would succeed. An only voter knows that, and continues at once. */

@@ -4,6 +4,8 @@ import type { Random } from "../../base/random.ts";
 import type { StagedSnapshot, StoredRaft } from "../ports.ts";
 import { type ConfigAnswer, type ConfigTarget, changeConfig, leaveJoint } from "./config-change.ts";
 import {
+  endSlack,
+  giveUpLeader,
   handleVoteRequest,
   handleVoteResponse,
   isLoyal,
@@ -12,7 +14,7 @@ import {
   startVote,
   tickElection,
 } from "./election.ts";
-import { isActive, isCaughtUp } from "./followers.ts";
+import { beatTicks, isActive, isCaughtUp } from "./followers.ts";
 import { DEFAULT_LIMITS, type EngineLimits } from "./limits.ts";
 import { type LogReader, RaftLog } from "./log.ts";
 import { EMPTY_CONFIG, Membership } from "./membership.ts";
@@ -148,17 +150,17 @@ export class Engine {
   // --- Events in --------------------------------------------------------------------------------------------------
 
   /**
-   * One tick.
+   * One tick, or several.
    *
-   * @param trueTicks the ticks that really passed since the last call. The election timeout counts one: after a
+   * @param trueTicks the ticks that really passed since the last call. The election timeout counts `ticks`: after a
    *   pause, messages that wait in the sockets must be read first. A leader's authority counts all of them.
    */
-  tick(trueTicks = 1): void {
+  tick(trueTicks = 1, ticks = 1): void {
     this.#assertIdle();
     assert(trueTicks >= 1, "time passes between two ticks");
     const { role } = this.#state;
-    if (role.kind === "leader") tickLeader(this.#state, role, trueTicks);
-    else tickElection(this.#state);
+    if (role.kind === "leader") tickLeader(this.#state, role, trueTicks, ticks);
+    else tickElection(this.#state, ticks);
   }
 
   /** The single entry point for messages. Only here does a member take over a newer term (Raft §5.1). */
@@ -230,6 +232,13 @@ export class Engine {
     this.#assertIdle();
     const { role } = this.#state;
     if (role.kind === "leader") role.progress.get(id)?.unreachable();
+    else if (id === this.#state.leaderId) endSlack(this.#state);
+  }
+
+  /** This member's process has ended, by proof. A wrong report costs an election at most, and only if a quorum has one. */
+  reportGone(id: MemberId): void {
+    this.#assertIdle();
+    if (this.#state.role.kind === "follower" && id === this.#state.leaderId) giveUpLeader(this.#state);
   }
 
   /** Entries up to `floor` were removed from disk. */
@@ -284,6 +293,12 @@ export class Engine {
     // had acknowledged (etcd #14370).
     if (state.role.kind === "candidate") recordVote(state, state.id, true);
     else if (state.role.kind === "leader") advanceCommit(state, state.role);
+  }
+
+  /** Until a leader's next heartbeat is due. Null: this member does not lead. */
+  get ticksUntilBeat(): number | null {
+    const { role } = this.#state;
+    return role.kind === "leader" ? Math.max(1, beatTicks(this.#state, role) - role.heartbeatElapsed) : null;
   }
 
   get appliedIndex(): LogIndex {
@@ -435,8 +450,8 @@ export class Engine {
     const state = this.#state;
     assert(state.role.kind !== "leader", "a term has one leader");
     if (state.role.kind !== "follower" || state.leaderId !== from) becomeFollower(state, state.term, from);
-    state.quietTicks = 0;
-    state.electionElapsed = 0;
+    state.quietTicks = -state.slackTicks;
+    state.electionElapsed = -state.slackTicks;
   }
 
   #changedHard(): HardState | null {

@@ -1,5 +1,6 @@
 import { assert, defined } from "../../base/assert.ts";
 import type { LogIndex, MemberId } from "../../base/ids.ts";
+import { beatTicks } from "./followers.ts";
 import { next, previous } from "./log.ts";
 import type { Entry, Message } from "./message.ts";
 import type { Progress } from "./progress.ts";
@@ -19,25 +20,25 @@ type HeartbeatResponse = Extract<Message, { type: "heartbeat-response" }>;
 // --- The leader -------------------------------------------------------------------------------------------------
 
 /**
- * One tick of a leader: it steps down if it hears no quorum, and sends heartbeats when they are due.
+ * Time passes for a leader: it steps down if it hears no quorum, and sends heartbeats when they are due.
  *
  * @param trueTicks the ticks that really passed: after a long pause there may be another leader, so this one must not
  *   continue.
  */
-export function tickLeader(state: EngineState, leader: LeaderRole, trueTicks: number): void {
+export function tickLeader(state: EngineState, leader: LeaderRole, trueTicks: number, ticks: number): void {
   for (const progress of leader.progress.values()) progress.quietTicks += trueTicks;
   if (!hearsQuorum(state, leader)) {
     becomeFollower(state, state.term, null);
     return;
   }
   tickTransfer(state, leader, trueTicks);
-  leader.heartbeatElapsed += 1;
-  if (leader.heartbeatElapsed >= state.timing.heartbeatTicks) beat(state, leader);
+  leader.heartbeatElapsed += ticks;
+  if (leader.heartbeatElapsed >= beatTicks(state, leader)) beat(state, leader);
 }
 
 /** A leader that hears no quorum must step down (CheckQuorum, thesis §6.2). */
 function hearsQuorum(state: EngineState, leader: LeaderRole): boolean {
-  const { electionTicksMin, quorumTicks = electionTicksMin } = state.timing;
+  const { quorumTicks = state.activeTicks } = state.timing;
   const isHeard = (id: MemberId) => (leader.progress.get(id)?.quietTicks ?? quorumTicks) < quorumTicks;
   return hasQuorum(state.membership.latest.config, (id) => id === state.id || isHeard(id));
 }

@@ -19,8 +19,13 @@ export interface Timing {
   readonly electionTicksMin: number;
   /** Members choose their election timeout at random up to this value, so that they do not all campaign at once. */
   readonly electionTicksMax: number;
-  /** A leader that hears no quorum for this long steps down. No read relies on that. Absent: `electionTicksMin`. */
+  /** A leader that hears no quorum for this long steps down. No read relies on that. Absent: `activeTicks`. */
   readonly quorumTicks?: number;
+  /**
+   * While every follower has everything and answers, heartbeats are so much further apart. A follower waits so much longer for a leader to
+   * which it is connected. Absent: 0.
+   */
+  readonly slackTicks?: number;
 }
 
 export interface LeaderRole {
@@ -79,7 +84,7 @@ export class EngineState {
   leaderId: MemberId | null = null;
   /**
    * Ticks since a leader was last heard. It starts at 0, although none was heard: a member that has just started may
-   * have heard a leader right before it stopped.
+   * have heard a leader right before it stopped. Both counts are negative while the slack lasts.
    */
   quietTicks = 0;
   /** Ticks since the election timeout was last reset, by a leader's message or by a vote that this member gave. */
@@ -116,6 +121,15 @@ export class EngineState {
     this.term = start.hard.term;
     this.vote = start.hard.vote;
     this.resetPatience();
+  }
+
+  get slackTicks(): number {
+    return this.timing.slackTicks ?? 0;
+  }
+
+  /** A follower that has been quiet for less counts as heard. */
+  get activeTicks(): number {
+    return this.timing.electionTicksMin + this.slackTicks;
   }
 
   /** Every member's vote counts, but only voters may campaign. */

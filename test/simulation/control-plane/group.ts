@@ -13,7 +13,7 @@ import type {
   FollowerStatus,
   ProposeResult,
 } from "../../../src/cluster/consensus.ts";
-import { quorumMsOf } from "../../../src/cluster/failover/patience.ts";
+import { beatSlackMsOf, quorumMsOf } from "../../../src/cluster/failover/patience.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { endMember, type Host, isAlive } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
@@ -39,6 +39,7 @@ export class Group {
   readonly #invariants: Invariants;
   readonly #sabotage: LeaderSabotage;
   #term = 0;
+  #beat: { readonly process: MemberProcess; readonly news: number; readonly atMs: number } | null = null;
   /** Whose process leads in truth; another life of it does not lead any more. */
   #leading: MemberProcess | null = null;
   #pending: readonly Pending[] = [];
@@ -115,9 +116,24 @@ export class Group {
       process.enter(() => process.consensus.lookAtConnections());
       if (!process.consensus.isLeading) continue;
       this.#checkQuorum(host, process);
-      if (process.consensus.isLeading) this.#heartbeat(host, process);
+      if (process.consensus.isLeading && !this.#isResting(host, process)) this.#heartbeat(host, process);
     }
     if (this.isLed) this.#attend();
+  }
+
+  /** While everybody is reached and has everything, heartbeats are as rare as the product's, and each tells of the others. */
+  #isResting(leader: Host, process: MemberProcess): boolean {
+    const { nowMs, end } = this.#world;
+    const isAtRest = this.followersOf(leader).every(
+      ({ isActive, matchIndex }) => isActive && matchIndex === end,
+    );
+    const { news } = process.board;
+    const slackMs = beatSlackMsOf(process.consensus.state.spec.timing);
+    const last = this.#beat;
+    if (isAtRest && last?.process === process && last.news === news && nowMs - last.atMs < slackMs)
+      return true;
+    this.#beat = { process, news, atMs: nowMs };
+    return false;
   }
 
   #attend(): void {

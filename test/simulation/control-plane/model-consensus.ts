@@ -14,6 +14,7 @@ import type {
   ProposeResult,
   RaftStatus,
 } from "../../../src/cluster/consensus.ts";
+import { beatSlackMsOf } from "../../../src/cluster/failover/patience.ts";
 import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { DigestEntry } from "../../../src/peer/status-codec.ts";
@@ -45,13 +46,14 @@ export class ModelConsensus implements Consensus {
   readonly #group: Group;
   readonly #host: Host;
   readonly #process: MemberProcess;
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Map<(isNews: boolean) => void, boolean>();
   #term = 0;
   #leaderId: MemberId | null = null;
   #ledAtMs = 0;
   #leadingSinceMs: number | null = null;
   #status: { readonly status: MemberStatus; readonly atMs: number } | null = null;
   #told = "";
+  #toldVersion = -1;
   #kept: ClusterState["members"] = [];
   /** Sabotage: counts what came in, of whatever life. */
   #trusted = 0;
@@ -104,18 +106,19 @@ export class ModelConsensus implements Consensus {
     return new Map(seen.map((each) => [each.status.memberId, each]));
   }
 
-  onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
+  onChange(listener: (isNews: boolean) => void, hearsMoves = false): () => void {
+    this.#listeners.set(listener, hearsMoves);
     return () => this.#listeners.delete(listener);
   }
 
   /** Tells whoever listens, if anything is new. */
-  changed(): void {
-    const { known } = this.#host;
-    const told = `${known} ${this.#process.board.version} ${this.#term} ${this.#leaderId} ${this.#leadingSinceMs}`;
-    if (told === this.#told) return;
-    this.#told = told;
-    for (const listener of this.#listeners) listener();
+  changed(isOwnStatus = false): void {
+    const { news, version } = this.#process.board;
+    const told = `${this.#host.known} ${news} ${this.#term} ${this.#leaderId} ${this.#leadingSinceMs}`;
+    const [isNews, hasMoved] = [told !== this.#told, version !== this.#toldVersion];
+    [this.#told, this.#toldVersion] = [told, version];
+    for (const [listener, hearsMoves] of this.#listeners)
+      if (isNews || isOwnStatus || (hasMoved && hearsMoves)) listener(isNews);
   }
 
   // --- Who leads -----------------------------------------------------------------------------------------------------
@@ -156,7 +159,8 @@ export class ModelConsensus implements Consensus {
 
   heartbeat(): Heartbeat {
     const { chance } = this.#world;
-    const digest = chance.is(0.5) ? this.#process.board.digest(this.#world.hostMs(this.#host)) : [];
+    const isRare = beatSlackMsOf(this.state.spec.timing) > 0;
+    const digest = isRare || chance.is(0.5) ? this.#process.board.digest(this.#world.hostMs(this.#host)) : [];
     return { leader: this.#host, term: this.#term, upTo: this.#host.known, digest };
   }
 
@@ -226,7 +230,7 @@ export class ModelConsensus implements Consensus {
     this.#process.board.takeStatus(this.#host.id, { status, ageMs: 0 }, nowMs);
     const leader = this.#world.hosts.find(({ id }) => id === this.#leaderId);
     if (leader !== undefined && leader !== this.#host) this.#say(leader);
-    this.changed();
+    this.changed(true);
   }
 
   /** Says its newest status to another member; on its way it may be slow, and be overtaken. */

@@ -102,7 +102,12 @@ export function drawSwarm(seed: number, random: SeededRandom): Swarm {
     voterCountAtStart: isGrown ? voterCountMax : 1,
     voterCountMax,
     learnerCountMax: random.pick([0, 0, 1, 2]) ?? 0,
-    timing: { heartbeatTicks, electionTicksMin, electionTicksMax: electionTicksMin + random.integer(6, 12) },
+    timing: {
+      heartbeatTicks,
+      electionTicksMin,
+      electionTicksMax: electionTicksMin + random.integer(6, 12),
+      slackTicks: seed % 3 === 0 ? electionTicksMin - heartbeatTicks : 0,
+    },
     limits: random.chance(60)
       ? tinyLimits(random)
       : { trailingEntries: random.integer(0, 30), compactEveryEntries: random.integer(5, 40) },

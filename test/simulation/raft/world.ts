@@ -204,7 +204,19 @@ export class World implements Surroundings, NetworkUser, Victims, Workshop, Stre
     this.note(() => `${member.id} ${losesPower ? "loses its power" : "is killed"}`);
     member.end();
     if (losesPower) this.#losePower(member);
+    else this.#refuse(member);
     this.#comeBack(member, downUnits);
+  }
+
+  /** The host of a killed process closes its connections, and refuses new ones. Behind a proxy only the first is seen. */
+  #refuse({ id }: Member): void {
+    const isProxied = this.swarm.seed % 4 === 0;
+    for (const other of this.#list) {
+      other.hear(`loses its connection to ${id}`, (node) => {
+        node.reportUnreachable(id);
+        if (!isProxied) node.reportGone(id);
+      });
+    }
   }
 
   lose(member: Member): boolean {

@@ -23,7 +23,7 @@ export const TIMING = { heartbeatTicks: 2, electionTicksMin: 10, electionTicksMa
 export type MessageOf<Type extends Message["type"]> = Message & { readonly type: Type };
 
 export interface BenchOptions {
-  readonly timing?: { readonly quorumTicks: number };
+  readonly timing?: { readonly quorumTicks?: number; readonly slackTicks?: number };
   readonly id?: MemberId;
   readonly voters?: readonly MemberId[];
   readonly learners?: readonly MemberId[];

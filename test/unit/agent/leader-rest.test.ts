@@ -1,5 +1,7 @@
 import { expect, test } from "bun:test";
 import { LeaderRest } from "../../../src/agent/leader-rest.ts";
+import { calmMsOf } from "../../../src/cluster/failover/patience.ts";
+import { NEW_CLUSTER_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideCluster } from "../../../src/decision/decide-cluster.ts";
 import { clusterState, clusterView, NOW_MS, primary, standby } from "../../support/situation.ts";
@@ -28,4 +30,24 @@ test("the leader sleeps until a member could have been silent for half of the ti
 
 test("it does not rest after a change of the cluster state", () => {
   expect(pauseMs(100, clusterState())).toBeNull();
+});
+
+test("with a patient timing it sleeps through a look and through a note of the log, unless a member is not connected", () => {
+  const state = clusterState({ spec: { ...STATE.spec, timing: NEW_CLUSTER_SPEC.timing } });
+  const calmMs = calmMsOf(state.spec.timing);
+  const rest = new LeaderRest();
+  const viewOf = (state: ClusterState, isConnected = true) =>
+    clusterView(state, {
+      m1: { postgres: primary(1, ["m2", "m3"]) },
+      m2: { postgres: standby() },
+      m3: { postgres: standby(), isConnected },
+    });
+  const steady = decideCluster(viewOf(state));
+  rest.pauseMs({ ...viewOf(state), nowMs: NOW_MS - 60_000 }, steady);
+  rest.pauseMs(viewOf(state), { ...steady, reason: "log-noted" });
+  const noted = { ...state };
+  expect(rest.pauseMs(viewOf(noted), steady)).toBeGreaterThan(2 * calmMs);
+  expect([1, 2].map((looks) => rest.sleepsThrough(NOW_MS + looks * calmMs))).toEqual([true, false]);
+  expect(rest.pauseMs(viewOf(noted, false), steady)).toBe(500);
+  expect(rest.sleepsThrough(NOW_MS)).toBe(false);
 });

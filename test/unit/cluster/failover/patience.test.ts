@@ -17,7 +17,8 @@ test("lan has the times that were released", () => {
 
 test.each([1_000, 6_500, 60_000])("no limit is shorter than a patience of %d ms", (suspectMs) => {
   const patience = patienceOf({ ...NEW_CLUSTER_SPEC, timing: { ...NEW_CLUSTER_SPEC.timing, suspectMs } });
-  expect(Object.entries(patience).filter(([, ms]) => ms < suspectMs)).toEqual([]);
+  const { hearsayMs: _endsNothing, ...limits } = patience;
+  expect(Object.entries(limits).filter(([, ms]) => ms < suspectMs)).toEqual([]);
 });
 
 test("the limit for disks reaches all that a stalled disk stops, and no dead host", () => {

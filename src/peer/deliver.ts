@@ -1,0 +1,33 @@
+/** Turns a frame of another member into its event. */
+import type { MemberId } from "../base/ids.ts";
+import { parsePayload } from "./connection.ts";
+import type { Frame } from "./frame.ts";
+import { MalformedError } from "./malformed.ts";
+import { decodeMessage } from "./message-codec.ts";
+import { parseAgedStatus, parseAges, parseDigest } from "./status-codec.ts";
+import type { TransportEvents } from "./transport-options.ts";
+
+/** @throws {MalformedError} if the frame is not what its kind says. */
+export function deliver(
+  { kind, payload }: Frame,
+  from: MemberId,
+  to: MemberId,
+  events: TransportEvents,
+): void {
+  switch (kind) {
+    case "raft":
+      events.onMessage(decodeMessage(payload, from, to));
+      return;
+    case "status":
+      events.onStatus(from, parseAgedStatus(parsePayload(payload), from));
+      return;
+    case "digest":
+      events.onDigest(from, parseDigest(parsePayload(payload)));
+      return;
+    case "ages":
+      events.onAges?.(from, parseAges(parsePayload(payload)));
+      return;
+    default:
+      throw new MalformedError(`a ${kind} where none can be`);
+  }
+}

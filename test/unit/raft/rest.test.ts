@@ -1,0 +1,79 @@
+import { describe, expect, test } from "bun:test";
+import { Bench, id, M1, M2, M3, TIMING } from "../../support/consensus/raft-bench.ts";
+import { RaftGroup } from "../../support/consensus/raft-group.ts";
+
+const { heartbeatTicks, electionTicksMin, electionTicksMax } = TIMING;
+const timing = { slackTicks: 12 };
+const REST_TICKS = heartbeatTicks + timing.slackTicks;
+const PRE_VOTE = { type: "pre-vote", last: id(9, 9), isTransfer: false } as const;
+
+const resting = (count = 3) => RaftGroup.of(count, { timing }).elect(M1);
+
+/** How many ticks pass until this member sends that. */
+function ticksUntil(bench: Bench, type: "heartbeat" | "pre-vote"): number {
+  bench.take();
+  let ticks = 0;
+  for (; !bench.hasSent(type) && ticks < 100; ticks += 1) bench.tick();
+  return ticks;
+}
+
+describe("a group at rest", () => {
+  test("beats rarely, and keeps its leader although that is longer than the shortest election timeout", () => {
+    const group = resting();
+    expect(ticksUntil(group.member(M1), "heartbeat")).toBe(REST_TICKS);
+    group.exchange().tick(20 * REST_TICKS);
+    expect(group.roles).toEqual(["m1 leader 1", "m2 follower 1", "m3 follower 1"]);
+    expect(group.member(M1).status.followers.map(({ isCaughtUp }) => isCaughtUp)).toEqual([true, true]);
+  });
+
+  test.each<[string, (group: RaftGroup) => unknown]>([
+    ["an entry is not acknowledged", (group) => group.member(M1).propose("a")],
+    ["a connection broke", (group) => group.member(M1).engine.reportUnreachable(M3)],
+    ["the leadership is being transferred", (group) => group.member(M1).engine.transferLeadership(M2)],
+    ["an answer is missing", (group) => group.isolate(M3).tick(2 * REST_TICKS)],
+  ])("beats quickly when %s", (_, disturb) => {
+    const group = resting();
+    disturb(group);
+    expect(ticksUntil(group.member(M1), "heartbeat")).toBeLessThanOrEqual(heartbeatTicks);
+  });
+
+  test("a follower waits longer only while it is connected, and only for its first election", () => {
+    const group = resting();
+    expect(ticksUntil(group.member(M2), "pre-vote")).toBe(timing.slackTicks + electionTicksMax);
+    expect(ticksUntil(group.member(M2), "pre-vote")).toBe(electionTicksMax);
+    group.member(M3).engine.reportUnreachable(M1);
+    expect(ticksUntil(group.member(M3), "pre-vote")).toBe(electionTicksMax);
+  });
+});
+
+describe("a leader that is gone by proof", () => {
+  test.each([3, 5, 7])("is replaced within a heartbeat, in the next term: %d voters", (count) => {
+    const group = resting(count).isolate(M1);
+    for (const { engine } of group.all) engine.reportGone(M1);
+    group.tick(heartbeatTicks);
+    expect(group.member(M2).status).toMatchObject({ role: "leader", term: 2 });
+    group.tick(2 * electionTicksMax);
+    expect(group.member(M3).status).toMatchObject({ leaderId: M2, term: 2 });
+  });
+
+  test("is replaced by the second in turn if the first lacks an entry", () => {
+    const group = resting().cut(M1, M2);
+    group.member(M1).propose("a");
+    group.exchange().isolate(M1);
+    for (const { engine } of group.all) engine.reportGone(M1);
+    expect(group.tick(2 * heartbeatTicks).member(M3).status).toMatchObject({ role: "leader", term: 2 });
+  });
+
+  test("stays if only one member believes so", () => {
+    const group = resting().cut(M1, M2);
+    group.member(M2).engine.reportGone(M1);
+    expect(group.tick(5 * electionTicksMax).member(M1).status).toMatchObject({ role: "leader", term: 1 });
+  });
+
+  test("the end of another member frees nobody of its loyalty", () => {
+    const bench = new Bench({ term: 1 }).heartbeat(M2, 1);
+    bench.engine.reportGone(M3);
+    bench.tick(electionTicksMin - 1).take();
+    expect(bench.receive(M3, 2, PRE_VOTE).take()).toEqual([]);
+  });
+});
