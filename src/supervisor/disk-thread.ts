@@ -310,7 +310,7 @@ class DiskWork {
    */
   #endsIfCovered(): boolean {
     const { lock, paths, log } = this.#taken;
-    if (!this.#isCovered && this.#supervisor.server === null && lock.isCovered()) {
+    if (!this.#isCovered && !this.#supervisor.hasServer && lock.isCovered()) {
       log.warn("supervisor.directory-covered", { directory: paths.stateDirectory });
       this.#isCovered = true;
       tell({ kind: "covered" });

@@ -37,7 +37,6 @@ import { PoolerKeeper } from "./pooler/pooler-keeper.ts";
 import { Postmaster, type PostmasterExit, type RunningPostmaster } from "./postmaster.ts";
 import type { StopLimit } from "./process/fast-stop.ts";
 import { LOG_BYTES_MAX, LogRotation } from "./process/log-rotation.ts";
-import { processState } from "./process/process-table.ts";
 import type { Programs } from "./programs.ts";
 import { Cloning } from "./replication/cloning.ts";
 import { ReplayStops } from "./replication/replay-stop.ts";
@@ -256,7 +255,7 @@ export class Supervisor {
         !this.#postmaster.commitsNoMore &&
         !isStandby(paths.dataDirectory),
       isPledged: (epoch) => epoch <= fencing.current.pledgedEpoch,
-      onReigning: ({ durationMs }) => options.memberGuard?.consider(durationMs),
+      onReigning: ({ durationMs }, restedMs) => options.memberGuard?.consider(durationMs, restedMs),
       onLease: options.front.onLease,
       onEnded: (epoch) => options.onEvent({ kind: "lease-ended", epoch }),
     });
@@ -291,11 +290,8 @@ export class Supervisor {
     this.#spare.removeAside();
   }
 
-  /** Names the PostgreSQL that runs; null: none does, or it was stopped by a signal. */
-  get server(): string | null {
-    const { running } = this.#postmaster;
-    const isAwake = running !== null && processState(running.pid) !== "stopped";
-    return isAwake ? `${running.pid} ${running.startTicks}` : null;
+  get hasServer(): boolean {
+    return this.#postmaster.running !== null;
   }
 
   /** For health checks without the member. */

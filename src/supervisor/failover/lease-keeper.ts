@@ -1,6 +1,7 @@
 import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import type { Postmaster } from "../postmaster.ts";
+import { HostAlarm } from "../process/host-alarm.ts";
 import type { HostTime } from "../process/host-time.ts";
 import type { SupervisorReport } from "../socket/protocol.ts";
 import { RequestRefused } from "../socket/refused.ts";
@@ -18,8 +19,8 @@ export interface LeaseKeeperOptions {
   readonly isPrimary: () => boolean;
   /** This epoch was pledged away: its lease is not extended, and no server is promoted in it. */
   readonly isPledged: (epoch: Epoch) => boolean;
-  /** Called often while PostgreSQL is primary under a lease. */
-  readonly onReigning: (lease: Lease) => void;
+  /** Called often while PostgreSQL is primary under a lease. `restedMs`: for so long before, it was not meant to be called. */
+  readonly onReigning: (lease: Lease, restedMs: number) => void;
   /** The lease under which PostgreSQL is primary, or null. Told at each change, before any file is touched for it. */
   readonly onLease: (lease: Lease | null) => void;
   /** The lease has ended, and so has the PostgreSQL that needed it. */
@@ -27,10 +28,12 @@ export interface LeaseKeeperOptions {
 }
 
 const TICK_MS = 20;
+/** For this part of a lease after its stamp there is nothing to do: the next extension comes sooner, and a silent member is borne longer. */
+const REST_SHARE = 1 / 6;
 
 /**
- * Enforces the lease, even if the member hangs: PostgreSQL is stopped before the lease ends. The end is checked in ticks by the host's
- * own time, because a timer alone would miss the time of a suspended host.
+ * Enforces the lease, even if the member hangs: PostgreSQL is stopped before the lease ends. The end is checked by the host's own time,
+ * in ticks that begin when an extension is overdue.
  */
 export class LeaseKeeper {
   readonly #options: LeaseKeeperOptions;
@@ -39,7 +42,11 @@ export class LeaseKeeper {
   /** PostgreSQL is primary under the lease, or was when it was given. */
   #isReigning = false;
   #isEnding = false;
-  #timer: Timer | null = null;
+  #isTicking = false;
+  /** The last time without ticks, by the host's time. */
+  #rest = { fromMs: 0, untilMs: 0 };
+  #tickedAtMs = 0;
+  readonly #alarm = new HostAlarm(() => this.#tickAndWait());
 
   /** Continues with the lease of an earlier supervisor of this boot. */
   constructor(options: LeaseKeeperOptions) {
@@ -102,7 +109,10 @@ export class LeaseKeeper {
     this.#lease = lease;
     this.#isReigning = isReigning;
     this.#tell();
-    this.#startTicking();
+    this.#rest = { fromMs: hostTime.nowMs(), untilMs: lease.untilMs - lease.durationMs * (1 - REST_SHARE) };
+    this.#isTicking = true;
+    // At once: the watchdog device is fed only while much of the lease is left.
+    this.#tickAndWait();
     if (isKnown) this.#keep();
     else await this.#file.keep(this.#kept());
   }
@@ -149,6 +159,9 @@ export class LeaseKeeper {
     // Force would only cost the last checkpoint, as when all hosts end together and the majority goes first.
     if (postmaster.commitsNoMore) this.reignIsOver();
     const nowMs = hostTime.nowMs();
+    const { fromMs, untilMs } = this.#rest;
+    const restedMs = Math.max(0, Math.min(nowMs, untilMs) - Math.max(fromMs, this.#tickedAtMs));
+    this.#tickedAtMs = nowMs;
     if (nowMs >= stopsAtMs(lease) && !this.#isEnding) {
       this.#end(lease, nowMs).catch((error: unknown) => {
         log.error("supervisor.lease.not-ended", { epoch: lease.epoch, error: String(error) });
@@ -157,18 +170,30 @@ export class LeaseKeeper {
     if (this.#isEnding) return true;
     if (this.#isReigning) {
       if (watchdog.arm(lease.durationMs)) watchdog.keep(lease.untilMs - nowMs);
-      onReigning(lease);
+      onReigning(lease, restedMs);
     }
     return false;
   }
 
+  /** The member has ended, so no extension is to be expected. */
+  endRest(): void {
+    this.#rest = { ...this.#rest, untilMs: Math.min(this.#rest.untilMs, this.#options.hostTime.nowMs()) };
+    if (this.#isTicking) this.#tickAndWait();
+  }
+
   stopTicking(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
-    this.#timer = null;
+    this.#isTicking = false;
+    this.#alarm.clear();
   }
 
   #startTicking(): void {
-    this.#timer ??= setInterval(() => this.tick(), TICK_MS);
+    this.#isTicking = true;
+    this.#alarm.setIn(TICK_MS);
+  }
+
+  #tickAndWait(): void {
+    this.#alarm.setIn(Math.max(TICK_MS, this.#rest.untilMs - this.#options.hostTime.nowMs()));
+    this.tick();
   }
 
   #requireStanding(epoch: Epoch): Lease {

@@ -6,6 +6,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { childrenOf, type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
 import { type Lease, stopsAtMs, stopTimes } from "../failover/lease.ts";
+import { HostAlarm } from "../process/host-alarm.ts";
 import type { HostTime } from "../process/host-time.ts";
 import { onProcessEnd } from "../process/process-end.ts";
 import { isSameProcess, killProcess, processState, processTitle } from "../process/process-table.ts";
@@ -22,7 +23,7 @@ export interface ServerGuardOptions {
 
 /** How long the disk thread has to tell of an end, or to carry out a stop. */
 const GRACE_MS = 250;
-/** A timer does not count the time of a suspended host, so the host's own time is read this often. */
+/** Under a lease that is over, a server may still come. */
 const LEASE_LOOK_MS = 100;
 
 export class ServerGuard {
@@ -31,7 +32,7 @@ export class ServerGuard {
   #unwatch: (() => void) | null = null;
   #endTimer: Timer | undefined;
   #lease: Lease | null = null;
-  #leaseTimer: Timer | undefined;
+  readonly #leaseAlarm = new HostAlarm(() => this.#lookAtLease());
   /** The server that is being ended because its lease is over. */
   #expired: StartedProcess | null = null;
   #advancedAtMs = Number.NEGATIVE_INFINITY;
@@ -102,13 +103,14 @@ export class ServerGuard {
   }
 
   #lookAtLease(): void {
-    clearTimeout(this.#leaseTimer);
     const [lease, server] = [this.#lease, this.#server];
-    if (lease === null) return;
+    if (lease === null) {
+      this.#leaseAlarm.clear();
+      return;
+    }
     const nowMs = this.#options.hostTime.nowMs();
     const leftMs = stopsAtMs(lease) - nowMs;
-    const delayMs = leftMs > 0 ? Math.min(leftMs, LEASE_LOOK_MS) : LEASE_LOOK_MS;
-    this.#leaseTimer = setTimeout(() => this.#lookAtLease(), delayMs);
+    this.#leaseAlarm.setIn(leftMs > 0 ? leftMs : LEASE_LOOK_MS);
     if (leftMs > 0 || server === null || server === this.#expired) return;
     this.#expired = server;
     const { fastMs, immediateMs } = stopTimes(lease, nowMs);

@@ -12,6 +12,8 @@ const SYMBOLS = {
   ioctl: { args: [FFIType.i32, FFIType.u64, FFIType.ptr], returns: FFIType.i32 },
   adjtimex: { args: [FFIType.ptr], returns: FFIType.i32 },
   clock_gettime: { args: [FFIType.i32, FFIType.ptr], returns: FFIType.i32 },
+  timerfd_create: { args: [FFIType.i32, FFIType.i32], returns: FFIType.i32 },
+  timerfd_settime: { args: [FFIType.i32, FFIType.i32, FFIType.ptr, FFIType.ptr], returns: FFIType.i32 },
   waitpid: { args: [FFIType.i32, FFIType.ptr, FFIType.i32], returns: FFIType.i32 },
   waitid: { args: [FFIType.i32, FFIType.u32, FFIType.ptr, FFIType.i32], returns: FFIType.i32 },
   socket: { args: [FFIType.i32, FFIType.i32, FFIType.i32], returns: FFIType.i32 },
@@ -103,6 +105,22 @@ export function hostUptimeMs(): number {
     throw new Error("this kernel has no CLOCK_BOOTTIME");
   const [seconds = 0n, nanoseconds = 0n] = timespec;
   return Number(seconds) * 1_000 + Number(nanoseconds) / 1e6;
+}
+
+const TFD_CLOEXEC = 0o2000000;
+const itimerspec = new BigInt64Array(4);
+
+/** A descriptor that becomes readable at the time of `setAlarm`, by the clock of `hostUptimeMs`. Null: none is to be had. */
+export function openAlarm(): number | null {
+  const fileDescriptor = libc.symbols.timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC);
+  return fileDescriptor >= 0 ? fileDescriptor : null;
+}
+
+/** @param delayMs 0: never. @returns whether it is set. */
+export function setAlarm(fileDescriptor: number, delayMs: number): boolean {
+  const wholeMs = BigInt(Math.ceil(delayMs));
+  itimerspec.set([0n, 0n, wholeMs / 1_000n, (wholeMs % 1_000n) * 1_000_000n]);
+  return libc.symbols.timerfd_settime(fileDescriptor, 0, ptr(itimerspec), null) === 0;
 }
 
 /** More than `struct timex` takes. All zero: nothing is to be set. */

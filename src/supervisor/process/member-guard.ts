@@ -4,6 +4,7 @@ import type { Clock } from "../../base/clock.ts";
 import { LENT_KEY_VARIABLE } from "../../base/lent-key.ts";
 import type { Log } from "../../base/log.ts";
 import type { StartedProcess } from "../../outside/own-processes.ts";
+import { onProcessEnd } from "./process-end.ts";
 import { isSameProcess, killProcess, mainThreadOf } from "./process-table.ts";
 
 export interface MemberGuardOptions {
@@ -31,6 +32,7 @@ export interface StartedMember extends StartedProcess {
 const SILENCE_SHARE = 1 / 5;
 /** If this process itself paused longer than this, it cannot say who was silent. */
 const OWN_PAUSE_MS = 200;
+const JUST_HEARD_MS = 5;
 /** How long a service manager has to start the next member. */
 const OTHERS_START_SHARE = 1 / 16;
 const OTHERS_START_MS_MAX = 500;
@@ -51,21 +53,28 @@ export class MemberGuard {
   #goneAtMs: number | null = null;
   #isGivenUp = false;
   #consideredAtMs = Number.NEGATIVE_INFINITY;
+  #heardAtMs = Number.NEGATIVE_INFINITY;
+  #unwatch: (() => void) | null = null;
 
   constructor(options: MemberGuardOptions) {
     this.#options = options;
   }
 
-  /** A member has identified itself. If its process cannot be inspected, only its requests count. */
-  introduce({ pid, startTicks, storeKey }: StartedProcess & { readonly storeKey?: string }): void {
+  /** A member has identified itself. If its process cannot be inspected, only its requests count. @param onEnded told at once when it ends. */
+  introduce(
+    { pid, startTicks, storeKey }: StartedProcess & { readonly storeKey?: string },
+    onEnded?: () => void,
+  ): void {
     if (this.#member?.pid === pid && this.#member.startTicks === startTicks) return;
     this.#isGivenUp = false;
+    this.#unwatch?.();
     try {
       if (!isSameProcess(pid, startTicks)) throw new Error("no such process is to be seen from here");
       if (statSync(`/proc/${pid}`).uid !== userInfo().uid) throw new Error("it runs as another system user");
       const started = readHowStarted(pid, startTicks);
       const lent = storeKey === undefined ? {} : { [LENT_KEY_VARIABLE]: storeKey };
       this.#member = { ...started, environment: { ...started.environment, ...lent } };
+      if (onEnded !== undefined) this.#unwatch = onProcessEnd(started, onEnded);
     } catch (error) {
       this.#member = null;
       // Only its service manager can start it again.
@@ -75,23 +84,28 @@ export class MemberGuard {
 
   /** Data has arrived from a member. */
   heard(): void {
+    this.#heardAtMs = this.#options.clock.nowMs();
     this.#silentMs = 0;
     this.#usedMs = null;
     this.#goneAtMs = null;
   }
 
-  /** Call it often while a lease of this length lasts: it kills a silent member and starts the next one. */
-  consider(leaseMs: number): void {
+  /** Call it often while a lease of this length lasts: it kills a silent member and starts the next one. @param restedMs so much of the time since the last call was no pause of this process. */
+  consider(leaseMs: number, restedMs = 0): void {
     const { clock, log } = this.#options;
     const member = this.#member;
     if (member === null || this.#isGivenUp) return;
     const nowMs = clock.nowMs();
     const passedMs = nowMs - this.#consideredAtMs;
+    const unheardMs = Math.min(passedMs, nowMs - this.#heardAtMs);
     this.#consideredAtMs = nowMs;
     const { pid, startTicks } = member;
+    // Each extension of the lease comes here, and is itself a word of the member.
+    if (nowMs - this.#heardAtMs < JUST_HEARD_MS) return;
     if (isSameProcess(pid, startTicks)) {
       // This process itself was paused, and has not read the member's requests yet.
-      const silentMs = passedMs > OWN_PAUSE_MS ? 0 : this.#silentMs + this.#ownShare(pid, passedMs);
+      const silentMs =
+        passedMs - restedMs > OWN_PAUSE_MS ? 0 : this.#silentMs + this.#ownShare(pid, unheardMs);
       this.#silentMs = silentMs;
       if (silentMs < leaseMs * SILENCE_SHARE) return;
       this.#isGivenUp = !killProcess(member);

@@ -92,7 +92,7 @@ export const HANDLERS = {
   },
   // `HandOver` decides by the report.
   "hand-over": ({ postmaster }) => postmaster.adopt(),
-  hello: ({ memberGuard }, request) => memberGuard?.introduce(request),
+  hello: ({ memberGuard, leases }, request) => memberGuard?.introduce(request, () => leases.endRest()),
   "install-certificates": ({ configuration, postmaster }, request) => {
     if (configuration.installCertificates(request)) postmaster.reload();
   },

@@ -177,7 +177,7 @@ test("the timers of a supervisor that hears its member stay within their budget"
     clock,
     log: QUIET,
     known: () => expect.unreachable(),
-    server: () => supervisor.server,
+    server: () => null,
   });
   const place = { secure: null, plain: null, program: process.execPath };
   const timing = { ...STATE.spec.timing, suspectMs: 6_500, isPatient: true } as const;

@@ -59,6 +59,35 @@ test("a foreign data directory is not written to, and the probe's file is remove
   expect(readdirSync(paths.stateDirectory)).toEqual(["forked"]);
 });
 
+test("two places on one device are tested once, and the second tests itself when the first is gone", async () => {
+  const [first, second] = [join(root, "first"), join(root, "second")];
+  for (const directory of [first, second]) mkdirSync(directory);
+  const data = probeOf(first);
+  const state = new DiskProbe({ place: "state", directory: second, isWanted: async () => true }, realClock, [
+    data,
+  ]);
+  const status = await probed(data);
+  expect(await probed(state)).toEqual(status && { ...status, place: "state" });
+  expect(readdirSync(second)).toEqual([]);
+  rmSync(first, { recursive: true });
+  expect(await probed(data)).toBeNull();
+  expect(await probed(state)).toMatchObject({ place: "state", pendingMs: null });
+  expect(readdirSync(second)).toEqual([PROBE_FILE]);
+});
+
+test("a directory that takes the place of the tested one is not written to", async () => {
+  const directory = join(root, "data");
+  mkdirSync(directory);
+  let isOurs = true;
+  const probe = new DiskProbe({ place: "data", directory, isWanted: async () => isOurs }, realClock);
+  expect(await probed(probe)).not.toBeNull();
+  rmSync(directory, { recursive: true });
+  mkdirSync(directory);
+  isOurs = false;
+  expect(await probed(probe)).toBeNull();
+  expect(readdirSync(directory)).toEqual([]);
+});
+
 const noMount = mountRefusal();
 describe.skipIf(noMount !== null)(`on disks of their own${noMount === null ? "" : ` (${noMount})`}`, () => {
   test("a full disk is reported as full until there is room", async () => {
