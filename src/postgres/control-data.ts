@@ -48,9 +48,14 @@ export async function readControlData(
   binDirectory: string,
   dataDirectory: string,
 ): Promise<Result<ControlData, string>> {
+  const text = await askControlData(binDirectory, dataDirectory);
+  return text.ok ? parseControlData(text.value) : text;
+}
+
+/** The same, with the program's output as it is. */
+export async function askControlData(binDirectory: string, dataDirectory: string): Promise<Result<string, string>> {
   const run = await askProgram([join(binDirectory, "pg_controldata"), "-D", dataDirectory]);
-  if (!run.ok) return err(`pg_controldata failed: ${run.error.message}`);
-  return parseControlData(run.value.stdout);
+  return run.ok ? ok(run.value.stdout) : err(`pg_controldata failed: ${run.error.message}`);
 }
 
 /** As `readControlData`, for data that must be readable. @throws {Error} with its message. */

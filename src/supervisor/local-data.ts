@@ -13,7 +13,8 @@ import { MAKE_ROOM } from "../cluster/takeover/make-room.ts";
 import { removeDurably, writeDurably, writeWhole } from "../disk/durable-file.ts";
 import { mountPointsUnder } from "../disk/mount-point.ts";
 import { completeBegunSegments } from "../postgres/backup/begun-segments.ts";
-import { type ControlData, formOf, readControlData } from "../postgres/control-data.ts";
+import { type ControlData, formOf } from "../postgres/control-data.ts";
+import { readOwnControl } from "../postgres/control-file.ts";
 import {
   type DirectoryContents,
   inspectDataDirectory,
@@ -371,7 +372,7 @@ export class LocalData {
     this.#isControlInDoubt = false;
     const control = isCurrent
       ? kept
-      : { key, read: readControlData(installation.binDirectory, this.#paths.dataDirectory) };
+      : { key, read: readOwnControl(installation.binDirectory, this.#paths.dataDirectory) };
     this.#control = control;
     const read = await control.read.catch((error: unknown) => {
       if (this.#control === control) this.#control = null;

@@ -4,7 +4,8 @@ import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { ok } from "../../base/result.ts";
 import type { FoundData, WalPage } from "../../cluster/failover/noted-data.ts";
-import { type ControlData, formOf, readControlData } from "../control-data.ts";
+import { type ControlData, formOf } from "../control-data.ts";
+import { readOwnControl } from "../control-file.ts";
 import { isToRecover, readMarker } from "../data-directory.ts";
 import { newestHistory, readAncestors } from "../wal/timeline-history.ts";
 import { newestWalPage, nextWalFiles, walPagesAt } from "../wal/wal-pages.ts";
@@ -57,7 +58,7 @@ export async function readDataTrace(
 ): Promise<ReadTrace | null> {
   const before = controlBytes(dataDirectory);
   const key = keyOf(before);
-  const control = known?.key === key ? ok(known.data) : await readControlData(binDirectory, dataDirectory);
+  const control = known?.key === key ? ok(known.data) : await readOwnControl(binDirectory, dataDirectory);
   const walDirectory = join(dataDirectory, "pg_wal");
   if (!control.ok || !existsSync(walDirectory)) return null;
   const { systemIdentifier, state, timeline, checkpointTimeline, checkpointLsn, redoLsn } = control.value;
