@@ -62,14 +62,45 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
   }
 }
 
-/** The same, but the failure of a mere attempt is only logged. */
-export async function performStep(action: Action, postgres: LocalPostgres, log: Log): Promise<void> {
-  try {
-    await perform(action, postgres);
-  } catch (error) {
-    if (action.kind !== "checkpoint" || action.attemptMs === undefined) throw error;
-    log.warn("member.checkpoint-skipped", { error: messageOf(error) });
+/** The same for the actions of one plan, to be called with each in turn. The failure of a mere attempt is only logged. */
+export function performerOf(
+  actions: readonly Action[],
+  postgres: LocalPostgres,
+  log: Log,
+): (action: Action) => Promise<void> {
+  let done: readonly Action[] = [];
+  return async (action) => {
+    if (done.includes(action)) return;
+    try {
+      if (action.kind !== "configure") await perform(action, postgres);
+      else done = await configure(action, actions.slice(actions.indexOf(action) + 1), postgres);
+    } catch (error) {
+      if (action.kind !== "checkpoint" || action.attemptMs === undefined) throw error;
+      log.warn("member.checkpoint-skipped", { error: messageOf(error) });
+    }
+  };
+}
+
+/** A reload and a promotion that come next travel in the same request. @returns those that the supervisor has carried out. */
+async function configure(
+  action: Extract<Action, { kind: "configure" }>,
+  [reload, promote]: readonly Action[],
+  { supervisor }: LocalPostgres,
+): Promise<readonly Action[]> {
+  const along: Action[] = [];
+  let request = action;
+  if (reload?.kind === "reload") {
+    along.push(reload);
+    request = { ...request, reloads: true };
+    if (promote?.kind === "promote" && promote.epoch === action.epoch) {
+      const { kind: _kind, epoch: _epoch, timelines: _timelines, ...promotes } = promote;
+      along.push(promote);
+      request = { ...request, promotes };
+    }
   }
+  const response = await supervisor.request(request);
+  if (!response.ok) throw new ActionFailed(action.kind, response.code, response.message);
+  return response.wentOn === true ? along : [];
 }
 
 function checkpoint(

@@ -207,7 +207,8 @@ async function headwayOf(
   { headway, tellsHeadway, hasStandbySignal }: SupervisorReport,
   { kind }: PostgresStatus,
 ): Promise<Headway | undefined> {
-  if (kind !== "starting" || hasStandbySignal || !tellsHeadway || headway?.isShuttingDown) return headway;
+  if (kind !== "starting" || hasStandbySignal || !tellsHeadway || headway?.hasSentAll !== undefined)
+    return headway;
   const again = await askSupervisor(local);
   return typeof again === "string" ? headway : (again.headway ?? headway);
 }
@@ -222,7 +223,8 @@ async function readEnd(
   local: LocalPostgres,
   { postgres, supervisor, isByFiles }: Seen,
 ): Promise<{ readonly postgres: PostgresStatus; readonly reach?: Reach | undefined } | string> {
-  if (postgres.kind === "stopped") return { postgres, reach: supervisor.reach };
+  if (postgres.kind === "stopped" || isPrimaryStopping(supervisor))
+    return { postgres, reach: supervisor.reach };
   if (postgres.kind === "starting" || (postgres.kind === "standby" && postgres.isReplayingOwnWal === true)) {
     const again = await askSupervisor(local, { kind: "look", wantsReach: true });
     return { postgres, reach: typeof again === "string" || again.work !== null ? undefined : again.reach };
@@ -317,6 +319,8 @@ async function readPostgres(
   }
   if (supervisor.postmaster === null)
     return { postgres: withoutPostmaster(supervisor.dataDirectory), supervisor };
+  if (isPrimaryStopping(supervisor))
+    return { postgres: { kind: "starting", detail: "the database system is shutting down" }, supervisor };
   // One that the kernel shows as stopped is not waited for: that it does not answer is known.
   const isFrozen = supervisor.postmaster.state === "stopped";
   const [deadlineMs, instance] = [isFrozen ? FROZEN_DEADLINE_MS : PROBE_DEADLINE_MS, instanceOf(supervisor)];
@@ -339,6 +343,11 @@ async function readPostgres(
   if (asked.kind === "starting" && lostSocket === undefined) return { postgres: asked, supervisor };
   const detail = (asked.kind === "starting" ? lostSocket?.why : undefined) ?? asked.detail;
   return { postgres: { kind: "unresponsive", detail }, supervisor, refusal };
+}
+
+/** A login would only be refused, and slowly. A switchover waits for such a look. */
+function isPrimaryStopping({ headway, hasStandbySignal, postmaster }: SupervisorReport): boolean {
+  return headway?.hasSentAll !== undefined && hasStandbySignal === false && postmaster?.state === "running";
 }
 
 /** A server with a standby's signal that gives its member no session. */

@@ -27,7 +27,7 @@ import { type Action, type Pace, type Plan, wait } from "../decision/plan.ts";
 import { REASONS } from "../decision/reasons.ts";
 import { servedRole } from "../decision/served-role.ts";
 import { feederWal } from "../decision/site/follow-source.ts";
-import { perform, performStep, saysOfArchive } from "./execute.ts";
+import { perform, performerOf, saysOfArchive } from "./execute.ts";
 import { FailedStarts, hasStarted } from "./failed-starts.ts";
 import { CutOffWatch } from "./failover/cut-off-watch.ts";
 import { DownWatch } from "./failover/down-watch.ts";
@@ -382,7 +382,9 @@ export class MemberLoop {
     // The look after the checkpoint decides on the stop.
     if (postgres.kind === "primary") return this.#acting === "stop" || this.#deciding !== null;
     const isStreaming = postgres.kind === "standby" && postgres.walReceiver !== null;
-    return isStreaming && this.#primary()?.status.postgres.kind !== "primary";
+    const theirs = this.#primary()?.status;
+    // Only an older supervisor does not tell it itself.
+    return isStreaming && theirs?.postgres.kind !== "primary" && theirs?.headway?.hasSentAll === undefined;
   }
 
   async #reload(local: LocalPostgres): Promise<void> {
@@ -556,6 +558,7 @@ export class MemberLoop {
     this.#decidedOn.add(decidedOn);
     let current: Action["kind"] | null = null;
     let failure: string | null = null;
+    const performStep = performerOf(plan.actions, local, log);
     try {
       for (const action of plan.actions) {
         // What came before it may have taken minutes, and the stop may no longer be wanted.
@@ -563,7 +566,7 @@ export class MemberLoop {
         current = action.kind;
         if (this.#running === null || this.#running.plan === plan) this.#acting = current;
         if (endsServer(action)) this.#down.noteStop(clock.nowMs());
-        const step = () => this.#copies.perform(action, () => performStep(action, local, log));
+        const step = () => this.#copies.perform(action, () => performStep(action));
         await this.#backupClone.perform(action, local, step);
         // Other data: what the old could not do says nothing of it.
         if (action.kind === "clone") {

@@ -1,3 +1,4 @@
+import { trusted } from "./host-call.ts";
 import {
   ancestors,
   clusterId,
@@ -40,6 +41,8 @@ export type ForkCare = "lasting" | "whole";
 const mayBeTrue: Reader<boolean | undefined> = flag;
 const forkCare = optional(oneOf<ForkCare>(["lasting", "whole"]));
 const timelines = listOf(object({ timeline: timelineId, epoch }));
+
+const PROMOTION = { needsLease: isTrue, takenTimeline: optional(timelineId) };
 
 const initdbOptions: Reader<InitdbOptions> = object({
   encoding: text,
@@ -153,9 +156,20 @@ export const MACHINE_MESSAGES = {
   /**
    * Writes our configuration aside, syncs, renames. Refused (`pledged`) if it would receive under a pledged epoch. With `needsLease` a
    * primary is to acknowledge alone from now on: refused (`no-lease`) unless a lease of this epoch stands.
+   *
+   * `reloads` and `promotes` are the requests that come next, which saves a failover their ways. The answer has `wentOn` if they are done, too:
+   * releases before 0.5.0 ignore them.
    */
   configure: message({
-    request: { epoch, timelines, settings: managedSettings, needsLease: mayBeTrue },
+    request: {
+      epoch,
+      timelines,
+      settings: managedSettings,
+      needsLease: mayBeTrue,
+      reloads: flag,
+      promotes: optional(object(PROMOTION)),
+    },
+    answer: trusted<{ readonly wentOn?: true }>,
     deadlineMs: 10_000,
   }),
   /** Starts the postmaster, as a standby. Resolves once the process runs, not when it is ready. */
@@ -176,14 +190,14 @@ export const MACHINE_MESSAGES = {
    * The new timeline gets a higher number than `takenTimeline`; without that, the next.
    */
   promote: message({
-    request: { epoch, timelines, needsLease: isTrue, takenTimeline: optional(timelineId) },
+    request: { epoch, timelines, ...PROMOTION },
     deadlineMs: 10_000,
   }),
   /** PostgreSQL may reign under `epoch` without a lease from now on: commits are guarded by standbys again. */
   "release-lease": message({ request: { epoch }, deadlineMs: 10_000 }),
   /**
    * Pledges, durably and before answering, to receive no WAL under `epoch` or an older one: writes the pledge, takes
-   * the upstream out of the configuration, reloads.
+   * the upstream's key and address away, ends the WAL receiver.
    */
   pledge: message({ request: { epoch }, deadlineMs: 10_000 }),
   /** The new data directory streams: what was kept aside may go. */

@@ -103,6 +103,16 @@ export function writeWhole(path: string, contents: string, mode: number): void {
   renameSync(`${path}.new`, path);
 }
 
+/**
+ * As `writeWhole`, and syncs beside the caller's next steps. A power failure before that leaves the old contents, the new ones, or a damaged file.
+ *
+ * @throws errors of the write. Those of the sync reject.
+ */
+export function writeThenSync(path: string, contents: string): Promise<void> {
+  writeWhole(path, contents, 0o600);
+  return syncPath(path).then(() => syncPath(dirname(path)));
+}
+
 /** Removes a file durably. It may be missing. */
 export function removeDurably(path: string): void {
   rmSync(path, { force: true });

@@ -53,7 +53,10 @@ export async function readControlData(
 }
 
 /** The same, with the program's output as it is. */
-export async function askControlData(binDirectory: string, dataDirectory: string): Promise<Result<string, string>> {
+export async function askControlData(
+  binDirectory: string,
+  dataDirectory: string,
+): Promise<Result<string, string>> {
   const run = await askProgram([join(binDirectory, "pg_controldata"), "-D", dataDirectory]);
   return run.ok ? ok(run.value.stdout) : err(`pg_controldata failed: ${run.error.message}`);
 }

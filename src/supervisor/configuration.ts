@@ -12,6 +12,7 @@ import { rename, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { EPOCH_ZERO, type Epoch } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
+import { messageOf } from "../base/message-of.ts";
 import type { OwnTlsInUse } from "../cluster/identity/own-tls.ts";
 import {
   type ManagedSettings,
@@ -23,7 +24,7 @@ import type { ConfigDrift } from "../cluster/observation.ts";
 import type { Parameters } from "../cluster/parameters/parameters.ts";
 import type { LibraryAnswer } from "../cluster/parameters/server-settings.ts";
 import { mayCarrySecret } from "../cluster/spec/secrets.ts";
-import { writeDurably } from "../disk/durable-file.ts";
+import { writeDurably, writeThenSync } from "../disk/durable-file.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
 import { closeToOthers, isOpenToOthers, isToRecover } from "../postgres/data-directory.ts";
 import { renderHba, renderIdent } from "../postgres/hba/render-hba.ts";
@@ -43,10 +44,10 @@ import { UNCONFIGURED } from "../postgres/takeover/own-settings.ts";
 import type { Installation } from "../postgres/versions.ts";
 import {
   type FencingStore,
+  maySyncLater,
   refusePledged,
   refuseStale,
-  withNewest,
-  withWal,
+  withSettings,
 } from "./failover/fencing-state.ts";
 import { GuardKeeper } from "./former/guard-keeper.ts";
 import type { AccessRules } from "./hba/access-rules.ts";
@@ -152,9 +153,8 @@ export class Configuration {
   configure(request: SupervisorRequest<"configure">): void {
     const { epoch, settings } = request;
     const state = this.#fencing.current;
-    const isFollower = receivesWal(settings);
-    refuseIf(isFollower ? refusePledged(state, epoch) : refuseStale(state, epoch));
-    this.#fencing.keep(isFollower ? withWal(state, request) : withNewest(state, epoch));
+    refuseIf(receivesWal(settings) ? refusePledged(state, epoch) : refuseStale(state, epoch));
+    this.#fencing.keep(withSettings(state, request));
     this.#keep(settings, epoch);
   }
 
@@ -174,9 +174,15 @@ export class Configuration {
 
   #keep(settings: ManagedSettings, epoch: Epoch): void {
     this.#isWritten = false;
+    const isSyncedLater = maySyncLater(this.#fencing.current, this.#kept?.epoch, epoch);
     this.#kept = { settings, epoch };
     const stored: KeptSettings = { settings: withoutPassword(settings), epoch };
-    writeDurably(this.#paths.settingsFile, `${JSON.stringify(stored)}\n`);
+    const [file, text] = [this.#paths.settingsFile, `${JSON.stringify(stored)}\n`];
+    if (!isSyncedLater) writeDurably(file, text);
+    else
+      writeThenSync(file, text).catch((error: unknown) =>
+        this.#options.log.warn("supervisor.file.not-synced", { file, why: messageOf(error) }),
+      );
     this.apply();
   }
 

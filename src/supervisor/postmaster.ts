@@ -11,11 +11,11 @@ import type { Headway, WatchedWork } from "../cluster/status/headway.ts";
 import { unlessMissingSync } from "../disk/missing.ts";
 import {
   allPostgresIn,
+  childIdsOf,
   childOf,
   type DirectoryId,
   directoryId,
   type OwnProcess,
-  postgresChildrenOf,
   postgresIn,
   type StartedProcess,
   signalOwn,
@@ -73,6 +73,8 @@ export interface PostmasterOptions {
   readonly disks?: () => readonly DiskStatus[];
   /** A fast stop has got more time. */
   readonly onStopAdvances?: (() => void) | undefined;
+  /** As `hasSentAll` in `Headway`. */
+  readonly onSentAll?: () => void;
   readonly onStarted: (postmaster: RunningPostmaster) => void;
   /** A server that was started here has its sockets, and has written `postmaster.opts`. */
   readonly onListening?: () => void;
@@ -114,6 +116,7 @@ export class Postmaster {
   /** The stop that goes on while it advances. */
   #patientStop: FastStop | null = null;
   #isReloadOwed = false;
+  #laterReload: ReturnType<typeof setTimeout> | undefined;
   #logStart = 0;
   #place: { readonly of: Held; readonly at: ServerPlace | null } | null = null;
 
@@ -153,6 +156,7 @@ export class Postmaster {
     return {
       ...(watch.advancedAtMs === null ? {} : { advancedAgoMs: Math.round(nowMs - watch.advancedAtMs) }),
       ...(stop?.isWritten === false ? { isShuttingDown: true } : {}),
+      ...(stop === null ? {} : { hasSentAll: stop.hasSentAll }),
     };
   }
 
@@ -322,6 +326,7 @@ export class Postmaster {
 
   /** Has PostgreSQL read its settings again. False: it does not run. */
   reload(): boolean {
+    this.#dropLaterReload();
     if (this.#running === null) return false;
     // A process that has not come as far as its own handlers is *ended* by this signal. Its pid file says that it has; until
     // then the reload is owed, since it may have read its settings already.
@@ -330,9 +335,20 @@ export class Postmaster {
     return true;
   }
 
+  /** The same after this time, unless another reload or a promotion brings it sooner. */
+  reloadWithin(delayMs: number): void {
+    this.#laterReload ??= setTimeout(() => this.reload(), delayMs);
+  }
+
+  #dropLaterReload(): void {
+    clearTimeout(this.#laterReload);
+    this.#laterReload = undefined;
+  }
+
   /** Has a standby look for the promote file. False: it does not run, or not far enough to look. */
   tellToPromote(): boolean {
     if (this.#running === null || !this.#hasHandlers()) return false;
+    if (this.#laterReload !== undefined) this.reload();
     this.#signal("SIGUSR1");
     return true;
   }
@@ -351,11 +367,24 @@ export class Postmaster {
    * conflict) for as long as `max_standby_streaming_delay`, while the walreceiver goes on acknowledging.
    */
   endWalReceiver(clusterName: string): void {
-    const title = `postgres: ${clusterName}: walreceiver`;
+    for (const own of this.#walReceivers(clusterName)) signalOwn(own, "SIGTERM");
+  }
+
+  /** Whether a walreceiver has got WAL. It may miss one while other processes end. */
+  isStreaming(clusterName: string): boolean {
+    return this.#walReceivers(clusterName).some(({ pid }) =>
+      processTitle(pid)?.includes("walreceiver streaming"),
+    );
+  }
+
+  /** By the title first: a standby may have thousands of sessions. */
+  #walReceivers(clusterName: string): readonly OwnProcess[] {
     const postmaster = this.#running?.own ?? null;
-    for (const own of postmaster === null ? [] : postgresChildrenOf(postmaster)) {
-      if (processTitle(own.pid)?.startsWith(title)) signalOwn(own, "SIGTERM");
-    }
+    if (postmaster === null) return [];
+    const title = `postgres: ${clusterName}: walreceiver`;
+    return (childIdsOf(postmaster.pid) ?? this.processes().map(({ pid }) => pid))
+      .filter((pid) => processTitle(pid)?.startsWith(title))
+      .flatMap((pid) => postgresIn(postmaster.directory, pid) ?? []);
   }
 
   /** What the walreceiver's title says of it; null: there is none. */
@@ -369,6 +398,7 @@ export class Postmaster {
 
   /** Stops watching; PostgreSQL lives on. */
   release(): void {
+    this.#dropLaterReload();
     this.#unwatch?.();
     this.#unwatch = null;
   }
@@ -396,8 +426,8 @@ export class Postmaster {
   }
 
   async #endsFast({ ended, headway, own }: Held, limit: StopLimit): Promise<boolean> {
-    const { clock, dataDirectory, onStopAdvances } = this.#options;
-    const parts = { headway, postmaster: own, hasShutDown: () => hasShutDown(dataDirectory) };
+    const { clock, dataDirectory, onStopAdvances, onSentAll } = this.#options;
+    const parts = { headway, postmaster: own, hasShutDown: () => hasShutDown(dataDirectory), onSentAll };
     const stop = new FastStop({ ...limit, ...parts }, clock.nowMs());
     if (limit.whileAdvancing) this.#patientStop = stop;
     this.#signal("SIGINT");

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Epoch } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
-import { receivesWal } from "../cluster/managed-settings.ts";
+import { needsKeyForWal, receivesWal } from "../cluster/managed-settings.ts";
 import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
 import { fatalIn } from "../postgres/last-fatal.ts";
@@ -81,6 +81,8 @@ const QUIET_KINDS: ReadonlySet<MessageKind> = new Set([
 const PLEDGE_STOP_MS = 2_000;
 /** How long a standby that is replaced may take to end before it becomes an immediate stop. */
 const STANDBY_STOP_MS = 10_000;
+/** From a pledge until the settings of the next epoch come, unless something is in the way. */
+const NEXT_EPOCH_MS = 200;
 const NO_END = "processes of PostgreSQL do not end, even killed: is its disk gone?";
 
 /**
@@ -124,7 +126,7 @@ export class Supervisor {
   #lastExit: SupervisorReport["lastExit"] = null;
   readonly #handlers: Handlers = {
     ...HANDLERS,
-    configure: (_, request, { isCurrentMember }) => this.#configureInTurn(request, isCurrentMember),
+    configure: (_, request, { isCurrentMember }) => this.#configureAndGoOn(request, isCurrentMember),
     reload: () => this.#reload(),
     start: (_, request, { stopCount }) => this.#start(request, stopCount),
     stop: (_, request) => this.#stop(request.mode, request),
@@ -176,6 +178,7 @@ export class Supervisor {
       disks: options.front.disks,
       onServer: options.front.onServer,
       onStopAdvances: options.front.onStopAdvances,
+      onSentAll: () => options.onEvent({ kind: "sent-all" }),
       onStarted: ({ pid }) => options.onEvent({ kind: "postmaster-started", pid }),
       onListening: () => void this.#configuration.guard.dropOptions(),
       onExited: (exit) => this.#postmasterExited(exit),
@@ -367,6 +370,7 @@ export class Supervisor {
   }
 
   async #pledge(epoch: Epoch): Promise<void> {
+    const followed = this.#configuration.effective;
     this.#fencing.keep(withPledge(this.#fencing.current, epoch));
     this.#task.endUpTo(epoch);
     this.#configuration.closeUpstreams();
@@ -391,8 +395,14 @@ export class Supervisor {
       await this.#stop("immediate", PLEDGE_STOP_MS);
       return;
     }
-    if (!this.#postmaster.reload() || settings === null) return;
-    if (settings.upstream !== null) return;
+    if (running === null || settings === null) return;
+    if (settings.upstream !== null) return void this.#postmaster.reload();
+    // After a stream PostgreSQL would dial again at once, and a host that is silent would keep that receiver waiting.
+    const isIdle =
+      followed !== null && needsKeyForWal(followed) && !this.#postmaster.isStreaming(settings.memberName);
+    // Each process reads the files at a reload, and the next epoch's is about to come.
+    if (isIdle) this.#postmaster.reloadWithin(NEXT_EPOCH_MS);
+    else this.#postmaster.reload();
     this.#postmaster.endWalReceiver(settings.memberName);
     // While the leader chooses: whether this standby is promoted or follows, it changes its timeline next.
     void this.#spare.putAside();
@@ -411,6 +421,15 @@ export class Supervisor {
 
   #mayReign(running: RunningPostmaster): boolean {
     return this.#promotion.isOn(running) || !isStandby(this.#paths.dataDirectory);
+  }
+
+  async #configureAndGoOn(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean) {
+    const { epoch, timelines, reloads, promotes } = request;
+    await this.#configureInTurn(request, isCurrentMember);
+    if (reloads !== true) return {};
+    this.#reload();
+    if (promotes !== undefined) await this.#promote({ kind: "promote", epoch, timelines, ...promotes });
+    return { wentOn: true } as const;
   }
 
   /** One after the other: the first request may take longer, and the last one must win (F1). */

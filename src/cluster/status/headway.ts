@@ -6,6 +6,8 @@ export interface Headway {
   readonly advancedAgoMs?: number;
   /** A clean stop is under way, and its checkpoint is not written yet. The supervisor ends one that stands still. */
   readonly isShuttingDown?: true;
+  /** Whether that checkpoint is written, and the WAL senders of all members have ended. Absent: no such stop is under way. */
+  readonly hasSentAll?: boolean;
 }
 
 /** The work that a look asks about. `recovery`: a start, a crash recovery or a promotion. A shutdown is watched unasked. */

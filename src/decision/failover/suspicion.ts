@@ -172,6 +172,8 @@ export function isShuttingDown(view: ClusterView, reign: Reign): boolean {
   const { postgres, headway } = view.observations.get(reign.primaryId)?.status ?? {};
   const needsCleanEnd = view.state.switchover?.targetId === reign.primaryId;
   if (needsCleanEnd && headway?.isShuttingDown === true && isHeard(view, reign.primaryId)) return true;
+  // The standbys tell the same only at their next look.
+  if (headway?.hasSentAll === true) return false;
   return postgres?.kind === "starting" && streamingFrom(view, reign).length > 0;
 }
 

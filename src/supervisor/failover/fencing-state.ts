@@ -2,9 +2,10 @@ import { existsSync, readFileSync } from "node:fs";
 import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
 import { parseJson } from "../../base/nesting.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
+import { receivesWal } from "../../cluster/managed-settings.ts";
 import type { FencingState } from "../../cluster/observation.ts";
 import { reserveRoom, writeReserved } from "../../disk/durable-file.ts";
-import type { SupervisorErrorCode } from "../socket/protocol.ts";
+import type { SupervisorErrorCode, SupervisorRequest } from "../socket/protocol.ts";
 
 /**
  * The supervisor's pledges, and the rules that follow from them. A pledge is on disk before anybody learns of it, and is never
@@ -45,6 +46,25 @@ export function refusePledged(state: FencingState, epoch: Epoch): Refusal | null
 /** After this supervisor has heard of an epoch. */
 export function withNewest(state: FencingState, epoch: Epoch): FencingState {
   return { ...state, newestEpoch: later(state.newestEpoch, epoch) };
+}
+
+/** After the settings of an epoch were taken. */
+export function withSettings(
+  state: FencingState,
+  request: Pick<SupervisorRequest<"configure">, "epoch" | "timelines" | "settings" | "promotes">,
+): FencingState {
+  if (receivesWal(request.settings)) return withWal(state, request);
+  // The promotion notes its epoch in the same request, and until then the pledge keeps out all that is known here.
+  const isNotedNext = request.promotes !== undefined && state.pledgedEpoch >= state.newestEpoch;
+  return isNotedNext ? state : withNewest(state, request.epoch);
+}
+
+/**
+ * Whether new settings are used before they are synced. Those that a power cut may bring back are pledged away, so they let no WAL in. A
+ * promotion syncs their directory first, so no primary gets them back.
+ */
+export function maySyncLater(state: FencingState, keptEpoch: Epoch | undefined, epoch: Epoch): boolean {
+  return keptEpoch !== undefined && keptEpoch <= state.pledgedEpoch && epoch > state.pledgedEpoch;
 }
 
 /** After a pledge for `epoch` and all older ones. */

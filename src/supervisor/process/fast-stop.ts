@@ -8,6 +8,7 @@ import {
   allPostgresIn,
   childIdsOf,
   type OwnProcess,
+  postgresChildrenOf,
   postgresIn,
   signalOwn,
 } from "../../outside/own-processes.ts";
@@ -32,6 +33,8 @@ export interface FastStopOptions extends StopLimit {
   /** Null: it was gone too soon to ask. */
   readonly postmaster: OwnProcess | null;
   readonly hasShutDown: () => boolean;
+  /** Called once, when `hasSentAll` becomes true. */
+  readonly onSentAll?: (() => void) | undefined;
 }
 
 /** How long a standby may take to confirm the last byte. */
@@ -61,6 +64,7 @@ export class FastStop {
   /** The members' senders of the last look that were left to run. */
   #spared: readonly number[];
   #hasStandbyConfirmed = false;
+  #hasSentAll = false;
   #commitsNoMore = false;
   /** The consumers' senders that were told to end. Null: they may still finish. */
   #released: ReadonlySet<number> | null = null;
@@ -86,6 +90,11 @@ export class FastStop {
     return this.#commitsNoMore;
   }
 
+  /** As in `Headway`. Only with `whileAdvancing`. */
+  get hasSentAll(): boolean {
+    return this.#hasSentAll;
+  }
+
   get isWritten(): boolean {
     return this.#writtenAtMs !== null;
   }
@@ -96,6 +105,7 @@ export class FastStop {
    */
   glance(nowMs: number): void {
     const { postmaster, hasShutDown, cleanWithinMs, deadlineMs } = this.#options;
+    if (this.isWritten) this.#seeSenders();
     if (this.isWritten || !hasShutDown()) return;
     this.#writtenAtMs = nowMs;
     if (cleanWithinMs !== undefined) this.#untilMs = nowMs + deadlineMs;
@@ -104,6 +114,17 @@ export class FastStop {
       if (sender !== null && isOf({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE))
         signalOwn(sender, "SIGUSR2");
     }
+  }
+
+  #seeSenders(): void {
+    const { postmaster, whileAdvancing, onSentAll } = this.#options;
+    if (this.#hasSentAll || whileAdvancing !== true || postmaster === null) return;
+    const isSender = (pid: number) => isOf({ title: processTitle(pid) ?? "" }, REPLICATION_ROLE);
+    // The list of children may miss one while others end.
+    if (this.#spared.some(isSender) || postgresChildrenOf(postmaster).some(({ pid }) => isSender(pid)))
+      return;
+    this.#hasSentAll = true;
+    onSentAll?.();
   }
 
   /** @returns whether it has got more time. */

@@ -249,6 +249,8 @@ export type SupervisorEvent =
       readonly isBeforeData?: true;
     }
   | { readonly kind: "postmaster-started"; readonly pid: number }
+  /** As `hasSentAll` in `Headway`. */
+  | { readonly kind: "sent-all" }
   /** A lease is over, and nothing of PostgreSQL runs that reigned under it. */
   | { readonly kind: "lease-ended"; readonly epoch: Epoch }
   /** The orderly end of this host is under way, or over. Sent each second. */

@@ -17,11 +17,13 @@ import type {
 import type { WatchedWork } from "../../../src/cluster/status/headway.ts";
 import {
   INITIAL_FENCING_STATE,
+  maySyncLater,
   refusePledged,
   refuseStale,
   withNewData,
   withNewest,
   withPledge,
+  withSettings,
   withWal,
 } from "../../../src/supervisor/failover/fencing-state.ts";
 import {
@@ -147,6 +149,8 @@ export class ModelSupervisor {
     takesUnknownForOldest: false,
   };
   #kept: { readonly settings: ManagedSettings; readonly epoch: Epoch } | null = null;
+  /** The settings before these, while a power cut would bring them back. The model never gets round to that sync. */
+  #synced: { readonly settings: ManagedSettings; readonly epoch: Epoch } | null = null;
   #presence: Presence | null = null;
   #lease: Lease | null = null;
   #isReigning = false;
@@ -211,6 +215,8 @@ export class ModelSupervisor {
 
   /** The host goes down: whatever comes next is another boot, and an earlier lease says nothing. */
   losePower(): void {
+    this.#kept = this.#synced ?? this.#kept;
+    this.#synced = null;
     this.#lease = null;
     this.#keptLease = null;
     this.#isReigning = false;
@@ -251,6 +257,7 @@ export class ModelSupervisor {
     this.aside = volume?.aside ?? null;
     this.#presence = withGap(volume?.presence ?? null, this.#world.wallMs());
     this.#kept = null;
+    this.#synced = null;
   }
 
   /** It finds other data than it had (`supervisor/failover/data-watch.ts`). */
@@ -540,12 +547,9 @@ export class ModelSupervisor {
     return isRunning && (this.#promoted === server || !hasStandbySignal);
   }
 
-  #configure({
-    epoch,
-    timelines,
-    settings,
-    needsLease,
-  }: Extract<MachineRequest, { kind: "configure" }>): boolean {
+  /** The reload and the promotion are left to requests of their own, so that anything can happen between the three. */
+  #configure(request: Extract<MachineRequest, { kind: "configure" }>): boolean {
+    const { epoch, settings, needsLease } = request;
     if (this.#postgres.isDiskStuck || this.#resuming !== null || this.#work !== null) return false;
     if (needsLease === true && !this.#holdsLease(epoch)) return false;
     if (needsLease === true) this.#isReigning = true;
@@ -553,9 +557,8 @@ export class ModelSupervisor {
     if (isFollower && this.#mayReign()) return false;
     const refused = isFollower ? refusePledged(this.promises, epoch) : refuseStale(this.promises, epoch);
     if (refused !== null) return false;
-    this.promises = isFollower
-      ? withWal(this.promises, { epoch, timelines })
-      : withNewest(this.promises, epoch);
+    this.promises = withSettings(this.promises, request);
+    this.#synced = maySyncLater(this.promises, this.#kept?.epoch, epoch) ? this.#kept : null;
     this.#kept = { settings, epoch };
     if (isFollower) this.#lastFollowed = this.#kept;
     this.#lie = null;
@@ -619,6 +622,7 @@ export class ModelSupervisor {
     if (!this.#postgres.isRunning) return false;
     if (needsLease) this.#isReigning = true;
     this.#promoted = this.#postgres.server;
+    if (this.promises.walEpoch < epoch) this.#synced = null;
     this.promises = withWal(this.promises, { epoch, timelines });
     this.isRestored = false;
     this.#postgres.tellToPromote(takenTimeline);

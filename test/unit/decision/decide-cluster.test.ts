@@ -669,6 +669,14 @@ const table: readonly (readonly [string, ClusterView, string])[] = [
     "hold switchover-stopping",
   ],
   [
+    "fences when its supervisor says that all is sent, before the standbys have looked",
+    clusterView(clusterState({ switchover: { operationId: "op", epoch: epoch(1), targetId: id("m3") } }), {
+      ...healthy,
+      m1: { postgres: SHUTTING_DOWN, more: { headway: { hasSentAll: true } } },
+    }),
+    "fence 1 switchover",
+  ],
+  [
     "fences at once where nobody receives from it any more",
     clusterView(clusterState({ switchover: { operationId: "op", epoch: epoch(1), targetId: id("m3") } }), {
       m1: { postgres: SHUTTING_DOWN },

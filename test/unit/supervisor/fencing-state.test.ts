@@ -3,13 +3,16 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
+import type { ManagedSettings } from "../../../src/cluster/managed-settings.ts";
 import {
   FencingStore,
   INITIAL_FENCING_STATE,
+  maySyncLater,
   refusePledged,
   refuseStale,
   withNewest,
   withPledge,
+  withSettings,
   withWal,
 } from "../../../src/supervisor/failover/fencing-state.ts";
 import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
@@ -22,6 +25,24 @@ describe("the rules for pledges", () => {
 
   test("a pledge also sets the newest epoch, and does not change the WAL's", () => {
     expect(pledged).toEqual({ newestEpoch: epoch(5), pledgedEpoch: epoch(5), walEpoch: epoch(3), timelines });
+  });
+
+  test.each([
+    ["replace those that are pledged away", 5, 6, true],
+    ["replace those of an epoch that may go on", 6, 7, false],
+    ["change those of their own epoch, such as the cohort", 6, 6, false],
+    ["are pledged away themselves", 5, 5, false],
+    ["are the first", undefined, 6, false],
+  ])("settings that %s (%p, then %p) may be synced later: %p", (_, kept, next, expected) => {
+    expect(maySyncLater(pledged, kept as Epoch | undefined, epoch(next))).toBe(expected);
+  });
+
+  test("settings leave their epoch to the promotion only after a pledge for all that is known", () => {
+    const request = { epoch: epoch(7), timelines, settings: { upstream: null } as ManagedSettings };
+    const promoting = { ...request, promotes: { needsLease: false } };
+    expect(withSettings(pledged, promoting)).toEqual(pledged);
+    expect(withSettings(pledged, request).newestEpoch).toBe(epoch(7));
+    expect(withSettings(withNewest(pledged, epoch(6)), promoting).newestEpoch).toBe(epoch(7));
   });
 
   test("epochs in pledges never go back", () => {
