@@ -62,7 +62,7 @@ export function createApi(ports: ApiPorts): Api {
   const observer = new HealthObserver(ports);
   const documented = endpointsOf({ tokenUse, watch, gate, tickets, observer });
   const endpoints = [...documented, openApiRoute(documented)];
-  const app = createRouter(ports, endpoints, (author, why) => watch.uncommitted(author, why));
+  const route = createRouter(ports, endpoints, (author, why) => watch.uncommitted(author, why));
   const routes = new RouteTable(endpoints);
   const usedKeys = new UsedKeys();
 
@@ -142,10 +142,10 @@ export function createApi(ports: ApiPorts): Api {
       body: body?.text ?? null,
     });
     const key = headers.get("idempotency-key");
-    if (key === null || body === null) return app.handle(checked);
+    if (key === null || body === null) return route(endpoint, checked);
     const sender = `${caller.by} ${method} ${pathname}`;
     usedKeys.refuseOther(sender, key, body.value);
-    const answered = await app.handle(checked);
+    const answered = await route(endpoint, checked);
     if (answered.ok) usedKeys.note(sender, key, body.value);
     return answered;
   }
@@ -186,18 +186,25 @@ export function createApi(ports: ApiPorts): Api {
       response.headers.set("cache-control", "no-store");
       return response;
     },
-    view(path) {
+    async view(path) {
       const caller = {
         by: "local",
         scopes: ["viewer"],
         asked: { address: null, request: `GET ${path}` },
       } as const;
-      return app.handle(new AuthorizedRequest(caller, `http://localhost${path}`, { method: "GET" }));
+      const request = new AuthorizedRequest(caller, `http://localhost${path}`, { method: "GET" });
+      try {
+        return await route(routes.find("GET", new URL(request.url).pathname).endpoint, request);
+      } catch (error) {
+        return toProblem(ports.log, error).toResponse();
+      }
     },
     turnedAway: (address, why) => watch.turnedAway(address, why),
     health: () => ({
       view: observer.view(),
-      body: describeForMonitoring(tryReadSnapshot(ports), ports.name, ports.version, ports.clock.wallMs()),
+      get body() {
+        return describeForMonitoring(tryReadSnapshot(ports), ports.name, ports.version, ports.clock.wallMs());
+      },
     }),
   };
 }

@@ -19,19 +19,32 @@ export class AuthorizedRequest extends Request {
   }
 }
 
-/** An application with these endpoints. */
+/** Has an endpoint answer a request for its route. */
+export type Router = (endpoint: Endpoint, request: AuthorizedRequest) => Promise<Response>;
+
+/** Each endpoint gets an application of its own, at its first request: a member is asked on few routes, and all together take 3 MB. */
 export function createRouter(
   ports: ApiPorts,
   endpoints: readonly Endpoint[],
   onUncommitted: Call["onUncommitted"],
-) {
+): Router {
+  const apps = new Map<Endpoint, ReturnType<typeof appOf>>();
+  return (endpoint, request) => {
+    let app = apps.get(endpoint);
+    if (app === undefined) {
+      app = appOf(ports, endpoint, hasEtag(endpoint, endpoints), onUncommitted);
+      apps.set(endpoint, app);
+    }
+    return app.handle(request);
+  };
+}
+
+function appOf(ports: ApiPorts, endpoint: Endpoint, sendsEtag: boolean, onUncommitted: Call["onUncommitted"]) {
   // Endpoints return what their schemas describe, and the router checks that. Encoding each answer by its schema as
   // well took half of the time.
   const app = new Elysia({ normalize: false, encodeSchema: false });
-  for (const endpoint of endpoints) {
     const { method, path } = splitRoute(endpoint.route);
     const usualStatus = Number(Object.keys(endpoint.answers ?? {})[0] ?? 200);
-    const sendsEtag = hasEtag(endpoint, endpoints);
     const schemas = schemasOf(endpoint);
     app.route(
       method,
@@ -66,8 +79,7 @@ export function createRouter(
         },
       },
     );
-  }
-  // For a request that reaches no endpoint.
+  // For a request that does not reach the endpoint.
   return app.onError(({ error }) => toProblem(ports.log, error).toResponse());
 }
 
