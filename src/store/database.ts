@@ -157,6 +157,8 @@ function configure(raw: Database): void {
   // SQLite's own checkpoint, at the end of a commit, hides errors of the disk: see `checkpointIfDue`.
   setting(raw, "wal_autocheckpoint = 0", "wal_autocheckpoint", 0);
   raw.run(`PRAGMA journal_size_limit = ${WAL_BYTES_MAX}`);
+  // In kilobytes. The state is in memory and a commit touches few pages, so the default 2 MB would hold pages that nobody reads.
+  raw.run("PRAGMA cache_size = -256");
   // Two processes with the same member's votes would vote twice. So the first write takes the lock, and keeps it.
   raw.run("BEGIN IMMEDIATE");
   raw.run("COMMIT");

@@ -39,46 +39,51 @@ export function createRouter(
   };
 }
 
-function appOf(ports: ApiPorts, endpoint: Endpoint, sendsEtag: boolean, onUncommitted: Call["onUncommitted"]) {
+function appOf(
+  ports: ApiPorts,
+  endpoint: Endpoint,
+  sendsEtag: boolean,
+  onUncommitted: Call["onUncommitted"],
+) {
   // Endpoints return what their schemas describe, and the router checks that. Encoding each answer by its schema as
   // well took half of the time.
   const app = new Elysia({ normalize: false, encodeSchema: false });
-    const { method, path } = splitRoute(endpoint.route);
-    const usualStatus = Number(Object.keys(endpoint.answers ?? {})[0] ?? 200);
-    const schemas = schemasOf(endpoint);
-    app.route(
-      method,
-      path,
-      async ({ request, params, query, body, set }) => {
-        if (!(request instanceof AuthorizedRequest))
-          throw new Error("a request reached its endpoint unchecked");
-        const reply: Reply = { headers: {} };
-        const call: Omit<Call, "onChange"> = {
-          ports,
-          caller: request.caller,
-          request,
-          params,
-          query,
-          body,
-          reply,
-          onUncommitted,
-        };
-        const answer = await inSteps(async (onChange) => endpoint.handle({ ...call, onChange }));
-        if (answer instanceof Response) return answer;
-        set.status = reply.status ?? usualStatus;
-        Object.assign(set.headers, reply.headers, sendsEtag ? { etag: reply.etag } : {});
-        return answer;
+  const { method, path } = splitRoute(endpoint.route);
+  const usualStatus = Number(Object.keys(endpoint.answers ?? {})[0] ?? 200);
+  const schemas = schemasOf(endpoint);
+  app.route(
+    method,
+    path,
+    async ({ request, params, query, body, set }) => {
+      if (!(request instanceof AuthorizedRequest))
+        throw new Error("a request reached its endpoint unchecked");
+      const reply: Reply = { headers: {} };
+      const call: Omit<Call, "onChange"> = {
+        ports,
+        caller: request.caller,
+        request,
+        params,
+        query,
+        body,
+        reply,
+        onUncommitted,
+      };
+      const answer = await inSteps(async (onChange) => endpoint.handle({ ...call, onChange }));
+      if (answer instanceof Response) return answer;
+      set.status = reply.status ?? usualStatus;
+      Object.assign(set.headers, reply.headers, sendsEtag ? { etag: reply.etag } : {});
+      return answer;
+    },
+    {
+      ...schemas,
+      ...(endpoint.answers && { response: copiesOf(endpoint.answers) }),
+      error({ error, params, query, body }: Pick<Call, "params" | "query" | "body"> & { error: unknown }) {
+        if (!(error instanceof ValidationError)) return toProblem(ports.log, error).toResponse();
+        const named = error.type === "property" ? outOfRange(schemas, { params, query, body }) : null;
+        return (named ?? explainInvalid(error, ports.log)).toResponse();
       },
-      {
-        ...schemas,
-        ...(endpoint.answers && { response: copiesOf(endpoint.answers) }),
-        error({ error, params, query, body }: Pick<Call, "params" | "query" | "body"> & { error: unknown }) {
-          if (!(error instanceof ValidationError)) return toProblem(ports.log, error).toResponse();
-          const named = error.type === "property" ? outOfRange(schemas, { params, query, body }) : null;
-          return (named ?? explainInvalid(error, ports.log)).toResponse();
-        },
-      },
-    );
+    },
+  );
   // For a request that does not reach the endpoint.
   return app.onError(({ error }) => toProblem(ports.log, error).toResponse());
 }

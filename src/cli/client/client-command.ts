@@ -26,10 +26,6 @@ export const LINEARIZABLE = [
   "--linearizable",
   "wait until this member knows every committed change",
 ] as const;
-export const MEMBER_CONFIG = [
-  "--config <file>",
-  "the member's configuration file (default: /etc/guacamole/guacamole.toml if it exists)",
-] as const;
 
 /** An option whose value is `yes` or `no`. */
 export function yesOrNo<const Flags extends string>(flags: Flags, description: string) {

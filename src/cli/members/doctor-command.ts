@@ -1,8 +1,9 @@
 import { existsSync } from "node:fs";
 import { Command } from "@commander-js/extra-typings";
-import { MEMBER_CONFIG, openClient, outputOption, printResult } from "../client/client-command.ts";
+import { openClient, outputOption, printResult } from "../client/client-command.ts";
 import { findSocket } from "../client/connection.ts";
 import { CliError, EXIT, isProblem } from "../client/exit-code.ts";
+import { MEMBER_CONFIG } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import type { HostFinding } from "./host-finding.ts";
 

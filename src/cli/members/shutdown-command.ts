@@ -1,7 +1,8 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { MEMBER_CONFIG, openClient } from "../client/client-command.ts";
+import { openClient } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { followOperation } from "../client/follow-operation.ts";
+import { MEMBER_CONFIG } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import { waitUntil } from "../client/wait.ts";

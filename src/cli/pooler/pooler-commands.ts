@@ -6,12 +6,12 @@ import { RESET_IS_OFF } from "../../cluster/pooler/reset-default.ts";
 import {
   askAndPrint,
   clientCommand,
-  MEMBER_CONFIG,
   openClient,
   outputOption,
   printResult,
 } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
+import { MEMBER_CONFIG } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines, renderTable } from "../client/render-table.ts";
 import { numberFromOne, requireChange } from "../client/typed-values.ts";

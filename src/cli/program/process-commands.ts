@@ -1,5 +1,5 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import { MEMBER_CONFIG } from "../client/client-command.ts";
+import { MEMBER_CONFIG } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 
 /** Called with the process's exit code. */

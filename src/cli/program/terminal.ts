@@ -17,7 +17,13 @@ export interface Terminal {
 /** Output that a slow reader of a pipe has not taken yet. It would be lost if the process ended. */
 const unwritten = new Set<Promise<void>>();
 
+/** If the reader ends (`| head`), there is no stack trace. */
+function unlessReaderGone(error: NodeJS.ErrnoException): void {
+  if (error.code !== "EPIPE") throw error;
+}
+
 function write(stream: NodeJS.WriteStream, text: string): void {
+  if (!stream.listeners("error").includes(unlessReaderGone)) stream.on("error", unlessReaderGone);
   const written = new Promise<void>((resolve) => void stream.write(text, () => resolve()));
   unwritten.add(written);
   void written.then(() => unwritten.delete(written));
@@ -28,25 +34,22 @@ export async function allWritten(): Promise<void> {
   await Promise.all(unwritten);
 }
 
-/**
- * This process's terminal. If the reader ends (`
- * head`), there is no stack trace.
- */
+/** This process's terminal. Its streams are opened at their first use: a member and a supervisor have none, and would keep 0.7 MB each. */
 export function processTerminal(): Terminal {
-  for (const stream of [process.stdout, process.stderr]) {
-    stream.on("error", (error: NodeJS.ErrnoException) => {
-      if (error.code !== "EPIPE") throw error;
-    });
-  }
   return {
-    isInteractive: process.stdout.isTTY === true && process.stderr.isTTY === true,
+    get isInteractive() {
+      return process.stdout.isTTY === true && process.stderr.isTTY === true;
+    },
     get isInputPiped() {
       return process.stdin.isTTY !== true;
     },
-    hasColors:
-      process.stdout.isTTY === true &&
-      (process.env["NO_COLOR"] ?? "") === "" &&
-      !["", "dumb"].includes(process.env["TERM"] ?? ""),
+    get hasColors() {
+      return (
+        process.stdout.isTTY === true &&
+        (process.env["NO_COLOR"] ?? "") === "" &&
+        !["", "dumb"].includes(process.env["TERM"] ?? "")
+      );
+    },
     widthMax: () =>
       process.stdout.isTTY === true && process.stdout.columns > 0 ? process.stdout.columns : null,
     out: (text) => write(process.stdout, text),

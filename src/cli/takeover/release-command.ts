@@ -1,6 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
-import { MEMBER_CONFIG, outputOption, printResult } from "../client/client-command.ts";
+import { outputOption, printResult } from "../client/client-command.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
+import { MEMBER_CONFIG } from "../client/member-config.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { renderLines } from "../client/render-table.ts";
 import type { Released } from "./released.ts";

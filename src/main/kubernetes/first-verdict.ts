@@ -3,7 +3,6 @@ import { noteVerdict } from "../../agent/kubernetes/wanted-secret.ts";
 import type { Result } from "../../base/result.ts";
 import type { SitePlan } from "../../founding/founder-options.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
-import { planInSecret } from "../members/read-plan.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 
 type ReadPlan = Result<SitePlan | null, string>;
@@ -19,6 +18,7 @@ export async function noteFirstVerdict(
   const api = kubernetesApi(kubernetes);
   const found = await api.get("Secret", kubernetes.wantedSecret);
   if (!found.ok) return;
+  const { planInSecret } = await import("../members/read-plan.ts");
   const keyOf = (plan: ReadPlan) => (plan.ok ? plan.value?.mark : plan.error);
   if (keyOf(await planInSecret(found.value, cluster, founding.secret)) === keyOf(judged))
     await noteVerdict({ api, clock, log }, found.value, refusal);

@@ -3,7 +3,6 @@ import { WantedLoop, type WantedLoopOptions } from "../../agent/kubernetes/wante
 import type { OwnMember } from "../../agent/own-member.ts";
 import type { SideLoop } from "../../agent/side-loops.ts";
 import type { ServiceRole } from "../../decision/kubernetes/decide-slice.ts";
-import { readChartSpec } from "../members/read-plan.ts";
 import { kubernetesApi } from "./kubernetes-api.ts";
 import type { KubernetesConfig } from "./kubernetes-config.ts";
 
@@ -14,7 +13,9 @@ export function kubernetesLoops(
   asOwner: WantedLoopOptions["asOwner"],
 ): readonly SideLoop[] {
   const { podIp: ip, primaryService, standbyService, wantedSecret } = config;
-  const options = { ...self, api: kubernetesApi(config), services: config, asOwner, readSpec: readChartSpec };
+  const readSpec: WantedLoopOptions["readSpec"] = async (...spec) =>
+    (await import("../members/read-plan.ts")).readChartSpec(...spec);
+  const options = { ...self, api: kubernetesApi(config), services: config, asOwner, readSpec };
   const keep = (role: ServiceRole, service: string | null) =>
     service === null ? [] : [new ServiceLoop({ ...options, role, service })];
   const loops = [

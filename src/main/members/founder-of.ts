@@ -11,7 +11,6 @@ import { noteFirstVerdict } from "../kubernetes/first-verdict.ts";
 import { holdForService } from "../kubernetes/former-cluster.ts";
 import type { MemberProcessOptions } from "../member-options.ts";
 import { newId } from "../process/system-random.ts";
-import { readPlan } from "./read-plan.ts";
 import { StorageLook } from "./storage-look.ts";
 
 /** Null: the host's file leaves it to people. */
@@ -44,7 +43,7 @@ export function founderOf(
     },
     noteVerdict: (plan, refusal) => noteFirstVerdict(options, clusterName(), plan, refusal),
     asOwner: ownerOf(api, 'init = "auto"'),
-    readPlan: () => readPlan(config, clusterName()),
+    readPlan: async () => (await import("./read-plan.ts")).readPlan(config, clusterName()),
     siteRoute: config.siteRoute,
   });
 }
