@@ -1,10 +1,12 @@
 /** Entry file of the supervisor's disk thread. The compiled binary needs its workers beside its own entry file. */
 import { serveDiskThread } from "../supervisor/disk-thread.ts";
+import { giveBackWhenQuiet } from "./process/give-back.ts";
 import { openLog } from "./process/open-log.ts";
 import { hideRuntimeSettings } from "./process/runtime-settings.ts";
 import { systemClock } from "./process/system-clock.ts";
 
 hideRuntimeSettings();
+void giveBackWhenQuiet(systemClock);
 serveDiskThread(systemClock, ({ dataDirectory }) => {
   const log = openLog({ supervisor: dataDirectory });
   return {

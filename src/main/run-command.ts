@@ -10,6 +10,7 @@ import { CannotStart } from "./member-options.ts";
 import { MemberProcess } from "./member-process.ts";
 import { keepingServer } from "./members/former-supervisor.ts";
 import { rememberingLog } from "./monitoring/recent-log.ts";
+import { giveBackWhenQuiet } from "./process/give-back.ts";
 import { openLog } from "./process/open-log.ts";
 import { ServiceManager } from "./process/service-manager.ts";
 import { systemClock } from "./process/system-clock.ts";
@@ -53,6 +54,7 @@ export async function run({ configPath }: RunOptions): Promise<number> {
     const exitCode = error instanceof CannotStart ? error.exitCode : null;
     return exitCode === EXIT_OK ? EXIT_OK : fail(messageOf(error), exitCode ?? EXIT_FAILED);
   }
+  void giveBackWhenQuiet(systemClock);
   await interrupted();
   log.info("member.stopping", {});
   serviceManager.stopping();

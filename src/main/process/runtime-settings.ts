@@ -14,6 +14,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
   BUN_JSC_startupJITDeferralScale: "100",
   // The runtime collects each heap every second, however little there is to collect. A heap that grows is collected without this timer.
   BUN_GC_TIMER_INTERVAL: "10000",
+  // Its own full collections would follow each scrape of the metrics. `give-back.ts` takes their place.
+  BUN_IDLE_GC_SECONDS: "0",
   // Helper threads that mark, and that prepare empty blocks, cost more than they save in heaps this small.
   BUN_JSC_numberOfGCMarkers: "1",
   BUN_JSC_useWarmUpMarkedBlocks: "0",
