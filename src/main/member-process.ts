@@ -48,6 +48,8 @@ import { founderOf, ownerOf } from "./members/founder-of.ts";
 import { admitMember, formCluster, joinCluster, refusal } from "./members/membership.ts";
 import { peerPortProblem } from "./members/peer-port.ts";
 import { lockDataDirectory } from "./process/data-lock.ts";
+import { watchRequestLoad } from "./process/request-load.ts";
+import { compileEagerly } from "./process/runtime-settings.ts";
 import { freePorts, sharedPorts } from "./status/shared-ports.ts";
 import { awaitsHealthPort, claimOfPatroni } from "./takeover/patronis-port.ts";
 
@@ -225,7 +227,7 @@ export class MemberProcess {
       },
       answerDiscovery: async (question) => this.#founder?.answer(question) ?? null,
     });
-    const api: Api = createApi(apiParts);
+    const api: Api = createApi(apiParts, watchRequestLoad(clock, compileEagerly));
     this.#founder = founderOf(this.#options, api, () => {
       if (this.#memberId === null) return this.#enrolment.isBegun ? "entering" : null;
       if (this.#plane === null) return "entering";

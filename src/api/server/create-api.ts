@@ -54,7 +54,7 @@ export interface Api {
 }
 
 /** Never throws and never rejects: every error becomes a problem document. */
-export function createApi(ports: ApiPorts): Api {
+export function createApi(ports: ApiPorts, onRequest?: () => void): Api {
   const tokenUse = new TokenUse(ports);
   const watch = new RequestWatch(ports);
   const gate = new IdentityGate(ports);
@@ -179,6 +179,7 @@ export function createApi(ports: ApiPorts): Api {
 
   return {
     async handle(request, origin, addressOf = () => null, shown = null) {
+      onRequest?.();
       const response = await watched(request, origin, addressOf, shown).catch((error: unknown) =>
         toProblem(ports.log, error).toResponse(),
       );

@@ -6,6 +6,7 @@
  * front, are small and do without it.
  */
 import type { Clock } from "../../base/clock.ts";
+import { compileEagerly } from "./runtime-settings.ts";
 
 const LOOK_EVERY_MS = 7_000;
 /** A second, short look, for work that has only just begun: a failover, perhaps. */
@@ -28,7 +29,10 @@ const RUNTIME: Runtime = {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1_000;
   },
-  shrink: () => Bun.shrink(),
+  shrink() {
+    compileEagerly(false);
+    Bun.shrink();
+  },
 };
 
 /** Runs as long as its thread. */

@@ -5,13 +5,17 @@
 import { accessSync, constants } from "node:fs";
 import { IO_THREADS } from "../../disk/io-threads.ts";
 
+/** Code is compiled after 3,000 calls, not 30: a start and a host at rest gain nothing by compiling. */
+const JIT_RELUCTANCE = 100;
+
 const SETTINGS: Readonly<Record<string, string>> = {
   // By default the allocator searches a waiting thread's pages for holes ten times a second, which takes a third of the processor time.
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "10000",
   // It would keep 4 MB of free buffers for 256 of those searches.
   MIMALLOC_PURGE_HOLES_LARGE_FLOOR: "0",
-  // Code is compiled after 3,000 calls, not 30. Load gets there within a second; a start and a host at rest gain nothing by compiling.
-  BUN_JSC_startupJITDeferralScale: "100",
+  BUN_JSC_startupJITDeferralScale: String(JIT_RELUCTANCE),
+  // The last of the three compilers makes no request quicker.
+  BUN_JSC_useFTLJIT: "0",
   // The runtime collects each heap every second, however little there is to collect. A heap that grows is collected without this timer.
   BUN_GC_TIMER_INTERVAL: "10000",
   // Its own full collections would follow each scrape of the metrics. `give-back.ts` takes their place.
@@ -35,6 +39,11 @@ export function applyRuntimeSettings(): void {
 export function hideRuntimeSettings(): void {
   for (const [name, value] of Object.entries(SETTINGS))
     if (process.env[name] === value) delete process.env[name];
+}
+
+/** Whether this thread compiles as soon as the runtime would by default. */
+export function compileEagerly(isEager: boolean): void {
+  Bun.unsafe.setJITPolicy(isEager ? 1 : JIT_RELUCTANCE);
 }
 
 function mayRun(program: string): boolean {
