@@ -97,7 +97,7 @@ export interface Standstill {
 
 /** Longer than most reports and dumps take. */
 const STILL_MS = 3_600_000;
-/** Rows tell whether a database is idle. Transaction IDs do not: the member's own test writes use some. */
+/** Rows tell whether a database is idle. Transaction IDs do not: the member's own commits for an archive use some. */
 const CHANGED_ROWS_MIN = 10_000;
 
 /** Updates the record. Null: nothing holds the horizon. */
