@@ -41,17 +41,17 @@ const HELP = `make bench ARGS="[what …] [options]"
 ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --full: ${full}`).join("\n")}
   idle                   processor time, memory and disk of a host at rest, beside Patroni with etcd (as root): 3.5 min
   load                   pgbench (as root)
-    throughput           beside the same servers without a manager: 2.5 min; --full: 7 min
-    pooler               through our pooler, beside a plain PgBouncer: 2 min; --full: 6 min
-    recovery             until throughput is back after a crash and a switchover, beside Patroni: 4.5 min; --full: 10 min
+    throughput           beside the same servers without a manager: 2 min; --full: 5 min
+    pooler               through our pooler, beside a plain PgBouncer: 2 min; --full: 4 min
+    recovery             until throughput is back after a crash and a switchover, beside Patroni: 5 min; --full: 11 min
   major                  the pause of a major upgrade, beside a bare pg_upgrade --link: 2 min; --full: 6 min
   archive                guacamole wal archive, beside cp with and without a sync: 20 s; --full: 1 min
 
-Without a name: everything, quickly (about 18 min; --full: about 46 min).
+Without a name: everything, quickly (about 18 min; --full: about 44 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench
-  --seconds N            at rest (120), of each pgbench (3), or after a failure (12); warm-ups shrink with it
+  --seconds N            at rest (120), of each pgbench (2), or after a failure (12); warm-ups shrink with it
   --scale N              of pgbench's tables (10; recovery: 40)
   --kills N              of each group's leader
   --hour                 'steady' lasts an hour
@@ -174,7 +174,7 @@ async function runThroughput(
 ): Promise<Throughputs> {
   const effort = {
     rounds: chosen("rounds", flags.full ? 3 * rounds : rounds),
-    seconds: chosen("seconds", 3),
+    seconds: chosen("seconds", 2),
     scale: chosen("scale", 10),
   };
   const report = await measure(stage(), effort);

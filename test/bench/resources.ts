@@ -41,3 +41,17 @@ export function processorSeconds(pid: number): number {
   const childrenTicks = Number(fields[13]) + Number(fields[14]);
   return Number(time[0]) + Number(time[1]) / 1e9 + childrenTicks / TICKS_PER_SECOND;
 }
+
+/** What `read` says of each that has not ended. */
+export function ofLiving<T>(pids: readonly number[], read: (pid: number) => T): readonly T[] {
+  return pids.flatMap((pid) => {
+    try {
+      return [read(pid)];
+    } catch (error) {
+      // It ended meanwhile, and its time is its parent's now.
+      if (error instanceof Error && "code" in error && ["ENOENT", "ESRCH"].includes(String(error.code)))
+        return [];
+      throw error;
+    }
+  });
+}

@@ -107,6 +107,12 @@ export class BenchHosts {
     return this.pids(host).filter((pid) => programOf(pid) === "postgres");
   }
 
+  /** All the others. */
+  managerPids(host: NamespaceHost): readonly number[] {
+    // One that has ended has no program any more.
+    return this.pids(host).filter((pid) => !["postgres", ""].includes(programOf(pid)));
+  }
+
   /** Their cables are drawn and their power lost, in this order: nobody hears them end. */
   async die(...hosts: readonly NamespaceHost[]): Promise<void> {
     for (const host of hosts) this.unplug(host);

@@ -11,7 +11,7 @@ import { superuser } from "../failover/writers.ts";
 import { mean, sum } from "../measured.ts";
 import { output, say } from "../program.ts";
 import { versionOf } from "../publish.ts";
-import { memoryOf, processorSeconds } from "../resources.ts";
+import { memoryOf, ofLiving, processorSeconds } from "../resources.ts";
 import type { Stage } from "../stage.ts";
 import { CountedDisk } from "./counted-disk.ts";
 import type { IdleCluster, IdleHost, IdleReport } from "./idle-report.ts";
@@ -122,20 +122,20 @@ function watchCluster({ title, kind, rival, disk }: Resting, clock: Clock) {
 }
 
 function watchHost({ hosts }: Rival, index: number, clock: Clock) {
-  const processes = () => {
-    const servers = hosts.postgresPids(hosts.host(index));
-    return { servers, managers: hosts.pids(hosts.host(index)).filter((pid) => !servers.includes(pid)) };
-  };
+  const host = hosts.host(index);
   const count = () => {
-    const { servers, managers } = processes();
     const of = (pids: readonly number[]): number => sum(ofLiving(pids, processorSeconds));
-    return { atMs: clock.nowMs(), manager: of(managers), postgres: of(servers) };
+    return {
+      atMs: clock.nowMs(),
+      manager: of(hosts.managerPids(host)),
+      postgres: of(hosts.postgresPids(host)),
+    };
   };
   const before = count();
   const memories: Pick<IdleHost, "pssMb" | "anonymousMb">[] = [];
   return {
     lookAtMemory(): void {
-      const each = ofLiving(processes().managers, memoryOf);
+      const each = ofLiving(hosts.managerPids(host), memoryOf);
       memories.push({
         pssMb: sum(each.map(({ pssMb }) => pssMb)),
         anonymousMb: sum(each.map(({ anonymousMb }) => anonymousMb)),
@@ -157,17 +157,4 @@ function watchHost({ hosts }: Rival, index: number, clock: Clock) {
 
 function gigabytesADay(bytes: number, forMs: number): number {
   return (bytes / 1e9) * (DAY_MS / forMs);
-}
-
-function ofLiving<T>(pids: readonly number[], read: (pid: number) => T): readonly T[] {
-  return pids.flatMap((pid) => {
-    try {
-      return [read(pid)];
-    } catch (error) {
-      // It ended meanwhile, and its time is its parent's now.
-      if (error instanceof Error && "code" in error && ["ENOENT", "ESRCH"].includes(String(error.code)))
-        return [];
-      throw error;
-    }
-  });
 }

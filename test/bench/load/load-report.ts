@@ -19,11 +19,17 @@ interface Measured {
   readonly versions: readonly string[];
 }
 
+/** Transactions a second. */
+export interface Turn extends Readonly<Record<Workload, number>> {
+  /** Of a core, for all on the three hosts that is not PostgreSQL. */
+  readonly othersPercent: number;
+}
+
 export interface Throughputs extends Measured {
   /** Ratios are to the last. */
   readonly columns: readonly {
     readonly title: string;
-    readonly rounds: readonly Readonly<Record<Workload, number>>[];
+    readonly rounds: readonly Turn[];
   }[];
   readonly differing: readonly string[];
 }
@@ -86,6 +92,16 @@ export function throughputTable({
       ...ratios.map(withError),
     ];
   });
+  const others = [
+    "share of a core for managers and poolers, all hosts together",
+    ...columns.map((column) =>
+      spread(
+        column.rounds.map(({ othersPercent }) => othersPercent),
+        (value) => `${value.toFixed(1)} %`,
+      ),
+    ),
+    ...ours.map(() => "–"),
+  ];
   const ratioTitles = ours.map(({ title }) => (ours.length === 1 ? "ratio" : `ratio, ${title}`));
   const header = [
     "transactions a second: median (least to most)",
@@ -93,7 +109,7 @@ export function throughputTable({
     ...ratioTitles,
   ];
   return [
-    table(header, rows),
+    table(header, [...rows, others]),
     `${clients} clients, scale ${scale}, ${rounds} rounds of ${seconds} s.`,
     ...(differing.length === 0
       ? []
@@ -102,13 +118,13 @@ export function throughputTable({
 }
 
 export function recoveryTable({ columns, clients, scale, buffers, rounds, seconds }: Recoveries): string {
-  const orLater = (ms: number): string => (Number.isFinite(ms) ? short(ms) : `over ${seconds} s`);
+  const orNever = (ms: number): string => (Number.isFinite(ms) ? short(ms) : "not back");
   const measures: readonly (readonly [
     string,
     (trial: RecoveryTrial) => number,
     (value: number) => string,
   ])[] = [
-    ["back at 90 % after", ({ backMs }) => backMs ?? Number.POSITIVE_INFINITY, orLater],
+    ["back at 90 % after", ({ backMs }) => backMs ?? Number.POSITIVE_INFINITY, orNever],
     ["longest silence", ({ silentMs }) => silentMs, short],
     [
       `work done in the next ${seconds} s, of that before`,

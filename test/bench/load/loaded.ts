@@ -41,19 +41,21 @@ export class Loaded {
   async fill(scale: number, parameters: Readonly<Record<string, string>>): Promise<void> {
     await this.rival.bringUp();
     await makeLedger(this.rival.servers, this.password);
-    await this.run(await this.settle(), [
-      "--initialize",
-      "--quiet",
-      "--init-steps=dtGvp",
-      `--scale=${scale}`,
-    ]);
-    await ask(await this.settle(), "checkpoint");
+    await this.settle();
+    // Before the tables, for whose WAL guacamole raises `wal_keep_size` for a while.
     for (const server of this.rival.servers) {
       for (const [name, wanted] of Object.entries(parameters)) {
         const found = await ask(server, `select current_setting('${name}')`);
         if (found !== wanted) throw new Error(`${server.name} has ${name} = ${found}, not ${wanted}`);
       }
     }
+    await this.run(await this.settle(), [
+      "--initialize",
+      "--quiet",
+
+      `--scale=${scale}`,
+    ]);
+    await ask(await this.settle(), "checkpoint");
   }
 
   areWhole(): Promise<boolean> {

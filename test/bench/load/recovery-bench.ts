@@ -14,7 +14,8 @@ import { FAILURES, type Failure, type Recoveries, type RecoveryTrial } from "./l
 import { CLIENT_OPTIONS, CLIENTS, type LoadEffort, Loaded } from "./loaded.ts";
 import { secured } from "./secured.ts";
 
-const PARAMETERS = { shared_buffers: "128MB", max_wal_size: "4GB", wal_keep_size: "512MB" };
+/** As guacamole comes. */
+const PARAMETERS = { shared_buffers: "128MB", max_wal_size: "1GB", wal_keep_size: "512MB" };
 const RETRY_MS = 50;
 /** An ended pgbench takes the last lines of its log with it, so it runs on for a moment. */
 const TAIL_MS = 500;
@@ -24,7 +25,7 @@ const WHOLE_MS_MAX = 120_000;
 /** One cluster after the other. */
 export async function measureRecovery(stage: Stage, effort: LoadEffort): Promise<Recoveries> {
   const contenders = {
-    guacamole: () => new GuacamoleServers({ ...stage.ours, parameters: PARAMETERS }),
+    guacamole: () => new GuacamoleServers(stage.ours),
     "Patroni, tight": () =>
       PatroniServers.find("tight", {
         ...stage.common,
@@ -72,6 +73,7 @@ async function runTrial(
   const clients = startClients(cluster, stage);
   let failedAtMs: number;
   let wholeMs: number;
+  let watchedMs: number;
   try {
     await until(
       clock,
@@ -80,7 +82,6 @@ async function runTrial(
     );
     await clock.sleep(warmUpMs + beforeMs);
     failedAtMs = clock.wallMs();
-    const watched = clock.sleep(afterMs + TAIL_MS).then(clients.stop);
     if (failure === "switchover") await cluster.rival.switchover();
     else {
       const pid = postmasterPid(primary.dataDirectory);
@@ -94,7 +95,8 @@ async function runTrial(
       await clock.sleep(WHOLE_POLL_MS);
     } while (!(await cluster.areWhole()));
     wholeMs = clock.wallMs() - failedAtMs;
-    await watched;
+    watchedMs = Math.max(afterMs, wholeMs + afterMs / 3);
+    await clock.sleep(watchedMs - wholeMs + TAIL_MS);
   } finally {
     await clients.stop();
   }
@@ -102,7 +104,9 @@ async function runTrial(
   const stored = Number(await ask(await cluster.settle(), "select count(*) from pgbench_history"));
   if (stored < commitsMs.length)
     throw new Error(`${cluster.rival.system} has ${stored} of ${commitsMs.length} acknowledged transactions`);
-  return { failure, wholeMs, ...judgeRecovery(commitsMs, beforeMs, afterMs) };
+  // The share is of the same time for all, however long each is watched.
+  const { share } = judgeRecovery(commitsMs, beforeMs, afterMs);
+  return { failure, wholeMs, ...judgeRecovery(commitsMs, beforeMs, watchedMs), share };
 }
 
 /** pgbench ends when its connections do. It is started again, as an application's pool connects again. */

@@ -12,9 +12,18 @@ import type { RivalServer } from "../failover/rival.ts";
 import { GuacamoleServers } from "../failover/rivals/guacamole.ts";
 import { PlainServers } from "../failover/rivals/plain.ts";
 import { BENCH_USER, connect, superuser } from "../failover/writers.ts";
+import { sum } from "../measured.ts";
 import { say } from "../program.ts";
+import { ofLiving, processorSeconds } from "../resources.ts";
 import type { Stage } from "../stage.ts";
-import { differences, type Throughputs, turnsOf, WORKLOADS, type Workload } from "./load-report.ts";
+import {
+  differences,
+  type Throughputs,
+  type Turn,
+  turnsOf,
+  WORKLOADS,
+  type Workload,
+} from "./load-report.ts";
 import { CLIENT_OPTIONS, CLIENTS, type LoadEffort, Loaded } from "./loaded.ts";
 import { secured } from "./secured.ts";
 
@@ -99,7 +108,7 @@ async function fillBeside(ours: Loaded, stage: Stage, { scale }: LoadEffort) {
 /** Every process of the other cluster is stopped during a turn, so that neither takes the processor from the other. */
 async function takeTurns(setUps: readonly SetUp[], effort: LoadEffort) {
   const frozen = new Map<Loaded, readonly number[]>();
-  const columns = setUps.map(({ title }) => ({ title, rounds: [] as Record<Workload, number>[] }));
+  const columns = setUps.map(({ title }) => ({ title, rounds: [] as Turn[] }));
   for (const setUp of turnsOf(setUps, effort.rounds)) {
     const { cluster, title } = setUp;
     for (const other of setUps.map((each) => each.cluster)) {
@@ -121,7 +130,7 @@ async function takeTurns(setUps: readonly SetUp[], effort: LoadEffort) {
   return { ...effort, clients: CLIENTS, columns };
 }
 
-async function turn({ cluster, entrance }: SetUp, seconds: number): Promise<Record<Workload, number>> {
+async function turn({ cluster, entrance }: SetUp, seconds: number): Promise<Turn> {
   const server = await entrance(await cluster.settle());
   // It vacuums the small tables, opens a pooler's connections, and lets pass what a cluster does after its pause.
   await cluster.run(server, [...CLIENT_OPTIONS, "--time=1"]);
@@ -136,7 +145,23 @@ async function turn({ cluster, entrance }: SetUp, seconds: number): Promise<Reco
     if (found === undefined) throw new Error(`pgbench tells no throughput: ${printed}`);
     return Number(found);
   };
-  return { "tpcb-like": await perSecond("tpcb-like"), "select-only": await perSecond("select-only") };
+  const { hosts } = cluster.rival;
+  const othersSeconds = () =>
+    sum(
+      ofLiving(
+        hosts.hosts.flatMap((host) => hosts.managerPids(host)),
+        processorSeconds,
+      ),
+    );
+  const [before, beganMs] = [othersSeconds(), performance.now()];
+  const measured = {
+    "tpcb-like": await perSecond("tpcb-like"),
+    "select-only": await perSecond("select-only"),
+  };
+  return {
+    ...measured,
+    othersPercent: ((othersSeconds() - before) * 100_000) / (performance.now() - beganMs),
+  };
 }
 
 async function settingsOf(cluster: Loaded): Promise<ReadonlyMap<string, string>> {

@@ -58,7 +58,7 @@ describe("the tables under load", () => {
   test("a ratio compares turns of the same round", () => {
     const column = (title: string, ...all: number[]) => ({
       title,
-      rounds: all.map((each) => ({ "tpcb-like": each, "select-only": each })),
+      rounds: all.map((each) => ({ "tpcb-like": each, "select-only": each, othersPercent: 0 })),
     });
     const text = throughputTable({
       ...EFFORT,
@@ -83,7 +83,7 @@ describe("the tables under load", () => {
     const rest = { beforePerSecond: 1, silentMs: 1, share: 1, wholeMs: 1 };
     const trials = [500, null, 700].map((backMs) => ({ ...rest, failure: "crash" as const, backMs }));
     expect(recoveryTable({ ...EFFORT, buffers: "", columns: [{ title: "ours", trials }] })).toContain(
-      "| crash: back at 90 % after | 700 ms (500 ms to over 10 s) |",
+      "| crash: back at 90 % after | 700 ms (500 ms to not back) |",
     );
   });
 });
