@@ -46,22 +46,16 @@ import { type Look, WalReach } from "./replication/wal-reach.ts";
 import { Restarting } from "./restarting.ts";
 import { BreakGlassAccess } from "./roles/break-glass-access.ts";
 import { type AnsweringParts, type DiskKind, HANDLERS, type Handlers } from "./socket/handlers.ts";
-import { MESSAGES, type MessageKind } from "./socket/messages.ts";
-import type {
-  Answered,
-  MovingReport,
-  SupervisorReport,
-  SupervisorRequest,
-  SupervisorResponse,
-} from "./socket/protocol.ts";
+import { MESSAGES } from "./socket/messages.ts";
+import type { Answered, SupervisorReport, SupervisorRequest, SupervisorResponse } from "./socket/protocol.ts";
 import { notRunning, RequestRefused, refuseIf, refuseSuperseded, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
 import { Starting } from "./starting.ts";
 import type { StateLock, StatePaths } from "./state-directory.ts";
 import { KeptReport } from "./status/kept-report.ts";
+import { lookSince, QUIET_KINDS } from "./status/look-since.ts";
 import { reportData } from "./status/report-data.ts";
 import { reportPostmaster } from "./status/report-postmaster.ts";
-import { reportSigns } from "./status/report-signs.ts";
 import type { SupervisorOptions } from "./supervisor-options.ts";
 import { ExistingData } from "./takeover/existing-data.ts";
 
@@ -70,13 +64,6 @@ const GUARD_TICK_MS = 20;
 const GUARD_LOOK_MS = 250;
 /** At rest an edit of its files shows in the signs. */
 const GUARD_CALM_MS = 30_000;
-/** These come at rest, and change nothing in a report but what is new in each. */
-const QUIET_KINDS: ReadonlySet<MessageKind> = new Set([
-  "extend-lease",
-  "keep-pooler",
-  "describe-pooler",
-  "list-local-access",
-]);
 /** How long an immediate stop may take before it becomes a kill, where a pledge waits for it. */
 const PLEDGE_STOP_MS = 2_000;
 /** How long a standby that is replaced may take to end before it becomes an immediate stop. */
@@ -569,23 +556,11 @@ export class Supervisor {
     void Promise.allSettled([this.#data.readControl(), this.#watch.look()]);
   }
 
-  /** A report is named by its stamp. */
-  async #lookSince(since: number): Promise<Answered<"look">> {
-    const { clock, hostTime, front } = this.#options;
-    const [nowMs, stampMs] = [clock.nowMs(), hostTime.nowMs()];
+  #lookSince(since: number): Promise<Answered<"look">> {
+    const { hostTime, front } = this.#options;
     this.#logs.offer();
-    const kept = this.#kept.find(reportSigns(this.#answering, front.disks()), nowMs);
-    if (kept?.stampMs === undefined) {
-      const look = await this.#look({}, this.#kept.isCalm(nowMs));
-      this.#kept.keep(look, nowMs);
-      return { ok: true, look, revision: look.stampMs ?? 0 };
-    }
-    this.#watch.glance();
-    const { current: presence } = this.#watch.presence;
-    const moving: MovingReport = { stampMs, lease: this.#leases.held, ...(presence && { presence }) };
-    if (since !== kept.stampMs) return { ok: true, look: { ...kept, ...moving }, revision: kept.stampMs };
-    // The front adds the disks, and the client the rest.
-    return { ok: true, look: moving as SupervisorReport, isUnchanged: true };
+    const look = (isCalm: boolean) => this.#look({}, isCalm);
+    return lookSince(this.#answering, { hostTime, front, kept: this.#kept, look }, since);
   }
 
   async #look(asked: Look = {}, isCalm = false): Promise<SupervisorReport> {

@@ -2,9 +2,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
-import { ok } from "../../base/result.ts";
 import type { FoundData, WalPage } from "../../cluster/failover/noted-data.ts";
-import { type ControlData, formOf } from "../control-data.ts";
+import { formOf } from "../control-data.ts";
 import { readOwnControl } from "../control-file.ts";
 import { isToRecover, readMarker } from "../data-directory.ts";
 import { newestHistory, readAncestors } from "../wal/timeline-history.ts";
@@ -19,13 +18,6 @@ export interface ReadTrace {
   readonly newest: { readonly page: WalPage; readonly file: string } | null;
   /** Nothing is added to the WAL without a change of one of these. */
   readonly growing: readonly string[];
-  readonly control: KnownControl;
-}
-
-/** What `pg_controldata` said of a control file with this `checkpointKey`. */
-export interface KnownControl {
-  readonly key: string;
-  readonly data: ControlData;
 }
 
 /**
@@ -33,11 +25,8 @@ export interface KnownControl {
  * A standby also writes the file whenever its minimum recovery point moves, and a timeline that is new there has a history file.
  */
 export function checkpointKey(dataDirectory: string): string {
-  return keyOf(controlBytes(dataDirectory));
-}
-
-/** Between the two ranges of ControlFileData stands the time of the last write. */
-function keyOf(control: Buffer): string {
+  const control = controlBytes(dataDirectory);
+  // Between the two ranges of ControlFileData stands the time of the last write.
   return control.toString("hex", 0, 20) + control.toString("hex", 32, 52);
 }
 
@@ -48,17 +37,14 @@ function keyOf(control: Buffer): string {
  * Otherwise a clone that starts could show its source's checkpoint, from which it goes back, without the label that says so.
  *
  * @param pageLsn where the page is that was noted before. Null: none was.
- * @param known of the same running server: `pg_controldata` is not started while it holds.
  */
 export async function readDataTrace(
   binDirectory: string,
   dataDirectory: string,
   pageLsn: Lsn | null = null,
-  known: KnownControl | null = null,
 ): Promise<ReadTrace | null> {
   const before = controlBytes(dataDirectory);
-  const key = keyOf(before);
-  const control = known?.key === key ? ok(known.data) : await readOwnControl(binDirectory, dataDirectory);
+  const control = await readOwnControl(binDirectory, dataDirectory);
   const walDirectory = join(dataDirectory, "pg_wal");
   if (!control.ok || !existsSync(walDirectory)) return null;
   const { systemIdentifier, state, timeline, checkpointTimeline, checkpointLsn, redoLsn } = control.value;
@@ -79,10 +65,9 @@ export async function readDataTrace(
   };
   const newest = newestWalPage(walDirectory, form, checkpointLsn);
   const growing = [walDirectory, ...nextWalFiles(walDirectory, form, checkpointLsn)];
-  const read = { key, data: control.value };
   return controlBytes(dataDirectory).equals(before)
-    ? { found, newest, growing, control: read }
-    : readDataTrace(binDirectory, dataDirectory, pageLsn, known && read);
+    ? { found, newest, growing }
+    : readDataTrace(binDirectory, dataDirectory, pageLsn);
 }
 
 /** Empty: there is no control file. */

@@ -14,12 +14,7 @@ import { syncPath } from "../../disk/durable-file.ts";
 import { stampOf } from "../../disk/file-stamp.ts";
 import { MARKER } from "../../postgres/data-conventions.ts";
 import { majorOfData, markDataDirectory } from "../../postgres/data-directory.ts";
-import {
-  checkpointKey,
-  type KnownControl,
-  type ReadTrace,
-  readDataTrace,
-} from "../../postgres/failover/data-trace.ts";
+import { checkpointKey, type ReadTrace, readDataTrace } from "../../postgres/failover/data-trace.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import type { LocalData } from "../local-data.ts";
 import type { StatePaths } from "../state-directory.ts";
@@ -46,6 +41,8 @@ export interface DataWatchOptions {
 
 /** How often the data of a running server is noted if it has changed, and other data is tested again. */
 const EVERY_MS = 5_000;
+/** Until something is written, a snapshot is as good as the volume. This limits the age of one that passes if the host ends just after. */
+const UNCHANGED_EVERY_MS = 30_000;
 /** The Raft log notes nothing of data without an id. */
 const WITHOUT_ID_EVERY_MS = 500;
 
@@ -65,7 +62,7 @@ export class DataWatch {
   #isNoting = false;
   #readAtMs = Number.NEGATIVE_INFINITY;
   /** The last note of the running server, all of which is on disk, and the signs from before it was read. */
-  #last: { readonly read: ReadTrace; readonly signs: string } | null = null;
+  #last: { readonly read: ReadTrace; readonly signs: string; readonly atMs: number } | null = null;
 
   constructor(options: DataWatchOptions) {
     this.#options = options;
@@ -83,7 +80,7 @@ export class DataWatch {
 
   /** In place of `look`, while the same server runs on a directory that is known to be unchanged. */
   glance(): void {
-    if (this.#options.clock.nowMs() - this.#readAtMs >= EVERY_MS) void this.look();
+    if (this.#options.clock.nowMs() - this.#readAtMs >= EVERY_MS) this.#noteInTurn();
   }
 
   /** Call it before the data is started or adopted: files may have changed beside an unchanged control file. */
@@ -140,14 +137,10 @@ export class DataWatch {
   }
 
   /** Null: it cannot be read, or other data has been put there for a reason meanwhile. */
-  async #read(
-    { inode }: ControlFile,
-    noted: NotedData | null,
-    known: KnownControl | null = null,
-  ): Promise<ReadTrace | null> {
+  async #read({ inode }: ControlFile, noted: NotedData | null): Promise<ReadTrace | null> {
     const { paths, installation, isChanging, data } = this.#options;
     const pageLsn = noted?.page?.lsn ?? null;
-    const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, pageLsn, known);
+    const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, pageLsn);
     return isChanging() || data.isDistrusted || this.#controlFile()?.inode !== inode ? null : read;
   }
 
@@ -169,12 +162,13 @@ export class DataWatch {
     const { walEpoch } = fencing.current;
     const last = this.#last;
     const signs = this.#signs(last?.read.growing ?? []);
-    // A snapshot of a volume on which nothing has been written since is as good as the volume.
-    if (signs === last?.signs) return;
-    const read = await this.#read(this.#checked, null, last?.read.control);
+    const atMs = clock.nowMs();
+    const isUnchanged = signs === last?.signs;
+    if (isUnchanged && atMs - last.atMs < UNCHANGED_EVERY_MS) return;
+    const read = isUnchanged ? last.read : await this.#read(this.#checked, null);
     if (read === null) return;
     // What is noted must survive a power failure, or the data would seem to be another.
-    if (read.control.key !== last?.read.control.key)
+    if (!Bun.deepEquals(read.found, last?.read.found))
       await syncPath(join(paths.dataDirectory, "global", "pg_control"));
     if (read.newest !== null && !Bun.deepEquals(read.newest, last?.read.newest))
       await syncPath(read.newest.file);
@@ -183,7 +177,7 @@ export class DataWatch {
     this.#note(read);
     // Unknown data follows nobody. So its gap stays the newest one, however often the host restarts.
     if (read.found.isPrimary || isFollowing()) await this.presence.see(Math.floor(clock.wallMs()));
-    this.#last = { read, signs };
+    this.#last = { read, signs, atMs };
   }
 
   /** All that a note and the presence depend on. It reads no WAL. */

@@ -6,8 +6,8 @@ import { open, rename } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Presence } from "../../cluster/observation.ts";
 import { syncPath } from "../../disk/durable-file.ts";
-import { FirstSector, SECTOR_BYTES } from "../../disk/sector.ts";
 import { readJson } from "../json-file.ts";
+import { FirstSector, SECTOR_BYTES } from "../status/sector.ts";
 
 /** Without the older ones a snapshot may pass, but nothing else fails. So many fit into a sector. */
 const GAPS_MAX = 8;

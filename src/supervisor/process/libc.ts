@@ -57,6 +57,13 @@ function load(): ReturnType<typeof dlopen<typeof SYMBOLS>> {
   throw new Error(`the C library could not be loaded: ${failures.join("; ")}`);
 }
 
+/** So many bytes, at an address that is a multiple of their number. */
+export function alignedBuffer(bytes: number): Buffer {
+  const memory = Buffer.from(new ArrayBuffer(2 * bytes));
+  const at = bytes - (ptr(memory) % bytes);
+  return memory.subarray(at, at + bytes);
+}
+
 /** Takes an exclusive lock that ends with the file descriptor or the process. False: somebody else holds it. */
 export function tryLock(fileDescriptor: number): boolean {
   return libc.symbols.flock(fileDescriptor, LOCK_EX | LOCK_NB) === 0;

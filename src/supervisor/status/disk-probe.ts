@@ -2,8 +2,8 @@ import { access, appendFile, chmod, stat, statfs, truncate } from "node:fs/promi
 import { join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
 import type { DiskStatus } from "../../cluster/observation.ts";
-import { FirstSector } from "../../disk/sector.ts";
 import { fileModeIn } from "../../postgres/data-conventions.ts";
+import { FirstSector } from "./sector.ts";
 
 /** A directory whose disk is tested. */
 export interface ProbedPlace {

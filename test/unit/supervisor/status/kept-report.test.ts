@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
-import { KeptReport } from "../../../src/supervisor/status/kept-report.ts";
+import type { SupervisorReport } from "../../../../src/supervisor/socket/protocol.ts";
+import { KeptReport } from "../../../../src/supervisor/status/kept-report.ts";
 
 const REPORT = { postmaster: { state: "running" } } as SupervisorReport;
 

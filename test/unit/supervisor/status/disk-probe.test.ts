@@ -2,12 +2,12 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createStateDirectory, statePaths } from "../../../src/supervisor/state-directory.ts";
-import { DiskProbe, PROBE_FILE } from "../../../src/supervisor/status/disk-probe.ts";
-import { DiskWatch } from "../../../src/supervisor/status/disk-watch.ts";
-import { FreezableDisk, freezeRefusal, mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
-import { realClock } from "../../support/postgres/postgres-clock.ts";
-import { until } from "../../support/until.ts";
+import { createStateDirectory, statePaths } from "../../../../src/supervisor/state-directory.ts";
+import { DiskProbe, PROBE_FILE } from "../../../../src/supervisor/status/disk-probe.ts";
+import { DiskWatch } from "../../../../src/supervisor/status/disk-watch.ts";
+import { FreezableDisk, freezeRefusal, mountRefusal, TinyDisk } from "../../../support/hosts/small-disk.ts";
+import { realClock } from "../../../support/postgres/postgres-clock.ts";
+import { until } from "../../../support/until.ts";
 
 let root: string;
 beforeEach(() => {

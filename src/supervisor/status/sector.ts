@@ -1,7 +1,7 @@
 /** The smallest write that reaches a disk. It allocates nothing, so no journal has to be synced for it, and a disk writes it whole or not at all. */
-import { ptr } from "bun:ffi";
 import { constants } from "node:fs";
 import { writeFile } from "node:fs/promises";
+import { alignedBuffer } from "../process/libc.ts";
 
 export const SECTOR_BYTES = 512;
 const IN_PLACE = constants.O_WRONLY | constants.O_DSYNC;
@@ -10,15 +10,12 @@ const IN_PLACE = constants.O_WRONLY | constants.O_DSYNC;
 export class FirstSector {
   readonly #path: string;
   /** A direct write needs aligned memory. */
-  readonly #bytes: Buffer;
+  readonly #bytes = alignedBuffer(SECTOR_BYTES);
   /** Through the page cache a whole page is written. Some file systems know no other way, and some disks have larger sectors. */
   #direct = constants.O_DIRECT;
 
   constructor(path: string) {
-    const memory = Buffer.from(new ArrayBuffer(2 * SECTOR_BYTES));
-    const at = SECTOR_BYTES - (ptr(memory) % SECTOR_BYTES);
     this.#path = path;
-    this.#bytes = memory.subarray(at, at + SECTOR_BYTES);
   }
 
   /** Writes the text, filled up with spaces, and syncs it, in one call to the runtime's pool. @throws errors of the file system. */

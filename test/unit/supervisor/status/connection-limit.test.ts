@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { connect, type Socket } from "node:net";
-import type { Log } from "../../../src/base/log.ts";
-import { ConnectionLimit, chooseSurplus } from "../../../src/supervisor/status/connection-limit.ts";
+import type { Log } from "../../../../src/base/log.ts";
+import { ConnectionLimit, chooseSurplus } from "../../../../src/supervisor/status/connection-limit.ts";
 
 const silent: Log = { error: () => {}, warn: () => {}, info: () => {}, debug: () => {} };
 

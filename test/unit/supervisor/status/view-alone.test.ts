@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import type { Epoch } from "../../../src/base/ids.ts";
-import type { Lsn } from "../../../src/base/lsn.ts";
-import type { PostgresStatus } from "../../../src/cluster/observation.ts";
-import type { Reign } from "../../../src/cluster/state.ts";
-import { HEALTH_CHECKS, type HealthView, healthStateOf } from "../../../src/cluster/status/health.ts";
-import { type KnownAlone, viewAlone } from "../../../src/supervisor/status/view-alone.ts";
-import { M1, M2, PRIMARY, reignOf, STANDBY, stateOf, statusOf } from "../api/fixture.ts";
+import type { Epoch } from "../../../../src/base/ids.ts";
+import type { Lsn } from "../../../../src/base/lsn.ts";
+import type { PostgresStatus } from "../../../../src/cluster/observation.ts";
+import type { Reign } from "../../../../src/cluster/state.ts";
+import { HEALTH_CHECKS, type HealthView, healthStateOf } from "../../../../src/cluster/status/health.ts";
+import { type KnownAlone, viewAlone } from "../../../../src/supervisor/status/view-alone.ts";
+import { M1, M2, PRIMARY, reignOf, STANDBY, stateOf, statusOf } from "../../api/fixture.ts";
 
 const SENDERS = [101, 102];
 const SENDING = {
