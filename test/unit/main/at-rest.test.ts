@@ -56,7 +56,7 @@ const PRIMARY: Budget = {
   "subscriptions: turns": 2,
   "subscriptions: SQL sampleSubscriptions": 1,
 };
-const LEADER: Budget = { ...MEMBER, "leader-loop: turns": 140 };
+const LEADER: Budget = { ...MEMBER, "leader-loop: turns": 24 };
 /** No timer rings: all is done when the member looks. */
 const SUPERVISOR: Budget = {
   "health-relay: turns": 47,
