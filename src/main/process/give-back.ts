@@ -2,8 +2,8 @@
  * Gives back what a start or a burst of work has left in a thread's heap: garbage, and the code that ran. The runtime reads that code from the
  * executable again when it is needed.
  *
- * This stops the thread for up to 50 ms, so it waits until the whole process is quiet. The threads that keep time, Raft's and the supervisor's
- * front, are small and do without it.
+ * This stops the member's main thread for some tens of milliseconds and a worker for about ten, so it waits until the whole process is quiet.
+ * The supervisor's front, which keeps the time of a lease, is small and does without it.
  */
 import type { Clock } from "../../base/clock.ts";
 import { compileEagerly } from "./runtime-settings.ts";

@@ -18,6 +18,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
   BUN_JSC_useFTLJIT: "0",
   // The runtime collects each heap every second, however little there is to collect. A heap that grows is collected without this timer.
   BUN_GC_TIMER_INTERVAL: "10000",
+  // No heap would be collected before it has 8 MB, and three of our four hold less than half of that.
+  BUN_JSC_largeHeapSize: String(2 * 1024 * 1024),
   // Its own full collections would follow each scrape of the metrics. `give-back.ts` takes their place.
   BUN_IDLE_GC_SECONDS: "0",
   // Helper threads that mark, and that prepare empty blocks, cost more than they save in heaps this small.
