@@ -1,6 +1,7 @@
 /** The two stories that everything else is for, on every PostgreSQL that is here. */
 
 import { expect } from "bun:test";
+import { readFileSync } from "node:fs";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 
@@ -26,6 +27,13 @@ for (const installation of postgresMajors()) {
         expect(seen.reign).toMatchObject({ primary: "m1", epoch: 1 });
         expect(seen.members.map(({ role }) => role)).toEqual(["primary", "standby", "standby"]);
         expect(new Set(seen.members.map(({ timeline }) => timeline)).size).toBe(1);
+        // The settings of our runtime are not PostgreSQL's, nor those of its archive_command.
+        for (const member of life.cluster.members) {
+          const environment = readFileSync(`/proc/${life.cluster.postmasterPid(member)}/environ`, "utf8");
+          expect(
+            environment.split("\0").filter((line) => /^(BUN_(JSC|GC|IDLE)|MIMALLOC)_/.test(line)),
+          ).toEqual([]);
+        }
         await life.startWriting();
       });
 
