@@ -32,6 +32,7 @@ import { FailedStarts, hasStarted } from "./failed-starts.ts";
 import { CutOffWatch } from "./failover/cut-off-watch.ts";
 import { DownWatch } from "./failover/down-watch.ts";
 import type { LeaseGrant } from "./failover/lease-grants.ts";
+import { isBystander, PauseWatch } from "./failover/pause-watch.ts";
 import { goneMsOf, PrimaryWatch } from "./failover/primary-watch.ts";
 import { StartWatch } from "./failover/start-watch.ts";
 import { SynchronousWatch } from "./failover/synchronous-watch.ts";
@@ -46,7 +47,7 @@ import {
   type WatchPrimary,
 } from "./local-status.ts";
 import { ATTENTIVE_MS, AWAKE_MS, attentionMs, BUSY_MS, expectingMs, SOON_MS } from "./look-pace.ts";
-import { newsOf } from "./news.ts";
+import { contactsOf, newsOf } from "./news.ts";
 import type { OwnMember } from "./own-member.ts";
 import type { HooksPort, LocalPostgres } from "./ports.ts";
 import { BackupCloneWatch } from "./replication/backup-clone-watch.ts";
@@ -151,7 +152,8 @@ export class MemberLoop {
   #turnedAtMs: number | null = null;
   /** Null: a plan or an event has changed PostgreSQL since. */
   #lastView: MemberView | null = null;
-  #seen: { readonly state: ClusterState; readonly others: string } | null = null;
+  #seen: { readonly state: ClusterState; readonly contacts: string; readonly news: string } | null = null;
+  readonly #pause = new PauseWatch();
 
   constructor(options: MemberLoopOptions) {
     this.#options = options;
@@ -226,13 +228,16 @@ export class MemberLoop {
   #onConsensus(): void {
     const { consensus, selfId, clock } = this.#options;
     const { state } = consensus;
-    const others = newsOf(consensus, this.#primary(), selfId);
+    const [seen, contacts, news] = [this.#seen, contactsOf(consensus), newsOf(this.#primary(), selfId)];
     const isRoused = this.#rest.noteOthers(consensus, clock.nowMs());
-    if (state === this.#seen?.state && others === this.#seen.others && !isRoused) return;
+    if (state === seen?.state && contacts === seen.contacts && news === seen.news && !isRoused) return;
     this.#rest.stir(clock.nowMs());
-    const isNextStep = stepOf(state) !== stepOf(this.#seen?.state);
-    this.#seen = { state, others };
-    if (!isNextStep || !this.#actOnLastLook()) this.#loop.wake();
+    this.#seen = { state, contacts, news };
+    if (stepOf(state) !== stepOf(seen?.state) && this.#actOnLastLook()) return;
+    const isAside = contacts === seen?.contacts && isBystander(this.#status, state, seen.state);
+    const isPaused = this.#pause.isYoung(state, this.#primary(), clock.nowMs());
+    if (isAside && isPaused) this.#loop.wakeWithin(ATTENTIVE_MS);
+    else this.#loop.wake();
   }
 
   /** A standby's step in a failover does not wait for another look. A look is always older than its plan, so no promise rests on its age. */
@@ -436,6 +441,7 @@ export class MemberLoop {
     const { postgres, postmasterState, instance, refusal } = status;
     const checks = this.#checks?.consider(postgres, postmasterState, instance, refusal, {
       restingMs: this.#rest.isAtRest(nowMs) ? calmMsOf(consensus.state.spec.timing) : null,
+      isPaused: this.#pause.isYoung(consensus.state, this.#primary(), nowMs),
       isPrimaryRefusing: this.#primary()?.status.checks?.refusal !== undefined,
     });
     const held = this.#retryLater.whyHeld(keyOf(plan), nowMs);

@@ -3,16 +3,16 @@ import type { MemberId } from "../base/ids.ts";
 import type { Consensus } from "../cluster/consensus.ts";
 import type { Observation } from "../cluster/observation.ts";
 
-/** Who leads, who is connected (where that changes, streams may have ended too), and how another member is as primary. */
-export function newsOf(
-  { raft, observations }: Consensus,
-  primary: Observation | null,
-  selfId: MemberId,
-): string {
+/** Who leads, and who is connected: where that changes, streams may have ended too. */
+export function contactsOf({ raft, observations }: Consensus): string {
   const connected = [...observations].filter(([, { isConnected }]) => isConnected).map(([id]) => id);
-  const others = `${raft.leaderId} ${connected.sort().join(",")}`;
-  if (primary === null || primary.status.memberId === selfId) return others;
+  return `${raft.leaderId} ${connected.sort().join(",")}`;
+}
+
+/** How another member is as primary. */
+export function newsOf(primary: Observation | null, selfId: MemberId): string {
+  if (primary === null || primary.status.memberId === selfId) return "";
   const { postgres, promises } = primary.status;
   const ready = postgres.kind === "primary" ? `${postgres.checkpointTimeline} ${postgres.isProvisioned}` : "";
-  return `${others} ${primary.isConnected} ${postgres.kind} ${promises.walEpoch} ${ready}`;
+  return `${primary.isConnected} ${postgres.kind} ${promises.walEpoch} ${ready}`;
 }

@@ -37,6 +37,7 @@ export class WakeableLoop {
   readonly #stop = new AbortController();
   #wake: AbortController = new AbortController();
   #idle: { readonly until: () => boolean; readonly over: AbortController } | null = null;
+  #later: AbortController | null = null;
   #ended: Promise<void> = Promise.resolve();
   #unsubscribe: () => void = () => {};
 
@@ -68,6 +69,16 @@ export class WakeableLoop {
     this.#idle?.over.abort(WOKEN);
   }
 
+  /** The same after this time, unless a turn has begun by then. */
+  wakeWithin(delayMs: number): void {
+    if (this.#later !== null) return;
+    const later = new AbortController();
+    this.#later = later;
+    void this.#sleep(delayMs, later).then(() => {
+      if (!later.signal.aborted) this.wake();
+    });
+  }
+
   /** No turn starts after this. Resolves when the present one has ended. */
   async stop(): Promise<void> {
     this.#unsubscribe();
@@ -79,6 +90,8 @@ export class WakeableLoop {
   async #run(): Promise<void> {
     while (!this.#stop.signal.aborted) {
       this.#wake = new AbortController();
+      this.#later?.abort(WOKEN);
+      this.#later = null;
       const pause = await this.#turn();
       if (this.#stop.signal.aborted) return;
       await (typeof pause === "number" ? this.#sleep(pause) : this.#rest(pause));

@@ -617,7 +617,9 @@ function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): 
     if (view.lacksWalRoom === true)
       return wait("disk-full", "the disk with its WAL has no space for another segment", "soon");
     const lack = whatIsGone(view, reign);
-    return lack === null ? wait("connecting", null, "soon") : decideLack(view, reign, lack);
+    // Nobody waits for this member's word before the promotion is through, and that is an event.
+    const pace = reign.lineage === null ? "calm" : "soon";
+    return lack === null ? wait("connecting", null, pace) : decideLack(view, reign, lack);
   }
   const isSettled = memberById(view.state, view.selfId)?.data === "ready";
   return view.hasAside && isSettled ? act("cleaning-up", { kind: "discard-aside" }) : wait("streaming");

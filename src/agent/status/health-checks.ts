@@ -51,6 +51,8 @@ export interface Circumstances {
   readonly restingMs: number | null;
   /** Only then anybody asks when a standby has let a session in. */
   readonly isPrimaryRefusing: boolean;
+  /** Writes wait for the next primary, and a test login would only delay it. */
+  readonly isPaused?: boolean;
 }
 
 export class HealthChecks {
@@ -137,7 +139,7 @@ export class HealthChecks {
     postmasterState: PostmasterState | null,
     named: string | null = null,
     seen: Refusal | null = null,
-    { restingMs, isPrimaryRefusing }: Circumstances = { restingMs: null, isPrimaryRefusing: true },
+    { restingMs, isPrimaryRefusing, isPaused }: Circumstances = { restingMs: null, isPrimaryRefusing: true },
   ): Checks {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#consideredAtMs > PAUSED_MS) this.#countAnew(nowMs);
@@ -154,7 +156,7 @@ export class HealthChecks {
     this.#noteRefusal(seen ?? this.#answers.refusal ?? null, postgres, nowMs);
     this.#instance = instance;
     const [refusal, admitted] = [this.refusalOf(instance), isPrimaryRefusing ? this.#admitted : null];
-    if (isUp && !this.#isAsking && nowMs - this.#askedAtMs >= CHECK_MS) {
+    if (isUp && isPaused !== true && !this.#isAsking && nowMs - this.#askedAtMs >= CHECK_MS) {
       const question = this.#questionDue(postgres.kind === "primary", restingMs, nowMs);
       if (question !== null) this.#ask(question, postgres, nowMs);
     }

@@ -100,3 +100,24 @@ test("an idle loop takes no turn until it has work, it is woken, or its longest 
   expect(turns).toBe(4);
   await loop.stop();
 });
+
+test("a later wake-up comes once, and not after a turn that began meanwhile", async () => {
+  using clock = new CountingClock(0);
+  let turns = 0;
+  const loop = new WakeableLoop(clock, async () => {
+    turns += 1;
+    return 60_000;
+  });
+  loop.start();
+  loop.wakeWithin(100);
+  loop.wakeWithin(100);
+  await clock.pass(99);
+  expect(turns).toBe(1);
+  await clock.pass(1_000);
+  expect(turns).toBe(2);
+  loop.wakeWithin(100);
+  loop.wake();
+  await clock.pass(1_000);
+  expect(turns).toBe(3);
+  await loop.stop();
+});
