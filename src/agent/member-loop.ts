@@ -607,7 +607,10 @@ export class MemberLoop {
 }
 
 function merge(reports: readonly Reports[]): Partial<MemberStatus> {
-  return Object.fromEntries(reports.flatMap(Object.entries).filter(([, value]) => value != null));
+  const merged: Record<string, unknown> = {};
+  for (const each of reports)
+    for (const [field, value] of Object.entries(each)) if (value != null) merged[field] = value;
+  return merged;
 }
 
 const WITNESS: LocalStatus = { ...NOTHING_SEEN, postgres: { kind: "witness" } };

@@ -103,14 +103,16 @@ export class SideLoops {
 
   /** @param status the member's last one. */
   reports(status: MemberStatus | null): readonly Reports[] {
-    const reports = [...this.#drivers.values()].map((driver) => driver.reports());
     const nowMs = this.#parts.clock.nowMs();
-    const failingLoops = [...this.#drivers].flatMap(
-      ([{ name, needsPostgres, failureEvent }, { failure }]) => {
-        if (failure === null || nowMs - failure.sinceMs < LASTING_MS || failureEvent !== undefined) return [];
-        return needsPostgres === true && !admitsMember(status) ? [] : [{ name, problem: failure.problem }];
-      },
-    );
+    const reports: Reports[] = [];
+    const failingLoops: { readonly name: string; readonly problem: string }[] = [];
+    for (const driver of this.#drivers.values()) {
+      const { name, needsPostgres, failureEvent } = driver.loop;
+      if (driver.loop.reports !== undefined) reports.push(driver.reports());
+      const { failure } = driver;
+      if (failure === null || nowMs - failure.sinceMs < LASTING_MS || failureEvent !== undefined) continue;
+      if (needsPostgres !== true || admitsMember(status)) failingLoops.push({ name, problem: failure.problem });
+    }
     return failingLoops.length === 0 ? reports : [...reports, { failingLoops }];
   }
 }
