@@ -230,9 +230,10 @@ export class MemberLoop {
     const { state } = consensus;
     const [seen, contacts, news] = [this.#seen, contactsOf(consensus), newsOf(this.#primary(), selfId)];
     const isRoused = this.#rest.noteOthers(consensus, clock.nowMs());
-    if (state === seen?.state && contacts === seen.contacts && news === seen.news && !isRoused) return;
-    this.#rest.stir(clock.nowMs());
+    const isSame = seen !== null && !this.#rest.isEvent(seen.state, state, clock.nowMs());
     this.#seen = { state, contacts, news };
+    if (isSame && contacts === seen.contacts && news === seen.news && !isRoused) return;
+    this.#rest.stir(clock.nowMs());
     if (stepOf(state) !== stepOf(seen?.state) && this.#actOnLastLook()) return;
     const isAside = contacts === seen?.contacts && isBystander(this.#status, state, seen.state);
     const isPaused = this.#pause.isYoung(state, this.#primary(), clock.nowMs());

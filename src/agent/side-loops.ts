@@ -111,7 +111,8 @@ export class SideLoops {
       if (driver.loop.reports !== undefined) reports.push(driver.reports());
       const { failure } = driver;
       if (failure === null || nowMs - failure.sinceMs < LASTING_MS || failureEvent !== undefined) continue;
-      if (needsPostgres !== true || admitsMember(status)) failingLoops.push({ name, problem: failure.problem });
+      if (needsPostgres !== true || admitsMember(status))
+        failingLoops.push({ name, problem: failure.problem });
     }
     return failingLoops.length === 0 ? reports : [...reports, { failingLoops }];
   }

@@ -2,10 +2,12 @@
  * Whether a member is at rest: nothing is in doubt, and nothing has happened for some seconds. Only then it looks at the calm pace, takes
  * a glance for a look, and leaves out test logins and test writes. WAL that is written and replayed is no event.
  */
+import { isDeepStrictEqual } from "node:util";
 import type { MemberId } from "../../base/ids.ts";
 import type { Consensus } from "../../cluster/consensus.ts";
 import { calmMsOf } from "../../cluster/failover/patience.ts";
 import type { MemberStatus, Observation, PostgresStatus } from "../../cluster/observation.ts";
+import type { ClusterState } from "../../cluster/state.ts";
 import type { Plan } from "../../decision/plan.ts";
 import type { LocalStatus } from "../local-status.ts";
 
@@ -35,6 +37,12 @@ export class RestWatch {
   /** Something has happened. */
   stir(nowMs: number): void {
     this.#stirredAtMs = nowMs;
+  }
+
+  /** The leader notes each minute how much log and WAL each member has. At rest that can wait for the next look. */
+  isEvent(before: ClusterState, after: ClusterState, nowMs: number): boolean {
+    if (before === after) return false;
+    return !this.isAtRest(nowMs) || !isDeepStrictEqual(withoutNotes(before), withoutNotes(after));
   }
 
   /** What another member does shows here soon: a stream begins or ends. @returns whether that has ended the rest. */
@@ -68,6 +76,11 @@ export class RestWatch {
     const unheardMs = 2 * calmMsOf(spec.timing) + HEARSAY_MS;
     return reign.primaryId === this.#selfId || serves(observations.get(reign.primaryId), nowMs - unheardMs);
   }
+}
+
+function withoutNotes(state: ClusterState): object {
+  const members = state.members.map((each) => ({ ...each, logIndex: 0, logNotedAtMs: 0, noted: null }));
+  return { ...state, members };
 }
 
 function serves(primary: Observation | undefined, heardSinceMs: number): boolean {

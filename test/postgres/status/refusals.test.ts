@@ -36,12 +36,12 @@ describePrimary(
       const run = (text: string) => expect(primary.sqlIn("shop", text)).toBe("");
       run("CREATE FUNCTION f() RETURNS language_handler LANGUAGE c AS 'plpgsql', 'plpgsql_call_handler'");
       expect(await troubles("shop")).toEqual([]);
-      run("UPDATE pg_proc SET probin = '$libdir/postgis-3' WHERE proname = 'f'");
+      run("UPDATE pg_proc SET probin = '$libdir/postgis-0' WHERE proname = 'f'");
       run(
         "CREATE ROLE app; ALTER ROLE app IN DATABASE shop SET session_preload_libraries = plpgsql, 'audit'",
       );
       expect((await troubles("shop")).sort()).toEqual([
-        ["library", "$libdir/postgis-3"],
+        ["library", "$libdir/postgis-0"],
         ["library", "audit"],
       ]);
       expect(await troubles("postgres")).toEqual([]);

@@ -9,10 +9,11 @@ import { snapshotOf } from "../../../src/agent/own-member.ts";
 import { SideLoops } from "../../../src/agent/side-loops.ts";
 import { FOR_EVER } from "../../../src/agent/wakeable-loop.ts";
 import { findWarnings } from "../../../src/api/status/warnings.ts";
+import { calmMsOf } from "../../../src/cluster/failover/patience.ts";
 import type { MemberConfig } from "../../../src/main/config/config.ts";
 import { declareLoops } from "../../../src/main/loops.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
-import { consensusOf, postgresOf } from "../../support/resting-member.ts";
+import { consensusOf, postgresOf, STATE } from "../../support/resting-member.ts";
 import { id, NOW_MS } from "../../support/situation.ts";
 
 const QUIET = { error: () => {}, warn: () => {}, info: () => {}, debug: () => {} };
@@ -83,7 +84,7 @@ test.each([
     expect(
       told().flatMap(({ code, member, about }) => (code === "loop-failing" ? `${member} ${about}` : [])),
     ).toEqual(loops.flatMap(({ name, failureEvent }) => (failureEvent === undefined ? `m1 ${name}` : [])));
-    expect(clock.nowMs() - (memberLoop.turnedAtMs ?? 0)).toBeLessThanOrEqual(500);
+    expect(clock.nowMs() - (memberLoop.turnedAtMs ?? 0)).toBeLessThanOrEqual(calmMsOf(STATE.spec.timing));
     isBroken = false;
     // The retention waits longest.
     await clock.pass(900_000);

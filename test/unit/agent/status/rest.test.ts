@@ -3,15 +3,18 @@ import { PrimaryWatch } from "../../../../src/agent/failover/primary-watch.ts";
 import { type LocalStatus, NOTHING_SEEN } from "../../../../src/agent/local-status.ts";
 import { RestWatch } from "../../../../src/agent/status/rest-watch.ts";
 import { RestingChecks } from "../../../../src/agent/status/resting-checks.ts";
+import type { LogIndex } from "../../../../src/base/ids.ts";
+import { apply } from "../../../../src/cluster/apply.ts";
 import type { Consensus } from "../../../../src/cluster/consensus.ts";
 import type { MemberStatus, WalSender } from "../../../../src/cluster/observation.ts";
 import type { Signs } from "../../../../src/cluster/probed-server.ts";
 import { NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { wait } from "../../../../src/decision/plan.ts";
 import { clusterState, clusterView, id, lsn, NOW_MS, primary, standby } from "../../../support/situation.ts";
 
 const CALM_MS = 1_300;
-const STATE = clusterState({ spec: NEW_CLUSTER_SPEC });
+const STATE = clusterState({ spec: NEW_CLUSTER_SPEC, featureLevel: 7 });
 const PRIMARY = primary(1, ["m2", "m3"]);
 const STANDBY = standby({ walReceiver: { upstream: "m1:5432", status: "streaming" } });
 const REFUSING = {
@@ -56,7 +59,7 @@ function rested() {
   const hear = (scene: Scene) => watch.noteOthers(clusterOf(scene, nowMs), nowMs);
   hear({});
   expect([look(), look({}, 10_000)]).toEqual([false, true]);
-  return { look, hear };
+  return { look, hear, isEvent: (after: ClusterState) => watch.isEvent(STATE, after, nowMs) };
 }
 
 describe("RestWatch", () => {
@@ -64,6 +67,14 @@ describe("RestWatch", () => {
     const { look, hear } = rested();
     expect(hear({ m1: { postgres: { ...PRIMARY, writtenLsn: lsn(900) } } })).toBe(false);
     expect(look({ own: { postgres: { ...STANDBY, receivedLsn: lsn(900) } } })).toBe(true);
+  });
+
+  test("takes the leader's note of a log for no event, and any other change for one", () => {
+    const change = { kind: "note-log", memberId: id("m1"), index: 99 as LogIndex } as const;
+    const noted = apply(STATE, { id: "note", atMs: NOW_MS, by: "m3", change }).state ?? STATE;
+    expect(noted.members[0]?.logIndex).toBe(change.index);
+    const { isEvent } = rested();
+    expect([isEvent(noted), isEvent({ ...noted, name: "other" })]).toEqual([false, true]);
   });
 
   test("rests again five seconds after a change", () => {
