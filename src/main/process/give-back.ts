@@ -12,6 +12,7 @@ const LOOK_EVERY_MS = 7_000;
 /** A second, short look, for work that has only just begun: a failover, perhaps. */
 const LAST_LOOK_MS = 300;
 /** Shares of a core. */
+const LOAD_SHARE = 0.15;
 const BURST_SHARE = 0.07;
 const QUIET_SHARE = 0.03;
 /** At rest, too, code is compiled once it has run often enough. */
@@ -21,6 +22,7 @@ const AT_LEAST_EVERY_MS = 3_600_000;
 export interface Runtime {
   /** The processor time of all threads so far. */
   usedMs(): number;
+  compileEagerly(isEager: boolean): void;
   shrink(): void;
 }
 
@@ -29,13 +31,11 @@ const RUNTIME: Runtime = {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1_000;
   },
-  shrink() {
-    compileEagerly(false);
-    Bun.shrink();
-  },
+  compileEagerly,
+  shrink: () => Bun.shrink(),
 };
 
-/** Runs as long as its thread. */
+/** Runs as long as its thread. From the first sign of load until it has given back, the thread compiles eagerly. */
 export async function giveBackWhenQuiet(clock: Clock, runtime = RUNTIME): Promise<never> {
   const shareDuring = async (durationMs: number) => {
     const before = runtime.usedMs();
@@ -45,9 +45,11 @@ export async function giveBackWhenQuiet(clock: Clock, runtime = RUNTIME): Promis
   let dueAtMs = clock.nowMs();
   for (;;) {
     const share = await shareDuring(LOOK_EVERY_MS);
+    if (share >= LOAD_SHARE) runtime.compileEagerly(true);
     if (share >= BURST_SHARE) dueAtMs = clock.nowMs();
     if (share >= QUIET_SHARE || clock.nowMs() < dueAtMs) continue;
     if ((await shareDuring(LAST_LOOK_MS)) >= QUIET_SHARE) continue;
+    runtime.compileEagerly(false);
     runtime.shrink();
     dueAtMs = clock.nowMs() + AT_LEAST_EVERY_MS;
   }

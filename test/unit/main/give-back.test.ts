@@ -7,10 +7,10 @@ const MINUTE_MS = 60_000;
 const AT_REST = 0.005;
 
 /** @returns lets time pass in which the process takes that share of a core, and says how often the thread gave back meanwhile. */
-function threadOn(clock: CountingClock) {
+function threadOn(clock: CountingClock, compileEagerly = (_: boolean): void => undefined) {
   let [usedMs, sinceMs, share, shrunk] = [0, clock.nowMs(), 0, 0];
   const used = () => usedMs + share * (clock.nowMs() - sinceMs);
-  void giveBackWhenQuiet(clock, { usedMs: used, shrink: () => void shrunk++ });
+  void giveBackWhenQuiet(clock, { usedMs: used, compileEagerly, shrink: () => void shrunk++ });
   return async (durationMs: number, nextShare: number) => {
     [usedMs, sinceMs, share, shrunk] = [used(), clock.nowMs(), nextShare, 0];
     await clock.pass(durationMs);
@@ -44,6 +44,18 @@ describe("a thread gives back memory", () => {
     expect(await pass(500, 0.3)).toBe(0);
     expect(await pass(MINUTE_MS, AT_REST)).toBe(1);
   });
+});
+
+test("a thread compiles eagerly under load, and no longer at rest", async () => {
+  using clock = new CountingClock(0);
+  const told: boolean[] = [];
+  const pass = threadOn(clock, (isEager) => told.push(isEager));
+  await pass(MINUTE_MS, 0.1);
+  expect(told).toEqual([]);
+  await pass(MINUTE_MS, 0.5);
+  expect(told.at(-1)).toBe(true);
+  await pass(MINUTE_MS, AT_REST);
+  expect(told.at(-1)).toBe(false);
 });
 
 test("requests are load only while they come quickly", async () => {
