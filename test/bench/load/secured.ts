@@ -23,7 +23,7 @@ export function secured(directory: string) {
     hba_file: join(directory, "pg_hba.conf"),
   };
   output([
-    ...["openssl", "req", "-x509", "-nodes", "-subj", "/CN=bench"],
+    ...["openssl", "req", "-x509", "-noenc", "-subj", "/CN=bench"],
     ...["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"],
     ...["-keyout", settings.ssl_key_file, "-out", settings.ssl_cert_file],
   ]);
