@@ -367,18 +367,11 @@ export class Postmaster {
    * conflict) for as long as `max_standby_streaming_delay`, while the walreceiver goes on acknowledging.
    */
   endWalReceiver(clusterName: string): void {
-    for (const own of this.#walReceivers(clusterName)) signalOwn(own, "SIGTERM");
+    for (const own of this.walReceivers(clusterName)) signalOwn(own, "SIGTERM");
   }
 
-  /** Whether a walreceiver has got WAL. It may miss one while other processes end. */
-  isStreaming(clusterName: string): boolean {
-    return this.#walReceivers(clusterName).some(({ pid }) =>
-      processTitle(pid)?.includes("walreceiver streaming"),
-    );
-  }
-
-  /** By the title first: a standby may have thousands of sessions. */
-  #walReceivers(clusterName: string): readonly OwnProcess[] {
+  /** It may miss one while other processes end. By the title first: a standby may have thousands of sessions. */
+  walReceivers(clusterName: string): readonly OwnProcess[] {
     const postmaster = this.#running?.own ?? null;
     if (postmaster === null) return [];
     const title = `postgres: ${clusterName}: walreceiver`;

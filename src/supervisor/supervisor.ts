@@ -69,7 +69,7 @@ const PLEDGE_STOP_MS = 2_000;
 /** How long a standby that is replaced may take to end before it becomes an immediate stop. */
 const STANDBY_STOP_MS = 10_000;
 /** From a pledge until the settings of the next epoch come, unless something is in the way. */
-const NEXT_EPOCH_MS = 200;
+const NEXT_EPOCH_MS = 500;
 const NO_END = "processes of PostgreSQL do not end, even killed: is its disk gone?";
 
 /**
@@ -384,9 +384,11 @@ export class Supervisor {
     }
     if (running === null || settings === null) return;
     if (settings.upstream !== null) return void this.#postmaster.reload();
-    // After a stream PostgreSQL would dial again at once, and a host that is silent would keep that receiver waiting.
+    // PostgreSQL replaces a receiver at once, and a host that is silent would keep the next one waiting.
     const isIdle =
-      followed !== null && needsKeyForWal(followed) && !this.#postmaster.isStreaming(settings.memberName);
+      followed !== null &&
+      needsKeyForWal(followed) &&
+      this.#postmaster.walReceivers(settings.memberName).length === 0;
     // Each process reads the files at a reload, and the next epoch's is about to come.
     if (isIdle) this.#postmaster.reloadWithin(NEXT_EPOCH_MS);
     else this.#postmaster.reload();
