@@ -297,6 +297,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "full-disks",
       "trouble",
       "hosts",
+      "at-rest",
     ),
   ],
   silences: ["quorum", allBut("quorum")].map((only) => [{ path: "test/faults/silences.test.ts", only }]),
