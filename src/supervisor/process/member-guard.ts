@@ -32,7 +32,6 @@ export interface StartedMember extends StartedProcess {
 const SILENCE_SHARE = 1 / 5;
 /** If this process itself paused longer than this, it cannot say who was silent. */
 const OWN_PAUSE_MS = 200;
-const JUST_HEARD_MS = 5;
 /** How long a service manager has to start the next member. */
 const OTHERS_START_SHARE = 1 / 16;
 const OTHERS_START_MS_MAX = 500;
@@ -67,6 +66,7 @@ export class MemberGuard {
   ): void {
     if (this.#member?.pid === pid && this.#member.startTicks === startTicks) return;
     this.#isGivenUp = false;
+    this.#usedMs = null;
     this.#unwatch?.();
     try {
       if (!isSameProcess(pid, startTicks)) throw new Error("no such process is to be seen from here");
@@ -86,11 +86,14 @@ export class MemberGuard {
   heard(): void {
     this.#heardAtMs = this.#options.clock.nowMs();
     this.#silentMs = 0;
-    this.#usedMs = null;
     this.#goneAtMs = null;
   }
 
-  /** Call it often while a lease of this length lasts: it kills a silent member and starts the next one. @param restedMs so much of the time since the last call was no pause of this process. */
+  /**
+   * Call it often while a lease of this length lasts: it kills a silent member and starts the next one.
+   *
+   * @param restedMs so much of the time since the last call was no pause of this process.
+   */
   consider(leaseMs: number, restedMs = 0): void {
     const { clock, log } = this.#options;
     const member = this.#member;
@@ -100,12 +103,11 @@ export class MemberGuard {
     const unheardMs = Math.min(passedMs, nowMs - this.#heardAtMs);
     this.#consideredAtMs = nowMs;
     const { pid, startTicks } = member;
-    // Each extension of the lease comes here, and is itself a word of the member.
-    if (nowMs - this.#heardAtMs < JUST_HEARD_MS) return;
     if (isSameProcess(pid, startTicks)) {
+      // At each call, also at an extension: the processor time of the rest that follows counts from here.
+      const ownMs = this.#ownShare(pid, unheardMs);
       // This process itself was paused, and has not read the member's requests yet.
-      const silentMs =
-        passedMs - restedMs > OWN_PAUSE_MS ? 0 : this.#silentMs + this.#ownShare(pid, unheardMs);
+      const silentMs = passedMs - restedMs > OWN_PAUSE_MS ? 0 : this.#silentMs + ownMs;
       this.#silentMs = silentMs;
       if (silentMs < leaseMs * SILENCE_SHARE) return;
       this.#isGivenUp = !killProcess(member);

@@ -86,6 +86,34 @@ test.each([
   }
 });
 
+test("a member that runs in circles is killed no later because the lease's keeper rested", async () => {
+  const member = Bun.spawn(["sleep", "60"], { stdio: ["ignore", "ignore", "ignore"] });
+  let nowMs = 0;
+  const warnings: string[] = [];
+  const ignore = () => undefined;
+  const guard = new MemberGuard({
+    clock: { ...realClock, nowMs: () => nowMs },
+    log: { error: ignore, warn: (event) => warnings.push(event), info: ignore, debug: ignore },
+    start: ignore,
+    mainThreadOf: () => ({ usedMs: nowMs, wantsToRun: true }),
+  });
+  try {
+    guard.introduce({ pid: member.pid, startTicks: defined(processStartTicks(member.pid), "it runs") });
+    guard.heard();
+    guard.consider(LEASE_MS);
+    guard.heard();
+    nowMs = LEASE_MS / 6;
+    guard.consider(LEASE_MS, nowMs);
+    expect(warnings).toEqual([]);
+    nowMs = LEASE_MS / 5;
+    guard.consider(LEASE_MS);
+    expect(warnings).toEqual(["supervisor.member.hung"]);
+  } finally {
+    member.kill("SIGKILL");
+    await member.exited;
+  }
+});
+
 test("the kernel shows that this thread runs, and has had a processor", () => {
   expect(mainThreadOf(process.pid)?.wantsToRun).toBe(true);
   expect(mainThreadOf(process.pid)?.usedMs).toBeGreaterThan(0);
