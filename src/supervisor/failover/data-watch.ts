@@ -39,10 +39,8 @@ export interface DataWatchOptions {
   readonly log: Log;
 }
 
-/** How often the data of a running server is noted if it has changed, and other data is tested again. */
+/** How often the volume of a running server is seen, its data is noted if it has changed, and other data is tested again. */
 const EVERY_MS = 5_000;
-/** Until something is written, a snapshot is as good as the volume. This limits the age of one that passes if the host ends just after. */
-const UNCHANGED_EVERY_MS = 30_000;
 /** The Raft log notes nothing of data without an id. */
 const WITHOUT_ID_EVERY_MS = 500;
 
@@ -62,7 +60,7 @@ export class DataWatch {
   #isNoting = false;
   #readAtMs = Number.NEGATIVE_INFINITY;
   /** The last note of the running server, all of which is on disk, and the signs from before it was read. */
-  #last: { readonly read: ReadTrace; readonly signs: string; readonly atMs: number } | null = null;
+  #last: { readonly read: ReadTrace; readonly signs: string } | null = null;
 
   constructor(options: DataWatchOptions) {
     this.#options = options;
@@ -162,10 +160,7 @@ export class DataWatch {
     const { walEpoch } = fencing.current;
     const last = this.#last;
     const signs = this.#signs(last?.read.growing ?? []);
-    const atMs = clock.nowMs();
-    const isUnchanged = signs === last?.signs;
-    if (isUnchanged && atMs - last.atMs < UNCHANGED_EVERY_MS) return;
-    const read = isUnchanged ? last.read : await this.#read(this.#checked, null);
+    const read = signs === last?.signs ? last.read : await this.#read(this.#checked, null);
     if (read === null) return;
     // What is noted must survive a power failure, or the data would seem to be another.
     if (!Bun.deepEquals(read.found, last?.read.found))
@@ -175,9 +170,10 @@ export class DataWatch {
     const isSame = this.#controlFile()?.inode === this.#checked.inode && !isChanging();
     if (!isSame || walEpoch !== fencing.current.walEpoch) return;
     this.#note(read);
+    // Also on an idle volume: the next commit may be the host's last, and no note of the Raft log comes after it.
     // Unknown data follows nobody. So its gap stays the newest one, however often the host restarts.
     if (read.found.isPrimary || isFollowing()) await this.presence.see(Math.floor(clock.wallMs()));
-    this.#last = { read, signs, atMs };
+    this.#last = { read, signs };
   }
 
   /** All that a note and the presence depend on. It reads no WAL. */

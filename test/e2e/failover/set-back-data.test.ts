@@ -33,7 +33,6 @@ async function setBack(life: ClusterLife, member: LocalMember, table: string): P
   const file = join(stateDirectoryOf(member), "presence.json");
   const presence = () => (existsSync(file) ? readFileSync(file, "utf8") : "");
   const known = presence();
-  await life.sql(await life.primary(), "SELECT pg_logical_emit_message(true, 'test', 'after the snapshot')");
   await life.until("its supervisor has seen it since", async () => presence() !== known);
   expect(
     await life.sql(await life.primary(), `CREATE TABLE ${table} AS SELECT generate_series(1, 100000)`),
