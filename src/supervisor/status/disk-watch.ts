@@ -10,7 +10,7 @@ import { DiskProbe, exists, PROBE_FILE, type ProbedPlace } from "./disk-probe.ts
 /** However often the member looks. */
 const INTERVAL_MS_MIN = 1_000;
 
-/** Tests the disks that PostgreSQL and its supervisor depend on, each device separately, and once. */
+/** Tests the disks that PostgreSQL and its supervisor depend on, each separately. The state directory counts with a device that is tested anyway. */
 export class DiskWatch {
   readonly #places: readonly ProbedPlace[];
   readonly #probes: DiskProbe[] = [];
@@ -22,8 +22,11 @@ export class DiskWatch {
   constructor(paths: StatePaths, clock: Clock, onChange: () => void = () => undefined) {
     this.#clock = clock;
     this.#places = placesOf(paths);
-    for (const place of this.#places)
-      this.#probes.push(new DiskProbe({ ...place, onChange }, clock, [...this.#probes]));
+    for (const place of this.#places) {
+      // WAL elsewhere may have a quota of its own that is as large as the data's, and fills by itself.
+      const before = place.place === "state" ? [...this.#probes] : [];
+      this.#probes.push(new DiskProbe({ ...place, onChange }, clock, before));
+    }
     this.#chore = new Chore(INTERVAL_MS_MIN, clock, () => this.#begin());
   }
 

@@ -1,7 +1,17 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { MARKER } from "../../../../src/postgres/data-conventions.ts";
 import { createStateDirectory, statePaths } from "../../../../src/supervisor/state-directory.ts";
 import { DiskProbe, PROBE_FILE } from "../../../../src/supervisor/status/disk-probe.ts";
 import { DiskWatch } from "../../../../src/supervisor/status/disk-watch.ts";
@@ -73,6 +83,27 @@ test("two places on one device are tested once, and the second tests itself when
   expect(await probed(data)).toBeNull();
   expect(await probed(state)).toMatchObject({ place: "state", pendingMs: null });
   expect(readdirSync(second)).toEqual([PROBE_FILE]);
+});
+
+test("WAL elsewhere is tested by itself, even on the data's device", async () => {
+  const paths = statePaths(join(root, "data"));
+  createStateDirectory(paths, "us");
+  for (const directory of [paths.dataDirectory, join(root, "wal")]) mkdirSync(directory);
+  writeFileSync(join(paths.dataDirectory, MARKER), "");
+  symlinkSync(join(root, "wal"), join(paths.dataDirectory, "pg_wal"));
+  const watch = new DiskWatch(paths, realClock);
+  watch.start();
+  await until("it is tested", async () => (existsSync(join(root, "wal", PROBE_FILE)) ? true : null)).finally(
+    () => watch.stop(10_000),
+  );
+});
+
+test("a test file that was removed is made again", async () => {
+  const probe = probeOf(root);
+  await probed(probe);
+  rmSync(join(root, PROBE_FILE));
+  expect(await probed(probe)).toMatchObject({ pendingMs: null, isFull: false });
+  expect(readdirSync(root)).toEqual([PROBE_FILE]);
 });
 
 test("a directory that takes the place of the tested one is not written to", async () => {
