@@ -134,6 +134,12 @@ export type Change =
       readonly memberId: MemberId;
       readonly index: LogIndex;
       readonly data?: DataNote;
+      /** The same of other members: each entry costs every host some pages of its disk. */
+      readonly others?: readonly {
+        readonly memberId: MemberId;
+        readonly index: LogIndex;
+        readonly data: DataNote;
+      }[];
     }
   /** Starts the removal of a member. */
   | { readonly kind: "remove-member"; readonly memberId: MemberId; readonly operationId: string }

@@ -123,6 +123,7 @@ const ADDITIONS: readonly Addition[] = [
   { kind: "note-left-slot", level: 7 },
   { kind: "note-deallocate", level: 7 },
   { kind: "note-erased", level: 7 },
+  { kind: "note-log", field: ["others"], level: 7 },
   { kind: "finish-operation", field: ["keepsData"], level: 7 },
   { kind: "finish-operation", field: ["rehearsed", "isProven"], level: 7 },
   { kind: "end-retention-grace", level: 7 },

@@ -174,17 +174,14 @@ export function notePooler(state: ClusterState, _: Command, change: ChangeOf<"no
 
 /** Notes the end of the log on a member's disk, and of the WAL in its data. Neither gets less, unless the disk is another one. */
 export function noteLog(state: ClusterState, { atMs }: Command, change: ChangeOf<"note-log">): Applied {
-  const member = memberById(state, change.memberId);
-  if (member === undefined) return refuse(state, "member-unknown");
-  const index = Math.max(member.logIndex ?? 0, change.index) as LogIndex;
-  return accept(
-    withMember(state, {
-      ...member,
-      logIndex: index,
-      logNotedAtMs: atMs,
-      ...(change.data === undefined ? {} : { noted: change.data }),
-    }),
-  );
+  let next = state;
+  for (const { memberId, index, data } of [change, ...(change.others ?? [])]) {
+    const member = memberById(state, memberId);
+    if (member === undefined) return refuse(state, "member-unknown");
+    const logIndex = Math.max(member.logIndex ?? 0, index) as LogIndex;
+    next = withMember(next, { ...member, logIndex, logNotedAtMs: atMs, ...(data && { noted: data }) });
+  }
+  return accept(next);
 }
 
 /** Stores an operator's setting for a member's vote. The leader decides who votes. */

@@ -41,10 +41,24 @@ function decideLogNote(view: ClusterView): ClusterDecision | null {
     const isOld = view.nowWallMs - logNotedAtMs >= (withData ? DATA_NOTED_EVERY_MS : NOTED_EVERY_MS);
     const isOfOther = withData && data.dataId !== noted?.dataId;
     const isDue = isOfOther || (ofLog.index > logIndex && (isAway || isOld));
-    if (isDue && isUnderstoodByAll(view.state, ofLog))
-      return propose(withData ? { ...ofLog, data } : ofLog, isAway ? "departure-noted" : "log-noted");
+    if (!isDue || !isUnderstoodByAll(view.state, ofLog)) continue;
+    const own = withData ? { ...ofLog, data } : ofLog;
+    if (isAway) return propose(own, "departure-noted");
+    const all = { ...own, others: notesBeside(view, id) };
+    return propose(all.others.length > 0 && isUnderstoodByAll(view.state, all) ? all : own, "log-noted");
   }
   return null;
+}
+
+/** Those of the other members that are there, so that one entry a minute does for all. */
+function notesBeside(view: ClusterView, notedId: MemberId) {
+  return view.state.members.flatMap(({ id: memberId }) => {
+    const status = view.observations.get(memberId)?.status;
+    if (memberId === notedId || status?.logIndex === undefined || silentMs(view, memberId) >= AWAY_MS)
+      return [];
+    const data = noteOf(view, status);
+    return data === null ? [] : [{ memberId, index: status.logIndex, data }];
+  });
 }
 
 function decideRemoval(

@@ -4,7 +4,7 @@ import type { LogIndex } from "../../../../src/base/ids.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change, Command } from "../../../../src/cluster/command.ts";
 import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
-import type { Member } from "../../../../src/cluster/member.ts";
+import type { DataNote, Member } from "../../../../src/cluster/member.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { isNamedByReign, memberById, memberName, standbyNameOf } from "../../../../src/cluster/state.ts";
 import { refusalOf, stateAfter } from "../../../support/applied-commands.ts";
@@ -69,6 +69,16 @@ test("how much of the log a member had never gets less", () => {
   expect(memberById(noted, id("m3"))).toMatchObject({ logIndex: 40, logNotedAtMs: 5_000 });
   expect(refused(upgraded, { ...note(1), memberId: id("m9") } as Change)).toBe("member-unknown");
   expect(refused({ ...BOTH, featureLevel: 4 }, note(40))).toBe("feature-level-low");
+});
+
+test("from level 7 one entry notes several members", () => {
+  const data = { dataId: "own", position: { epoch: 1, timeline: 1, lsn: 9 } } as DataNote;
+  const others = [{ memberId: id("m2"), index: 41 as LogIndex, data }];
+  const note: Change = { kind: "note-log", memberId: id("m3"), index: 40 as LogIndex, others };
+  const noted = accepted({ ...BOTH, featureLevel: 7 }, note);
+  expect(memberById(noted, id("m3"))).toMatchObject({ logIndex: 40, logNotedAtMs: 5_000 });
+  expect(memberById(noted, id("m2"))).toMatchObject({ logIndex: 41, logNotedAtMs: 5_000, noted: data });
+  expect(refused({ ...BOTH, featureLevel: 6 }, note)).toBe("feature-level-low");
 });
 
 describe("removing a member", () => {

@@ -214,6 +214,26 @@ describe("the leader's note", () => {
     expect(note(noting(lately), streaming(100, "new"))).toEqual({ dataId: "new", position: at(100) });
   });
 
+  test("takes the others along from level 7, but none that is away", () => {
+    const group = { selfId: id("m2"), raft: { config } };
+    const change = (featureLevel: number, silentMs: number) => {
+      const state = noting(lately, { featureLevel });
+      const more = { logIndex: 7 as LogIndex };
+      const seen = { m2: { ...streaming(99), more }, m3: { ...streaming(100), more, silentMs } };
+      const decision = decideMembership(clusterView(state, seen), {
+        ...group,
+        state,
+      } as unknown as GroupView);
+      return decision?.kind === "propose" ? decision.change : null;
+    };
+    const others = [{ memberId: id("m3"), index: 7, data: { dataId: "own", position: at(100) } }];
+    expect(change(7, 0)).toMatchObject({ memberId: id("m2"), others });
+    for (const alone of [change(6, 0), change(7, 3_000)]) {
+      expect(alone).toMatchObject({ memberId: id("m2") });
+      expect(alone).not.toHaveProperty("others");
+    }
+  });
+
   test("names the end of a whole record, which a crash does not take back", () => {
     expect(note(noting(), streaming(8_192))).toEqual({ dataId: "own", position: at(95) });
   });
