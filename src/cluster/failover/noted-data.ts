@@ -33,12 +33,19 @@ export interface WalPage {
   readonly hash: string;
 }
 
+/** The first bytes of a page that is not complete. They hold whole records, and never change either. */
+export interface WalTail extends WalPage {
+  readonly bytes: number;
+}
+
 export interface NotedData extends DataTrace {
   readonly clusterId: ClusterId;
   /** As in `FencingState` at that time: whatever happens to the data in a later epoch is written down there. */
   readonly walEpoch: Epoch;
   /** The newest page that was complete. Null: there was none. */
   readonly page: WalPage | null;
+  /** What came after that page. Absent: nothing, or an older release has noted it. */
+  readonly tail?: WalTail;
   /** A recovery has written into its tablespaces while it was away. */
   readonly isOverwritten?: true;
 }
@@ -55,6 +62,8 @@ export interface FoundData extends DataTrace {
   readonly marker: Marker | null;
   /** What stands at the place of the page that was noted, on any timeline. */
   readonly pages: readonly WalPage[];
+  /** The same for the tail. Absent: none was noted. */
+  readonly tails?: readonly WalPage[];
 }
 
 export interface OtherData {
@@ -77,7 +86,7 @@ export function whyOther(noted: NotedData | null, found: FoundData, dataId?: str
   if (found.marker?.foundBy !== undefined) return lasting(found.marker.foundBy);
   if (noted?.isOverwritten === true) return fading("a restore has written into its tablespaces");
   if (noted !== null) {
-    const { checkpoint, page } = noted;
+    const { checkpoint, page, tail } = noted;
     if (!contains(found, noted))
       return lasting(`it lacks WAL up to ${formatPosition(checkpoint)}, which this member had`);
     const isSamePrimary = noted.isPrimary && found.newestTimeline === noted.newestTimeline;
@@ -90,6 +99,9 @@ export function whyOther(noted: NotedData | null, found: FoundData, dataId?: str
       if (found.pages.length > 0) return fading(`its WAL at ${at} is other than this member had`);
       if (found.redoLsn <= page.lsn) return lasting(`it lacks WAL at ${at}, which this member had`);
     }
+    const { tails = [] } = found;
+    if (tail !== undefined && tails.length > 0 && !tails.some(({ hash }) => hash === tail.hash))
+      return fading(`its WAL at ${formatLsn(tail.lsn)} is other than this member had`);
   }
   if (found.marker === null) return fading("it has no guacamole.json");
   const isAnother = dataId !== undefined && (found.marker.dataId ?? dataId) !== dataId;

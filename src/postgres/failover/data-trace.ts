@@ -1,13 +1,13 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
-import type { Lsn } from "../../base/lsn.ts";
-import type { FoundData, WalPage } from "../../cluster/failover/noted-data.ts";
+import type { FoundData, NotedData, WalPage } from "../../cluster/failover/noted-data.ts";
 import { formOf } from "../control-data.ts";
 import { readOwnControl } from "../control-file.ts";
 import { isToRecover, readMarker } from "../data-directory.ts";
 import { newestHistory, readAncestors } from "../wal/timeline-history.ts";
 import { newestWalPage, nextWalFiles, walPagesAt } from "../wal/wal-pages.ts";
+import type { WalForm } from "../wal/wal-segments.ts";
 
 /** Of a server that accepts writes, or ended while it did. A crashed one that starts as a standby has another state soon. */
 const PRIMARY_STATES: ReadonlySet<string> = new Set(["in production", "shutting down", "shut down"]);
@@ -18,6 +18,7 @@ export interface ReadTrace {
   readonly newest: { readonly page: WalPage; readonly file: string } | null;
   /** Nothing is added to the WAL without a change of one of these. */
   readonly growing: readonly string[];
+  readonly form: WalForm;
 }
 
 /**
@@ -36,12 +37,12 @@ export function checkpointKey(dataDirectory: string): string {
  * PostgreSQL writes the control file before it removes `backup_label` or WAL. So what is read beside an unchanged one belongs together.
  * Otherwise a clone that starts could show its source's checkpoint, from which it goes back, without the label that says so.
  *
- * @param pageLsn where the page is that was noted before. Null: none was.
+ * @param noted whose WAL is looked for. Null: nothing was noted.
  */
 export async function readDataTrace(
   binDirectory: string,
   dataDirectory: string,
-  pageLsn: Lsn | null = null,
+  noted: Pick<NotedData, "page" | "tail"> | null = null,
 ): Promise<ReadTrace | null> {
   const before = controlBytes(dataDirectory);
   const control = await readOwnControl(binDirectory, dataDirectory);
@@ -50,6 +51,7 @@ export async function readDataTrace(
   const { systemIdentifier, state, timeline, checkpointTimeline, checkpointLsn, redoLsn } = control.value;
   const form = formOf(control.value);
   const ancestors = readAncestors(dataDirectory, checkpointTimeline);
+  const { page = null, tail } = noted ?? {};
   const found = {
     systemIdentifier,
     checkpoint: { timeline: checkpointTimeline, lsn: checkpointLsn },
@@ -61,13 +63,14 @@ export async function readDataTrace(
     isBackup: existsSync(join(dataDirectory, "backup_label")),
     isToRecover: isToRecover(dataDirectory),
     marker: readMarker(dataDirectory),
-    pages: pageLsn === null ? [] : walPagesAt(walDirectory, pageLsn, form),
+    pages: page === null ? [] : walPagesAt(walDirectory, page.lsn, form),
+    ...(tail && { tails: walPagesAt(walDirectory, tail.lsn, form, tail.bytes) }),
   };
   const newest = newestWalPage(walDirectory, form, checkpointLsn);
   const growing = [walDirectory, ...nextWalFiles(walDirectory, form, checkpointLsn)];
   return controlBytes(dataDirectory).equals(before)
-    ? { found, newest, growing }
-    : readDataTrace(binDirectory, dataDirectory, pageLsn);
+    ? { found, newest, growing, form }
+    : readDataTrace(binDirectory, dataDirectory, noted);
 }
 
 /** Empty: there is no control file. */

@@ -16,7 +16,7 @@ export function newestWalPage(
   // The last one that was written may be written further.
   return inNewestSegment(walDirectory, form, checkpointLsn, 2, ({ path, file, startLsn, written }) => {
     const at = (written - 2) * form.pageBytes;
-    return { page: { lsn: (startLsn + at) as Lsn, hash: hashOf(file, at, form) }, file: path };
+    return { page: { lsn: (startLsn + at) as Lsn, hash: hashOf(file, at, form.pageBytes) }, file: path };
   });
 }
 
@@ -127,15 +127,20 @@ function isWritten(walDirectory: string, file: number, at: number, segment: WalS
   return hasPageAt(file, at, segment.startLsn) && !isAbandoned(walDirectory, file, at, segment);
 }
 
-/** What each file has at a position. Several timelines may have it. */
-export function walPagesAt(walDirectory: string, lsn: Lsn, form: WalForm): readonly WalPage[] {
+/** What each file has in the first `bytes` of a page. Several timelines may have it. */
+export function walPagesAt(
+  walDirectory: string,
+  lsn: Lsn,
+  form: WalForm,
+  bytes = form.pageBytes,
+): readonly WalPage[] {
   const at = lsn % form.segmentBytes;
   const segments = segmentsIn(walDirectory, form).filter(({ startLsn }) => startLsn === lsn - at);
   return segments.flatMap(({ name, startLsn }) => {
     const file = openIfThere(join(walDirectory, name));
     if (file === null) return [];
     try {
-      return hasPageAt(file, at, startLsn) ? [{ lsn, hash: hashOf(file, at, form) }] : [];
+      return hasPageAt(file, at, startLsn) ? [{ lsn, hash: hashOf(file, at, bytes) }] : [];
     } finally {
       closeSync(file);
     }
@@ -184,8 +189,13 @@ function isAbandoned(
   return parent !== undefined && startLsn + at >= parent.endLsn;
 }
 
-function hashOf(file: number, at: number, { pageBytes }: WalForm): string {
-  const page = Buffer.alloc(pageBytes);
-  readSync(file, page, 0, pageBytes, at);
-  return createHash("sha256").update(page).digest("hex").slice(0, 32);
+function hashOf(file: number, at: number, bytes: number): string {
+  const page = Buffer.alloc(bytes);
+  readSync(file, page, 0, bytes, at);
+  return hashOfWal(page);
+}
+
+/** As in `WalPage`. */
+export function hashOfWal(bytes: Uint8Array): string {
+  return createHash("sha256").update(bytes).digest("hex").slice(0, 32);
 }

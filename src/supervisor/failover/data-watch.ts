@@ -9,13 +9,14 @@ import type { Clock } from "../../base/clock.ts";
 import { EPOCH_ZERO } from "../../base/ids.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
-import { type NotedData, whyOther } from "../../cluster/failover/noted-data.ts";
+import { type NotedData, type WalTail, whyOther } from "../../cluster/failover/noted-data.ts";
 import { syncPath } from "../../disk/durable-file.ts";
 import { stampOf } from "../../disk/file-stamp.ts";
 import { MARKER } from "../../postgres/data-conventions.ts";
 import { majorOfData, markDataDirectory } from "../../postgres/data-directory.ts";
 import { checkpointKey, type ReadTrace, readDataTrace } from "../../postgres/failover/data-trace.ts";
 import type { Installation } from "../../postgres/versions.ts";
+import { walTailAfter } from "../../postgres/wal/wal-tail.ts";
 import type { LocalData } from "../local-data.ts";
 import type { StatePaths } from "../state-directory.ts";
 import type { FencingStore } from "./fencing-state.ts";
@@ -60,7 +61,8 @@ export class DataWatch {
   #isNoting = false;
   #readAtMs = Number.NEGATIVE_INFINITY;
   /** The last note of the running server, all of which is on disk, and the signs from before it was read. */
-  #last: { readonly read: ReadTrace; readonly signs: string } | null = null;
+  #last: { readonly read: ReadTrace; readonly tail: WalTail | undefined; readonly signs: string } | null =
+    null;
 
   constructor(options: DataWatchOptions) {
     this.#options = options;
@@ -131,14 +133,14 @@ export class DataWatch {
     if (other !== null) this.#readAtMs = clock.nowMs();
     if (other !== null && other.why !== wasOther) log.warn("supervisor.restore.found", { why: other.why });
     // A damaged directory that was copied looks like this.
-    if (other === null && data.needsClone === null) this.#note(read);
+    // The tail stays: a newer one may not be on the disk yet.
+    if (other === null && data.needsClone === null) this.#note(read, noted?.tail);
   }
 
   /** Null: it cannot be read, or other data has been put there for a reason meanwhile. */
   async #read({ inode }: ControlFile, noted: NotedData | null): Promise<ReadTrace | null> {
     const { paths, installation, isChanging, data } = this.#options;
-    const pageLsn = noted?.page?.lsn ?? null;
-    const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, pageLsn);
+    const read = await readDataTrace(installation.binDirectory, paths.dataDirectory, noted);
     return isChanging() || data.isDistrusted || this.#controlFile()?.inode !== inode ? null : read;
   }
 
@@ -165,15 +167,22 @@ export class DataWatch {
     // What is noted must survive a power failure, or the data would seem to be another.
     if (!Bun.deepEquals(read.found, last?.read.found))
       await syncPath(join(paths.dataDirectory, "global", "pg_control"));
-    if (read.newest !== null && !Bun.deepEquals(read.newest, last?.read.newest))
-      await syncPath(read.newest.file);
+    const tail = read === last?.read ? last.tail : await this.#syncWal(read);
     const isSame = this.#controlFile()?.inode === this.#checked.inode && !isChanging();
     if (!isSame || walEpoch !== fencing.current.walEpoch) return;
-    this.#note(read);
+    this.#note(read, tail);
     // Also on an idle volume: the next commit may be the host's last, and no note of the Raft log comes after it.
     // Unknown data follows nobody. So its gap stays the newest one, however often the host restarts.
     if (read.found.isPrimary || isFollowing()) await this.presence.see(Math.floor(clock.wallMs()));
-    this.#last = { read, signs };
+    this.#last = { read, tail, signs };
+  }
+
+  /** @returns what comes after the newest page. Both are on the disk then. */
+  async #syncWal({ newest, form }: ReadTrace): Promise<WalTail | undefined> {
+    if (newest === null) return undefined;
+    const after = await walTailAfter(newest, form);
+    for (const file of new Set([newest.file, after?.file ?? newest.file])) await syncPath(file);
+    return after?.tail;
   }
 
   /** All that a note and the presence depend on. It reads no WAL. */
@@ -185,7 +194,7 @@ export class DataWatch {
     return `${checkpointKey(dataDirectory)} ${files} ${JSON.stringify(known)}`;
   }
 
-  #note({ found, newest }: ReadTrace): void {
+  #note({ found, newest }: ReadTrace, tail: WalTail | undefined): void {
     const { data, fencing, paths, remainsStandby } = this.#options;
     const { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary, marker } = found;
     const { walEpoch } = fencing.current;
@@ -200,7 +209,7 @@ export class DataWatch {
     // With its first start a server goes back to where the backup began, and with its promotion it becomes another.
     if (found.isBackup || !(isPrimary || remainsStandby())) return;
     const trace = { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary };
-    data.note({ ...trace, clusterId, walEpoch, page: newest?.page ?? null });
+    data.note({ ...trace, clusterId, walEpoch, page: newest?.page ?? null, ...(tail && { tail }) });
   }
 
   /** Null: there is no data, or none that these programs can read. */

@@ -15,6 +15,7 @@ import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { realClock, stderrLog } from "../../support/postgres/postgres-clock.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
+import { untilTrue } from "../../support/until.ts";
 
 let farm: PostgresFarm;
 let server: TestServer;
@@ -126,4 +127,28 @@ test("data is read again if its control file changes meanwhile, as when a clone 
   const read = await readDataTrace(stateDirectory, dataDirectory);
   expect(read).not.toEqual(before);
   expect(read).toEqual(await readDataTrace(binDirectory, dataDirectory));
+});
+
+test("a copy of an idle server that lacks one small commit is other data, although more was written on it by hand", async () => {
+  const idle = await farm.addPrimary("m3");
+  const { dataDirectory, stateDirectory, notedDataFile } = idle.paths;
+  const emit = (bytes: number) => `SELECT pg_logical_emit_message(true, 'test', repeat('x', ${bytes}))`;
+  for (const text of ["SELECT pg_switch_wal()", emit(8_300), "CHECKPOINT"]) idle.sql(text);
+  const copy = join(stateDirectory, "copy");
+  idle.runAsOwner(["cp", "-a", dataDirectory, copy]);
+  const committed = Number(idle.sql(`${emit(20)} - '0/0'`));
+  await untilTrue("the commit is noted", async () => {
+    await idle.look();
+    if (!existsSync(notedDataFile)) return false;
+    const { tail } = JSON.parse(readFileSync(notedDataFile, "utf8")) as NotedData;
+    return tail !== undefined && tail.lsn + tail.bytes > committed;
+  });
+  await idle.ask({ kind: "stop", mode: "immediate", deadlineMs: WAIT_MS_MAX });
+  expect((await idle.look()).foundRestore).toBeUndefined();
+
+  const byHand = `cd "${copy}" && rm postmaster.pid && mv postgresql.conf kept && : > postgresql.conf &&
+    echo "${emit(30_000)}" | "${idle.binDirectory}/postgres" --single -D . postgres && mv kept postgresql.conf &&
+    mv "${dataDirectory}" "${copy}.own" && mv "${copy}" "${dataDirectory}"`;
+  idle.runAsOwner(["sh", "-c", byHand]);
+  expect((await idle.look()).foundRestore?.foundBy).toContain("is other than this member had");
 });

@@ -16,6 +16,7 @@ const NOTED: NotedData = {
   page: { lsn: lsn(104), hash: "ours" },
 };
 const STANDBY: NotedData = { ...NOTED, isPrimary: false };
+const WITH_TAIL: NotedData = { ...NOTED, tail: { lsn: lsn(112), bytes: 4, hash: "our last" } };
 const SAME: FoundData = {
   ...NOTED,
   ancestors: [parent],
@@ -55,6 +56,8 @@ describe("a server's own data", () => {
       { ...LATER, ...ANOTHER, isBackup: true },
     ],
     ["with the marker of an older release", NOTED, { ...SAME, marker: { clusterId: CLUSTER_ID } }],
+    ["with its last commit", WITH_TAIL, { ...SAME, tails: [{ lsn: lsn(112), hash: "our last" }] }],
+    ["whose last commit is in no file any more", WITH_TAIL, { ...SAME, ...at(3, 130), tails: [] }],
     ["of which nothing is noted", null, SAME],
     [
       "which has removed the WAL that was noted",
@@ -84,6 +87,12 @@ describe("other data", () => {
       NOTED,
       { ...SAME, ...at(3, 130), pages: [{ lsn: lsn(104), hash: "theirs" }] },
       "its WAL at 0/68 is other than this member had",
+    ],
+    [
+      "a backup of an idle server that was simply started",
+      WITH_TAIL,
+      { ...SAME, ...at(3, 130), tails: [{ lsn: lsn(112), hash: "theirs" }] },
+      "its WAL at 0/70 is other than this member had",
     ],
     ["a little older", NOTED, { ...SAME, pages: [] }, "it lacks WAL at 0/68"],
     ["a standby's, promoted by hand", STANDBY, SAME, "promoted without guacamole, on timeline 3"],
