@@ -37,8 +37,10 @@ export interface Signs {
   readonly files: string;
   /** Changes with a reload, a setting of a role, the state of a slot, a failure of the archive, and when connections run out. */
   readonly settings: string;
-  /** WAL waits for the disk, and none has reached it since the look before. */
+  /** WAL waits for the disk or a process for a lightweight lock, and no WAL was flushed since the look before. */
   readonly isFlushOwed: boolean;
+  /** The postmaster has woken since the member's last login, as it does for each client. */
+  readonly isLoginTried: boolean;
   readonly archives: boolean;
 }
 

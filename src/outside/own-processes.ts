@@ -183,6 +183,7 @@ export function readProcess(
     | "status"
     | "io"
     | "comm"
+    | "wchan"
     | "cmdline"
     | "environ"
     | `task/${number}/${"stat" | "io" | "children"}`,

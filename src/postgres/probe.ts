@@ -381,6 +381,7 @@ export class Probe {
     const checked = await this.#checkAnew(question, untilMs);
     if (checked.connection !== "failed" && checked.write !== "failed") {
       this.#witnessedLsn = null;
+      if (checked.isAdmitted === true) this.#glances.noteLogin();
       // If that fails, the next look tells why.
       if ((question.withParameters || question.isAfterWal === true) && this.#looking !== null)
         await warm(this.#options.clock, this.#looking, untilMs).catch(ignoreClosed);

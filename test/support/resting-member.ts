@@ -36,7 +36,14 @@ const { observations: OBSERVED } = clusterView(STATE, {
   m3: { postgres: STANDBY_SEEN },
 });
 
-const SIGNS: Signs = { wal: "", files: "", settings: "", isFlushOwed: false, archives: false };
+const SIGNS: Signs = {
+  wal: "",
+  files: "",
+  settings: "",
+  isFlushOwed: false,
+  isLoginTried: false,
+  archives: false,
+};
 
 /** A port that counts each call. What has no answer here is answered with nothing. */
 function counted<Port>(clock: CountingClock, port: string, answers: Record<string, unknown>): Port {

@@ -234,6 +234,9 @@ export class HealthChecks {
       // No check takes much longer than its deadline, unless this process was paused.
       const askedAtMs = Math.max(nowMs, this.#clock.nowMs() - PAUSED_MS);
       if (instance !== this.#instance) return;
+      // At rest the next reading would be minutes away.
+      if (asked.withParameters && result.connection === "works" && result.limits === undefined)
+        this.#parametersOwed ||= 1;
       const { isAdmitted, ...rest } = result;
       if (isAdmitted === true)
         this.#admitted =

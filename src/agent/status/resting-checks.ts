@@ -1,6 +1,6 @@
 /**
  * Which check a server at rest gets. A login costs more than all else that a member does, and a test write is synced on every host. So each
- * comes when a sign speaks for it. Behind the signs is a login every few looks, for a postmaster that hangs or cannot fork.
+ * comes when a sign speaks for it. Behind the signs is a login every few looks, for a fault that no client has met yet.
  */
 import type { CheckQuestion, Signs } from "../../cluster/probed-server.ts";
 import { Reread } from "./reread.ts";
@@ -30,8 +30,8 @@ export class RestingChecks {
     // Half a look less: none comes exactly on time.
     const everyMs = (LOOKS_PER_LOGIN[isPrimary ? "primary" : "standby"] - 0.5) * paceMs;
     const isReloaded = last?.signs.settings !== signs.settings;
-    const isDue =
-      isReloaded || last.signs.files !== signs.files || signs.isFlushOwed || nowMs - last.atMs >= everyMs;
+    const isInDoubt = signs.isFlushOwed || signs.isLoginTried;
+    const isDue = isReloaded || isInDoubt || last.signs.files !== signs.files || nowMs - last.atMs >= everyMs;
     // Recovery to a time, and a delayed standby, stop only at a later commit. So an archive gets commits all the time.
     const ticks = isPrimary && signs.archives;
     if (!isDue) return ticks ? { isPrimary, withParameters: false, keepsSession: "any" } : null;

@@ -76,6 +76,21 @@ describePrimary((primary) => {
       });
     }));
 
+  test("another's login gives a sign until the member's own has worked, which gives none", () =>
+    resting(async (probe, sql) => {
+      const isTried = async () => (await glance(probe)) && probe.signs?.isLoginTried;
+      const untilNone = () =>
+        until("the postmaster sleeps", async () => {
+          await probe.check({ isPrimary: true, withParameters: false }, WAIT_MS_MAX);
+          await realClock.sleep(200);
+          return (await isTried()) === false || null;
+        });
+      await untilNone();
+      await sql.unsafe("SELECT");
+      expect([await isTried(), await isTried()]).toEqual([true, true]);
+      await untilNone();
+    }));
+
   test("a session that was kept on request stands in for no login", () =>
     resting(async (probe) => {
       const isNew = async (keepsSession?: "new" | "any") => {

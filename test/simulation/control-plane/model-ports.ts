@@ -267,7 +267,14 @@ export class ModelProbePort implements ProbePort {
   get signs(): Signs {
     const { wal, isSick, isDiskStuck } = this.#host.postgres;
     const settings = JSON.stringify(parametersOf(this.#host.postgres));
-    return { wal: `${wal.length}`, files: `${isSick}`, settings, isFlushOwed: isDiskStuck, archives: false };
+    return {
+      wal: `${wal.length}`,
+      files: `${isSick}`,
+      settings,
+      isFlushOwed: isDiskStuck,
+      isLoginTried: false,
+      archives: false,
+    };
   }
 
   look(deadlineMs: number): Promise<ProbedStatus> {

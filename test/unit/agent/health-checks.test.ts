@@ -193,3 +193,30 @@ test("HealthChecks counts a wait for a lock as no failure, and tells of it while
   await answer(WORKS);
   expect(checks.consider(PRIMARY, "running")).toEqual(NOTHING);
 });
+
+test("HealthChecks at rest asks for parameters again if they were not told", async () => {
+  const signs = {
+    wal: "",
+    files: "",
+    settings: "",
+    isFlushOwed: false,
+    isLoginTried: false,
+    archives: false,
+  };
+  const asked: boolean[] = [];
+  let nowMs = 0;
+  const probe: Pick<ProbePort, "check" | "signs"> = {
+    signs,
+    check: async ({ withParameters }) => {
+      asked.push(withParameters);
+      return asked.length === 2 ? WORKS : { ...WORKS, limits: {} as NonNullable<CheckResult["limits"]> };
+    },
+  };
+  const clock = { nowMs: () => nowMs, wallMs: () => 0, sleep: () => Promise.resolve() };
+  const checks = new HealthChecks(probe as ProbePort, clock, () => {});
+  for (; nowMs < 5_000; nowMs += 1_300) {
+    checks.consider(PRIMARY, "running", null, null, { restingMs: 1_300, isPrimaryRefusing: false });
+    await Promise.resolve();
+  }
+  expect(asked).toEqual([true, true, true]);
+});

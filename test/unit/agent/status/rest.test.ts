@@ -100,7 +100,14 @@ describe("RestWatch", () => {
 });
 
 describe("RestingChecks", () => {
-  const SIGNS: Signs = { wal: "1", files: "1", settings: "1", isFlushOwed: false, archives: false };
+  const SIGNS: Signs = {
+    wal: "1",
+    files: "1",
+    settings: "1",
+    isFlushOwed: false,
+    isLoginTried: false,
+    archives: false,
+  };
 
   /** What each look after the first is asked, by its signs. */
   function questions(looks: readonly Partial<Signs>[], first: Partial<Signs> = {}) {
@@ -124,6 +131,7 @@ describe("RestingChecks", () => {
 
   test.each([
     [{ files: "2" }, { withParameters: false, writes: false }],
+    [{ isLoginTried: true }, { withParameters: false, writes: false }],
     [{ settings: "2" }, { withParameters: true, writes: false }],
     [{ isFlushOwed: true }, { withParameters: false, writes: true }],
   ])("checks at the first look that shows %j", (signs, question) => {
