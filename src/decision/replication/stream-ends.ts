@@ -3,7 +3,7 @@
 import type { MemberId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { isSameAddress } from "../../base/same-address.ts";
-import { patienceOf } from "../../cluster/failover/patience.ts";
+import { calmMsOf, patienceOf } from "../../cluster/failover/patience.ts";
 import { type Observation, servedAs, type WalSender } from "../../cluster/observation.ts";
 import { memberById, standbyNameOf } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
@@ -42,9 +42,18 @@ export function seeUpstream(view: MemberView, nowMs: number): SeenUpstream | nul
     address,
     isFar: false,
     heardAtMs: seen.observation?.heardAtMs ?? null,
-    wal: isTold ? { lsn, atMs: seen.observation.statusAtMs } : null,
+    wal: isTold ? { lsn, atMs: standsUntilMs(view, seen.observation) } : null,
     unacknowledgedMs: isTold ? unacknowledgedMs(view, seen.observation) : 0,
   };
+}
+
+/** A pause of the network is counted from a status that may be so old. */
+const STATUS_AGE_MS_MAX = 500;
+
+/** An idle stream has no other sign, and the rarer looks at rest must not use up the patience. */
+function standsUntilMs({ state }: MemberView, { statusAtMs, heardAtMs }: Observation): number {
+  const laterMs = Math.min(heardAtMs, statusAtMs + calmMsOf(state.spec.timing) - STATUS_AGE_MS_MAX);
+  return Math.max(statusAtMs, laterMs);
 }
 
 function addressOf(view: MemberView): string | null {

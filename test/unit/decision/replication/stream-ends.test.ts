@@ -1,8 +1,9 @@
 import { expect, test } from "bun:test";
 import type { WalSender } from "../../../../src/cluster/observation.ts";
+import { NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { standbyNameOf } from "../../../../src/cluster/state.ts";
 import { judgeCommits } from "../../../../src/decision/failover/stalled-commits.ts";
-import { sendersInTheWay } from "../../../../src/decision/replication/stream-ends.ts";
+import { seeUpstream, sendersInTheWay } from "../../../../src/decision/replication/stream-ends.ts";
 import {
   clusterState,
   clusterView,
@@ -48,4 +49,14 @@ test("commits that have waited for long blame the primary only if standbys were 
   };
   expect(verdict(100)).toBeNull();
   expect(verdict(30_000)?.reason).toBe("commits-stalled");
+});
+
+test("the position of an upstream at rest holds while it is heard, until half a second before its next look", () => {
+  const ageMs = (statusAgeMs: number) => {
+    const seen = observation("m1", { postgres: primary(1, ["m2"]) });
+    const observations = new Map([[id("m1"), { ...seen, statusAtMs: NOW_MS - statusAgeMs }]]);
+    const view = memberView({ state: clusterState({ spec: NEW_CLUSTER_SPEC }), observations });
+    return NOW_MS - (seeUpstream(view, NOW_MS)?.wal?.atMs ?? 0);
+  };
+  expect([ageMs(100), ageMs(1_300), ageMs(5_800)]).toEqual([10, 500, 5_000]);
 });
