@@ -16,6 +16,8 @@ const AVOIDED_MS = 30_000;
 export class SlotWatch {
   #hungrySinceMs: number | null = null;
   #avoidedUntilMs = 0;
+  /** When a head had replayed all that its source had. */
+  #levelAtMs = Number.NEGATIVE_INFINITY;
   #epoch: number | undefined;
 
   isAvoided(nowMs: number): boolean {
@@ -29,7 +31,9 @@ export class SlotWatch {
     // A primary that shuts down feeds nobody either. That says nothing of the slot on the next one.
     if (epoch !== this.#epoch) [this.#epoch, this.#hungrySinceMs, this.#avoidedUntilMs] = [epoch, null, 0];
     const source = isCopier(view) ? seenSource(view) : null;
-    if (source !== null && burdensSource(view, source)) return this.#avoid(nowMs);
+    if (postgres.kind === "standby" && postgres.replayedLsn >= (source?.lsn ?? Infinity))
+      this.#levelAtMs = nowMs;
+    if (source !== null && burdensSource(view, source, nowMs - this.#levelAtMs)) return this.#avoid(nowMs);
     const isFar = source?.logical?.hasSiteSlot === true;
     const isReceivingWal = postgres.kind !== "standby" || postgres.walReceiver?.status === "streaming";
     const hasSlot = primary?.status.logical?.membersWithSlot.includes(selfId) === true;

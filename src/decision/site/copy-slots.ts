@@ -5,6 +5,7 @@ import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import type { LogicalSlot } from "../../cluster/replication/logical-slots.ts";
 import {
   carriesSlots,
+  FEEDBACK_MS_MAX,
   hasCaughtUp,
   type PlacedSlot,
   type SiteCopies,
@@ -32,14 +33,19 @@ export function mayCopySlots(view: MemberView, source: SourcePrimary | null): bo
 /** Less WAL than this has few dead rows, and an idle source has no recent commit either. */
 const BEHIND_BYTES_MIN = 16 * 2 ** 20;
 
-/** Whether the source has had to keep rows or WAL for this head for too long: for a query, or because its stream or replay lags. */
+/**
+ * Whether the source has had to keep rows or WAL for this head for too long: for a query, or because its stream or replay lags.
+ *
+ * @param behindMs since the head had replayed all. The last commit of a source that was idle is old, too.
+ */
 export function burdensSource(
   { state, selfId, observations, postgres }: MemberView,
   source: SourcePrimary,
+  behindMs: number,
 ): boolean {
   const overdue = observations.get(selfId)?.status.logical?.overdue;
   if (overdue === undefined || postgres.kind !== "standby") return false;
-  const isBehind = source.lsn - postgres.replayedLsn >= BEHIND_BYTES_MIN;
+  const isBehind = source.lsn - postgres.replayedLsn >= BEHIND_BYTES_MIN && behindMs > FEEDBACK_MS_MAX;
   return overdue === "query" ? !wantsFeedback(state, selfId) : isBehind;
 }
 

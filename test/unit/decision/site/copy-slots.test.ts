@@ -99,6 +99,20 @@ describe("the head of a site that follows", () => {
     expect(slotOf(head({ ...following, members }, OFFERING))).toBeUndefined();
   });
 
+  test("keeps the slot for five minutes of a burst that follows a long rest", () => {
+    const logical = describeFollowerSlots({ version: "18.4", logical: [], members: [], replayMs: 3_600_000 });
+    const watch = new SlotWatch();
+    const avoids = (behindBytes: number, nowMs: number) => {
+      const primary = sourcePrimary({ logical: OFFERING, lsn: lsn(100 + behindBytes) });
+      const source = { epoch: epoch(1), primary, hosts: [], lookedAtMs: 0 };
+      const postgres = standby({ replayedLsn: lsn(100) });
+      const { observations } = clusterView(following, { m1: { postgres, more: { source, logical } } });
+      watch.note(head(following, OFFERING, "copies", { postgres, observations }), nowMs);
+      return watch.isAvoided(nowMs);
+    };
+    expect([avoids(0, 0), avoids(2 ** 25, 299_000), avoids(2 ** 25, 301_000)]).toEqual([false, false, true]);
+  });
+
   test("gives up the slot once it has held back VACUUM for five minutes", () => {
     const avoids = (ages: { queryMs?: number; replayMs?: number }, behindBytes = 0, state = following) => {
       const logical = describeFollowerSlots({ version: "18.4", logical: [], members: [], ...ages });
