@@ -3,6 +3,7 @@ import type { Lsn } from "../base/lsn.ts";
 import type { RaftStatus } from "../cluster/consensus.ts";
 import { whyOutside } from "../cluster/failover/outside-cohort.ts";
 import { type MemberStatus, type Observation, type PrimaryStatus, servedAs } from "../cluster/observation.ts";
+import { asFarAsKnown } from "../cluster/replication/standby-progress.ts";
 import { isPausedForUpgrade } from "../cluster/site/exchange.ts";
 import { type ClusterState, longestLeaseMs, memberName, type Reign } from "../cluster/state.ts";
 import { whyUnfit } from "../cluster/status/fitness.ts";
@@ -182,9 +183,10 @@ export function lagOf(
 ): { readonly receivedBytes: number; readonly replayedBytes: number } | null {
   const newestLsn = newestLsnOf(snapshot);
   if (newestLsn === null || status === null || status.postgres.kind !== "standby") return null;
+  const { receivedLsn, replayedLsn } = asFarAsKnown(snapshot, status.memberId, status.postgres);
   return {
-    receivedBytes: Math.max(0, newestLsn - status.postgres.receivedLsn),
-    replayedBytes: Math.max(0, newestLsn - status.postgres.replayedLsn),
+    receivedBytes: Math.max(0, newestLsn - receivedLsn),
+    replayedBytes: Math.max(0, newestLsn - replayedLsn),
   };
 }
 

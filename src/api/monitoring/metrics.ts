@@ -6,6 +6,7 @@ import { STATUS_WARNING_CODES, STATUS_WARNINGS } from "../../cluster/monitoring/
 import type { MemberStatus } from "../../cluster/observation.ts";
 import type { Pool, PoolerReport } from "../../cluster/pooler/pooler.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
+import { asFarAsKnown } from "../../cluster/replication/standby-progress.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
@@ -251,7 +252,7 @@ const OF_CLUSTER: readonly Metric[] = [
     (seen, status) =>
       lagOf(seen, status) === null || status.postgres.kind !== "standby"
         ? null
-        : seconds(seen.host.ageBeyondMs(status.postgres.replayedLsn)),
+        : seconds(seen.host.ageBeyondMs(asFarAsKnown(seen, status.memberId, status.postgres).replayedLsn)),
   ),
   ofMember(
     "standby_apply_delay_seconds",

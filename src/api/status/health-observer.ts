@@ -2,6 +2,7 @@ import type { Lsn } from "../../base/lsn.ts";
 import { doubtOf } from "../../cluster/failover/known-data.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
+import { asFarAsKnown } from "../../cluster/replication/standby-progress.ts";
 import { memberById } from "../../cluster/state.ts";
 import { balancingOf } from "../../cluster/status/balancing.ts";
 import { turnsReadersAway } from "../../cluster/status/fitness.ts";
@@ -43,7 +44,10 @@ export class HealthObserver {
     const existing = self?.postgres.kind === "foreign" ? self.postgres.existing : undefined;
     return {
       selfId,
-      self,
+      self:
+        self?.postgres.kind === "standby"
+          ? { ...self, postgres: asFarAsKnown(snapshot, selfId, self.postgres) }
+          : self,
       state: healthStateOf(state),
       primaryLsn: this.#primaryLsn,
       isPrimarySeen: newestLsn !== null,

@@ -20,6 +20,7 @@ import type { MemberStatus, PrimaryStatus, ServerLimits } from "../../cluster/ob
 import { isStandbyLimit, STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
 import { whyInVain, whyNotAtNextStart } from "../../cluster/parameters/values-in-force.ts";
 import { delayOf } from "../../cluster/replication/delays.ts";
+import { asFarAsKnown } from "../../cluster/replication/standby-progress.ts";
 import { reignFollowedBy } from "../../cluster/site/followed-reign.ts";
 import { openOffer } from "../../cluster/site/link.ts";
 import { inPlaceStep, memberById, memberName, type Reign, standbyNameOf } from "../../cluster/state.ts";
@@ -349,7 +350,8 @@ function whyNotBack(view: ClusterView, reign: Reign, member: Member): string | n
   const flushedLsn = connection === undefined ? standby.receivedLsn : (connection.flushedLsn ?? 0);
   if (primary.writtenLsn - flushedLsn > CAUGHT_UP_BYTES || (connection?.stuckMs ?? 0) >= STUCK_MS)
     return "has not caught up";
-  if (primary.writtenLsn - standby.replayedLsn > CAUGHT_UP_BYTES) return "has not replayed all its WAL";
+  const { replayedLsn } = asFarAsKnown(view, member.id, standby);
+  if (primary.writtenLsn - replayedLsn > CAUGHT_UP_BYTES) return "has not replayed all its WAL";
   const isAwaited = reign.cohort.isLeased !== true && whyOutside(state, reign.primaryId, member) === null;
   if (isAwaited && !reign.cohort.standbyIds.includes(member.id)) return "is not a synchronous standby yet";
   return status.limits === undefined ? "has not reported its limits yet" : null;

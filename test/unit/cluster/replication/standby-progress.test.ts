@@ -1,0 +1,39 @@
+import { expect, test } from "bun:test";
+import type { RaftStatus } from "../../../../src/cluster/consensus.ts";
+import type { StandbyConnection, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import { lagOf } from "../../../../src/decision/cluster-snapshot.ts";
+import { clusterState, clusterView, id, lsn, primary, standby } from "../../../support/situation.ts";
+
+/** The standby was at 100 when it looked, and the primary at 1,000, half a second ago. */
+function lag(ageMs: number, told: Partial<StandbyConnection> = {}, own: Partial<StandbyStatus> = {}) {
+  const sender = {
+    name: "m2",
+    state: "streaming",
+    syncState: "quorum",
+    flushedLsn: lsn(990),
+    replayedLsn: lsn(900),
+    ...told,
+  };
+  const view = clusterView(clusterState(), {
+    m1: { postgres: primary(1, ["m2"], { writtenLsn: lsn(1_000), standbys: [sender] }), silentMs: 500 },
+    m2: { postgres: standby(own), silentMs: ageMs },
+  });
+  const snapshot = { ...view, selfStatus: null, raft: {} as RaftStatus, appliedIndex: 1 };
+  return lagOf(snapshot, view.observations.get(id("m2"))?.status ?? null);
+}
+
+const BY_ITS_OWN_LOOK = { receivedBytes: 900, replayedBytes: 900 };
+
+test("WAL that was written between a standby's look and the primary's is no lag", () => {
+  expect(lag(1_200)).toEqual({ receivedBytes: 10, replayedBytes: 100 });
+});
+
+test("a standby's later look counts: it may have started again, and replay earlier WAL", () => {
+  expect(lag(100)).toEqual(BY_ITS_OWN_LOOK);
+});
+
+test("the primary's word counts only for a stream that is surely this standby's", () => {
+  expect(lag(1_200, { name: "m3" })).toEqual(BY_ITS_OWN_LOOK);
+  expect(lag(1_200, { rivals: ["10.0.0.9 replicator"] })).toEqual(BY_ITS_OWN_LOOK);
+  expect(lag(1_200, {}, { walReceiver: null })).toEqual(BY_ITS_OWN_LOOK);
+});
