@@ -62,10 +62,11 @@ const BEATS_PER_PATIENCE = 13;
 
 /**
  * How much later than `heartbeatMs` the next heartbeat comes while the Raft group is at rest. Each limit on the silence of a connected member
- * that is shorter than the patience grows by as much.
+ * that is shorter than the patience grows by as much. A lease that was set shorter than the patience must outlast the election, too.
  */
-export function beatSlackMsOf({ heartbeatMs, suspectMs, isPatient }: Timing): number {
-  const restBeatMs = Math.min(Math.round(suspectMs / BEATS_PER_PATIENCE), REST_BEAT_MS_MAX);
+export function beatSlackMsOf({ heartbeatMs, suspectMs, isPatient, leaseMs = suspectMs }: Timing): number {
+  const borneMs = Math.min(suspectMs, leaseMs);
+  const restBeatMs = Math.min(Math.round(borneMs / BEATS_PER_PATIENCE), REST_BEAT_MS_MAX);
   return isPatient === true ? Math.max(0, restBeatMs - heartbeatMs) : 0;
 }
 

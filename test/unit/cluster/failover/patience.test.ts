@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
-import { patienceOf } from "../../../../src/cluster/failover/patience.ts";
+import { electionMsOf, patienceOf } from "../../../../src/cluster/failover/patience.ts";
 import { DEFAULT_FAILOVER, DEFAULT_SPEC, NEW_CLUSTER_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { stopBudgetMs } from "../../../../src/supervisor/failover/lease.ts";
 
 test("lan has the times that were released", () => {
   expect(patienceOf(DEFAULT_SPEC)).toMatchObject({
@@ -33,3 +34,12 @@ test("suspectMs reaches all that a lost network stops, also without the patience
   const patience = patienceOf({ ...DEFAULT_SPEC, timing: { ...DEFAULT_SPEC.timing, suspectMs: 30_000 } });
   expect(Math.min(patience.cutOffMs, patience.commitsMs, patience.streamMs, patience.leaseMs)).toBe(30_000);
 });
+
+test.each([2_000, 2_500, 4_000])(
+  "a lease of %d ms outlasts the election after a silent leader",
+  (leaseMs) => {
+    const timing = { ...NEW_CLUSTER_SPEC.timing, leaseMs };
+    // The last stamp is a twelfth of the lease old, and the next one needs as long.
+    expect(electionMsOf(timing) + leaseMs / 6).toBeLessThan(leaseMs - stopBudgetMs(leaseMs));
+  },
+);
