@@ -8,6 +8,7 @@ import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO } from "../base/ids.ts";
 import { hasPhase, recordOf } from "../cluster/failover/failover-history.ts";
 import { whyOutside } from "../cluster/failover/outside-cohort.ts";
+import { patienceOf } from "../cluster/failover/patience.ts";
 import { replayObjection } from "../cluster/failover/replay-objection.ts";
 import { downForMs } from "../cluster/failover/write-pause.ts";
 import { isHostOperation } from "../cluster/history/operation-kind.ts";
@@ -34,9 +35,9 @@ import {
   dataMembers,
   heardStandby,
   isAboutToBeReplaced,
-  isHeard,
   isHostAway,
   runningDataMembers,
+  silentMs,
   statusIfHeard,
 } from "./cluster-view.ts";
 import { chooseSuccessor } from "./failover/choose-successor.ts";
@@ -546,9 +547,11 @@ function decideLeaderMove(view: ClusterView, reign: Reign): ClusterDecision | nu
   const isBesidePrimary = reign.primaryId === view.selfId;
   const hasSettledIn = view.nowMs - view.leadingSinceMs >= LEADING_MS_MIN;
   if (!isBesidePrimary && !isHostAway(view.state, view.selfId)) return null;
+  // Nothing is proposed during a transfer, so none goes to a member that is only borne with.
+  const { hearsayMs } = patienceOf(view.state.spec);
   const others = view.voterIds.filter((id) => {
     const stays = view.state.members.some((member) => member.id === id && !member.isLeaving);
-    const isReached = isHeard(view, id) && view.observations.get(id)?.isConnected === true;
+    const isReached = silentMs(view, id) < hearsayMs && view.observations.get(id)?.isConnected === true;
     const isGoing = isHostAway(view.state, id) || statusIfHeard(view, id)?.ending !== undefined;
     return id !== view.selfId && stays && isReached && !isGoing;
   });

@@ -105,7 +105,7 @@ test("a member that ends plans nothing that its supervisor would refuse", () => 
   expect([unlessEnding(of("m2"), stop), unlessEnding(of("m3"), start)]).toEqual([stop, start]);
 });
 
-test("the leader leaves the primary's host only for one that does not end", () => {
+test("the leader leaves the primary's host only for one that answers and does not end", () => {
   const moved = (seen: Readonly<Record<string, Seen>>) => {
     const all = {
       m1: { postgres: primary(1, ["m2", "m3"]) },
@@ -117,6 +117,7 @@ test("the leader leaves the primary's host only for one that does not end", () =
     return decision.kind === "transfer-leadership" ? decision.to : null;
   };
   expect(moved({})).toBe(id("m2"));
+  expect(moved({ m2: { postgres: standby(), silentMs: 900 } })).toBe(id("m3"));
   expect(moved({ m2: ends("draining") })).toBe(id("m3"));
   expect(moved({ m2: ends("draining"), m3: ends("draining") })).toBeNull();
 });
