@@ -65,7 +65,6 @@ export function makeExchange(core: WorkerCore): StatusExchange {
     leaderId: () => core.raft().leaderId,
     otherIds: () => (store.state?.members ?? []).map(({ id }) => id).filter((id) => id !== selfId),
     host: () => hostOf(core),
-    isConnected: (id) => transport.isConnected(id),
     sendStatus: (to, status) => transport.sendStatus(to, status),
     sendDigest: (to, digest) => transport.sendDigest(to, digest),
     takesAges: (id) => transport.takesAges(id),

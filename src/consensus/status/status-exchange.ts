@@ -15,7 +15,7 @@ import { ObservationBoard } from "./observation-board.ts";
 
 /** How often an unchanged status or digest is repeated to a member that takes no ages. */
 export const REPEAT_MS = 500;
-/** Ages are at least so far apart. Each heartbeat of a group at rest takes them along, and none waits longer than `REPEAT_MS`. */
+/** Ages are at least so far apart. Each heartbeat of a group at rest takes them along. */
 export const AGES_MS = REPEAT_MS / 2;
 
 export interface ExchangePorts {
@@ -25,7 +25,6 @@ export interface ExchangePorts {
   /** All other members. */
   otherIds(): readonly MemberId[];
   host(): HostReport;
-  isConnected(id: MemberId): boolean;
   takesAges(id: MemberId): boolean;
   sendStatus(to: MemberId, status: AgedStatus): void;
   sendDigest(to: MemberId, digest: readonly DigestEntry[]): void;
@@ -134,11 +133,11 @@ export class StatusExchange {
     return { repeats, host: isAnswer ? this.#ports.host() : null, isLacking };
   }
 
+  /** Also if only the leader can connect: it hears this member then, and would go on believing its last status. */
   sendStatus(): void {
     const leaderId = this.#ports.leaderId();
     const { own } = this.board;
     if (own === null || leaderId === null || leaderId === this.#ports.selfId) return;
-    if (!this.#ports.isConnected(leaderId)) return;
     const nowMs = this.#ports.nowMs();
     const { status, atMs } = own;
     this.#statusSentAtMs = nowMs;

@@ -26,7 +26,6 @@ function world() {
   const at = { nowMs: 1000, leaderId: null as MemberId | null };
   const sent: string[] = [];
   const statuses: AgedStatus[] = [];
-  const connected = new Set([M2, M3]);
   const exchange = new StatusExchange({
     selfId: M1,
     nowMs: () => at.nowMs,
@@ -34,14 +33,13 @@ function world() {
     otherIds: () => [M2, M3],
     host: () => HOST,
     takesAges: () => false,
-    isConnected: (id) => connected.has(id),
     sendStatus: (to, said) => {
       sent.push(`status to ${to}`);
       statuses.push(said);
     },
     sendDigest: (to, digest) => sent.push(`digest of ${digest.length} to ${to}`),
   });
-  return { at, sent, statuses, connected, exchange };
+  return { at, sent, statuses, exchange };
 }
 
 test("a new leader gets each member's status at once, with its age and the host's health", () => {
@@ -60,16 +58,14 @@ test("a new leader gets each member's status at once, with its age and the host'
   ]);
 });
 
-test("a leader that could not be reached gets the status when it can", () => {
-  const { at, sent, connected, exchange } = world();
-  exchange.publish(status(M1, 1), 900);
+test("a leader whose port cannot be reached gets news over its own connection, and again over a new one", () => {
+  const { at, sent, exchange } = world();
   at.leaderId = M2;
-  connected.delete(M2);
-  exchange.leaderChanged();
-  expect(sent).toEqual([]);
-  connected.add(M2);
-  exchange.connected(M2, true);
+  exchange.connected(M2, false);
+  exchange.publish(status(M1, 1), 900);
   expect(sent).toEqual([`status to ${M2}`]);
+  exchange.connected(M2, true);
+  expect(sent).toHaveLength(2);
 });
 
 test("a changed status is sent at once, an unchanged one to an older release now and then with a heartbeat", () => {
@@ -141,7 +137,6 @@ function trio() {
         leaderId: () => M1,
         otherIds: () => ids.filter((id) => id !== selfId),
         host: () => HOST,
-        isConnected: () => true,
         takesAges: () => true,
         sendStatus: (to, said) => travel(() => of(to).takeStatus(selfId, said)),
         sendDigest: (to, digest) => travel(() => of(to).takeDigest(selfId, digest)),
