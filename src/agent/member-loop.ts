@@ -388,9 +388,8 @@ export class MemberLoop {
     // The look after the checkpoint decides on the stop.
     if (postgres.kind === "primary") return this.#acting === "stop" || this.#deciding !== null;
     const isStreaming = postgres.kind === "standby" && postgres.walReceiver !== null;
-    const theirs = this.#primary()?.status;
-    // Only an older supervisor does not tell it itself.
-    return isStreaming && theirs?.postgres.kind !== "primary" && theirs?.headway?.hasSentAll === undefined;
+    // Its supervisor says so only once all senders have ended, that of a dead standby too. And an older leader does not read it.
+    return isStreaming && this.#primary()?.status.postgres.kind !== "primary";
   }
 
   async #reload(local: LocalPostgres): Promise<void> {

@@ -197,7 +197,7 @@ export const MACHINE_MESSAGES = {
   "release-lease": message({ request: { epoch }, deadlineMs: 10_000 }),
   /**
    * Pledges, durably and before answering, to receive no WAL under `epoch` or an older one: writes the pledge, takes
-   * the upstream's key and address away, ends the WAL receiver.
+   * the upstream's key and address away, reloads, ends the WAL receiver.
    */
   pledge: message({ request: { epoch }, deadlineMs: 10_000 }),
   /** The new data directory streams: what was kept aside may go. */

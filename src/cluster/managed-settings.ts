@@ -101,12 +101,5 @@ export function withoutSources({ late, logical, ...settings }: ManagedSettings):
   };
 }
 
-/** Whether they have a source, and nothing comes from it without the key that a pledge removes. Other sources end only with a reload. */
-export function needsKeyForWal({ upstream, late, logical }: ManagedSettings): boolean {
-  return (
-    upstream !== null && upstream.outside === undefined && late === undefined && logical?.slotName == null
-  );
-}
-
 /** Where a server listens. It changes only with a restart. */
 export type ServerPlace = Pick<ManagedSettings, "listenAddresses" | "port" | "socketDirectory">;

@@ -13,7 +13,7 @@ import { askControlData, type ControlData, parseControlData } from "./control-da
 const IS_LITTLE = endianness() === "LE";
 /** The part of ControlFileData (`pg_control.h`) from the state to the parameters that standbys need. */
 const CHANGING = { from: 16, to: 204 } as const;
-/** Of PostgreSQL 13 to 17, and of 18. */
+/** Up to PostgreSQL 17, and of 18. */
 const CHECKSUM_PLACES = [288, 292];
 /** DBState, as `pg_controldata` words it. */
 const STATES = [

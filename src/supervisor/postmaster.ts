@@ -116,7 +116,6 @@ export class Postmaster {
   /** The stop that goes on while it advances. */
   #patientStop: FastStop | null = null;
   #isReloadOwed = false;
-  #laterReload: ReturnType<typeof setTimeout> | undefined;
   #logStart = 0;
   #place: { readonly of: Held; readonly at: ServerPlace | null } | null = null;
 
@@ -326,7 +325,6 @@ export class Postmaster {
 
   /** Has PostgreSQL read its settings again. False: it does not run. */
   reload(): boolean {
-    this.#dropLaterReload();
     if (this.#running === null) return false;
     // A process that has not come as far as its own handlers is *ended* by this signal. Its pid file says that it has; until
     // then the reload is owed, since it may have read its settings already.
@@ -335,20 +333,9 @@ export class Postmaster {
     return true;
   }
 
-  /** The same after this time, unless another reload or a promotion brings it sooner. */
-  reloadWithin(delayMs: number): void {
-    this.#laterReload ??= setTimeout(() => this.reload(), delayMs);
-  }
-
-  #dropLaterReload(): void {
-    clearTimeout(this.#laterReload);
-    this.#laterReload = undefined;
-  }
-
   /** Has a standby look for the promote file. False: it does not run, or not far enough to look. */
   tellToPromote(): boolean {
     if (this.#running === null || !this.#hasHandlers()) return false;
-    if (this.#laterReload !== undefined) this.reload();
     this.#signal("SIGUSR1");
     return true;
   }
@@ -367,17 +354,14 @@ export class Postmaster {
    * conflict) for as long as `max_standby_streaming_delay`, while the walreceiver goes on acknowledging.
    */
   endWalReceiver(clusterName: string): void {
-    for (const own of this.walReceivers(clusterName)) signalOwn(own, "SIGTERM");
-  }
-
-  /** It may miss one while other processes end. By the title first: a standby may have thousands of sessions. */
-  walReceivers(clusterName: string): readonly OwnProcess[] {
     const postmaster = this.#running?.own ?? null;
-    if (postmaster === null) return [];
+    if (postmaster === null) return;
     const title = `postgres: ${clusterName}: walreceiver`;
-    return (childIdsOf(postmaster.pid) ?? this.processes().map(({ pid }) => pid))
-      .filter((pid) => processTitle(pid)?.startsWith(title))
-      .flatMap((pid) => postgresIn(postmaster.directory, pid) ?? []);
+    // By the title first: a standby may have thousands of sessions.
+    for (const pid of childIdsOf(postmaster.pid) ?? this.processes().map((own) => own.pid)) {
+      const own = processTitle(pid)?.startsWith(title) ? postgresIn(postmaster.directory, pid) : null;
+      if (own !== null) signalOwn(own, "SIGTERM");
+    }
   }
 
   /** What the walreceiver's title says of it; null: there is none. */
@@ -391,7 +375,6 @@ export class Postmaster {
 
   /** Stops watching; PostgreSQL lives on. */
   release(): void {
-    this.#dropLaterReload();
     this.#unwatch?.();
     this.#unwatch = null;
   }

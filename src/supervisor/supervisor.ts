@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Epoch } from "../base/ids.ts";
 import { messageOf } from "../base/message-of.ts";
-import { needsKeyForWal, receivesWal } from "../cluster/managed-settings.ts";
+import { receivesWal } from "../cluster/managed-settings.ts";
 import { isStandby, ownDirectory } from "../postgres/data-directory.ts";
 import { touchDataFile } from "../postgres/data-files.ts";
 import { fatalIn } from "../postgres/last-fatal.ts";
@@ -68,8 +68,6 @@ const GUARD_CALM_MS = 30_000;
 const PLEDGE_STOP_MS = 2_000;
 /** How long a standby that is replaced may take to end before it becomes an immediate stop. */
 const STANDBY_STOP_MS = 10_000;
-/** From a pledge until the settings of the next epoch come, unless something is in the way. */
-const NEXT_EPOCH_MS = 500;
 const NO_END = "processes of PostgreSQL do not end, even killed: is its disk gone?";
 
 /**
@@ -109,11 +107,11 @@ export class Supervisor {
   readonly #promotion: PromotionMark;
   readonly #starting: Starting;
   readonly #replayStops: ReplayStops;
-  #configuring: Promise<void> = Promise.resolve();
+  #configuring: Promise<unknown> = Promise.resolve();
   #lastExit: SupervisorReport["lastExit"] = null;
   readonly #handlers: Handlers = {
     ...HANDLERS,
-    configure: (_, request, { isCurrentMember }) => this.#configureAndGoOn(request, isCurrentMember),
+    configure: (_, request, { isCurrentMember }) => this.#configureInTurn(request, isCurrentMember),
     reload: () => this.#reload(),
     start: (_, request, { stopCount }) => this.#start(request, stopCount),
     stop: (_, request) => this.#stop(request.mode, request),
@@ -357,7 +355,6 @@ export class Supervisor {
   }
 
   async #pledge(epoch: Epoch): Promise<void> {
-    const followed = this.#configuration.effective;
     this.#fencing.keep(withPledge(this.#fencing.current, epoch));
     this.#task.endUpTo(epoch);
     this.#configuration.closeUpstreams();
@@ -382,16 +379,9 @@ export class Supervisor {
       await this.#stop("immediate", PLEDGE_STOP_MS);
       return;
     }
-    if (running === null || settings === null) return;
-    if (settings.upstream !== null) return void this.#postmaster.reload();
-    // PostgreSQL replaces a receiver at once, and a host that is silent would keep the next one waiting.
-    const isIdle =
-      followed !== null &&
-      needsKeyForWal(followed) &&
-      this.#postmaster.walReceivers(settings.memberName).length === 0;
-    // Each process reads the files at a reload, and the next epoch's is about to come.
-    if (isIdle) this.#postmaster.reloadWithin(NEXT_EPOCH_MS);
-    else this.#postmaster.reload();
+    // At once: PostgreSQL may run with sources that need no key and are in no settings any more, as after ALTER SYSTEM.
+    if (!this.#postmaster.reload() || settings === null) return;
+    if (settings.upstream !== null) return;
     this.#postmaster.endWalReceiver(settings.memberName);
     // While the leader chooses: whether this standby is promoted or follows, it changes its timeline next.
     void this.#spare.putAside();
@@ -412,18 +402,24 @@ export class Supervisor {
     return this.#promotion.isOn(running) || !isStandby(this.#paths.dataDirectory);
   }
 
-  async #configureAndGoOn(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean) {
+  /**
+   * One after the other: the first request may take longer, and the last one must win (F1). A promotion that comes along is part of the turn:
+   * until it has noted its epoch, settings of an older one would not be refused.
+   */
+  #configureInTurn(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean) {
     const { epoch, timelines, reloads, promotes } = request;
-    await this.#configureInTurn(request, isCurrentMember);
-    if (reloads !== true) return {};
-    this.#reload();
-    if (promotes !== undefined) await this.#promote({ kind: "promote", epoch, timelines, ...promotes });
-    return { wentOn: true } as const;
-  }
-
-  /** One after the other: the first request may take longer, and the last one must win (F1). */
-  #configureInTurn(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean): Promise<void> {
-    const configured = this.#configuring.then(() => this.#configure(request, isCurrentMember));
+    const configured = this.#configuring.then(async () => {
+      await this.#configure(request, isCurrentMember);
+      if (reloads !== true) return {};
+      try {
+        this.#reload();
+        if (promotes !== undefined) await this.#promote({ kind: "promote", epoch, timelines, ...promotes });
+      } finally {
+        // It writes only after a promotion that failed.
+        this.#fencing.keep(withNewest(this.#fencing.current, epoch));
+      }
+      return { wentOn: true } as const;
+    });
     this.#configuring = configured.catch(() => undefined);
     return configured;
   }

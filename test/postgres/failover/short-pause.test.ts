@@ -15,8 +15,6 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     let m1: TestServer;
     let m2: TestServer;
     const of = (value: number) => ({ epoch: epoch(value), timelines: [] });
-    const untilWithoutUpstream = (server: TestServer) =>
-      until("it has reloaded", async () => (server.sql("SHOW primary_conninfo").trim() === "" ? true : null));
     const untilNotStreaming = (server: TestServer) =>
       server.probed("standby", ({ walReceiver }) => walReceiver?.status !== "streaming");
 
@@ -48,10 +46,23 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       expect(dataDirectory.kind === "present" && dataDirectory.checkpointLsn < receivedLsn).toBe(true);
     });
 
-    test("after a pledge without a stream the reload comes by itself", async () => {
+    test("a pledge without a stream ends also a source that needs no key", async () => {
       await untilNotStreaming(m2);
+      const source = `host=${m1.upstream.host} port=${m1.upstream.port}`;
+      m2.sql(`ALTER SYSTEM SET primary_conninfo = '${source}'`);
+      m2.sql("SELECT pg_reload_conf()");
+      expect(m2.sql("SHOW primary_conninfo").trim()).toBe(source);
       await m2.ask({ kind: "pledge", epoch: epoch(1) });
-      await untilWithoutUpstream(m2);
+      // The postmaster takes a signal before a new connection.
+      expect(m2.sql("SHOW primary_conninfo").trim()).toBe("");
+    });
+
+    test("the epoch of settings is noted also if their promotion fails", async () => {
+      await m1.ask({ kind: "pledge", epoch: epoch(1) });
+      const request = { kind: "configure", settings: m1.settings(), ...of(2) } as const;
+      const promotes = { needsLease: false };
+      expect(await m1.refusal({ ...request, reloads: true, promotes })).toBe("not-running");
+      expect(await m1.refusal({ ...request, ...of(1) })).toBe("stale-epoch");
     });
 
     test("one request configures, reloads and promotes, and its epoch is on disk", async () => {
@@ -63,7 +74,10 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         promotes: { needsLease: false },
       } as const;
       expect(await m2.refusal({ ...request, ...of(1) })).toBe("pledged");
-      expect((await m2.answer({ ...request, ...of(2) })).wentOn).toBe(true);
+      const promoting = m2.answer({ ...request, ...of(2) });
+      // As from a plan that the pledge has overtaken.
+      const late = m2.refusal({ kind: "configure", settings: m2.settings({}), ...of(1) });
+      expect(await Promise.all([promoting, late])).toMatchObject([{ wentOn: true }, "stale-epoch"]);
       const promises = JSON.parse(readFileSync(m2.paths.promisesFile, "utf8"));
       expect(promises).toMatchObject({ newestEpoch: 2, walEpoch: 2, pledgedEpoch: 1 });
       expect((await m2.probed("primary")).synchronousStandbyNames).toContain("m3");

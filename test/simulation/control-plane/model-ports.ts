@@ -70,6 +70,7 @@ export class ModelSupervisorPort implements SupervisorPort {
   #arrivesAtMs = 0;
   /** The same for what comes back: news and answers. */
   #heardAtMs = 0;
+  #hasSentAll = false;
 
   constructor(world: World, invariants: Invariants, host: Host, process: MemberProcess) {
     this.#world = world;
@@ -176,8 +177,28 @@ export class ModelSupervisorPort implements SupervisorPort {
       respond({ ok: false, code: "program-failed", message: "the backup is of no use" });
       return;
     }
-    supervisor.perform(request, (result) => {
-      respond(result === "ended-with-it" ? null : this.#performed(request, result));
+    this.#afterSentAll(request, () =>
+      supervisor.perform(request, (result) => {
+        respond(result === "ended-with-it" ? null : this.#performed(request, result));
+      }),
+    );
+  }
+
+  /** The worst that the word can be: the server goes on committing after it. */
+  #afterSentAll(request: ChangeRequest, perform: () => void): void {
+    const { supervisor, postgres } = this.#host;
+    const { server } = postgres;
+    const isPlanned =
+      request.kind === "stop" && request.whileAdvancing === true && postgres.kind === "primary";
+    if (!isPlanned || supervisor.sentAllEarlyMs === null) {
+      perform();
+      return;
+    }
+    this.#hasSentAll = true;
+    this.tell({ kind: "sent-all" });
+    this.#world.later(this.#host, supervisor.sentAllEarlyMs, () => {
+      this.#hasSentAll = false;
+      if (postgres.server === server) perform();
     });
   }
 
@@ -233,7 +254,8 @@ export class ModelSupervisorPort implements SupervisorPort {
   }
 
   #headway({ watches }: SupervisorRequest<"look">): Partial<SupervisorReport> {
-    const { supervisor } = this.#host;
+    const { supervisor, postgres } = this.#host;
+    if (this.#hasSentAll && postgres.kind === "primary") return { headway: { hasSentAll: true } };
     const isAtIt = watches !== undefined && supervisor.isSlowAt(watches, this.#world.nowMs);
     return isAtIt && supervisor.slowWork?.advances === true ? { headway: { advancedAgoMs: 0 } } : {};
   }

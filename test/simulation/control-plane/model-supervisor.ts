@@ -135,6 +135,8 @@ export class ModelSupervisor {
   /** This work of its PostgreSQL is not through before that true time. */
   slowWork: { readonly work: WatchedWork; readonly untilMs: number; readonly advances: boolean } | null =
     null;
+  /** A primary's planned stop says that all is sent this long before it is so. Null: it takes no time, and says nothing. */
+  sentAllEarlyMs: number | null = null;
   /** Its process has ended, and with it all that it ran. */
   onEnd = () => {};
   /** Ways in which it is broken on purpose. */

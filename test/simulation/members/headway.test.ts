@@ -36,7 +36,7 @@ function cluster(seed: number) {
   };
   const switchOver = () =>
     carryOut((operationId) => ({ kind: "begin-switchover", operationId, targetId: standby.id, epoch }));
-  return { primary, standby, untilMs, carryOut, switchOver };
+  return { simulation, until, primary, standby, untilMs, carryOut, switchOver };
 }
 
 test.each([true, false])("a switchover waits for a checkpoint only if that advances: %p", (advances) => {
@@ -50,6 +50,23 @@ test.each([true, false])("a promotion is given up only if it stands still; it ad
   standby.supervisor.slowWork = { work: "recovery", untilMs, advances };
   expect(switchOver()).toEqual({ status: advances ? "succeeded" : "failed", hasWaited: advances });
 });
+
+/** Each step checks the promises. Seeds 1, 4, 7 and 10 have `async` durability. */
+test.each([1, 2, 3, 4, 5, 7, 8, 10])(
+  "a word that all is sent loses nothing if it comes too early: seed %d",
+  (seed) => {
+    const { simulation, until, primary, standby } = cluster(seed);
+    const { world } = simulation;
+    const { epoch } = defined(world.latest.reign, "there is a reign");
+    primary.supervisor.sentAllEarlyMs = 700;
+    const operationId = world.newOperationId();
+    simulation.agree({ kind: "begin-switchover", operationId, targetId: standby.id, epoch });
+    until(() => world.latest.reign?.fence != null);
+    expect(primary.postgres.kind).toBe("primary");
+    until(() => world.latest.reign?.epoch !== epoch && simulation.isWhole());
+    expect(world.latest.failovers?.at(-1)?.loss ?? null).toBeNull();
+  },
+);
 
 test("a restart's timeout counts from the last advance", () => {
   const { standby, untilMs, carryOut } = cluster(3);
