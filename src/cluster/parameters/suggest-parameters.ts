@@ -87,6 +87,12 @@ function ofMemory(
       reason: `a quarter of ${whose} (${size(memoryBytes)}): the kernel caches files as well`,
     },
     {
+      name: "wal_buffers",
+      value: size(Math.min(16 * MB, sharedBytes / 32)),
+      reason:
+        "what PostgreSQL takes with its usual WAL files of 16 MB: by itself it takes at most one file, and guacamole's have 4 MB by default",
+    },
+    {
       name: "effective_cache_size",
       value: size((memoryBytes * 3) / 4),
       reason: `three quarters of ${whose}: the size of shared_buffers and the kernel's cache together; it allocates nothing`,

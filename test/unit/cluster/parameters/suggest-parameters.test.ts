@@ -46,6 +46,11 @@ describe("suggestParameters()", () => {
     });
   });
 
+  test("gives WAL the buffers that it has with PostgreSQL's own size of files", () => {
+    expect(values()["wal_buffers"]).toBe("16MB");
+    expect(values({ memoryBytes: GB })["wal_buffers"]).toBe("8MB");
+  });
+
   test("depends on the workload and the number of connections", () => {
     expect(values({}, "analytics")).toMatchObject({
       max_connections: "40",
