@@ -43,16 +43,16 @@ ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --ful
   load                   pgbench (as root)
     throughput           beside the same servers without a manager: 2 min; --full: 5 min
     pooler               through our pooler, beside a plain PgBouncer: 2 min; --full: 4 min
-    recovery             until throughput is back after a crash and a switchover, beside Patroni: 5 min; --full: 11 min
+    recovery             until throughput is back after a crash and a switchover, beside Patroni: 4 min; --full: 9 min
   major                  the pause of a major upgrade, beside a bare pg_upgrade --link: 2 min; --full: 6 min
   archive                guacamole wal archive, beside cp with and without a sync: 20 s; --full: 1 min
 
-Without a name: everything, quickly (about 18 min; --full: about 44 min).
+Without a name: everything, quickly (about 17 min; --full: about 42 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench
-  --seconds N            at rest (120), of each pgbench (2), or after a failure (12); warm-ups shrink with it
-  --scale N              of pgbench's tables (10; recovery: 40)
+  --seconds N            at rest (120), of each pgbench (2), or after a failure (9); warm-ups shrink with it
+  --scale N              of pgbench's tables (10; recovery: 20)
   --kills N              of each group's leader
   --hour                 'steady' lasts an hour
   --json FILE            everything that was measured, as JSON
@@ -112,8 +112,8 @@ async function main(parts: ReadonlySet<Part>): Promise<void> {
     if (consensusParts.size > 0) results["consensus"] = await runConsensus(consensusParts);
     if (parts.has("idle")) results["idle"] = await runIdle();
     if (parts.has("throughput"))
-      results["throughput"] = await runThroughput("throughput", measureThroughput, 8);
-    if (parts.has("pooler")) results["pooler"] = await runThroughput("pooler", measurePooler, 4);
+      results["throughput"] = await runThroughput("throughput", measureThroughput, 6);
+    if (parts.has("pooler")) results["pooler"] = await runThroughput("pooler", measurePooler, 3);
     if (parts.has("recovery")) results["recovery"] = await runRecovery();
     if (parts.has("major")) results["major"] = await runMajor();
     if (parts.has("archive")) results["archive"] = runArchive();
@@ -185,8 +185,8 @@ async function runThroughput(
 async function runRecovery(): Promise<Recoveries> {
   const effort = {
     rounds: chosen("rounds", flags.full ? 5 : 2),
-    seconds: chosen("seconds", 12),
-    scale: chosen("scale", 40),
+    seconds: chosen("seconds", 9),
+    scale: chosen("scale", 20),
   };
   const report = await measureRecovery(stage(), effort);
   await conclude("recovery", recoveryTable(report), report.versions);

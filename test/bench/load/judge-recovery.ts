@@ -6,8 +6,8 @@ export interface Recovery {
   readonly silentMs: number;
   /** From the failure. Null: not while it was watched. */
   readonly backMs: number | null;
-  /** The commits after the failure, as a share of those that the throughput of before would have made. */
-  readonly share: number;
+  /** The commits that are missing, as the time that they would have taken before. It also shows a dip that follows a quick return. */
+  readonly lostMs: number;
 }
 
 const BACK_SHARE = 0.9;
@@ -34,6 +34,6 @@ export function judgeRecovery(commitsMs: readonly number[], beforeMs: number, af
     beforePerSecond: 1_000 * perMs,
     silentMs,
     backMs: backMs ?? null,
-    share: after.length / (perMs * afterMs),
+    lostMs: afterMs - after.length / perMs,
   };
 }

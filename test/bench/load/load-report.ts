@@ -19,11 +19,16 @@ interface Measured {
   readonly versions: readonly string[];
 }
 
-/** Transactions a second. */
-export interface Turn extends Readonly<Record<Workload, number>> {
-  /** Of a core, for all on the three hosts that is not PostgreSQL. */
-  readonly othersPercent: number;
+/** One of pgbench. */
+export interface Run {
+  readonly perSecond: number;
+  /** Of processor time for a transaction, in all servers and poolers. A busy machine changes it far less than the throughput. */
+  readonly microseconds: number;
+  /** Of a core, all hosts together. */
+  readonly managersPercent: number;
 }
+
+export type Turn = Readonly<Record<Workload, Run>>;
 
 export interface Throughputs extends Measured {
   /** Ratios are to the last. */
@@ -77,39 +82,27 @@ export function throughputTable({
   seconds,
 }: Throughputs): string {
   const [ours, peer] = [columns.slice(0, -1), columns.at(-1)];
-  const rows = WORKLOADS.map((workload) => {
-    const ratios = ours.map((column) =>
-      column.rounds.map((round, index) => round[workload] / (peer?.rounds[index]?.[workload] ?? Number.NaN)),
-    );
-    return [
-      `\`${workload}\``,
-      ...columns.map((column) =>
-        spread(
-          column.rounds.map((round) => round[workload]),
-          count,
-        ),
-      ),
-      ...ratios.map(withError),
-    ];
-  });
-  const others = [
-    "share of a core for managers and poolers, all hosts together",
-    ...columns.map((column) =>
-      spread(
-        column.rounds.map(({ othersPercent }) => othersPercent),
-        (value) => `${value.toFixed(1)} %`,
-      ),
-    ),
-    ...ours.map(() => "–"),
+  const measures: readonly (readonly [string, keyof Run, (value: number) => string])[] = [
+    ["transactions a second", "perSecond", count],
+    ["processor time for one", "microseconds", (value) => `${count(value)} µs`],
+    ["share of a core, all managers", "managersPercent", (value) => `${value.toFixed(1)} %`],
   ];
+  const rows = WORKLOADS.flatMap((workload) =>
+    measures.map(([title, key, text]) => {
+      const of = (column: typeof peer) => column?.rounds.map((round) => round[workload][key]) ?? [];
+      const ratio = (column: typeof peer) =>
+        withError(of(column).map((value, index) => value / (of(peer)[index] ?? Number.NaN)));
+      return [
+        `\`${workload}\`: ${title}`,
+        ...columns.map((column) => spread(of(column), text)),
+        ...ours.map((column) => (key === "managersPercent" ? "–" : ratio(column))),
+      ];
+    }),
+  );
   const ratioTitles = ours.map(({ title }) => (ours.length === 1 ? "ratio" : `ratio, ${title}`));
-  const header = [
-    "transactions a second: median (least to most)",
-    ...columns.map(({ title }) => title),
-    ...ratioTitles,
-  ];
+  const header = ["median (least to most)", ...columns.map(({ title }) => title), ...ratioTitles];
   return [
-    table(header, [...rows, others]),
+    table(header, rows),
     `${clients} clients, scale ${scale}, ${rounds} rounds of ${seconds} s.`,
     ...(differing.length === 0
       ? []
@@ -117,7 +110,7 @@ export function throughputTable({
   ].join("\n\n");
 }
 
-export function recoveryTable({ columns, clients, scale, buffers, rounds, seconds }: Recoveries): string {
+export function recoveryTable({ columns, clients, scale, buffers, rounds }: Recoveries): string {
   const orNever = (ms: number): string => (Number.isFinite(ms) ? short(ms) : "not back");
   const measures: readonly (readonly [
     string,
@@ -126,11 +119,7 @@ export function recoveryTable({ columns, clients, scale, buffers, rounds, second
   ])[] = [
     ["back at 90 % after", ({ backMs }) => backMs ?? Number.POSITIVE_INFINITY, orNever],
     ["longest silence", ({ silentMs }) => silentMs, short],
-    [
-      `work done in the next ${seconds} s, of that before`,
-      ({ share }) => 100 * share,
-      (value) => `${count(value)} %`,
-    ],
+    ["work lost in all", ({ lostMs }) => lostMs, (ms) => `${(ms / 1_000).toFixed(1)} s`],
     ["three stream again after", ({ wholeMs }) => wholeMs, short],
   ];
   const rows = FAILURES.flatMap((failure) =>

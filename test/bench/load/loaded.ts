@@ -2,9 +2,12 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { makeLedger, until } from "../failover/arena.ts";
+import { commandOf } from "../failover/bench-hosts.ts";
 import type { Rival, RivalServer } from "../failover/rival.ts";
 import { Servers } from "../failover/servers.ts";
 import { ask, BENCH_USER } from "../failover/writers.ts";
+import { sum } from "../measured.ts";
+import { ofLiving, processorSeconds } from "../resources.ts";
 import type { Stage } from "../stage.ts";
 
 export interface LoadEffort {
@@ -17,6 +20,8 @@ export interface LoadEffort {
 export const CLIENTS = 8;
 export const CLIENT_OPTIONS = [`--client=${CLIENTS}`, "--jobs=2"];
 
+/** A backend ends a moment after its client, and its time is then its postmaster's. */
+const REAPED_MS = 50;
 const HAVE_CAUGHT_UP =
   "select bool_and(pg_current_wal_lsn() - replay_lsn < 1048576) from pg_stat_replication";
 
@@ -49,12 +54,7 @@ export class Loaded {
         if (found !== wanted) throw new Error(`${server.name} has ${name} = ${found}, not ${wanted}`);
       }
     }
-    await this.run(await this.settle(), [
-      "--initialize",
-      "--quiet",
-
-      `--scale=${scale}`,
-    ]);
+    await this.run(await this.settle(), ["--initialize", "--quiet", `--scale=${scale}`]);
     await ask(await this.settle(), "checkpoint");
   }
 
@@ -81,10 +81,27 @@ export class Loaded {
     return primary;
   }
 
+  /** Processor seconds so far on all hosts: of PostgreSQL and PgBouncer, and of everything else. */
+  async spent(): Promise<{ readonly serving: number; readonly managing: number }> {
+    const { hosts } = this.rival;
+    for (;;) {
+      const servers = hosts.hosts.flatMap((host) => hosts.postgresPids(host));
+      const others = hosts.hosts.flatMap((host) => hosts.managerPids(host));
+      const poolers = others.filter((pid) => commandOf(pid).some((word) => word.endsWith("pgbouncer.ini")));
+      await this.#stage.common.clock.sleep(REAPED_MS);
+      const serving = ofLiving([...servers, ...poolers], processorSeconds);
+      const managers = others.filter((pid) => !poolers.includes(pid));
+      if (serving.length === servers.length + poolers.length)
+        return { serving: sum(serving), managing: sum(ofLiving(managers, processorSeconds)) };
+    }
+  }
+
   /** With several servers, libpq tries one after the other until one takes writes. */
   start(servers: readonly RivalServer[], options: readonly string[]) {
     return Bun.spawn([join(this.#stage.common.binDirectory, "pgbench"), ...options], {
       stdio: ["ignore", "pipe", "pipe"],
+      // Linux may share the processor out by session, and the managers are in this process's.
+      detached: true,
       env: {
         LC_ALL: "C",
         PGHOST: servers.map(({ host }) => host).join(","),

@@ -104,9 +104,7 @@ async function runTrial(
   const stored = Number(await ask(await cluster.settle(), "select count(*) from pgbench_history"));
   if (stored < commitsMs.length)
     throw new Error(`${cluster.rival.system} has ${stored} of ${commitsMs.length} acknowledged transactions`);
-  // The share is of the same time for all, however long each is watched.
-  const { share } = judgeRecovery(commitsMs, beforeMs, afterMs);
-  return { failure, wholeMs, ...judgeRecovery(commitsMs, beforeMs, watchedMs), share };
+  return { failure, wholeMs, ...judgeRecovery(commitsMs, beforeMs, watchedMs) };
 }
 
 /** pgbench ends when its connections do. It is started again, as an application's pool connects again. */

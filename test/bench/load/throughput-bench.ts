@@ -12,12 +12,11 @@ import type { RivalServer } from "../failover/rival.ts";
 import { GuacamoleServers } from "../failover/rivals/guacamole.ts";
 import { PlainServers } from "../failover/rivals/plain.ts";
 import { BENCH_USER, connect, superuser } from "../failover/writers.ts";
-import { sum } from "../measured.ts";
 import { say } from "../program.ts";
-import { ofLiving, processorSeconds } from "../resources.ts";
 import type { Stage } from "../stage.ts";
 import {
   differences,
+  type Run,
   type Throughputs,
   type Turn,
   turnsOf,
@@ -30,13 +29,15 @@ import { secured } from "./secured.ts";
 interface SetUp {
   readonly title: string;
   readonly cluster: Loaded;
-  /** Before each turn. @returns where pgbench connects. */
+  /** Before a turn that follows another set-up's. @returns where pgbench connects. */
   entrance(primary: RivalServer): Promise<RivalServer>;
 }
 
 /** The user's, on both sides: the tables fit into the buffers, and their WAL causes no checkpoint. */
 const PARAMETERS = { shared_buffers: "512MB", max_wal_size: "8GB" };
 const POOLER_PORT = 6432;
+/** After their pause the members elect a leader and move it, and look often for 5 s more (`agent/status/rest-watch.ts`). That is not load's doing. */
+const STIRRED_MS = 7_000;
 
 /** Clients connect to the primary. */
 export async function measureThroughput(stage: Stage, effort: LoadEffort): Promise<Throughputs> {
@@ -48,7 +49,7 @@ export async function measureThroughput(stage: Stage, effort: LoadEffort): Promi
     { title: "guacamole", cluster: ours, entrance },
     { title: "no manager", cluster: plain, entrance },
   ];
-  return { ...(await takeTurns(setUps, effort)), differing, versions: [ours.rival.version] };
+  return { ...(await takeTurns(setUps, stage, effort)), differing, versions: [ours.rival.version] };
 }
 
 /** Clients connect to the PgBouncer on the primary's host. @throws if there is no PgBouncer. */
@@ -89,7 +90,7 @@ export async function measurePooler(stage: Stage, effort: LoadEffort): Promise<T
     },
   ];
   return {
-    ...(await takeTurns(setUps, effort)),
+    ...(await takeTurns(setUps, stage, effort)),
     differing: [],
     versions: [rival.version, `PgBouncer ${version}`],
   };
@@ -106,9 +107,10 @@ async function fillBeside(ours: Loaded, stage: Stage, { scale }: LoadEffort) {
 }
 
 /** Every process of the other cluster is stopped during a turn, so that neither takes the processor from the other. */
-async function takeTurns(setUps: readonly SetUp[], effort: LoadEffort) {
+async function takeTurns(setUps: readonly SetUp[], { common: { clock } }: Stage, effort: LoadEffort) {
   const frozen = new Map<Loaded, readonly number[]>();
   const columns = setUps.map(({ title }) => ({ title, rounds: [] as Turn[] }));
+  let last: { readonly setUp: SetUp; readonly server: RivalServer } | undefined;
   for (const setUp of turnsOf(setUps, effort.rounds)) {
     const { cluster, title } = setUp;
     for (const other of setUps.map((each) => each.cluster)) {
@@ -123,45 +125,46 @@ async function takeTurns(setUps: readonly SetUp[], effort: LoadEffort) {
     }
     cluster.rival.hosts.wake(frozen.get(cluster) ?? []);
     frozen.delete(cluster);
-    const measured = await turn(setUp, effort.seconds);
+    if (last?.setUp !== setUp) {
+      last = { setUp, server: await setUp.entrance(await cluster.settle()) };
+      if (cluster.rival.system === "guacamole") await clock.sleep(STIRRED_MS);
+    }
+    const measured = await turn(cluster, last.server, effort.seconds);
     columns[setUps.indexOf(setUp)]?.rounds.push(measured);
-    say(`bench: ${title}: ${WORKLOADS.map((each) => `${each} ${Math.round(measured[each])}/s`).join(", ")}`);
+    const told = WORKLOADS.map((each) => {
+      const { perSecond, microseconds, managersPercent } = measured[each];
+      return `${each} ${Math.round(perSecond)}/s, ${Math.round(microseconds)} µs each, managers ${managersPercent.toFixed(1)} %`;
+    });
+    say(`bench: ${title}: ${told.join("; ")}`);
   }
   return { ...effort, clients: CLIENTS, columns };
 }
 
-async function turn({ cluster, entrance }: SetUp, seconds: number): Promise<Turn> {
-  const server = await entrance(await cluster.settle());
-  // It vacuums the small tables, opens a pooler's connections, and lets pass what a cluster does after its pause.
+async function turn(cluster: Loaded, server: RivalServer, seconds: number): Promise<Turn> {
+  // It vacuums the small tables, and opens a pooler's connections.
   await cluster.run(server, [...CLIENT_OPTIONS, "--time=1"]);
-  const perSecond = async (workload: Workload): Promise<number> => {
+  const measure = async (workload: Workload): Promise<Run> => {
+    const [before, beganMs] = [await cluster.spent(), performance.now()];
     const printed = await cluster.run(server, [
       ...CLIENT_OPTIONS,
       "--no-vacuum",
       `--builtin=${workload}`,
       `--time=${seconds}`,
     ]);
-    const found = /^tps = ([\d.]+)/m.exec(printed)?.[1];
-    if (found === undefined) throw new Error(`pgbench tells no throughput: ${printed}`);
-    return Number(found);
+    const after = await cluster.spent();
+    return {
+      perSecond: figure(printed, /^tps = ([\d.]+)/m),
+      microseconds: (1e6 * (after.serving - before.serving)) / figure(printed, /actually processed: (\d+)/),
+      managersPercent: (1e5 * (after.managing - before.managing)) / (performance.now() - beganMs),
+    };
   };
-  const { hosts } = cluster.rival;
-  const othersSeconds = () =>
-    sum(
-      ofLiving(
-        hosts.hosts.flatMap((host) => hosts.managerPids(host)),
-        processorSeconds,
-      ),
-    );
-  const [before, beganMs] = [othersSeconds(), performance.now()];
-  const measured = {
-    "tpcb-like": await perSecond("tpcb-like"),
-    "select-only": await perSecond("select-only"),
-  };
-  return {
-    ...measured,
-    othersPercent: ((othersSeconds() - before) * 100_000) / (performance.now() - beganMs),
-  };
+  return { "tpcb-like": await measure("tpcb-like"), "select-only": await measure("select-only") };
+}
+
+function figure(printed: string, pattern: RegExp): number {
+  const found = pattern.exec(printed)?.[1];
+  if (found === undefined) throw new Error(`pgbench's report lacks ${pattern}: ${printed}`);
+  return Number(found);
 }
 
 async function settingsOf(cluster: Loaded): Promise<ReadonlyMap<string, string>> {
@@ -218,6 +221,8 @@ default_pool_size = ${DEFAULT_POOLER.poolSize}
 max_client_conn = ${DEFAULT_POOLER.maxClients}
 `,
   );
-  hosts.spawn(host, [reachablePgBouncer(postgresUser(), pgbouncer, host.directory), file], "pgbouncer.log");
+  // In a session of its own, as guacamole's is: Linux may share the processor out by session.
+  const program = reachablePgBouncer(postgresUser(), pgbouncer, host.directory);
+  hosts.spawn(host, ["setsid", program, file], "pgbouncer.log");
   return { ...primary, port: POOLER_PORT };
 }

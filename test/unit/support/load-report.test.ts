@@ -18,7 +18,7 @@ describe("throughput is back", () => {
       beforePerSecond: 100,
       silentMs: 1_000,
       backMs: 1_000,
-      share: 0.9,
+      lostMs: 1_000,
     });
   });
 
@@ -35,6 +35,11 @@ describe("throughput is back", () => {
     expect(backMs).toBeWithin(5_600, 5_640);
   });
 
+  test("but a dip after that is lost work", () => {
+    const { backMs, lostMs } = judge(commits(1_000, 4_000, 100), commits(4_000, 10_000, 50));
+    expect({ backMs, lostMs }).toEqual({ backMs: 1_000, lostMs: 4_000 });
+  });
+
   test("just above 90 %, and never below", () => {
     expect(judge(commits(1_000, 10_000, 91)).backMs).toBe(1_000);
     expect(judge(commits(1_000, 10_000, 89)).backMs).toBeNull();
@@ -42,7 +47,7 @@ describe("throughput is back", () => {
 
   test("not if the silence lasts to the end", () => {
     expect(judge(commits(0, 3_000, 100))).toMatchObject({ backMs: null, silentMs: 7_010 });
-    expect(judge()).toMatchObject({ backMs: null, silentMs: 10_000, share: 0 });
+    expect(judge()).toMatchObject({ backMs: null, silentMs: 10_000, lostMs: 10_000 });
   });
 
   test("is not judged without commits before", () => {
@@ -58,14 +63,17 @@ describe("the tables under load", () => {
   test("a ratio compares turns of the same round", () => {
     const column = (title: string, ...all: number[]) => ({
       title,
-      rounds: all.map((each) => ({ "tpcb-like": each, "select-only": each, othersPercent: 0 })),
+      rounds: all
+        .map((perSecond) => ({ perSecond, microseconds: 1_800_000 / perSecond, managersPercent: 0 }))
+        .map((run) => ({ "tpcb-like": run, "select-only": run })),
     });
     const text = throughputTable({
       ...EFFORT,
       columns: [column("ours", 900, 2_000), column("plain", 1_000, 2_000)],
       differing: [],
     });
-    expect(text).toContain("| `tpcb-like` | 1,450 (900 to 2,000) | 1,500 (1,000 to 2,000) | 0.95 ± 0.05 |");
+    expect(text).toContain("a second | 1,450 (900 to 2,000) | 1,500 (1,000 to 2,000) | 0.95 ± 0.05 |");
+    expect(text).toContain("| 1,350 µs (900 µs to 1,800 µs) | 1.06 ± 0.06 |");
   });
 
   test("settings differ, names and places do not", () => {
@@ -80,7 +88,7 @@ describe("the tables under load", () => {
   });
 
   test("a throughput that did not come back counts as the longest time", () => {
-    const rest = { beforePerSecond: 1, silentMs: 1, share: 1, wholeMs: 1 };
+    const rest = { beforePerSecond: 1, silentMs: 1, lostMs: 1, wholeMs: 1 };
     const trials = [500, null, 700].map((backMs) => ({ ...rest, failure: "crash" as const, backMs }));
     expect(recoveryTable({ ...EFFORT, buffers: "", columns: [{ title: "ours", trials }] })).toContain(
       "| crash: back at 90 % after | 700 ms (500 ms to not back) |",
