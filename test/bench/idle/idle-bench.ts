@@ -32,7 +32,10 @@ export async function measureIdle(stage: Stage, seconds: number): Promise<IdleRe
   const { clock } = stage.common;
   const clusters = await bringUp(stage);
   // The pages that the set-up has changed would otherwise be written during the measurement.
-  for (const { rival } of clusters) await checkpoint(rival);
+  for (const { rival } of clusters) {
+    await vacuum(rival);
+    await checkpoint(rival);
+  }
   const warmUpMs = 1_000 * seconds * WARM_UP_SHARE;
   say(`bench: at rest for ${Math.round(warmUpMs / 1_000)} s, and then measured for ${seconds} s`);
   await clock.sleep(warmUpMs);
@@ -96,6 +99,22 @@ function compileEmptyProgram(directory: string): string {
   ]);
   chmodSync(program, 0o755);
   return program;
+}
+
+/** Autovacuum would do this to a new cluster's catalogs in its first minutes. */
+async function vacuum({ servers }: Rival): Promise<void> {
+  for (const server of servers) {
+    const list = superuser(server);
+    const databases =
+      await list`select datname from pg_database where datallowconn and not pg_is_in_recovery()`;
+    await list.end({ timeout: 1 });
+    for (const { datname } of databases) {
+      const sql = superuser(server, datname);
+      // Analyzing changes the catalogs once more.
+      await sql`analyze`;
+      await sql`vacuum freeze`.finally(() => sql.end({ timeout: 1 }));
+    }
+  }
 }
 
 /** Twice around: a standby can follow only a checkpoint that the primary has made. */
