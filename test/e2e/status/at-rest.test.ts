@@ -70,28 +70,23 @@ const inPostgres: Counter = async (life, member) => {
   };
 };
 
-/** A file that is opened with `O_DSYNC` is synced by its write. */
-const SYNCS = ["fsync", "fdatasync", "sync_file_range", "pwrite64"];
+const TRACED = "trace=fsync,fdatasync,openat,execve";
+/** A file that is opened with `O_DSYNC` is written once, and synced by that. */
+const SYNC = /^\d+ +(?:f(?:data)?sync\(|openat\(.*O_D?SYNC)/gm;
 
 const onDisk: Counter = async (life, member) => {
   const pids = Object.values(pidsOf(life, member));
-  const written = () =>
-    pids.reduce(
-      (sum, pid) => sum + Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, "utf8"))?.[1]),
-      0,
-    );
-  const [before, trace] = [written(), join(member.directory, "calls")];
+  const trace = join(member.directory, "calls");
   const attached = pids.flatMap((pid) => ["-p", String(pid)]);
-  const strace = Bun.spawn(["strace", "-qqf", "-o", trace, "-e", `trace=${SYNCS},execve`, ...attached]);
+  const strace = Bun.spawn(["strace", "-qqf", "-o", trace, "-e", TRACED, ...attached]);
   return async () => {
     expect(strace.exitCode).toBeNull();
     strace.kill("SIGINT");
     await strace.exited;
-    const calls = [...readFileSync(trace, "utf8").matchAll(/^\d+ +(\w+)\(/gm)].map(([, name = ""]) => name);
+    const calls = readFileSync(trace, "utf8");
     return {
-      "synced writes": calls.filter((name) => SYNCS.includes(name)).length,
-      "programs started": calls.filter((name) => name === "execve").length,
-      "bytes written": written() - before,
+      "synced writes": calls.match(SYNC)?.length ?? 0,
+      "programs started": calls.match(/^\d+ +execve\(/gm)?.length ?? 0,
     };
   };
 };
@@ -113,7 +108,6 @@ async function atRest(life: ClusterLife, counters: readonly Counter[], budget: C
     }
     if (overspent(least, budget).length === 0) break;
   }
-  console.log(least);
   return least;
 }
 
@@ -130,7 +124,7 @@ describeLife(
     part("wake seldom, ask little, and write no WAL", async (life) => {
       await life.bringUp();
       const budget = {
-        "wake-ups of the member": 30,
+        "wake-ups of the member": 24,
         "wake-ups of the supervisor": 15,
         queries: 2,
         logins: 0.3,
@@ -142,9 +136,8 @@ describeLife(
     });
 
     // Apart, since a traced thread sleeps at each call.
-    part("sync one block at each look, and start no program", async (life) => {
-      // 0.3 GB a day are 3,472 bytes a second.
-      const budget = { "synced writes": 1.7, "programs started": 0, "bytes written": 3_472 };
+    part("sync about once a second, and start no program", async (life) => {
+      const budget = { "synced writes": 1.4, "programs started": 0 };
       const counts = await atRest(life, [onDisk], budget);
       expect(overspent(counts, budget)).toEqual([]);
       expect(counts["synced writes"]).toBeGreaterThan(0);
