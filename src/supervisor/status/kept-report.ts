@@ -51,6 +51,7 @@ export class KeptReport {
   /** @param begunAtMs when `find` found none. */
   keep(report: SupervisorReport, begunAtMs: number): void {
     // The state of a process may have been another for just that moment.
-    if (this.isCalm(begunAtMs) && report.postmaster?.state === "running") this.#kept = { report, atMs: begunAtMs };
+    if (this.isCalm(begunAtMs) && report.postmaster?.state === "running")
+      this.#kept = { report, atMs: begunAtMs };
   }
 }
