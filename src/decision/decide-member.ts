@@ -286,6 +286,8 @@ function decideClone(view: MemberView, why: string | null): Plan {
   if (kept !== null) return kept;
   if (view.isDiskFull) return wait("disk-full", "there is not enough space for a clone");
   if (!isPrimaryReady(view, reign) || !mayCopyFeeder(view)) return wait("waiting-for-primary");
+  // A power cut may have undone the last steps of this member's state, such as that it has data, whose volume is only late.
+  if (view.isUnproven === true) return wait("meeting-others", null, "soon");
   const source = chooseCloneSource(view, reign);
   if ("actions" in source) return source;
   // The supervisor expects one line, but the message of PostgreSQL's programs may have several.

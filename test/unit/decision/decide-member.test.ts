@@ -194,6 +194,15 @@ const table: readonly (readonly [string, MemberView, string])[] = [
     ),
     "cloning: clone m1",
   ],
+  [
+    "makes no new data by a state that a power cut may have set back, before it has heard a leader (F7)",
+    view(
+      { kind: "absent" },
+      clusterState({ members: [member("m1"), member("m2", { data: "none" }), member("m3")] }),
+      { isUnproven: true },
+    ),
+    "meeting-others",
+  ],
   ["does not make new data where data was before (F7)", view({ kind: "absent" }), "data-directory-missing"],
   [
     "builds anew over old data only when an operation says so",
