@@ -37,5 +37,6 @@ test("the primary returns only to its zone and never while paused, nothing is lo
         arrived += 1;
     }
   }
-  expect(arrived).toBeGreaterThan(HISTORIES / 4);
+  // Only every second history prefers a zone in which the first primary is not.
+  expect(arrived).toBeGreaterThanOrEqual(HISTORIES / 4);
 });
