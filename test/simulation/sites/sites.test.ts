@@ -44,6 +44,8 @@ function shows(seed: number, bug: PlantedBug): boolean {
     return false;
   } catch (error) {
     if (error instanceof InvariantBroken) return true;
+    // A bug may also leave the sites stuck. The search goes on for a history in which it loses something.
+    if (error instanceof Error && error.message.includes("Y3: the sites do not become whole")) return false;
     throw error;
   }
 }
