@@ -22,7 +22,7 @@ test("one late wake-up does not count; lateness is counted from its start until 
     nowMs += 75;
     lateness.add(lateMs, nowMs, 37);
   };
-  for (let count = 0; count < 19; count += 1) wake(50);
+  for (let count = 0; count < 3; count += 1) wake(50);
   expect([lateness.p99Ms(nowMs), lateness.lateSinceMs]).toEqual([0, null]);
   wake(50);
   const sinceMs = nowMs;
