@@ -1,7 +1,7 @@
 /** The README and the pages of the manual, and what stands in them to be copied. */
 import { listFiles, readSource, type SourceFile } from "./source-tree.ts";
 
-/** README.md and docs/*.md. */
+/** README.md, the guide and the reference. */
 export const DOCUMENTS: readonly SourceFile[] = listFiles()
   .filter(({ path }) => path === "README.md" || /^docs\/.*\.md$/.test(path))
   .map(readSource);

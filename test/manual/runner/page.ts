@@ -1,10 +1,10 @@
-/** A page of the manual, whose blocks are run on hosts as they stand in it. `blocks.ts` says how they get their names. */
+/** A subject's pages in the guide and the reference, whose blocks are run on hosts as they stand there. `blocks.ts` says how they get their names. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { DOCUMENTS, documentAt } from "../../support/documents.ts";
 import { CONFIGURATION } from "../../support/hosts/debian-cluster.ts";
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
-import { ROOT } from "../../support/source-tree.ts";
+import { ROOT, type SourceFile } from "../../support/source-tree.ts";
 import { type Block, blocksOf, type Command, commandsOf, inlineCodeOf, pathOf, withText } from "./blocks.ts";
 import { fits, recorded } from "./samples.ts";
 import { quoted, Terminal, type Typing } from "./terminal.ts";
@@ -44,11 +44,14 @@ export function flawsOf(test: string): readonly string[] {
 }
 
 export class Page {
+  readonly #documents: readonly SourceFile[];
+  /** For messages. */
   readonly #path: string;
 
-  /** @param path such as `docs/install.md`. */
-  constructor(path: string) {
-    this.#path = path;
+  /** @param paths such as `docs/guide/install.md` and `docs/install.md`. A block's name stands in one of them only. */
+  constructor(...paths: readonly string[]) {
+    this.#documents = paths.map(documentAt);
+    this.#path = paths.join(", ");
   }
 
   /** A shell block, on each of the hosts in turn. @returns what it prints. */
@@ -128,7 +131,7 @@ export class Page {
 
   /** What stands between backquotes in the prose or a table: this, or else the only text that begins so. */
   code(beginning: string, { fill }: Filling = {}): string {
-    const all = inlineCodeOf(documentAt(this.#path));
+    const all = this.#documents.flatMap(inlineCodeOf);
     const found = new Set(all.includes(beginning) ? [beginning] : all.filter((x) => x.startsWith(beginning)));
     if (found.size !== 1) throw new Error(`${this.#path}: ${found.size} commands begin with: ${beginning}`);
     return filled([...found], fill).join("");
@@ -139,10 +142,11 @@ export class Page {
     return succeed(host, this.code(beginning, how), how);
   }
 
-  #block(name: string, text = documentAt(this.#path).text): Block {
-    const blocks = blocksOf({ path: this.#path, text });
-    const found = blocks.find(({ mark }) => mark.kind === "run" && mark.name === name);
-    if (found === undefined) throw new Error(`${this.#path} has no block with <!-- run: ${name} -->`);
+  #block(name: string, documents = this.#documents): Block {
+    const all = documents.flatMap(blocksOf).filter(({ mark }) => mark.kind === "run" && mark.name === name);
+    const [found] = all;
+    if (found === undefined || all.length > 1)
+      throw new Error(`${this.#path}: ${all.length} blocks have <!-- run: ${name} -->`);
     return found;
   }
 
@@ -177,9 +181,10 @@ export class Page {
       );
       return;
     }
-    const file = join(ROOT, this.#path);
+    const path = this.#block(name).page;
+    const file = join(ROOT, path);
     const page = readFileSync(file, "utf8");
-    const block = this.#block(name, page);
+    const block = this.#block(name, [{ path, text: page }]);
     const lines = rewrite(block, recorded(sample, output, varying));
     writeFileSync(file, withText(page, block, `${lines.join("\n")}\n`));
   }
