@@ -23,6 +23,13 @@ function type(story: ManualHosts, beginning: string, how: Running = {}): Promise
   return page.inline(row(beginning), story.host("m1"), how);
 }
 
+/** The same for the page about replication modes. */
+function typeOfModes(story: ManualHosts, beginning: string, how: Running = {}): Promise<string> {
+  const modes = new Page("docs/guide/replication-modes.md");
+  typed.add(modes.code(`guacamole ${beginning}`));
+  return modes.inline(`guacamole ${beginning}`, story.host("m1"), how);
+}
+
 /** The same for a command that goes on until Ctrl-C. */
 async function watch(story: ManualHosts, beginning: string, wanted: string): Promise<void> {
   const terminal = new Terminal(story.host("m1"), row(beginning));
@@ -260,14 +267,14 @@ describeManual(import.meta.path, {}, (part) => {
       story.until(`commits wait for ${wanted}`, async () =>
         wanted.test(await onPrimary(story, "SHOW synchronous_standby_names")),
       );
-    await type(story, "topology set --synchronous-standbys 2");
+    await typeOfModes(story, "topology set --synchronous-standbys 2");
     await untilSynchronous(/^ANY 2 /);
     await succeed(
       story.host("m1"),
       "guacamole topology set --synchronous-standbys 1; guacamole member set m2 --zone a",
     );
-    await type(story, "member set m1 --zone a");
-    await type(story, "topology set --across-zones");
+    await typeOfModes(story, "member set m1 --zone a");
+    await typeOfModes(story, "topology set --across-zones");
     await untilSynchronous(/^ANY 1 \("guacamole:m3"\)$/);
     await succeed(story.host("m1"), "guacamole topology set --across-zones no");
     await untilSynchronous(/m2/);
@@ -307,9 +314,9 @@ describeManual(import.meta.path, {}, (part) => {
       calm: "for 60 s after one",
     };
     for (const [option, words] of Object.entries(shown)) {
-      expect(await type(story, "topology show")).not.toContain(words);
-      await type(story, `topology set --${option}`, { answers: { "to continue:": "async" } });
-      expect(await type(story, "topology show")).toContain(words);
+      expect(await typeOfModes(story, "topology show")).not.toContain(words);
+      await typeOfModes(story, `topology set --${option}`, { answers: { "to continue:": "async" } });
+      expect(await typeOfModes(story, "topology show")).toContain(words);
     }
     await story.until(
       "commits wait for nobody",

@@ -1,4 +1,4 @@
-/** docs/replication.md up to logical replication, on five members that archive their WAL, while an application writes. */
+/** docs/replication.md, on five members that archive their WAL, while an application writes. */
 import { expect } from "bun:test";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { setUpBackups } from "./runner/backup-steps.ts";

@@ -179,7 +179,7 @@ function adviceOnConsumers(snapshot: ClusterSnapshot): ClusterDocument["advice"]
       : [
           {
             text: `The logical replication slot ${slot}: ${problem}.`,
-            hint: "'guacamole slot list' shows all consumers; docs/replication.md says how they go on after a failover.",
+            hint: "'guacamole slot list' shows all consumers; docs/logical-replication.md says how they go on after a failover.",
           },
         ],
   );

@@ -138,7 +138,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
       expect(judged(certified, SOURCE).objections).toEqual([]);
     },
   ],
-  "own certificates | a linked site of release 0.4.0": [
+  "own certificates | a linked site of an older release": [
     async () => {
       for (const site of [writer, follower])
         expect(await startCertified(site)).toEqual({ isUsed: false, why: expect.stringContaining("0.4.0") });
@@ -164,14 +164,14 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
       }
     },
   ],
-  "a link | another link, or following": [
+  "a site link | another link, or being a standby cluster": [
     () => expect(refusal(accepted(formed, follow(SOURCE)), LINK)).toBe("following"),
     () => {
       expect(refusal(writer, LINK)).toBe("site-linked");
       expect(refusal(writer, follow(SOURCE))).toBe("already-initialized");
     },
   ],
-  "a link, an archive, backups or subscriptions | a drill": [
+  "a site link, an archive, backups or subscriptions | a disaster recovery drill": [
     () => {
       const drill = asDrill(serving);
       const archiving = respec(drill, { postgres: { parameters: { cluster: { archive_mode: "on" } } } });
@@ -182,7 +182,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
       expect(liveIn(asDrill(writer).spec)).toEqual([]);
     },
   ],
-  "a major upgrade | a new link, or one to a site of release 0.4.0": [
+  "a major upgrade | a new link, or one to a site of an older release": [
     () => {
       const begin: Change = { kind: "begin-upgrade", operationId: "up", plan: PLAN, notes: [] };
       expect(refusal(linkedStates().first, begin)).toBe("site-linked");
@@ -229,7 +229,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
       }
     },
   ],
-  "backups with pgBackRest | following": [
+  "backups with pgBackRest | being a standby cluster": [
     () =>
       expect(chooseSource(snapshotOf(follower, { backupTool: "pgbackrest" }), {})).toMatchObject({
         error: { code: "following" },
