@@ -7,7 +7,7 @@ import { describeManual } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
 const readme = new Page("README.md");
-const install = new Page("docs/install.md");
+const install = new Page("docs/guide/install.md", "docs/install.md");
 const PASSWORD = "read-it-in-the-readme";
 
 describeManual(import.meta.path, { image: "bare" }, (part) => {

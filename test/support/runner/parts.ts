@@ -307,13 +307,13 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   images: onHosts(PACKAGES, "image", "arm64"),
   shutdowns: [...onHosts(PACKAGES, "reboot"), e2e("orderly-end", "clean-stops", "container-logs")],
   ansible: onHosts(MANUAL, "ansible"),
-  production: onHosts(MANUAL, "production"),
+  production: onHosts(MANUAL, "production", "three-hosts"),
   kubernetes: onHosts(PACKAGES, "kubernetes"),
   "helm-checks": onHosts(PACKAGES, "kubernetes-checks"),
   kubelet: onHosts(PACKAGES, "kubelet"),
 
   // The manual: from the installation to daily work.
-  "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "first-day", "api", "monitoring"),
+  "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "quick-start", "api", "monitoring"),
 
   // The manual: backups, replication and security.
   "manual-recipes": onHosts(

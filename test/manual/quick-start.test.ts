@@ -1,19 +1,28 @@
-/** docs/first-day.md, from three hosts on which guacamole runs. */
+/** docs/guide/quick-start.md, from three hosts without guacamole. */
 import { expect } from "bun:test";
+import { basename } from "node:path";
 import { describeManual, tokenIn } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
-const page = new Page("docs/first-day.md");
+const page = new Page("docs/guide/quick-start.md");
 const PASSWORD = "only-on-the-first-day";
 
-describeManual(import.meta.path, {}, (part) => {
+describeManual(import.meta.path, { data: "/var/lib/postgresql/orders" }, (part) => {
   part("three hosts form a cluster", async (story) => {
-    await story.startGuacamole();
+    await story.boot();
+    const { file } = await story.package;
+    for (const host of story.hosts) {
+      await page.run("install", host, {
+        fill: { "guacamole_VERSION_amd64.deb": basename(host.receive(file)) },
+      });
+      await page.write("host-file", host, { fill: { m1: host.name, "10.0.0.1": host.address } });
+      await page.run("start", host);
+    }
     await page.session("form", story.hosts, { only: "form" });
     for (const host of story.hosts.slice(1)) {
       const token = tokenIn(await page.session("form", story.hosts, { only: "member add" }));
       const fill = { "gcm_join.…": token };
-      // "Do the same for the third."
+      // "Then repeat `member add` for `m3`."
       if (host.name === "m2") await page.session("join", story.hosts, { fill });
       else await page.run("join", host, { fill });
     }
@@ -36,19 +45,9 @@ describeManual(import.meta.path, {}, (part) => {
     expect(await story.sql(story.host("m1"), "TABLE seen", "orders")).toBe("app|t");
   });
 
-  part("the settings are in force on each member, and another is primary", async (story) => {
-    await page.session("setting", story.hosts);
-    const settings =
-      "SELECT current_setting('work_mem'), current_setting('max_connections'), pg_is_in_recovery()";
-    const seen = await Promise.all(story.hosts.map((host) => story.sql(host, settings)));
-    expect(seen[0]).toBe("64MB|200|t");
-    expect(seen.slice(1).sort()).toEqual(["64MB|200|f", "64MB|200|t"]);
-  });
-
-  part("m1 is primary again", async (story) => {
-    await page.session("switchover", story.hosts, { only: "switchover" });
+  part("m2 becomes primary, with the table", async (story) => {
     await story.untilWhole();
-    await page.session("switchover", story.hosts, { only: "explain", varying: [/m[23] takes over/] });
-    expect(await story.sql(story.host("m1"), "DELETE FROM seen RETURNING ssl", "orders")).toBe("t");
+    await page.session("switchover", story.hosts, { varying: [/m[23] takes over/] });
+    expect(await story.sql(story.host("m2"), "DELETE FROM seen RETURNING ssl", "orders")).toBe("t");
   });
 });

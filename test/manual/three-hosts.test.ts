@@ -1,0 +1,152 @@
+/** docs/guide/production.md: one site from three bare hosts, by hand. Then TLS, the poolers, a killed primary and a PITR on that cluster. */
+import { afterAll, expect } from "bun:test";
+import { appendFileSync, mkdirSync } from "node:fs";
+import { basename, join } from "node:path";
+import { AptSources, POSTGRES_SOURCE } from "../support/hosts/apt-sources.ts";
+import { type DebianHost, MACHINE_ADDRESS } from "../support/hosts/debian-hosts.ts";
+import { WebhookReceiver } from "../support/monitoring/webhook-receiver.ts";
+import { NEW_PASSWORD, PASSWORD } from "./runner/example-data.ts";
+import { expectSound, failOver, untilAllStream, untilEachSays } from "./runner/looks.ts";
+import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
+import { Page, succeed } from "./runner/page.ts";
+
+const page = new Page("docs/guide/production.md");
+const NOTES = "SELECT string_agg(note, ',' ORDER BY note) FROM notes";
+const POOLER_PORT = 6432;
+
+let receiver: WebhookReceiver;
+/** The names of the events that the webhook has got. The page signs none. */
+const told: string[] = [];
+afterAll(() => receiver?.[Symbol.dispose]());
+
+/** All that the page presupposes: a source of packages, the mounted storage and a webhook. */
+async function provide(story: ManualHosts): Promise<void> {
+  const sources = new AptSources(join(story.directory, "apt"), [17]);
+  const storage = join(story.directory, "backup");
+  mkdirSync(storage);
+  for (const host of story.hosts) {
+    sources.offerTo(host);
+    appendFileSync(join(host.root, "etc/apt/sources.list"), `${POSTGRES_SOURCE}\n`);
+    host.mount(storage, "/backup");
+  }
+  await story.boot();
+  await Promise.all(story.hosts.map((host) => host.succeed("apt-get", "update")));
+  receiver = new WebhookReceiver(MACHINE_ADDRESS);
+  receiver.answer = async (request) => {
+    told.push(JSON.parse(await request.text()).name);
+    return new Response(null, { status: 204 });
+  };
+}
+
+/** The page's psql writes a note. @returns the address of the server that has taken it. */
+async function write(host: DebianHost, note: string): Promise<string> {
+  const insert = `INSERT INTO notes VALUES ('${note}') RETURNING inet_server_addr()`;
+  const said = await page.run("application", host, {
+    only: "psql",
+    answers: { "Password for user app:": PASSWORD, "orders=>": `\\conninfo \\\\ ${insert} \\g \\q` },
+  });
+  expect(said).toContain(`port "${POOLER_PORT}"`);
+  return /^ (10\.[\d.]+)$/m.exec(said)?.[1] ?? said;
+}
+
+function untilNothingLacks(story: ManualHosts): Promise<void> {
+  return story.untilNoneOf("doctor lacks nothing for production, and status has no warning", async () => {
+    const { stdout } = await story.host("m1").run("guacamole", "doctor");
+    const warnings = (await story.now()).warnings.map(({ text }) => text);
+    return /^ok +production +nothing/m.test(stdout) ? warnings : [stdout];
+  });
+}
+
+describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/orders" }, (part) => {
+  part("the packages and two files on each host make a cluster", async (story) => {
+    await provide(story);
+    const { file } = await story.package;
+    const install = (host: DebianHost) =>
+      page.run("packages", host, {
+        only: "apt-get",
+        fill: { "guacamole_VERSION_amd64.deb": basename(host.receive(file)) },
+        answers: { "[Y/n]": "" },
+      });
+    await Promise.all(story.hosts.map(install));
+    const secret = (await succeed(story.host("m1"), "openssl rand -hex 32")).trim();
+    for (const host of story.hosts) {
+      for (const only of ["systemctl", "install -d"]) await page.run("packages", host, { only });
+      const fill = {
+        "the output of: openssl rand -hex 32": secret,
+        "zone-a": `zone-${host.name}`,
+        "https://alerts.example/guacamole": receiver.url,
+      };
+      await page.write("host-file", host, { fill });
+      await page.write("repository", host);
+    }
+    await page.run("start", story.hosts);
+    await story.seen("three members", ({ members }) => members.length === 3);
+    await story.untilWhole();
+    expect(await page.inline("guacamole status", story.host("m2"))).toContain("synchronous: any 1");
+  });
+
+  part("the parameters are in effect, and the first backup is made and tested", async (story) => {
+    const m1 = story.host("m1");
+    await page.run("backups", m1);
+    await untilEachSays(story, "SELECT count(*) FROM pg_settings WHERE pending_restart", "0");
+    await untilEachSays(story, "SELECT current_setting('shared_buffers') <> '128MB'", "t");
+    await untilNothingLacks(story);
+    expect(await page.inline("guacamole operation list", m1)).toMatch(/rehearsal .*succeeded/);
+    expect(await succeed(m1, "guacamole backup key check /root/orders.key")).toContain("fits");
+  });
+
+  part("the application gets through a pooler with verified TLS, and not without TLS", async (story) => {
+    const [m1, primary] = [story.host("m1"), await story.primary()];
+    await page.run("application", m1, { only: "role set" });
+    await page.run("application", m1, { only: "role password", answers: NEW_PASSWORD });
+    for (const only of ["database set", "certificates ca"]) await page.run("application", m1, { only });
+    await story.sql(primary, "SET ROLE app; CREATE TABLE notes (note text PRIMARY KEY)", "orders");
+    expect(await write(m1, "a")).toBe(primary.address);
+    const [other = m1] = await story.standbys();
+    for (const port of [5432, POOLER_PORT]) {
+      const psql = (mode: string) => {
+        const target = `host=${primary.address} port=${port} user=app dbname=orders sslmode=${mode}`;
+        return other.run("env", `PGPASSWORD=${PASSWORD}`, "psql", "-XAtc", NOTES, target);
+      };
+      expect((await psql("require")).stdout).toBe("a\n");
+      expect((await psql("disable")).exitCode).toBe(2);
+    }
+    await story.writeTo(
+      story.hosts.map(({ name, address }) => ({ name, host: address, port: POOLER_PORT })),
+      { username: "app", password: PASSWORD, database: "orders", pauseMs: 100 },
+    );
+  });
+
+  part("the webhook is reached, and a switchover loses nothing", async (story) => {
+    const former = await story.primary();
+    const said = await page.run("verify", story.host("m1"));
+    expect(said).toContain("no acknowledged commit is lost");
+    expect(told.filter((name) => name === "notifications.test")).toHaveLength(3);
+    expect(await expectSound(story)).not.toBe(former);
+  });
+
+  part("a primary whose power is cut loses nothing, and the webhook is told", async (story) => {
+    const promotions = () => told.filter((name) => name === "primary.promoted").length;
+    await story.until("the webhook is told of the switchover", async () => promotions() > 0);
+    await untilNothingLacks(story);
+    const [former, before] = [await story.primary(), promotions()];
+    const successor = await failOver(story);
+    await story.until("the webhook is told of the failover", async () => promotions() > before);
+    await former.boot();
+    expect(await expectSound(story)).toBe(successor);
+    await page.run("application", successor, { only: "certificates ca" });
+    expect(await write(successor, "b")).toBe(successor.address);
+  });
+
+  part("a PITR from the first backup, across both timelines, gives the rows of its moment", async (story) => {
+    const primary = await story.primary();
+    await story.ledger.stop();
+    const moment = await story.sql(primary, "SELECT clock_timestamp()");
+    await write(primary, "too late");
+    await page.inline("guacamole restore begin", primary, { fill: { TIME: `'${moment}'` } });
+    await untilEachSays(story, NOTES, "a,b", { database: "orders" });
+    const restored = await untilAllStream(story);
+    await story.expectNothingLost();
+    expect(await write(primary, "c")).toBe(restored.address);
+  });
+});
