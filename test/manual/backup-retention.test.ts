@@ -1,10 +1,10 @@
-/** docs/backup-retention.md, from a cluster with its first backup. */
+/** docs/guide/backups.md and docs/backup-retention.md, from a cluster with its first backup. */
 import { expect } from "bun:test";
 import { newestBackup, setUpBackups } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
-const page = new Page("docs/backup-retention.md");
+const page = new Page("docs/guide/backups.md", "docs/backup-retention.md");
 
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("a backup within the window stays", async (story) => {

@@ -1,10 +1,10 @@
-/** docs/backup-schedule.md, from a cluster with its first backup. */
+/** "Schedule backups" in docs/guide/backups.md, from a cluster with its first backup. */
 import { expect } from "bun:test";
 import { setUpBackups } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
-const page = new Page("docs/backup-schedule.md");
+const page = new Page("docs/guide/backups.md");
 
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("the schedule is set, and counts the backup that is there", async (story) => {

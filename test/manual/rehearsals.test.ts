@@ -1,11 +1,11 @@
-/** docs/rehearsals.md, from a cluster with its first backup. */
+/** docs/guide/backups.md and docs/rehearsals.md, from a cluster with its first backup. */
 import { expect } from "bun:test";
 import { doAllStream } from "../../src/demo/local-cluster.ts";
 import { setUpBackups } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
-const page = new Page("docs/rehearsals.md");
+const page = new Page("docs/guide/backups.md", "docs/rehearsals.md");
 
 describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("the first backup is rehearsed", async (story) => {

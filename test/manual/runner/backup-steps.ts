@@ -1,15 +1,15 @@
-/** The steps of docs/backup-and-restore.md that several tests need. */
+/** The steps of docs/guide/backups.md and docs/backup-and-restore.md that several tests need. */
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import type { ManualHosts } from "./manual-hosts.ts";
 import { Page } from "./page.ts";
 
-export const page = new Page("docs/backup-and-restore.md");
+export const page = new Page("docs/guide/backups.md", "docs/backup-and-restore.md");
 
 /** The placeholders of the examples. */
 export const MOMENT = "2027-01-31 14:03";
 export const BACKUP = "2027-01-31T020000Z-m2";
 
-/** All of "Set it up". */
+/** All of "With pg_basebackup". */
 export async function setUpBackups(story: ManualHosts): Promise<void> {
   await page.run("directories", story.host("m1"));
   for (const host of story.hosts) {
@@ -25,7 +25,7 @@ export async function newestBackup(story: ManualHosts): Promise<string> {
   return names.findLast((name) => !name.endsWith(".json")) ?? "";
 }
 
-/** "Restore by hand" up to the question, with `putInPlace` as its second step. @returns what `status` says of the data. */
+/** "Restore manually" up to the question, with `putInPlace` as its second step. @returns what `status` says of the data. */
 export async function restoreByHand(
   story: ManualHosts,
   host: DebianHost,
