@@ -1,4 +1,4 @@
-/** docs/connect.md: an application on a host of its own finds the primary in three ways, through changes of the primary. */
+/** docs/guide/connecting.md: an application on a host of its own finds the primary in three ways, through changes of the primary. */
 import { expect } from "bun:test";
 import { appendFileSync, copyFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,7 @@ import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/connect.md");
+const page = new Page("docs/guide/connecting.md");
 const ADDRESS = "10.0.0.100";
 const NAME = "orders-db.example";
 const AS_APP = "user=app dbname=orders";
@@ -74,7 +74,7 @@ describeManual(import.meta.path, {}, (part) => {
     await story.untilWhole();
     const all = page.code("postgresql://");
     expect(await reached(story, all)).toBe("m3|f");
-    expect(await reached(story, (await page.inline("guacamole dsn", m1)).trim())).toBe("m3|f");
+    expect(await reached(story, (await page.inline("guacamole dsn --format libpq", m1)).trim())).toBe("m3|f");
     const forReads = page.code("target_session_attrs=prefer");
     expect(await reached(story, all.replace(/\?.*/, `?${forReads}`))).toBe("m1|t");
     expect(await reached(story, `${all}&sslmode=disable`)).toMatch(

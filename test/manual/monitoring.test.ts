@@ -1,9 +1,9 @@
-/** docs/monitoring.md: from the README's cluster to an alert for a killed primary, with Debian's Prometheus. */
+/** docs/guide/monitoring.md and docs/monitoring.md: from the README's cluster to an alert for a killed primary, with Debian's Prometheus. */
 import { expect } from "bun:test";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/monitoring.md");
+const page = new Page("docs/guide/monitoring.md", "docs/monitoring.md");
 
 describeManual(import.meta.path, {}, (part) => {
   part("a killed primary is one alert, whose link leads to its remedy", async (story) => {

@@ -1,4 +1,4 @@
-/** docs/pooler.md: from a running cluster to node-postgres behind one address, through a switchover, maintenance and the loss of a host. */
+/** The guide's pooler and docs/pooler.md: node-postgres behind one address, through a switchover, maintenance and the loss of a host. */
 import { expect } from "bun:test";
 import { appendFileSync, cpSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -10,7 +10,7 @@ import type { Seen } from "../support/pooler/pooled-load.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/pooler.md");
+const page = new Page("docs/guide/connecting.md", "docs/pooler.md");
 const CLIENTS = 4;
 const LOAD = join(import.meta.dir, "../support/pooler/node-postgres-load.mjs");
 /** What node-postgres connects with. */
@@ -106,7 +106,7 @@ describeManual(import.meta.path, {}, (part) => {
       await app.install("haproxy");
       const ca = await m1.succeed("guacamole", "certificates", "ca");
       app.write("/etc/haproxy/orders-ca.crt", ca);
-      appendFileSync(join(app.root, page.code("/etc/haproxy/haproxy.cfg")), page.text("haproxy"));
+      appendFileSync(join(app.root, page.code("/etc/haproxy/haproxy.cfg")), page.text("balancer"));
       await page.inline("systemctl restart haproxy", app);
       const dsn = (await page.inline("guacamole dsn --pooler --address", m1)).trim();
       const connectionString = dsn.replace("@", `:${LOGIN.password}@`);

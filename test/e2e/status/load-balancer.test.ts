@@ -1,4 +1,4 @@
-/** HAProxy before the members, as docs/connect.md has it: clients know one address for writes and one for reads. */
+/** HAProxy before the members, as docs/guide/connecting.md has it: clients know one address for writes and one for reads. */
 
 import { afterAll, expect } from "bun:test";
 import postgres from "postgres";

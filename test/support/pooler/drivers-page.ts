@@ -10,7 +10,7 @@ const WAY_NAMES: Readonly<Record<Way, string>> = {
   direct: "direct",
   session: "session",
   transaction: "transaction",
-  uncured: "transaction without the cure",
+  uncured: "transaction without the workaround",
 };
 
 /** The ways that have each text, in their order. */

@@ -1,4 +1,4 @@
-/** HAProxy before the members, with the configuration of docs/connect.md. */
+/** HAProxy before the members, with the configuration of docs/guide/connecting.md. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { blocksIn, documentAt } from "../documents.ts";
@@ -53,7 +53,7 @@ export class Haproxy {
     const [authorityFile, file] = [join(directory, "ca.crt"), join(directory, "haproxy.cfg")];
     writeFileSync(authorityFile, authority);
     const times = hasManualsTimes ? [] : SLOWER;
-    const direct = section("docs/connect.md", servers, "postgresPort", authorityFile, [
+    const direct = section("docs/guide/connecting.md", servers, "postgresPort", authorityFile, [
       ...times,
       [":5000", `127.0.0.1:${this.writePort}`],
       [":5001", `127.0.0.1:${this.readPort}`],

@@ -1,4 +1,4 @@
-/** PgBouncer and HAProxy in front of Patroni, in both orders. The checks are those of `docs/connect.md`, and the pools those of our pooler. */
+/** PgBouncer and HAProxy in front of Patroni, in both orders. The checks are those of `docs/guide/connecting.md`, and the pools those of our pooler. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../../../src/base/clock.ts";
