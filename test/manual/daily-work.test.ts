@@ -1,4 +1,4 @@
-/** docs/daily-work.md: its blocks, and the command in the first column of each row of its tables, on one cluster. */
+/** docs/guide/operations.md and docs/daily-work.md: their blocks, and the command in the first column of each row of their tables, on one cluster. */
 import { expect } from "bun:test";
 import { copyFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
@@ -7,8 +7,8 @@ import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, type Running, succeed } from "./runner/page.ts";
 import { Terminal } from "./runner/terminal.ts";
 
-const PATH = "docs/daily-work.md";
-const page = new Page(PATH);
+const PATHS = ["docs/guide/operations.md", "docs/daily-work.md"];
+const page = new Page(...PATHS);
 const PASSWORD = "for-daily-work";
 const typed = new Set<string>();
 
@@ -325,10 +325,10 @@ describeManual(import.meta.path, {}, (part) => {
   });
 
   part("each command in the tables was typed", async () => {
-    const rows = [...documentAt(PATH).text.matchAll(/^\| `(guacamole [^`]+)`/gm)].map(
+    const rows = PATHS.flatMap((path) => [...documentAt(path).text.matchAll(/^\| `(guacamole [^`]+)`/gm)]).map(
       ([, command = ""]) => command,
     );
-    expect(rows.length).toBeGreaterThan(60);
+    expect(rows.length).toBeGreaterThan(50);
     expect(rows.filter((command) => !typed.has(command))).toEqual([]);
   });
 });

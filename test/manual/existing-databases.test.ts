@@ -1,5 +1,5 @@
 /**
- * docs/existing-databases.md with Debian's cluster `main`: taken over, failed over, rebooted, and given back.
+ * docs/guide/migrating.md with Debian's cluster `main`: taken over, failed over, rebooted, and given back.
  * m1 is the primary under Debian's service, m2 a standby under a unit of its own, and m3's data directory was emptied.
  */
 import { expect } from "bun:test";
@@ -27,7 +27,7 @@ import {
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/existing-databases.md");
+const page = new Page("docs/guide/migrating.md", "docs/existing-databases.md");
 
 /** As Red Hat's, but it restarts its server. */
 const OWN_UNIT = `[Service]

@@ -1,11 +1,11 @@
-/** docs/major-upgrade.md: from 15 to 18 under a writer, back, and there again, with an archive, a tablespace and a subscription. */
+/** The major upgrade of docs/guide/upgrades.md: from 15 to 18 under a writer, back, and there again, with an archive, a tablespace and a subscription. */
 import { expect } from "bun:test";
 import { LOGIN } from "../support/cluster-story.ts";
 import { expectSound, threeOf, untilAllStream, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/major-upgrade.md");
+const page = new Page("docs/guide/upgrades.md");
 const IN_LEDGER = { database: LOGIN.database };
 const IN_ORDERS = { database: "orders" };
 const MAJOR = "SELECT current_setting('server_version_num')::int / 10000";

@@ -1,6 +1,6 @@
 /**
- * "guacamole" of docs/upgrades-and-maintenance.md: up from the latest release, back, and up again, with the program alone under the unit of
- * docs/install.md. That release has taken Debian's cluster over, so `adopt --complete` of docs/existing-databases.md follows.
+ * "Upgrade guacamole" of docs/guide/upgrades.md: up from the latest release, back, and up again, with the program alone under the unit of
+ * docs/install.md. That release has taken Debian's cluster over, so `adopt --complete` of docs/upgrade-notes.md follows.
  */
 import { expect } from "bun:test";
 import { testedRelease } from "../support/releases/installed-binary.ts";
@@ -12,8 +12,8 @@ import { expectSound, runsPostgres, startTimes, threeOf } from "./runner/looks.t
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/upgrades-and-maintenance.md");
-const takeovers = new Page("docs/existing-databases.md");
+const page = new Page("docs/guide/upgrades.md");
+const takeovers = new Page("docs/guide/migrating.md", "docs/upgrade-notes.md");
 
 /** Step 2. No PostgreSQL restarts, and the running program is the new file. */
 async function replaceBinary(story: ManualHosts, binary: string): Promise<void> {

@@ -1,4 +1,4 @@
-/** docs/upgrades-and-maintenance.md from the minor version on, while an application writes. Two recipes have files of their own. */
+/** docs/upgrades-and-maintenance.md, and the guide's recipes for members and a minor upgrade, while an application writes. */
 import { expect } from "bun:test";
 import { join } from "node:path";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
@@ -13,7 +13,7 @@ import {
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { addKeys, Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/upgrades-and-maintenance.md");
+const page = new Page("docs/guide/operations.md", "docs/guide/upgrades.md", "docs/upgrades-and-maintenance.md");
 const EMPTY_STATE = "find /var/lib/guacamole -mindepth 1 -delete";
 
 async function makePrimary(story: ManualHosts, host: DebianHost): Promise<void> {

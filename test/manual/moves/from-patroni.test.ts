@@ -1,4 +1,4 @@
-/** "Take over from Patroni" of docs/existing-databases.md, while an application writes through HAProxy. */
+/** "Migrate from Patroni" of docs/guide/migrating.md, while an application writes through HAProxy. */
 import { expect } from "bun:test";
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import { formCluster, planOf, startApplication, TAKE_IT_OVER } from "../runner/former-servers.ts";
@@ -26,7 +26,7 @@ import {
   usualFile,
 } from "../runner/patroni.ts";
 
-const page = new Page("docs/existing-databases.md");
+const page = new Page("docs/guide/migrating.md", "docs/existing-databases.md");
 const DYNAMIC = { synchronous_mode: true, failsafe_mode: true, slots: { barman: { type: "physical" } } };
 
 const untilAnswers = (story: ManualHosts, host: DebianHost, path: string, answer: string) =>

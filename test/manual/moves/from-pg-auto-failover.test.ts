@@ -7,7 +7,7 @@ import { dataInodes, expectSound, failOver, threeOf, untilEachSays } from "../ru
 import { describeManual } from "../runner/manual-hosts.ts";
 import { Page, succeed } from "../runner/page.ts";
 
-const page = new Page("docs/existing-databases.md");
+const page = new Page("docs/guide/migrating.md", "docs/existing-databases.md");
 const AS_OWNER = { user: "postgres" };
 
 /** As its own manual has it, with the unit that it writes. */

@@ -23,7 +23,7 @@ import {
 import { describeManual } from "../runner/manual-hosts.ts";
 import { Page, succeed } from "../runner/page.ts";
 
-const page = new Page("docs/existing-databases.md");
+const page = new Page("docs/guide/migrating.md", "docs/existing-databases.md");
 const FILE = "/etc/repmgr.conf";
 
 const repmgr = (host: DebianHost, words: string) =>
