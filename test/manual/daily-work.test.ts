@@ -325,9 +325,9 @@ describeManual(import.meta.path, {}, (part) => {
   });
 
   part("each command in the tables was typed", async () => {
-    const rows = PATHS.flatMap((path) => [...documentAt(path).text.matchAll(/^\| `(guacamole [^`]+)`/gm)]).map(
-      ([, command = ""]) => command,
-    );
+    const rows = PATHS.flatMap((path) => [
+      ...documentAt(path).text.matchAll(/^\| `(guacamole [^`]+)`/gm),
+    ]).map(([, command = ""]) => command);
     expect(rows.length).toBeGreaterThan(50);
     expect(rows.filter((command) => !typed.has(command))).toEqual([]);
   });

@@ -18,8 +18,7 @@ import { ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, type Running, succeed } from "./runner/page.ts";
 
 const PAGE = "docs/from-patroni.md";
-/** `adopt` is run by from-patroni.test.ts. */
-const typed = new Set(["guacamole adopt"]);
+const typed = new Set<string>();
 
 /** @param more what a reader adds where the table has only the beginning of a command. */
 function type(story: ManualHosts, words: string, more = "", how: Running = {}): Promise<string> {

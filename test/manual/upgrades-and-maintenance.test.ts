@@ -13,7 +13,11 @@ import {
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { addKeys, Page, succeed } from "./runner/page.ts";
 
-const page = new Page("docs/guide/operations.md", "docs/guide/upgrades.md", "docs/upgrades-and-maintenance.md");
+const page = new Page(
+  "docs/guide/operations.md",
+  "docs/guide/upgrades.md",
+  "docs/upgrades-and-maintenance.md",
+);
 const EMPTY_STATE = "find /var/lib/guacamole -mindepth 1 -delete";
 
 async function makePrimary(story: ManualHosts, host: DebianHost): Promise<void> {
