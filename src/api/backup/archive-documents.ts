@@ -17,20 +17,20 @@ export const RestorableSchema = t.Object(
   {
     title: "Restorable",
     description:
-      "Every moment between these can be restored: the backup is there, and `restore_command` has returned its WAL",
+      "The recovery window for point-in-time recovery (PITR): the backup exists, and `restore_command` has returned its WAL",
   },
 );
 
 /** Stands beside `restorable`, also where that is null. */
 export const RestorableNoteSchema = t.String({
-  description: "For people: what is known of what can be restored, and what is not",
+  description: "In words: what is known about the recovery window, and what is not",
 });
 
 export const ArchiveSchema = t.Object(
   {
     lastWal: orNull(t.String({ description: "The archive has this WAL file and all before it" })),
-    archivedAt: orNull(t.String({ format: "date-time", description: "When it took a file last" })),
-    waitingFiles: t.Number({ description: "WAL files that wait on the primary" }),
+    archivedAt: orNull(t.String({ format: "date-time", description: "When a file was last archived" })),
+    waitingFiles: t.Number({ description: "WAL files on the primary that are waiting to be archived" }),
     restorable: orNull(RestorableSchema),
     restorableNote: RestorableNoteSchema,
   },

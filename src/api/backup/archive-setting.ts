@@ -43,16 +43,16 @@ export const ArchiveSettingSchema = orNull(
   t.Object(
     {
       directory: t.Optional(
-        archiveDirectorySchema("WAL is archived into this directory, which every host has"),
+        archiveDirectorySchema("Archive WAL to this directory, which must exist on every host"),
       ),
       stanza: t.Optional(
-        t.String({ pattern: STANZA.source, description: "WAL is archived into this stanza of pgBackRest" }),
+        t.String({ pattern: STANZA.source, description: "Archive WAL to this pgBackRest stanza" }),
       ),
     },
     {
       ...closed,
       description:
-        "One of the two. It sets `archive_command` and `restore_command`, and `archive_mode` and `archive_timeout` unless they are set. Left out, archiving stays as it is; null turns `archive_mode` off",
+        "WAL archiving: give `directory` or `stanza`. It sets `archive_command` and `restore_command`, and also `archive_mode` and `archive_timeout` unless they are set. If omitted, archiving is unchanged; null turns `archive_mode` off",
     },
   ),
 );

@@ -9,7 +9,7 @@ const backupType = t.Union([t.Literal("full"), t.Literal("differential"), t.Lite
 export const BackupSchema = t.Object(
   {
     name: t.String(),
-    member: t.String({ description: "On whose host it was made. Empty if guacamole did not make it" }),
+    member: t.String({ description: "The member whose host took the backup. Empty if guacamole did not take it" }),
     type: t.Optional(backupType),
     prior: t.Optional(t.String({ description: "The backup that it builds on. Absent if it is full" })),
     startedAt: instant,
@@ -28,13 +28,13 @@ export const BackupSchema = t.Object(
     ),
     stateKeys: t.Optional(
       t.Array(t.String(), {
-        description: "The ids of the keys that open the cluster state in it. Empty: it has none",
+        description: "The ids of the keys that decrypt the cluster state in it. Empty: it has no cluster state",
       }),
     ),
     isOfOtherMajor: t.Optional(
       t.Boolean({
         description:
-          "Of data that an upgrade or its rollback has replaced. Restores and the retention pass over it",
+          "A backup of data that a major version upgrade or its rollback has replaced. Restores and the retention skip it",
       }),
     ),
     seenBy: t.Array(t.String(), { description: "The members whose hosts have it" }),

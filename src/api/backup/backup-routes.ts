@@ -24,16 +24,16 @@ export const backupRoutes = [
   read("GET /v1/backups", {
     scope: "viewer",
     group: "backups",
-    summary: "List backups, and from when to when everything can be restored",
+    summary: "List backups and the recovery window for PITR",
     answers: { 200: BackupsSchema },
     show: ({ ports }) => describeBackups(ports, LIST_CALLS_MAX),
   }),
   onHost("POST /v1/backups", {
     scope: "operator",
     group: "backups",
-    summary: "Make a backup",
+    summary: "Take a base backup",
     description:
-      "With the tool of the member's host. `type` is `full` by default, and always with `pg_basebackup`. `GET /v1/backups` shows the progress.",
+      "Uses the backup tool of the member's host. `type` is `full` by default, and always with `pg_basebackup`. `GET /v1/backups` shows the progress.",
     body: BackupRequestSchema,
     answers: { 202: BegunBackupSchema },
     operationKind: "backup",

@@ -17,7 +17,7 @@ const line = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 2
 
 const CheckSchema = t.Object(
   {
-    database: t.String({ pattern: ONE_LINE, maxLength: 63, description: "Where the query runs" }),
+    database: t.String({ pattern: ONE_LINE, maxLength: 63, description: "The database in which the query runs" }),
     sql: t.String({
       minLength: 1,
       maxLength: 4_000,
@@ -35,16 +35,16 @@ export const PublicKeySchema = t.String({
 
 export const RetentionSchema = t.Object(
   {
-    window: t.Optional(line("Every moment of this time before now stays restorable, such as `14d`")),
+    window: t.Optional(line("The recovery window to keep for point-in-time recovery (PITR), such as `14d`")),
     fullBackups: t.Optional(
       t.Integer({
         minimum: 1,
         maximum: 10_000,
-        description: "So many of the newest full backups stay",
+        description: "The number of most recent full backups to keep",
       }),
     ),
   },
-  { ...closed, description: "Backups and WAL that neither field needs are removed. Default: none are" },
+  { ...closed, description: "The retention policy. Backups and WAL that neither field needs are removed. Default: all are kept" },
 );
 
 export const BackupPolicySchema = t.Object(
@@ -53,40 +53,40 @@ export const BackupPolicySchema = t.Object(
     schedule: t.Optional(
       t.Object(
         {
-          full: t.Optional(line("When a full backup is made: as in crontab, or `every 6h`")),
-          differential: t.Optional(line("When the changes since the last full backup are saved")),
-          incremental: t.Optional(line("When the changes since the last backup are saved")),
+          full: t.Optional(line("Schedule for full backups: a crontab expression, or `every 6h`")),
+          differential: t.Optional(line("Schedule for differential backups, which hold the changes since the last full backup")),
+          incremental: t.Optional(line("Schedule for incremental backups, which hold the changes since the last backup")),
         },
-        { ...closed, description: "When backups are made. `pg_basebackup` makes only full ones" },
+        { ...closed, description: "The backup schedule. `pg_basebackup` takes only full backups" },
       ),
     ),
-    timeZone: t.Optional(line("Of these schedules, such as `Europe/Berlin`. Default: UTC")),
+    timeZone: t.Optional(line("Time zone of the schedules, such as `Europe/Berlin`. Default: UTC")),
     retention: t.Optional(RetentionSchema),
     rehearsal: t.Optional(
       t.Object(
         {
-          schedule: t.Optional(line("When the newest backup is restored for a test")),
+          schedule: t.Optional(line("Schedule for restore tests of the newest backup")),
           checks: t.Optional(
-            t.Array(CheckSchema, { maxItems: 32, description: "Queries for the restored copy" }),
+            t.Array(CheckSchema, { maxItems: 32, description: "Queries to run on the restored copy" }),
           ),
         },
-        { ...closed, description: "Test restores" },
+        { ...closed, description: "Restore tests" },
       ),
     ),
     cloneFrom: t.Optional(
       t.Union([t.Literal("primary"), t.Literal("backup")], {
-        description: "`backup`: a clone begins with the newest backup, if one fits. Default: `primary`",
+        description: "`backup`: a clone starts from the newest backup, if a suitable one exists. Default: `primary`",
       }),
     ),
     publicKeys: t.Optional(
       t.Array(PublicKeySchema, {
         maxItems: KEYS_MAX,
         uniqueItems: true,
-        description: "Each backup has the cluster state, encrypted for these keys. Default: it has none",
+        description: "Each backup includes the cluster state, encrypted for these keys. Default: no keys",
       }),
     ),
   },
-  { ...closed, title: "BackupPolicy", description: "Archive, schedule, retention and rehearsal of backups" },
+  { ...closed, title: "BackupPolicy", description: "WAL archiving, backup schedule, retention and restore tests" },
 );
 
 export type BackupPolicy = Static<typeof BackupPolicySchema>;

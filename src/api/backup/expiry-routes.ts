@@ -24,17 +24,17 @@ const ExpirySchema = t.Object(
         type: t.UnionEnum(BACKUP_TYPES),
         endedAt: instant,
         stays: orNull(
-          t.Object({ reason: t.UnionEnum(KEEP_REASONS), why: t.String() }, { description: "Null: it goes" }),
+          t.Object({ reason: t.UnionEnum(KEEP_REASONS), why: t.String() }, { description: "Null: it will be removed" }),
         ),
       }),
       { description: "Those that exist now, oldest first" },
     ),
     walFrom: orNull(t.String({ description: "The archive is kept from this file on. Null: all of it is" })),
-    hasOldWal: t.Boolean({ description: "The archive has WAL from before that, which goes" }),
+    hasOldWal: t.Boolean({ description: "The archive has older WAL, which will be removed" }),
     holds: hindrances("What keeps more than the retention needs"),
     failures: hindrances("Of the last removal"),
     isComplete: t.Boolean({ description: "Every host has listed its backups" }),
-    isRunning: t.Boolean({ description: "A removal runs now" }),
+    isRunning: t.Boolean({ description: "A removal is running" }),
   },
   { title: "Expiry" },
 );
@@ -54,9 +54,9 @@ export const expiryRoutes = [
   action("POST /v1/backups/expiry", {
     scope: "operator",
     group: "backups",
-    summary: "Remove now what the retention lets go",
+    summary: "Remove expired backups and WAL now",
     description:
-      "The leader does the same by itself, but waits a day after the retention was set or shortened. The answer shows what is left. After 20 seconds it comes with `isRunning`, and the removal goes on.",
+      "The leader also does this automatically, but waits a day after the retention was set or shortened. The response shows what is left. After 20 seconds it is sent with `isRunning`, and the removal continues.",
     body: EmptyRequestSchema,
     answers: { 200: ExpirySchema },
     takesKey: false,

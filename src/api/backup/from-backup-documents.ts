@@ -22,19 +22,19 @@ export const FromBackupRequestSchema = t.Object(
     restoreCommand: t.Optional(line("For this recovery, in place of the spec's `restore_command`")),
     archiveDirectory: t.Optional(line("For this recovery, the archive is read from this directory")),
     drill: t.Optional(
-      t.Literal(true, { description: "The new cluster leaves the old one and its storage alone, for good" }),
+      t.Literal(true, { description: "A disaster recovery drill: the new cluster never touches the old one or its storage" }),
     ),
-    acceptShorter: t.Optional(t.Literal(true, { description: "Also if WAL is seen to be missing" })),
+    acceptShorter: t.Optional(t.Literal(true, { description: "Continue even if WAL is known to be missing" })),
     confirm: t.Optional(
       t.Literal(true, {
-        description: "No drill: members of the lost cluster that come back are told to stop",
+        description: "A real recovery, not a drill: members of the lost cluster that come back are told to stop",
       }),
     ),
     skipVerify: RestoreRequestSchema.properties.skipVerify,
     ignoredAddresses: t.Optional(
       t.Array(line("host:port"), {
         maxItems: 64,
-        description: "Of former members, where something else answers now",
+        description: "Addresses of former members at which something else now answers",
       }),
     ),
   },

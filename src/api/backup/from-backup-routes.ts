@@ -11,9 +11,9 @@ export const fromBackupRoutes = [
   action("POST /v1/recover", {
     scope: "local",
     group: "setup",
-    summary: "Make a new cluster from a backup, after the loss of all hosts",
+    summary: "Disaster recovery: rebuild the cluster from a backup after the loss of all hosts",
     description:
-      "The member must belong to no cluster, and have no data. The same request joins the work that runs, or continues it.",
+      "The member must belong to no cluster, and have no data. The same request attaches to a running recovery, or resumes it.",
     body: FromBackupRequestSchema,
     answers: { 202: FromBackupSchema },
     takesKey: false,
@@ -38,7 +38,7 @@ export const fromBackupRoutes = [
   plain("GET /v1/recover", {
     scope: "local",
     group: "setup",
-    summary: "Show how far the new cluster from a backup is",
+    summary: "Show the progress of the recovery from a backup",
     answers: { 200: FromBackupSchema },
     handle({ ports }) {
       const shown = ports.fromBackup.show();

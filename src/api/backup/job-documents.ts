@@ -6,7 +6,7 @@ import { instant, orNull } from "../http/schema.ts";
 const JobResultSchema = t.Object(
   {
     operation: t.String(),
-    member: t.String({ description: "On whose host it ran" }),
+    member: t.String({ description: "The member whose host ran it" }),
     endedAt: instant,
     tookMs: t.Number(),
     text: t.String({ description: "The last line of the operation's log" }),
@@ -18,7 +18,7 @@ export const JobSchema = t.Object(
   {
     succeeded: orNull(JobResultSchema),
     failed: orNull(JobResultSchema),
-    nextAt: orNull(t.String({ format: "date-time", description: "The next time of its schedule" })),
+    nextAt: orNull(t.String({ format: "date-time", description: "Its next scheduled time" })),
   },
   {
     title: "Job",

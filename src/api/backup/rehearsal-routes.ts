@@ -30,7 +30,7 @@ export const rehearsalRoutes = [
   onHost("POST /v1/rehearsals", {
     scope: "operator",
     group: "backups",
-    summary: "Restore a backup for a test",
+    summary: "Run a restore test",
     description:
       "The primary makes a restore point and archives it. A standby's host recovers a copy of the backup to that point, checks it, and removes it. The cluster's data does not change.",
     body: RehearsalRequestSchema,

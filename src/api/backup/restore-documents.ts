@@ -8,12 +8,12 @@ const line = (description: string) => t.String({ maxLength: 2_000, pattern: ONE_
 export const RestoreRequestSchema = t.Object(
   {
     member: t.Optional(memberName),
-    to: t.Optional(line("The time to go back to, like `2027-01-31 14:03`. Without a zone: UTC")),
+    to: t.Optional(line("The recovery target time, like `2027-01-31 14:03`. Without a zone: UTC")),
     toLsn: t.Optional(
       t.String({ pattern: "^[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}$", description: "A WAL position" }),
     ),
     toName: t.Optional(line("A restore point of `pg_create_restore_point()`")),
-    latest: t.Optional(t.Literal(true, { description: "All that the archive has" })),
+    latest: t.Optional(t.Literal(true, { description: "Recover to the end of the archive" })),
     timeline: t.Optional(
       t.Integer({
         minimum: 1,
@@ -25,16 +25,16 @@ export const RestoreRequestSchema = t.Object(
     acceptShorter: t.Optional(
       t.Literal(true, {
         description:
-          "Also if the WAL ends before the target, or nobody knows where the archive ends. `missing` then says so",
+          "Continue even if the WAL ends before the target, or the end of the archive is unknown. `missing` then says so",
       }),
     ),
     skipVerify: t.Optional(
       t.Literal(true, {
-        description: "Also if files differ from the manifest of `pg_basebackup`, or a rehearsal has failed",
+        description: "Continue even if files differ from the manifest of `pg_basebackup`, or a restore test has failed",
       }),
     ),
     from: t.Optional(line("A base backup that `pg_basebackup` made: its directory on the member's host")),
-    command: t.Optional(line("A command that brings a base backup to the directory %p")),
+    command: t.Optional(line("A command that fetches a base backup into the directory %p")),
   },
   {
     ...closed,

@@ -43,7 +43,7 @@ export const restoreRoutes = [
   onHost("POST /v1/restore", {
     scope: "admin",
     group: "backups",
-    summary: "Recover a backup beside a standby's data",
+    summary: "Point-in-time recovery (PITR): recover a backup into a separate directory on a standby",
     description:
       "The cluster does not change; its primary archives its WAL first. `GET /v1/restore` shows the progress, and where recovery ended. WAL comes from the archive, by `restore_command`.",
     body: RestoreRequestSchema,
@@ -71,9 +71,9 @@ export const restoreRoutes = [
   onHost("POST /v1/restore/adopt", {
     scope: "admin",
     group: "backups",
-    summary: "Make the recovered data the cluster's",
+    summary: "Switch the cluster to the recovered data",
     description:
-      "**All that was written after the target is lost.** The member becomes primary, and the others are cloned from it, whatever data they have. Its data from before is kept until it is removed with `DELETE /v1/restore/{member}`. Also for data that somebody restored by hand in the member's data directory.",
+      "**Everything written after the target is lost.** The member becomes primary, and the others are cloned from it, whatever data they have. Its previous data is kept until it is removed with `DELETE /v1/restore/{member}`. Also for data that was restored manually into the member's data directory.",
     body: AdoptRestoreSchema,
     answers: { 202: RestoreSchema },
     operationKind: "restore-adopt",
@@ -93,7 +93,7 @@ export const restoreRoutes = [
   onHost("DELETE /v1/restore/:member", {
     scope: "admin",
     group: "backups",
-    summary: "Remove what a restore has kept on a member",
+    summary: "Remove the data that a restore has kept on a member",
     description: "The data from before the restore, or data that was recovered and not used.",
     params: { member: MEMBER_PARAM.name },
     body: EmptyRequestSchema,

@@ -15,7 +15,7 @@ export const stateKeyRoutes = [
   read("GET /v1/backups/keys", {
     scope: "viewer",
     group: "backups",
-    summary: "List the public keys for which new backups have the cluster state",
+    summary: "List the public keys for which new backups encrypt the cluster state",
     answers: { 200: KeysSchema },
     show: describeKeys,
   }),
@@ -23,7 +23,7 @@ export const stateKeyRoutes = [
     scope: "admin",
     group: "backups",
     summary: "Add a public key for the cluster state in backups",
-    description: "Whoever has its secret key can read the key of the cluster's CA from every later backup.",
+    description: "Anyone who has its secret key can read the key of the cluster's CA from every later backup.",
     body: t.Object(
       { publicKey: PublicKeySchema },
       { ...closed, title: "AddBackupKey", examples: [{ publicKey: `gcm_backup_public.${"09".repeat(32)}` }] },
@@ -44,8 +44,8 @@ export const stateKeyRoutes = [
   specChange("DELETE /v1/backups/keys/:id", {
     scope: "admin",
     group: "backups",
-    summary: "Encrypt no further backup for a key",
-    description: "The backups that exist do not change: this key still opens them.",
+    summary: "Stop using a key for future backups",
+    description: "Existing backups are not changed, and this key still decrypts them.",
     params: { id: t.String({ maxLength: 64, description: "The key's id" }) },
     body: EmptyRequestSchema,
     answers: { 200: KeysSchema },

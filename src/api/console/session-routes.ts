@@ -82,7 +82,7 @@ export function sessionRoutes(tickets: TicketGate) {
     read("GET /v1/console/session", {
       scope: "viewer",
       group: "console",
-      summary: "Show the session of a ticket, with a new ticket",
+      summary: "Show a ticket's session, and issue a new ticket",
       description: "Only with a ticket. A ticket lasts 15 minutes.",
       answers: { 200: SessionSchema },
       show: ({ ports, caller }) => describeSession(sessionOf(caller), ports),
@@ -90,7 +90,7 @@ export function sessionRoutes(tickets: TicketGate) {
     action("DELETE /v1/console/session", {
       scope: "viewer",
       group: "console",
-      summary: "Sign the session of a ticket out",
+      summary: "Sign out of a ticket's session",
       description: "Only with a ticket. Without a majority only this member refuses its tickets.",
       answers: { 200: SignOutSchema },
       takesKey: false,

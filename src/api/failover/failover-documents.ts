@@ -23,7 +23,7 @@ export const FailoverSchema = t.Object(
       orNull(
         t.Union([t.Literal("proof"), t.Literal("silence")], {
           description:
-            "`proof`: the primary's host told of the failure, and nothing was waited for. `silence`: it lasted too long; `detectionMs` says how long. Null: the change was asked for",
+            "`proof`: the primary's host reported the failure, so there was no wait. `silence`: the heartbeat timeout expired; `detectionMs` says after how long. Null: the change was requested",
         }),
       ),
     ),
@@ -38,7 +38,7 @@ export const FailoverSchema = t.Object(
       orNull(
         t.Number({
           description:
-            "How long no commit could be acknowledged. Null: that is not over, or its beginning is unknown",
+            "The downtime: how long no commit could be acknowledged. Null: it is not over, or its start is unknown",
         }),
       ),
     ),
@@ -53,7 +53,7 @@ export const FailoverSchema = t.Object(
       { description: "How far each member's WAL reached when the successor was chosen" },
     ),
     passedOver: t.Array(t.Object({ member: t.String(), reason: t.String() })),
-    loss: orNull(t.String({ description: "Which acknowledged commits may be lost. Null: none" })),
+    loss: orNull(t.String({ description: "The possible data loss: which acknowledged commits may be lost. Null: none" })),
     lost: t.Optional(
       t.Object(
         {
@@ -114,7 +114,7 @@ export const ExplanationSchema = t.Object(
     reason: orNull(t.String()),
     reasonText: orNull(t.String()),
     wayOut: orNull(t.String({ description: "What can be done about it" })),
-    isMajorityLeft: t.Boolean({ description: "Enough voters are left for a majority" }),
+    isMajorityLeft: t.Boolean({ description: "Enough voters are left for a quorum" }),
     primary: orNull(t.String()),
     successor: orNull(t.String()),
     cohort: orNull(CohortSchema),
@@ -122,10 +122,10 @@ export const ExplanationSchema = t.Object(
     detectionMs: orNull(
       t.Number({
         description:
-          "For how long a lost host is silent before the decision. A crash is proof, and is not waited for",
+          "How long a lost host is unresponsive before the decision. A crash is handled without this wait",
       }),
     ),
-    writableAfterMs: orNull(t.Number({ description: "From the loss to the first acknowledged commit" })),
+    writableAfterMs: orNull(t.Number({ description: "The downtime (RTO): from the loss to the first acknowledged commit" })),
     replay: t.Optional(
       t.Array(
         t.Object({
@@ -142,7 +142,7 @@ export const ExplanationSchema = t.Object(
         },
       ),
     ),
-    loss: orNull(t.String({ description: "Which acknowledged commits may be lost. Null: none" })),
+    loss: orNull(t.String({ description: "The possible data loss: which acknowledged commits may be lost. Null: none" })),
     lossOffer: orNull(LossOfferSchema),
     archive: orNull(t.String({ description: "What becomes of WAL that is not archived yet" })),
     consumersLost: t.Array(t.Object({ member: t.String(), slots: t.Array(t.String()) }), {

@@ -58,9 +58,9 @@ export function failoverRoutes() {
     read("GET /v1/explain", {
       scope: "viewer",
       group: "failover",
-      summary: "Show what prevents a failover, or what would happen if members were lost",
+      summary: "Show what blocks a failover, or predict the effect of losing members",
       description:
-        "Whether a failover would happen, to which member, how fast, and what might be lost. If none is possible: why, and what to do. `?lost=m1,m2` or `?zone=a`.",
+        "Whether a failover would happen, to which member, the downtime (RTO), and the possible data loss (RPO). If none is possible: why, and what to do. `?lost=m1,m2` or `?zone=a`.",
       query: {
         lost: t.Optional(t.String({ maxLength: 1_000, description: "Names of members, with commas" })),
         zone: t.Optional(t.String({ maxLength: 60, description: "All members of this zone" })),
@@ -74,7 +74,7 @@ export function failoverRoutes() {
     command("POST /v1/failover", {
       scope: "operator",
       group: "failover",
-      summary: "Replace the primary by hand",
+      summary: "Manual failover: replace a failed primary",
       description:
         "For a primary that no longer works; otherwise use a switchover. No acknowledged commit is lost, unless `acceptLoss` accepts a loss that was shown: it is valid for five minutes, and for that epoch, member and position only. If a loss could be accepted, the refusal (409) has it as `lossOffer`.",
       body: FailoverRequestSchema,

@@ -21,18 +21,18 @@ export const quorumFields = {
     description: "How many standbys must have flushed a commit before it is acknowledged",
   }),
   onQuorumLoss: t.Union([t.Literal("block"), t.Literal("degrade")], {
-    description: "If too few standbys are left: let commits wait, or require fewer and report it",
+    description: "If too few synchronous standbys are left: block commits, or require fewer standbys and report it",
   }),
   staleReads: t.Optional(
     t.Union([t.Literal("allow"), t.Literal("refuse")], {
       description:
-        "Whether a primary that is cut off may answer reads until it learns of a new primary. 'refuse': it stops first, and a failover waits for that",
+        "Whether a primary that is isolated by a network partition may serve reads until it learns of a new primary. 'refuse': it is fenced first, and a failover waits for that",
     }),
   ),
   acrossZones: t.Optional(
     t.Boolean({
       description:
-        "While enough standbys in other zones than the primary's are up to date, only they count for commits. So no commit is in one zone only. The tag `zone` sets a member's zone",
+        "While enough standbys outside the primary's zone are up to date, only they are synchronous, so no commit exists in just one zone. The tag `zone` sets a member's zone",
     }),
   ),
 } satisfies Record<Exclude<keyof QuorumDurability, "mode">, TSchema>;
@@ -41,13 +41,13 @@ export const asyncFields = {
   maxLagBytes: t.Integer({
     minimum: 0,
     maximum: Number.MAX_SAFE_INTEGER,
-    description: "A standby that is missing more WAL than this is never promoted automatically",
+    description: "A standby that lags by more WAL than this is never promoted automatically",
   }),
 } satisfies Record<Exclude<keyof AsyncDurability, "mode">, TSchema>;
 
 export const ofQuorum = {
   title: "QuorumDurability",
-  description: "With the mode `quorum`, a failover loses no acknowledged commit",
+  description: "With the mode `quorum` (synchronous replication), a failover loses no acknowledged commit",
 };
 
 export const ofAsync = {
@@ -61,7 +61,7 @@ export const DurabilitySchema = t.Union(
     t.Object({ mode: t.Literal("quorum"), ...quorumFields }, { ...closed, ...ofQuorum }),
     t.Object({ mode: t.Literal("async"), ...asyncFields }, { ...closed, ...ofAsync }),
   ],
-  { title: "Durability", description: "When a commit is acknowledged, and so what a failover can lose" },
+  { title: "Durability", description: "The replication mode: when a commit is acknowledged, and therefore what a failover can lose" },
 );
 
 /** The mode is required, other fields only if they change. */
@@ -90,18 +90,18 @@ export const FailoverPolicySchema = t.Object(
       minimum: 0,
       maximum: 3_600_000,
       description:
-        "How long a failover waits for a primary that may restart, after a crash or when it is heard again",
+        "How long a failover waits for a primary that may restart, after a crash or when it responds again",
     }),
     calmMs: t.Integer({
       minimum: 0,
       maximum: 3_600_000,
-      description: "For this long after an automatic failover, the next one needs twice the silence",
+      description: "For this long after an automatic failover, an unresponsive host is given twice as long",
     }),
     crashLoopCount: t.Integer({
       minimum: 2,
       maximum: 100,
       description:
-        "After this many new primaries in a row that failed soon after their promotion, the next failover waits",
+        "Once this many new primaries in a row have failed soon after their promotion, each further failover is delayed, by five minutes at most",
     }),
     crashLoopMs: t.Integer({
       minimum: 0,
@@ -111,29 +111,29 @@ export const FailoverPolicySchema = t.Object(
     diskStallMs: t.Integer({
       minimum: 500,
       maximum: 600_000,
-      description: "If a small file takes longer than this to reach the disk, the disk has stalled",
+      description: "A disk counts as stalled if syncing a small file takes longer than this",
     }),
   } satisfies Record<keyof FailoverSpec, TSchema>,
-  { ...closed, title: "FailoverPolicy", description: "When a failover happens by itself" },
+  { ...closed, title: "FailoverPolicy", description: "Settings for automatic failover" },
 );
 
 export const zoneName = (description: string) => t.String({ pattern: ZONE.source, description });
 
 const placementFields = {
   preferredZone: zoneName(
-    "Of the members that have every acknowledged commit, one with this tag `zone` becomes primary. It counts before `failover-priority`",
+    "Among the members that have every acknowledged commit, one with this `zone` tag becomes primary. This takes precedence over `failover-priority`",
   ),
   returnAfterMs: t.Integer({
     minimum: 1_000,
     maximum: 7 * 86_400_000,
     description:
-      "The primary returns by a switchover once a member of that zone has been able to take over for so long; only inside the maintenance window, if there is one. Absent: only on request",
+      "Automatic failback: a switchover moves the primary to that zone once a member there has been able to take over for this long, and only inside the maintenance window if there is one. Absent: only on request",
   }),
 } satisfies Record<keyof PlacementSpec, TSchema>;
 
 export const PlacementSchema = t.Object(
   { ...placementFields, returnAfterMs: t.Optional(placementFields.returnAfterMs) },
-  { ...closed, title: "Placement", description: "The zone in which the primary should be" },
+  { ...closed, title: "Placement", description: "The zone in which the primary should run" },
 );
 
 export const TimingSchema = t.Object(
@@ -142,28 +142,28 @@ export const TimingSchema = t.Object(
       minimum: 10,
       maximum: 60_000,
       description:
-        "How often the Raft leader sends a heartbeat; with `isPatient` a group at rest has as few as two a second. At most a fifth of `electionMsMin`, and a quarter of `suspectMs`",
+        "How often the Raft leader sends a heartbeat; with `isPatient` an idle group has as few as two a second. At most a fifth of `electionMsMin`, and a quarter of `suspectMs`",
     }),
     electionMsMin: t.Integer({
       minimum: 50,
       maximum: 600_000,
       description:
-        "The shortest silence of the Raft leader after which a voter begins an election. The longer pause between heartbeats at rest is added, and a leader whose port refuses is not waited for",
+        "The minimum election timeout: how long a voter goes without hearing from the Raft leader before it starts an election. The longer heartbeat interval of an idle group is added. There is no wait if the leader's port refuses connections",
     }),
     electionMsMax: t.Integer({
       minimum: 60,
       maximum: 600_000,
-      description: "The longest such silence: each voter draws its own between the two",
+      description: "The maximum election timeout. Each voter picks a random value between the two",
     }),
     suspectMs: t.Integer({
       minimum: 100,
       maximum: 600_000,
-      description: "How long a member must be silent to be suspected. With `isPatient` this is the patience",
+      description: "How long a member must be unresponsive before it is suspected. With `isPatient` this is the heartbeat timeout (patience)",
     }),
     isPatient: t.Optional(
       t.Boolean({
         description:
-          "Every silence is borne for `suspectMs`: also a frozen postmaster, stalled writes, and a stalled disk unless `diskStallMs` was set. The lease outlasts it. Absent: these have short times of their own",
+          "`suspectMs` is the timeout for every kind of unresponsiveness: also a frozen postmaster, stalled writes, and a stalled disk unless `diskStallMs` was set. The lease outlasts it. Absent: these have their own short timeouts",
       }),
     ),
     leaseMs: t.Integer({
@@ -180,32 +180,32 @@ export const TimingSchema = t.Object(
 export const cloneRateMax = t.Integer({
   minimum: 32 * 1024,
   maximum: 1024 ** 3,
-  description: "How many bytes a second a clone copies at most. Absent: as many as it can",
+  description: "The maximum transfer rate of a clone, in bytes per second. Absent: no limit",
 });
 
 export const memberSlots = t.Boolean({
   description:
-    "Absent: members keep the WAL that another one needs while it runs or is stopped on purpose, as far as their disks have room. True: replication slots also keep it for one that is lost, up to `max_slot_wal_keep_size`. False: only as much as `wal_keep_size` says",
+    "Absent: members retain the WAL that another member needs while it is running or was stopped on purpose, as far as disk space allows. True: replication slots also retain it for a lost member, up to `max_slot_wal_keep_size`. False: only `wal_keep_size` applies",
 });
 
 export const DelaySchema = t.Object(
   {
-    ms: t.Integer({ minimum: 1_000, maximum: DELAY_MS_MAX, description: "How late it replays each commit" }),
+    ms: t.Integer({ minimum: 1_000, maximum: DELAY_MS_MAX, description: "The replay delay, in milliseconds" }),
     until: t.Optional(
       t.String({
         maxLength: 40,
-        description: "It replays up to this moment at once, and stays there",
+        description: "Replay up to this time immediately, and pause there",
         examples: ["2027-01-31T14:03:00Z"],
       }),
     ),
   },
-  { ...closed, title: "Delay", description: "A standby that replays late, and is never promoted" },
+  { ...closed, title: "Delay", description: "A delayed standby, which is never promoted" },
 );
 
 export const delaysOf = <S extends TSchema>(delay: S) =>
   t.Record(t.String({ maxLength: 100 }), delay, {
     maxProperties: 1_000,
-    description: "Standbys that replay WAL late, by their names",
+    description: "Delayed standbys, by member name",
   });
 
 export const TopologySchema = t.Object(
@@ -230,7 +230,7 @@ export const TopologySchema = t.Object(
     isChanging: t.Optional(
       t.Boolean({
         description:
-          "Commits may still be acknowledged by a former rule: another cohort, or a lease that is to end",
+          "Commits may still be acknowledged by a previous rule: other synchronous standbys, or a lease that is about to end",
       }),
     ),
     members: t.Array(
@@ -261,7 +261,7 @@ export const upstreamsOf = <S extends TSchema>(upstream: S) =>
   t.Record(t.String({ maxLength: 100 }), upstream, {
     maxProperties: 1_000,
     description:
-      "Members that follow another member instead of the primary, by their names: `nearest` (a member in the same zone), or a member's name",
+      "Cascading replication: the upstream of each member that does not stream from the primary, by member name. The value is `nearest` (a member in the same zone) or a member's name",
   });
 
 export const upstreamName = t.String({ minLength: 1, maxLength: 100 });
@@ -283,7 +283,7 @@ export const TopologyChangeSchema = t.Object(
         t.Object(
           {
             profile: t.Union([t.Literal("lan-fast"), t.Literal("lan"), t.Literal("wan")], {
-              description: "Sets all times together",
+              description: "A timing profile, which sets all timeouts together",
             }),
           },
           closed,

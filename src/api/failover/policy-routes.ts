@@ -41,16 +41,16 @@ export const policyRoutes = [
   read("GET /v1/topology", {
     scope: "viewer",
     group: "cluster",
-    summary: "Show which standby follows which server, and the durability settings",
+    summary: "Show the replication topology and the replication mode",
     answers: { 200: TopologySchema },
     show: ({ snapshot }) => describeTopology(snapshot),
   }),
   specChange("PATCH /v1/topology", {
     scope: "operator",
     group: "cluster",
-    summary: "Change durability and failover settings, and who follows whom",
+    summary: "Change the replication mode, failover settings and cascading replication",
     description:
-      "The fields that are sent change. Without If-Match, the change is made again if somebody else was faster. With `async` durability a failover can lose acknowledged commits: `notice` says how many.",
+      "Only the fields that are sent change. Without If-Match, the change is retried after a concurrent change. In the `async` replication mode a failover can lose acknowledged commits; `notice` says how many.",
     body: TopologyChangeSchema,
     answers: { 200: TopologySchema },
     repeatAs: "topology",

@@ -68,7 +68,7 @@ export const timing = section("timing", {
     {
       ...closed,
       description:
-        "How fast a failure is noticed. If `leaseMs` is absent, the lease follows from the other times",
+        "Failure detection timeouts. If `leaseMs` is absent, the lease is derived from the other values",
     },
   ),
   show: (_stored, state) => effectiveTiming(state),

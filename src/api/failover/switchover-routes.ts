@@ -31,7 +31,7 @@ export const switchoverRoutes = [
   command("POST /v1/switchover", {
     scope: "operator",
     group: "failover",
-    summary: "Make another member primary, now or at a given time",
+    summary: "Switch over to another member, now or at a scheduled time",
     description:
       "No acknowledged commit is lost. If the primary's guacamole.toml names a hook `before-switchover`, it runs first and can refuse. With `at` the switchover is scheduled (201): at that time it is checked again and run once, or cancelled as a failed operation with the reason.",
     query: DRY_RUN,
@@ -67,9 +67,9 @@ export const switchoverRoutes = [
   read("GET /v1/price", {
     scope: "viewer",
     group: "failover",
-    summary: "Show what a planned change would cost",
+    summary: "Show the impact (price) of a planned change",
     description:
-      "What it empties, whom it puts out, which slots it loses, and how long writes stop. Whether it is possible now is not checked: `?dryRun=true` on its route does that.",
+      "Which tables it empties, which sessions it ends, which slots it loses, and the downtime. It does not check whether the change is possible now; `?dryRun=true` on the change's route does that.",
     query: {
       change: t.Optional(
         t.UnionEnum(ASKED_KINDS, {

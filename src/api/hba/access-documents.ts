@@ -46,7 +46,7 @@ const ruleFields = {
   ),
   method: t.String({ maxLength: 40, description: "scram-sha-256, reject, cert, peer, ldap, …" }),
   options: t.Optional(t.Record(t.String(), t.String(), { description: "The options of the method" })),
-  comment: t.Optional(t.String({ maxLength: 2_000, description: "A note for people" })),
+  comment: t.Optional(t.String({ maxLength: 2_000, description: "A comment" })),
   roles: t.Optional(
     t.Array(t.Union([t.Literal("primary"), t.Literal("standby")]), {
       minItems: 1,
@@ -253,7 +253,7 @@ export const HbaSchema = t.Object(
       description: "Guacamole's own rules. They come first, so that no rule can lock members out",
     }),
     rules: t.Array(NumberedRuleSchema, {
-      description: "The configured rules, which follow `ownRules`. The first rule that matches decides",
+      description: "The configured rules, which follow `ownRules`. The first rule that matches applies",
     }),
     identMaps: t.Array(NumberedIdentMapSchema, { description: "Entries of maps, as in pg_ident.conf" }),
     text: t.String({

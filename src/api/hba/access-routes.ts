@@ -15,7 +15,7 @@ export const accessRoutes = [
   read("GET /v1/access/hba", {
     scope: "viewer",
     group: "connections",
-    summary: "Show the rules of pg_hba.conf, and which members have applied them",
+    summary: "Show the pg_hba.conf rules, and which members have applied them",
     description: "Secret values are shown as *** without the scope to change them.",
     answers: { 200: HbaSchema },
     show: ({ snapshot, caller }) => describeHba(snapshot, caller),
@@ -23,7 +23,7 @@ export const accessRoutes = [
   specChange("PUT /v1/access/hba", {
     scope: "access",
     group: "connections",
-    summary: "Replace all rules of pg_hba.conf",
+    summary: "Replace all pg_hba.conf rules",
     description:
       "Guacamole's own rules stay before them. The PostgreSQL of each reachable member checks the rules first: if one rejects them, nothing changes anywhere. The body may also be a pg_hba.conf as text/plain.",
     ...ACCESS_CHANGE,

@@ -25,13 +25,13 @@ export const access = section("access", {
       {
         rules: t.Array(HbaRuleSchema, {
           maxItems: RULES_MAX,
-          description: "The lines of pg_hba.conf, after guacamole's own. The first that matches decides",
+          description: "The pg_hba.conf rules, which follow guacamole's own. The first matching rule applies",
         }),
         identMaps: t.Optional(
           t.Array(IdentMapSchema, { maxItems: IDENT_MAPS_MAX, description: "The lines of pg_ident.conf" }),
         ),
       },
-      { ...closed, description: "Who can connect; null: the default rules" },
+      { ...closed, description: "The pg_hba.conf rules and user name maps; null restores the default rules" },
     ),
   ),
   whileUnset: () => null,

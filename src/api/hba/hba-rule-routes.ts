@@ -20,9 +20,9 @@ export const hbaRuleRoutes = accessItemRoutes({
   example: "sales-app",
   schemas: { shown: HbaRuleShownSchema, addition: HbaRuleAdditionSchema, change: HbaRuleChangeSchema },
   texts: {
-    show: ["Show a rule of pg_hba.conf"],
+    show: ["Show a pg_hba.conf rule"],
     add: ["Add a rule to pg_hba.conf"],
-    change: ["Change a rule of pg_hba.conf, or move it"],
+    change: ["Change or move a pg_hba.conf rule"],
     remove: ["Remove a rule from pg_hba.conf"],
   },
 });

@@ -14,7 +14,7 @@ export const WorkSchema = t.Object(
     copyingMs: t.Optional(t.Number({ description: "For how long it has been copying" })),
     stillMs: t.Optional(t.Number({ description: "For how long its program has done nothing" })),
   },
-  { title: "Work", description: "Long work in progress on a member" },
+  { title: "Work", description: "Long-running work in progress on a member" },
 );
 
 export const OperationSchema = t.Object(

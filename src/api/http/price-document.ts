@@ -54,12 +54,12 @@ export const PriceSchema = t.Object(
           ),
         ),
       },
-      { description: "An estimate of how long writes stop. `ms` null: not known" },
+      { description: "The estimated downtime for writes. `ms` null: not known" },
     ),
     siteToCopy: t.Optional(
-      t.String({ description: "The linked site, which is not current until it has copied all data anew" }),
+      t.String({ description: "The linked site, which is not current until it has cloned all data again" }),
     ),
-    sentences: t.Array(t.String(), { description: "All of this, for people" }),
+    sentences: t.Array(t.String(), { description: "All of this, in words" }),
     losses: t.Array(t.String(), {
       description: "Those sentences that tell of lost rows and slots, known or not",
     }),
@@ -67,7 +67,7 @@ export const PriceSchema = t.Object(
   {
     title: "Price",
     description:
-      "What a planned change costs, by the facts of this moment. An operation has it in the answer that begins it",
+      "The impact of a planned change, as of now. The response that starts an operation includes it",
   },
 );
 

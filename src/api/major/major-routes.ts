@@ -32,7 +32,7 @@ export const majorRoutes = [
   read("GET /v1/postgres/major", {
     scope: "viewer",
     group: "postgres",
-    summary: "Show the major version of each member, a running upgrade, and the way back",
+    summary: "Show each member's major version, any running upgrade, and the rollback window",
     answers: { 200: MajorSchema },
     show: ({ snapshot }) => describeMajor(snapshot),
   }),
@@ -41,7 +41,7 @@ export const majorRoutes = [
     group: "postgres",
     summary: "List the roles whose code an upgrade may run as the superuser",
     description:
-      "They are no superusers, and own immutable functions or domains with a check. `pg_upgrade` may run these, also in a rehearsal. Ask before either.",
+      "They are not superusers, and own immutable functions or domains with a check. `pg_upgrade` may run these, also in a trial upgrade (`rehearse`). Request this list before either.",
     answers: { 200: CodeAuthorsSchema },
     async show({ ports, snapshot }) {
       const { reign } = snapshot.state;
@@ -54,7 +54,7 @@ export const majorRoutes = [
     group: "postgres",
     summary: "Upgrade PostgreSQL to another major version",
     description:
-      "Every host checks first, while the cluster serves. Then writes pause while `pg_upgrade` runs and the standbys link their files. Until the new data is the cluster's, every failure goes back by itself. The hook `before-switchover` can refuse. Returns an operation, which can be cancelled until then.",
+      "Every host checks first, while the cluster keeps serving. Then writes pause while `pg_upgrade` runs and the standbys link their files. Until the cluster has switched to the new data, any failure is rolled back automatically. The hook `before-switchover` can refuse. Returns an operation, which can be cancelled until then.",
     body: UpgradeRequestSchema,
     price: () => ({ change: "upgrade" }),
     async change({ ports, snapshot, state, body, request }, operationId) {
@@ -72,9 +72,9 @@ export const majorRoutes = [
   command("POST /v1/postgres/major/finish", {
     scope: "admin",
     group: "postgres",
-    summary: "End the way back to the old major before its time",
+    summary: "Close the rollback window of a major version upgrade early",
     description:
-      "The standby that was kept changes to the new major, and follows the primary. A linked site copies anew.",
+      "The standby that kept the old data switches to the new major version and follows the primary. A linked standby cluster is cloned again.",
     body: EmptyRequestSchema,
     answers: { 200: MajorSchema },
     change({ state }) {
@@ -91,9 +91,9 @@ export const majorRoutes = [
   operation("POST /v1/postgres/major/rollback", {
     scope: "admin",
     group: "postgres",
-    summary: "Go back to the old major, and lose every commit since the upgrade",
+    summary: "Roll back to the old major version, losing every commit since the upgrade",
     description:
-      "The standby that was kept becomes primary, and all others are cloned from it. Commits wait for the first clone.",
+      "The standby that kept the old data becomes primary, and all others are cloned from it. Commits wait for the first clone.",
     body: RollbackRequestSchema,
     async change({ ports, snapshot, state, body, request }, operationId) {
       const { wayBack } = state;

@@ -12,21 +12,21 @@ export const UpgradeRequestSchema = t.Object(
   {
     to: t.Integer({ minimum: 1, maximum: 99, description: "The new major version" }),
     dryRun: flag("Only check on every host"),
-    rehearse: flag("Check, upgrade a copy, and say how long writes would pause"),
+    rehearse: flag("Run the checks, upgrade a copy, and report the expected downtime"),
     wayBackSeconds: t.Optional(
       t.Integer({
         minimum: 0,
         maximum: 24 * 3600,
         default: WAY_BACK_SECONDS,
         description:
-          "For how long one standby stays stopped with the old data, if commits can do without it, and a linked site keeps it. 0: none does",
+          "The rollback window: how long one standby stays stopped with the old data, if commits do not need it, and how long a linked standby cluster keeps that data. 0: no rollback",
       }),
     ),
     clone: t.Optional(
       t.Array(memberName, {
         maxItems: 64,
         description:
-          "Members that take no part, and get a new copy afterwards. Needed for those that are absent, stopped or delayed, and for a linked site that is away or not ready",
+          "Members that are left out and cloned afterwards. Required for those that are unreachable, stopped or delayed, and for a linked standby cluster that is unreachable or not ready",
       }),
     ),
     archiveDirectory: t.Optional(
@@ -37,9 +37,9 @@ export const UpgradeRequestSchema = t.Object(
     archiveCommand: shell("`archive_command` for the new major, with an empty place. Not for pgBackRest"),
     restoreCommand: shell("`restore_command` that reads from there"),
     giveUpReplication: flag(
-      "Go on although slots, replication origins or the positions of subscriptions are lost, which the checks name",
+      "Continue even if slots, replication origins or the positions of subscriptions are lost, which the checks name",
     ),
-    interrupt: flag("Go on if transactions outlast the poolers' pause: they fail"),
+    interrupt: flag("Continue if transactions outlast the poolers' pause; those transactions fail"),
   },
   { ...closed, title: "UpgradeRequest", examples: [{ to: 18, dryRun: true }] },
 );
@@ -48,7 +48,7 @@ export type UpgradeRequest = Static<typeof UpgradeRequestSchema>;
 
 export const RollbackRequestSchema = t.Object(
   {
-    acceptLoss: flag("Give up every commit since the upgrade. Without it the answer says what would be lost"),
+    acceptLoss: flag("Accept the loss of every commit since the upgrade. Without it, the response reports the data loss"),
   },
   { ...closed, title: "RollbackRequest", examples: [{ acceptLoss: true }] },
 );

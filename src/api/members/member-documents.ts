@@ -38,12 +38,12 @@ export type HooksDocument = Static<typeof HooksSchema>;
 
 /** They count beside those of the member's guacamole.toml. */
 export const BALANCING_TAGS = {
-  isNoLoadBalance: t.Optional(t.Boolean({ description: "Health checks send readers to other standbys" })),
+  isNoLoadBalance: t.Optional(t.Boolean({ description: "Health checks send read traffic to other standbys" })),
   custom: t.Optional(
     t.Record(t.String({ pattern: "^[\\w.-]{1,60}$" }), t.String({ pattern: "^[\\w.:-]{1,60}$" }), {
       ...closed,
       maxProperties: 100,
-      description: "Tags of your own, for `?tag_NAME=VALUE` of health checks. A change replaces all of them",
+      description: "Custom tags, for `?tag_NAME=VALUE` in health checks. A change replaces all of them",
       examples: [{ dc: "ams" }],
     }),
   ),
@@ -126,7 +126,7 @@ export const MemberSchema = t.Object(
       t.Object(
         {
           guardsSwitchover: t.Boolean({
-            description: "A program runs before this member hands over in a switchover, and can refuse it",
+            description: "A program runs before this member gives up the primary role in a switchover, and can refuse it",
           }),
           last: orNull(HookResultSchema),
         },
@@ -226,7 +226,7 @@ export const TAG_CHANGES = {
     orNull(
       t.String({
         pattern: ZONE.source,
-        description: "A part that can fail as a whole: a rack, a data centre. Null: none",
+        description: "The member's failure domain, such as a rack or a data centre. Null: none",
       }),
     ),
   ),
@@ -265,7 +265,7 @@ export const ForkSchema = t.Object(
   },
   {
     title: "Fork",
-    description: "WAL that a former primary wrote after the new primary's history had started",
+    description: "Diverged WAL, which a former primary wrote after the new primary's timeline had started",
   },
 );
 
@@ -301,7 +301,7 @@ export const ReinitializeRequestSchema = t.Object(
     from: t.Optional(
       t.Union([t.Literal("backup"), t.Literal("primary")], {
         description:
-          "`backup`: begin with the newest backup, if one fits. Default: `backups.cloneFrom` of the spec",
+          "`backup`: start from the newest backup, if a suitable one exists. Default: `backups.cloneFrom` of the spec",
       }),
     ),
   },

@@ -29,7 +29,7 @@ export const memberRoutes = [
   read("GET /v1/members", {
     scope: "viewer",
     group: "members",
-    summary: "List the members, and their place in the Raft group",
+    summary: "List the members, and their role in the Raft group",
     answers: { 200: t.Array(MemberSchema) },
     show: ({ snapshot, state }) => state.members.map((member) => describeMember(snapshot, member)),
   }),
@@ -76,7 +76,7 @@ export const memberRoutes = [
   read("GET /v1/members/:name/forks", {
     scope: "viewer",
     group: "members",
-    summary: "List transactions that only a former primary had",
+    summary: "List the transactions in a former primary's diverged WAL",
     description:
       "Before a data directory is rewound, its diverged WAL is kept: the last three times, newest first. None of these transactions was acknowledged, unless an operator accepted a loss.",
     params: MEMBER_PARAM,
@@ -96,7 +96,7 @@ export const memberRoutes = [
   action("PATCH /v1/members/:name", {
     scope: "operator",
     group: "members",
-    summary: "Change a member's part in the cluster",
+    summary: "Change a member's settings (tags)",
     description:
       "The fields that are sent change: failover priority, whether it can be promoted or synchronous, whether others are cloned from it, its zone, its vote.",
     params: MEMBER_PARAM,

@@ -11,11 +11,11 @@ export const members = {
   scope: "operator",
   schema: t.Record(
     t.String(),
-    t.Object(TAG_CHANGES, { ...closed, description: "Tags that are not sent stay" }),
+    t.Object(TAG_CHANGES, { ...closed, description: "Tags that are omitted are unchanged" }),
     {
       maxProperties: 1_000,
       description:
-        "Tags, by the member's name. Only `spec export --full` shows them, and a rollback leaves them",
+        "Tags, by member name. Only `spec export --full` shows them, and a rollback does not change them",
     },
   ),
 } as const;

@@ -38,7 +38,7 @@ export const restartRoutes = [
     group: "postgres",
     summary: "Rolling restart of PostgreSQL",
     description:
-      "Standbys first, one at a time: each must stream again before the next. The primary comes last, after a switchover if another member can take over and that loses nothing. If a limit that standbys share is lowered, the primary comes first. A member that is sick comes first. Otherwise it waits while the cluster is unhealthy, for at most `timeoutSeconds`, and stops at the first member that does not come back. It fails if a value is not in force afterwards. Refused if commits would have to wait.",
+      "Standbys first, one at a time: each must stream again before the next. The primary comes last, after a switchover if another member can take over and that loses nothing. If a limit that standbys share is lowered, the primary comes first. An unhealthy member comes first. Otherwise it waits while the cluster is unhealthy, for at most `timeoutSeconds`, and stops at the first member that does not come back. It fails if a value is not in effect afterwards. Refused if commits would have to wait.",
     query: DRY_RUN,
     body: RestartRequestSchema,
     price: ({ state, body }) => ({
@@ -60,7 +60,7 @@ export const restartRoutes = [
     group: "members",
     summary: "Restart a member's PostgreSQL",
     description:
-      "The primary shuts down cleanly and comes back as primary. If that stands still for half a minute, a failover may follow. With the strategy `switchover` another member becomes primary first.",
+      "The primary shuts down cleanly and comes back as primary. If that makes no progress for 30 seconds, a failover may follow. With the strategy `switchover` another member becomes primary first.",
     params: MEMBER_PARAM,
     query: DRY_RUN,
     body: MemberRestartRequestSchema,
@@ -81,7 +81,7 @@ export const restartRoutes = [
     group: "members",
     summary: "Reload a member's PostgreSQL",
     description:
-      "For files that you edited, and that postgresql.conf includes. Changes made with guacamole are reloaded by themselves.",
+      "For files that you edited, and that postgresql.conf includes. Changes made with guacamole are reloaded automatically.",
     params: MEMBER_PARAM,
     body: EmptyRequestSchema,
     answers: { 200: MemberSchema },
@@ -107,7 +107,7 @@ export const restartRoutes = [
   steeringRoute("resume", "Resume a paused rolling restart"),
   steeringRoute(
     "cancel",
-    "Cancel a rolling restart, a switchover, a major upgrade, a new clone, a backup, a restore or a rehearsal",
+    "Cancel a rolling restart, a switchover, a major upgrade, a new clone, a backup, a restore or a restore test",
     "The member that is restarting comes back first. Members that were restarted stay so. A switchover can be cancelled until its primary begins to shut down, and a major upgrade until the new data is the cluster's. After a new clone is cancelled, its member goes on with the data that it has. A backup, a rehearsal and a restore that copies or recovers are stopped by their member, which then ends the operation.",
   ),
 ];

@@ -20,7 +20,7 @@ export const stopRoutes = [
     group: "members",
     summary: "Stop a member's PostgreSQL",
     description:
-      "It stays stopped until `start`, also after a reboot. A primary hands over first. PostgreSQL stops once no commit relies on this member; the request is refused if commits would have to wait.",
+      "It stays stopped until `start`, also after a reboot. A primary switches over first. PostgreSQL stops once no commit relies on this member; the request is refused if commits would have to wait.",
     params: MEMBER_PARAM,
     query: DRY_RUN,
     body: StopRequestSchema,
@@ -44,7 +44,7 @@ export const stopRoutes = [
     group: "members",
     summary: "Start a member's PostgreSQL that was stopped with `stop`",
     description:
-      "It comes back as a standby, and becomes synchronous by itself. This also cancels a stop that has not ended yet.",
+      "It comes back as a standby, and becomes synchronous automatically. This also cancels a stop that is still in progress.",
     params: MEMBER_PARAM,
     body: EmptyRequestSchema,
     repeatAs: ({ params }) => `start ${params.name}`,

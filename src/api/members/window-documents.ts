@@ -5,10 +5,10 @@ import { closed, instant, ONE_LINE, orNull } from "../http/schema.ts";
 const line = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 200, description });
 
 const fields = {
-  schedule: line("When a window opens: as in crontab, or `every 6h`"),
+  schedule: line("When a window opens: a crontab expression, or `every 6h`"),
   duration: line("How long it stays open, such as `2h`: from 1s to 7d"),
-  timeZone: t.Optional(line("Of the schedule, such as `Europe/Berlin`. Default: UTC")),
-  restartPending: t.Boolean({ description: "Pending restarts happen by themselves in the window" }),
+  timeZone: t.Optional(line("Time zone of the schedule, such as `Europe/Berlin`. Default: UTC")),
+  restartPending: t.Boolean({ description: "Pending restarts run automatically in the window" }),
 };
 
 export const MaintenanceSchema = t.Object(fields, {
@@ -42,7 +42,7 @@ export const RestartWindowSchema = t.Object(
   },
   {
     title: "RestartWindow",
-    description: "The maintenance window in which a pending restart happens. Absent: none happens by itself",
+    description: "The maintenance window in which a pending restart happens. Absent: no restart runs automatically",
   },
 );
 export type RestartWindowDocument = Static<typeof RestartWindowSchema>;

@@ -11,7 +11,7 @@ export const confirmationRoutes = [
   command("POST /v1/confirmations", {
     scope: "admin",
     group: "cluster",
-    summary: "Confirm that what a warning reports is meant, such as the end of archiving",
+    summary: "Acknowledge a warning whose cause is intended, such as turning off archiving",
     description:
       "The warning's hint names its subject. A subject without a warning changes nothing: nothing is confirmed in advance.",
     body: t.Object(

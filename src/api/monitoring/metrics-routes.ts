@@ -27,7 +27,7 @@ export const metricsRoutes = [
   plain(`GET ${PATRONI_METRICS_PATH}`, {
     scope: "none",
     group: "health",
-    summary: "Metrics under Patroni's names; on the port health-listen, /metrics has them too",
+    summary: "Metrics under Patroni's names; on the health-listen port, /metrics includes them too",
     produces: "text/plain",
     handle: ({ ports }) => {
       ports.onScrape?.();
@@ -37,7 +37,7 @@ export const metricsRoutes = [
   plain(`GET ${REMEDIES_PATH}`, {
     scope: "none",
     group: "health",
-    summary: "What each warning and alert means, and what helps",
+    summary: "What each warning and alert means, and how to fix it",
     produces: "text/html",
     handle: remediesPage,
   }),

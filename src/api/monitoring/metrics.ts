@@ -149,25 +149,25 @@ const OF_CLUSTER: readonly Metric[] = [
   ),
   single(
     "site_following",
-    "1 if the cluster follows a primary elsewhere, and so is not meant to accept writes.",
+    "1 if this is a standby cluster, which is not meant to accept writes.",
     ({ state }) => state.following?.ending === null,
   ),
   single(
     "site_streaming",
-    "1 if the site that follows receives WAL. Absent without a second site or a source.",
+    "1 if the standby cluster receives WAL. Absent without a linked site or a source.",
     (seen) => siteOf(seen)?.isStreaming,
   ),
   single(
     "site_lag_bytes",
-    "WAL that the site that follows has not received.",
+    "WAL that the standby cluster has not received.",
     (seen) => siteOf(seen)?.lagBytes,
   ),
   single(
     "failover_possible",
-    "1 if writes would go on by themselves after the loss of the primary's host. Absent with only one PostgreSQL.",
+    "1 if writes would resume automatically after the loss of the primary's host. Absent with only one PostgreSQL server.",
     (seen) => failoverReadiness(seen)?.isPossible,
   ),
-  labelled("warning", ["code", "severity"], "How many warnings with this code 'status' shows.", (seen) => {
+  labelled("warning", ["code", "severity"], "Number of warnings with this code in 'status'.", (seen) => {
     const codes = describeWarnings(seen, toInstant(seen.ports.clock.wallMs())).map(({ code }) => code);
     return STATUS_WARNING_CODES.map((code) => [
       code,
@@ -175,18 +175,18 @@ const OF_CLUSTER: readonly Metric[] = [
       codes.filter((each) => each === code).length,
     ]);
   }),
-  labelled("leader_reason", ["reason"], "1 for the step that the leader takes or waits for.", (seen) => {
+  labelled("leader_reason", ["reason"], "1 for the step that the leader is taking or waiting for.", (seen) => {
     const leading = leadingOf(seen);
     return leading === null ? [] : [[leading.reason, 1]];
   }),
   single("epoch", "Epoch of the current primary.", ({ state }) => state.reign?.epoch),
   single(
     "fenced",
-    "1 while the current primary is being replaced.",
+    "1 while the current primary is fenced and being replaced.",
     ({ state: { reign } }) => reign && reign.fence !== null,
   ),
-  single("cohort_standbys", "Synchronous standbys.", ({ state }) => state.reign?.cohort.standbyIds.length),
-  single("cohort_k", "Standbys that must acknowledge a commit.", ({ state }) => state.reign?.cohort.k),
+  single("cohort_standbys", "Number of synchronous standbys.", ({ state }) => state.reign?.cohort.standbyIds.length),
+  single("cohort_k", "Number of standbys that must acknowledge a commit.", ({ state }) => state.reign?.cohort.k),
   single("failovers_total", "Failovers.", ({ state }) => state.failoverCount),
   single("switchovers_total", "Switchovers.", ({ state }) => state.switchoverCount),
   single("failover_last_seconds", "When the last automatic failover began, in seconds since 1970.", (seen) =>
@@ -228,8 +228,8 @@ const OF_CLUSTER: readonly Metric[] = [
       ["postgres", seconds(status?.certificates?.postgres?.shown?.endsAtMs)],
     ],
   ),
-  ofWork("work_done_bytes", "Progress of long work on a member.", "doneBytes"),
-  ofWork("work_total_bytes", "Size of long work on a member.", "totalBytes"),
+  ofWork("work_done_bytes", "Progress of long-running work on a member, such as a clone.", "doneBytes"),
+  ofWork("work_total_bytes", "Total size of long-running work on a member.", "totalBytes"),
 
   single(
     "primary_written_lsn_bytes",
@@ -248,7 +248,7 @@ const OF_CLUSTER: readonly Metric[] = [
   ),
   ofHeard(
     "standby_replay_lag_seconds",
-    "Age of the oldest WAL that the standby has not replayed, counted from this member's start at the earliest. 0 on a quiet cluster.",
+    "Age of the oldest WAL that the standby has not replayed, counted from this member's start at the earliest. 0 on an idle cluster.",
     (seen, status) =>
       lagOf(seen, status) === null || status.postgres.kind !== "standby"
         ? null
@@ -259,30 +259,30 @@ const OF_CLUSTER: readonly Metric[] = [
     "The configured delay of a delayed standby.",
     ({ state }, { name }) => seconds(delayOf(state.spec, name)?.ms),
   ),
-  ofSlot("slot_kept_bytes", "WAL that a replication slot keeps on this host.", (slot) => slot.keptBytes),
+  ofSlot("slot_kept_bytes", "WAL that a replication slot retains on this host.", (slot) => slot.keptBytes),
   ofSlot("slot_active", "1 if a consumer is connected to the slot.", (slot) => slot.isActive),
 
-  ofDisk("disk_free_bytes", "Room on a file system that this host uses for the cluster.", (d) => d.freeBytes),
+  ofDisk("disk_free_bytes", "Free space on a file system that this host uses for the cluster.", (d) => d.freeBytes),
   ofDisk(
     "disk_size_bytes",
-    "Its size, without the part that is kept for root.",
+    "Size of the file system, without the part reserved for root.",
     (d) => d.freeBytes + d.usedBytes,
   ),
-  ofDisk("disk_free_inodes", "Its free inodes, if they are limited.", ({ freeInodes, totalInodes }) =>
+  ofDisk("disk_free_inodes", "Free inodes of the file system, if they are limited.", ({ freeInodes, totalInodes }) =>
     totalInodes === 0 ? null : freeInodes,
   ),
 
   single(
     "archive_waiting_files",
-    "WAL files of the primary that wait to be archived.",
+    "WAL files on the primary that are waiting to be archived.",
     (seen) => reigning(seen)?.archive?.waiting,
   ),
   single(
     "archive_last_success_seconds",
-    "When the archive took a WAL file last, in seconds since 1970.",
+    "When a WAL file was last archived, in seconds since 1970.",
     (seen) => reigning(seen)?.archive?.lastTakenAt,
   ),
-  single("archive_failing", "1 while the archive refuses WAL, or leaves it waiting for minutes.", (seen) => {
+  single("archive_failing", "1 while archiving fails, or leaves WAL waiting for minutes.", (seen) => {
     const status = reigning(seen);
     return status?.archive && status.archiveFailure !== undefined;
   }),
@@ -293,10 +293,10 @@ const OF_CLUSTER: readonly Metric[] = [
   ),
   single(
     "rehearsal_last_success_seconds",
-    "When the last test restore succeeded, in seconds since 1970.",
+    "When the last restore test succeeded, in seconds since 1970.",
     ({ state }) => seconds(state.jobs?.rehearsal?.succeeded?.endedAtMs),
   ),
-  single("rehearsal_duration_seconds", "How long it took, with its checks.", ({ state }) => {
+  single("rehearsal_duration_seconds", "Duration of the last successful restore test, including its checks.", ({ state }) => {
     const last = state.jobs?.rehearsal?.succeeded;
     return last && seconds(tookMs(last));
   }),
@@ -306,23 +306,23 @@ const OF_CLUSTER: readonly Metric[] = [
     return status === null ? [] : [[status.state, 1]];
   }),
   ofPooler("pooler_clients", "Clients of the host's pooler.", "clients"),
-  ofPooler("pooler_waiting_clients", "Those that wait for a server connection.", "waiting"),
+  ofPooler("pooler_waiting_clients", "Clients that are waiting for a server connection.", "waiting"),
   ofOwnPooler("pooler_pauses_total", "Pauses of this host's pooler, since its supervisor started.", "pauses"),
   ofOwnPooler(
     "pooler_expired_pauses_total",
-    "Pauses that the supervisor had to end by itself.",
+    "Pauses that the supervisor had to end on its own.",
     "expiredPauses",
   ),
-  ofOwnPooler("pooler_crashes_total", "Unwanted ends of PgBouncer.", "crashes"),
+  ofOwnPooler("pooler_crashes_total", "Unexpected exits of PgBouncer.", "crashes"),
   ofPool(
     "pool_active_servers",
     "Server connections in use, in each of this host's first 200 pools.",
     (pool) => pool.activeServers,
   ),
-  ofPool("pool_idle_servers", "Its idle server connections.", (pool) => pool.idleServers),
+  ofPool("pool_idle_servers", "Idle server connections in the pool.", (pool) => pool.idleServers),
   ofPool(
     "pool_longest_wait_seconds",
-    "For how long its first waiting client has waited.",
+    "How long the pool's oldest waiting client has waited.",
     (pool) => pool.longestWaitMs / 1000,
   ),
 

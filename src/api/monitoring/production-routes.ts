@@ -20,7 +20,7 @@ export const productionRoutes = [
   read("GET /v1/production", {
     scope: "viewer",
     group: "cluster",
-    summary: "Show what the cluster still lacks for production, each with its command",
+    summary: "Show what the cluster still lacks for production, with the command for each",
     answers: { 200: ProductionSchema },
     show: ({ snapshot }) => {
       const statuses = snapshot.state.members.flatMap(({ id }) => statusOf(snapshot, id) ?? []);

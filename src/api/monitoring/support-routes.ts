@@ -28,7 +28,7 @@ export const supportRoutes = [
   plain("GET /v1/support-files", {
     scope: "admin",
     group: "cluster",
-    summary: "Collect one member's state, history, settings and logs, without secrets",
+    summary: "Collect one member's state, history, settings and logs, with secrets masked",
     description:
       "Each file has at most 1 MiB. It needs no majority, only a connection from the answering member to that one. The audit trail records the read.",
     query: { member: t.String({ maxLength: 100, description: "The member's name", examples: ["m1"] }) },

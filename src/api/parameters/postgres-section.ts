@@ -25,16 +25,16 @@ const values = (description: string) =>
 
 const LayersSchema = t.Object(
   {
-    cluster: t.Optional(values("For every member, by parameter")),
-    primary: t.Optional(values("For the member that is primary, by parameter")),
-    standby: t.Optional(values("For the standbys, by parameter")),
+    cluster: t.Optional(values("Parameters for every member")),
+    primary: t.Optional(values("Parameters for the primary")),
+    standby: t.Optional(values("Parameters for the standbys")),
     members: t.Optional(
       t.Record(t.String(), values("By parameter"), {
-        description: "For single members, by the member's name",
+        description: "Parameters for individual members, by member name",
       }),
     ),
   },
-  { ...closed, description: "A member's own value overrides that of its role, and that one the cluster's" },
+  { ...closed, description: "A member's value overrides its role's value, which overrides the cluster's" },
 );
 
 export const postgres = section("postgres", {

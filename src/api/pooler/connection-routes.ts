@@ -58,7 +58,7 @@ export const connectionRoutes = [
   action("POST /v1/pooler/reconnect", {
     scope: "operator",
     group: "pooler",
-    summary: "Have all poolers replace their server connections",
+    summary: "Make all poolers replace their server connections",
     description:
       "Clients stay connected, and no transaction is interrupted. A host with a `problem` may still use its old connections.",
     body: t.Object(
@@ -77,7 +77,7 @@ export const connectionRoutes = [
   action("POST /v1/access/roles/:name/disconnect", {
     scope: "access",
     group: "roles",
-    summary: "End a role's connections to all poolers and servers",
+    summary: "Terminate a role's connections to all poolers and servers",
     description:
       "Its open transactions are rolled back. It need not be declared, and can log in again. A role with the rights of a superuser needs the scope `admin`. A host with a `problem` may still have connections.",
     params: ROLE_PARAM,

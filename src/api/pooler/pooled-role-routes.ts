@@ -21,7 +21,7 @@ const PooledRoleSchema = t.Object(
     refusal: orNull(
       t.String({ description: "For `refused`, as a word: `powerful`, `no-login`, `missing`, …" }),
     ),
-    detail: orNull(t.String({ description: "The reason, with the way out" })),
+    detail: orNull(t.String({ description: "The reason, and the fix" })),
   },
   { title: "PooledRole" },
 );
@@ -33,7 +33,7 @@ export const pooledRoleRoutes = [
     group: "pooler",
     summary: "Show whether the poolers let a role log in",
     description:
-      "By the role's own state on the primary. The rules for connections and `CONNECT` count besides. `PATCH /v1/pooler` admits a powerful role.",
+      "Based on the role's own state on the primary. The pg_hba.conf rules and `CONNECT` also apply. `PATCH /v1/pooler` admits a privileged role.",
     params: ROLE_PARAM,
     answers: { 200: PooledRoleSchema },
     show,

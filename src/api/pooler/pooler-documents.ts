@@ -9,17 +9,17 @@ export const POOLED_ROLES_MAX = 1_000;
 const mode = (description: string) =>
   t.Union([t.Literal("transaction"), t.Literal("session")], { description });
 
-const roleMode = mode("Instead of the cluster's. Only for names of letters, digits and `_.-`");
+const roleMode = mode("Overrides the cluster's pool mode. Only for names of letters, digits and `_.-`");
 const admit = t.Boolean({
   description:
-    "The role may log in through the poolers although it is powerful. A change needs the scope `admin`",
+    "The role may log in through the poolers although it is privileged. A change needs the scope `admin`",
 });
 
 const reserve = t.Integer({
   minimum: 0,
   maximum: 262_143,
   description:
-    "Connections of a server that the poolers leave to direct clients and members. Default: a tenth of `max_connections`, and at least 10 unless that is more than a quarter",
+    "Server connections reserved for direct clients and members. Default: a tenth of `max_connections`, and at least 10 unless that is more than a quarter",
 });
 
 const byRole = <Schema extends TSchema>(schema: Schema, description: string) =>
@@ -29,30 +29,30 @@ export const PoolerSpecSchema = t.Object(
   {
     mode: t.Optional(
       mode(
-        "For how long a client keeps a server connection. `session` works with every driver. `transaction` keeps clients connected through a switchover, and loses commits of some drivers. Default: transaction, with a warning until one is chosen",
+        "The pool mode. `session` works with every driver. `transaction` keeps clients connected through a switchover, but loses commits with some drivers. Default: transaction, with a warning until one is chosen",
       ),
     ),
     isModeChosen: t.Optional(
       t.Boolean({
         description:
-          "Whether `transaction` is a choice, and not only the default. Naming the mode is enough, but beside all of `poolSize`, `maxClients` and `pauseTimeout` it is taken for an export or an answer that is sent back, which chooses nothing",
+          "Whether `transaction` was chosen explicitly. Setting `mode` is enough, unless `poolSize`, `maxClients` and `pauseTimeout` are all given too: that is treated as an export or a response sent back, and does not count as a choice",
       }),
     ),
     roles: byRole(
       t.Object({ mode: t.Optional(roleMode), admit: t.Optional(admit) }, closed),
-      "Settings of single roles, by name",
+      "Settings for individual roles, by name",
     ),
     poolSize: t.Optional(
       t.Integer({
         minimum: 1,
         maximum: 10_000,
         description:
-          "With transaction pooling: server connections of each host, for each pair of database name and role, as far as the budget goes. Default: 20",
+          "With transaction pooling: server connections per host, for each pair of database name and role, within the connection budget. Default: 20",
       }),
     ),
     reserve: t.Optional(reserve),
     maxClients: t.Optional(
-      t.Integer({ minimum: 1, maximum: 100_000, description: "Clients of each host. Default: 1000" }),
+      t.Integer({ minimum: 1, maximum: 100_000, description: "The maximum number of clients per host. Default: 1000" }),
     ),
     pauseTimeout: t.Optional(
       t.String({
@@ -65,17 +65,17 @@ export const PoolerSpecSchema = t.Object(
     reset: t.Optional(
       t.Boolean({
         description:
-          "Transaction pooling resets a server connection after each transaction. False is faster, but a client's settings, role, temporary tables and locks reach the next, and migrations need `pooler reconnect`. Default: true, which answers leave out; but false in a cluster that has had poolers with release 0.4.0",
+          "Transaction pooling resets a server connection after each transaction. False is faster, but a client's settings, role, temporary tables and locks leak to the next client, and migrations need `pooler reconnect`. Default: true, which responses omit; but false in a cluster that has had poolers with release 0.4.0",
       }),
     ),
     readFallback: t.Optional(
       t.Union([t.Literal("primary"), t.Literal("none")], {
         description:
-          "Where `NAME_ro` leads while no standby serves. `none`: its clients are disconnected and refused. Default, which answers leave out: primary",
+          "Where `NAME_ro` is routed while no standby is available. `none`: its clients are disconnected and refused. Default, which responses omit: primary",
       }),
     ),
   },
-  { ...closed, title: "PoolerSpec", description: "How the hosts with `[pooler]` in their files pool" },
+  { ...closed, title: "PoolerSpec", description: "Connection pooler settings, for the hosts with `[pooler]` in their files" },
 );
 export type PoolerSpecBody = Static<typeof PoolerSpecSchema>;
 
@@ -83,13 +83,13 @@ export const MemberPoolerSchema = t.Object(
   {
     state: t.String({
       description:
-        "`serving`: a query through it has reached the primary. `read-only`: the cluster follows a primary elsewhere, and a query has reached one of its standbys. `paused`: new transactions wait for a change of the primary. `starting`. `failing`: it runs, and queries fail. `closed`: it cannot serve, and does not listen, so that clients try the next host. `down`: it does not run. `unknown`: its member or its supervisor does not answer",
+        "`serving`: a query through it has reached the primary. `read-only`: this is a standby cluster, and a query has reached one of its standbys. `paused`: new transactions wait for a change of the primary. `starting`. `failing`: it runs, and queries fail. `closed`: it cannot serve, and does not listen, so that clients try the next host. `down`: it does not run. `unknown`: its member or its supervisor does not answer",
     }),
     address: t.String({ description: "host:port for clients" }),
     problem: orNull(t.String({ description: "What is wrong, or what it waits for" })),
     version: orNull(t.String({ description: "PgBouncer's. Null, here and below: not known" })),
-    primary: orNull(t.String({ description: "The member that a database's name leads to" })),
-    standby: orNull(t.String({ description: "The member that `NAME_ro` leads to" })),
+    primary: orNull(t.String({ description: "The member that a database's name is routed to" })),
+    standby: orNull(t.String({ description: "The member that `NAME_ro` is routed to" })),
     clients: orNull(t.Integer({ description: "Connected clients" })),
     waiting: orNull(t.Integer({ description: "Clients that wait for a server connection" })),
   },
@@ -115,7 +115,7 @@ const BudgetSchema = t.Object(
     connections: t.Integer({
       description: "For the clients of all poolers: `maxConnections` less the next three",
     }),
-    maxConnections: t.Integer({ description: "The value in force" }),
+    maxConnections: t.Integer({ description: "The value in effect" }),
     privileged: t.Integer({ description: "`superuser_reserved_connections` and `reserved_connections`" }),
     reserve: t.Integer({ description: "For direct clients and members" }),
     own: t.Integer({ description: "For the poolers' checks and logins" }),

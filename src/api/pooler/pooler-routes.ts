@@ -16,7 +16,7 @@ export const poolerRoutes = [
   specChange("PATCH /v1/pooler", {
     scope: "operator",
     group: "pooler",
-    summary: "Change the modes and the sizes of all poolers",
+    summary: "Change the pool modes and sizes of all poolers",
     description:
       "The fields that are sent change. The answer comes when that is committed. Each pooler reads it within seconds, without a restart: `hasSettings` shows which have. `notices` says whom another mode disconnects, and what transaction pooling breaks.",
     body: PoolerChangeSchema,

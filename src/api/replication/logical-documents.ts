@@ -83,7 +83,7 @@ export const SubscriptionRequestSchema = t.Object(
     password: t.Optional(
       t.String({
         maxLength: 500,
-        description: "Of `source.user`. PostgreSQL stores it; it is never shown. ***: the present one",
+        description: "The password of `source.user`. PostgreSQL stores it; it is never shown. ***: keep the current one",
       }),
     ),
     publications: t.Array(name("A publication of the publisher"), {
@@ -223,7 +223,7 @@ export const ConsumerSchema = t.Object(
     members: t.Array(
       t.Object({
         member: t.String(),
-        canContinue: t.Boolean({ description: "The consumer could go on there without a gap" }),
+        canContinue: t.Boolean({ description: "The consumer could continue there without a gap" }),
       }),
       { description: "The standbys" },
     ),
@@ -231,7 +231,7 @@ export const ConsumerSchema = t.Object(
   },
   {
     title: "Consumer",
-    description: "A logical replication slot on the primary, and where its consumer could go on",
+    description: "A logical replication slot on the primary, and where its consumer could continue",
   },
 );
 

@@ -181,7 +181,7 @@ export const consumerRoutes = [
     group: "replication",
     summary: "Create a logical replication slot",
     description:
-      "For a consumer that creates none by itself. From PostgreSQL 17 on it is kept when the primary changes.",
+      "For a consumer that does not create its own. From PostgreSQL 17 on it is kept when the primary changes.",
     params: PLACE,
     body: LogicalSlotRequestSchema,
     answers: { 200: t.Array(ConsumerSchema) },

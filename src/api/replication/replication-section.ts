@@ -40,7 +40,7 @@ export const replication = section("replication", {
         delays: t.Optional(delaysOf(DelaySchema)),
         cloneRateMax: t.Optional(cloneRateMax),
       },
-      { ...closed, description: "Who receives WAL from whom" },
+      { ...closed, description: "Replication slots, cascading replication and delayed standbys" },
     ),
   ),
   whileUnset: () => ({}),

@@ -5,14 +5,14 @@ import { orNull } from "../http/schema.ts";
 
 export const slotName = t.String({
   pattern: SLOT_NAME.source,
-  description: "PostgreSQL allows small letters, digits and underscores",
+  description: "PostgreSQL allows lower-case letters, digits and underscores",
   examples: ["nightly_backup"],
 });
 
 export const slotNames = t.Array(slotName, {
   maxItems: SLOTS_MAX,
   description:
-    "Physical replication slots for others than members, such as backup tools. Every member has them, so they are there after a failover",
+    "Physical replication slots for external consumers, such as backup tools. They exist on every member, so they survive a failover",
 });
 
 export const SlotsSchema = t.Array(

@@ -42,7 +42,7 @@ export const slotRoutes = [
     group: "replication",
     summary: "Drop a declared replication slot on every member",
     description:
-      "On a member that is away it is dropped when that member is back. While somebody uses it, it stays.",
+      "A member that is down drops it when it returns. A slot that is in use is kept.",
     params: { name: slotName },
     body: EmptyRequestSchema,
     answers: { 200: SlotsSchema },

@@ -103,7 +103,7 @@ export const policyFields = {
   defaultSeconds: t.Integer({
     minimum: 1,
     maximum: SECONDS_MAX,
-    description: "The duration of a request that names none",
+    description: "The duration if a request gives none",
   }),
   maxSeconds: t.Integer({
     minimum: 1,

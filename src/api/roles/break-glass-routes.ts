@@ -62,7 +62,7 @@ export const breakGlassRoutes = [
   command("DELETE /v1/access/break-glass/:id", {
     scope: "admin",
     group: "break-glass",
-    summary: "End it now",
+    summary: "Revoke the access now",
     description:
       "Each member ends it as soon as it knows; a member that is cut off, when the time expires at the latest.",
     params: GRANT_PARAM,
@@ -85,7 +85,7 @@ export const breakGlassRoutes = [
   command("POST /v1/access/break-glass/:id/extend", {
     scope: "admin",
     group: "break-glass",
-    summary: "Extend the time",
+    summary: "Extend the access",
     description:
       "Up to the policy's maximum. If approvals were required, somebody else must extend it. Expired access stays expired.",
     params: GRANT_PARAM,

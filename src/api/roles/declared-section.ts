@@ -38,7 +38,7 @@ export const declared = section("declared", {
         drift: t.Optional(
           t.Union([t.Literal("correct"), t.Literal("report")], {
             description:
-              "What happens to changes by SQL of what is declared. `correct`: reverted; `report`: kept and reported. Absent: `correct`, but in a cluster that was recovered, was promoted with a loss, or got `report` from a linked site, it stays",
+              "What happens when SQL changes a declared object. `correct`: reverted; `report`: kept and reported. Absent: `correct`, except that the current value is kept in a cluster that was recovered, was promoted with data loss, or received `report` from a linked site",
           }),
         ),
         roles: t.Optional(t.Record(t.String(), RoleRequestSchema, { description: "By the role's name" })),
@@ -48,7 +48,7 @@ export const declared = section("declared", {
       },
       {
         ...closed,
-        description: "Roles and databases. Those that are no longer declared stay on the server as they are",
+        description: "The desired state of roles and databases. Those that are removed from it stay on the server unchanged",
       },
     ),
   ),

@@ -65,7 +65,7 @@ const roleFields = {
       {
         ...closed,
         description:
-          "Set by the first password rotation: the role has two logins, which take turns. If a complete declaration leaves this out, rotation ends and the logins stay on the server",
+          "Set by the first password rotation: the role has two logins, which alternate. If a complete declaration leaves this out, rotation ends and the logins stay on the server",
       },
     ),
   ),
@@ -143,7 +143,7 @@ const LoginsSchema = t.Object(
       state: t.Union([t.Literal("overlapping"), t.Literal("ended")]),
     }),
   },
-  { title: "Logins", description: "The two logins of a role with password rotation, which take turns" },
+  { title: "Logins", description: "The two logins of a role with password rotation, which alternate" },
 );
 
 export const RoleSchema = t.Object(

@@ -35,9 +35,9 @@ export const rotationRoutes = [
   specChange("POST /v1/access/roles/:name/rotation", {
     scope: "access",
     group: "roles",
-    summary: "Change a declared role's password, while the old one still works",
+    summary: "Rotate a declared role's password while the old one keeps working",
     description:
-      "Two logins take turns: app_a and app_b are members of app, and start their sessions as app. The answer names the login for the new password. The old login is locked when its time ends.",
+      "Two logins alternate: app_a and app_b are members of app, and start their sessions as app. The answer names the login for the new password. The old login is locked when its time ends.",
     params: ROLE_PARAM,
     body: RotationRequestSchema,
     answers: { 200: RotatedSchema },
@@ -53,7 +53,7 @@ export const rotationRoutes = [
   specChange("PATCH /v1/access/roles/:name/rotation", {
     scope: "access",
     group: "roles",
-    summary: "Extend or end the time of the old password",
+    summary: "Extend or end the overlap of the old password",
     description:
       "Open sessions continue: PostgreSQL asks for a password only when one starts. Clients of a pooler are disconnected.",
     params: ROLE_PARAM,
@@ -74,7 +74,7 @@ export const rotationRoutes = [
   specChange("DELETE /v1/access/roles/:name/rotation", {
     scope: "access",
     group: "roles",
-    summary: "Stop taking turns between the logins of a role",
+    summary: "Stop alternating between a role's two logins",
     description: "Nothing changes on the server: both logins stay, with their passwords and expiry.",
     params: ROLE_PARAM,
     answers: { 200: RoleSchema },

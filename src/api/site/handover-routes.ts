@@ -36,7 +36,7 @@ export const handoverRoutes = [
   read("GET /v1/site/handover", {
     scope: "operator",
     group: "site",
-    summary: "Ask the other site whether it could take over now",
+    summary: "Check whether the standby cluster could take over now",
     query: { leaveSlots: queryFlag(LEAVE_SLOTS) },
     answers: { 200: HandoverCheckSchema },
     async show({ ports, query }) {
@@ -55,9 +55,9 @@ export const handoverRoutes = [
   operation("POST /v1/site/handover", {
     scope: "operator",
     group: "site",
-    summary: "Have the other site accept writes, and follow it",
+    summary: "Site switchover: swap the roles of the primary and standby clusters",
     description:
-      "On the site that accepts writes. No acknowledged commit is lost. The other site is asked first whether it is ready, and the hook `before-switchover` can refuse. Returns an operation, which ends when the other site accepts writes.",
+      "Send it to the primary cluster. No acknowledged commit is lost. The other site is asked first whether it is ready, and the hook `before-switchover` can refuse. Returns an operation, which ends when the other site accepts writes.",
     query: DRY_RUN,
     body: HandoverRequestSchema,
     price: () => ({ change: "handover" }),

@@ -56,7 +56,7 @@ export const UnlinkedSchema = t.Object(
 export const FollowSiteRequestSchema = t.Object(
   {
     address,
-    token: t.String({ maxLength: 400, description: "From `POST /v1/site/link` on the first site" }),
+    token: t.String({ maxLength: 400, description: "From `POST /v1/site/link` on the primary cluster" }),
   },
   {
     ...closed,
@@ -67,14 +67,14 @@ export const FollowSiteRequestSchema = t.Object(
 
 /** Of the request, and of the question before it. */
 export const LEAVE_SLOTS =
-  "Go on without logical slots of which the other site has no complete copy: they end";
+  "Continue without logical slots that the other site has not fully copied; those slots are lost";
 
 export const HandoverRequestSchema = t.Object(
   {
     interrupt: t.Optional(
       t.Boolean({
         default: false,
-        description: "Go on if transactions outlast the poolers' pause: they fail",
+        description: "Continue if transactions outlast the poolers' pause; those transactions fail",
       }),
     ),
     leaveSlots: t.Optional(t.Boolean({ default: false, description: LEAVE_SLOTS })),
@@ -91,7 +91,7 @@ export const HandoverCheckSchema = t.Object(
       description: "Why it could not now, a clause each. Empty: it can",
     }),
     notices,
-    slots: t.Optional(t.Array(t.String(), { description: "The logical slots that would go on there" })),
+    slots: t.Optional(t.Array(t.String(), { description: "The logical slots that would continue there" })),
     readiness: t.Optional(ReadinessSchema),
     price: t.Optional(PriceSchema),
   },

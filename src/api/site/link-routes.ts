@@ -18,7 +18,7 @@ export const linkRoutes = [
   action("POST /v1/site/link", {
     scope: "admin",
     group: "site",
-    summary: "Create a token with which a second cluster follows this one",
+    summary: "Create a token that links a standby cluster to this one",
     description:
       "The token works once, and replaces an unused one. Whoever has it can copy all data. A cluster has one link, and only one with a primary of its own makes it.",
     body: LinkRequestSchema,
@@ -53,9 +53,9 @@ export const linkRoutes = [
   command("DELETE /v1/site/link", {
     scope: "admin",
     group: "site",
-    summary: "Remove the link to the other site",
+    summary: "Remove the link to the standby cluster",
     description:
-      "Only on the site that accepts writes. The other one receives no more WAL, keeps its data, and loses all rights here. If it comes back with its former primary, it is still told to stop. If it is promoted, both accept writes, and this site warns until `unlinked-site` is confirmed.",
+      "Send it to the primary cluster. The standby cluster receives no more WAL, keeps its data, and loses all rights here. If it comes back with its former primary, it is still told to stop. If it is promoted, both accept writes (split brain), and this site warns until `unlinked-site` is confirmed.",
     answers: { 200: UnlinkedSchema },
     change: async ({ ports, state }) => ({
       kind: "remove-link",
@@ -67,9 +67,9 @@ export const linkRoutes = [
   operation("POST /v1/site/follow", {
     scope: "admin",
     group: "site",
-    summary: "Make this new cluster the second site of another one",
+    summary: "Make this new cluster a standby cluster of another one",
     description:
-      "Instead of `POST /v1/cluster/initialize`. Refused if the cluster has data, or a member could not follow the first site; the token stays valid then. Returns an operation.",
+      "Instead of `POST /v1/cluster/initialize`. Refused if the cluster has data, or a member could not follow the primary cluster; the token stays valid then. Returns an operation.",
     body: FollowSiteRequestSchema,
     change: ({ ports, body, onChange }, operationId) => followSite(ports, body, operationId, onChange),
   }),

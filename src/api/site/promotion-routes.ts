@@ -11,7 +11,7 @@ export const promotionRoutes = [
   read("GET /v1/site/promotion", {
     scope: "operator",
     group: "site",
-    summary: "Show what would be lost if this site got a primary now",
+    summary: "Show the possible data loss of promoting this standby cluster now",
     answers: { 200: PromotionSchema },
     async show({ ports, snapshot, state }) {
       const plan = await planPromotion(ports, snapshot);
@@ -30,7 +30,7 @@ export const promotionRoutes = [
   operation("POST /v1/site/promotion", {
     scope: "operator",
     group: "site",
-    summary: "Stop following, and give this site a primary",
+    summary: "Promote this standby cluster",
     description:
       "Without `acceptLoss` only if this site has the source's shutdown checkpoint as its last record, and no host of the source can accept writes. With it, also on a site that waits for the answer to a handover.",
     body: PromotionRequestSchema,

@@ -54,7 +54,7 @@ export const SourceChangeSchema = t.Object(
   {
     source: t.Optional(SourceSchema),
     anew: t.Optional(
-      t.Boolean({ description: "Follow the source whatever its history is. Every member gets a new copy" }),
+      t.Boolean({ description: "Follow the source even if its history has diverged. Every member is cloned again" }),
     ),
   },
   { ...closed, minProperties: 1, title: "SourceChange", examples: [{ source: SOURCE_EXAMPLE }] },
@@ -74,7 +74,7 @@ export const ReadinessSchema = t.Object(
     }),
     text: t.String({ description: "The result in a sentence" }),
   },
-  { description: "Whether the site that follows has what it would need as the writer" },
+  { description: "Whether the standby cluster is ready to take over" },
 );
 
 export type ReadinessDocument = Static<typeof ReadinessSchema>;
@@ -92,8 +92,8 @@ export const SiteSchema = t.Object(
     ),
     hosts: t.Array(t.String(), { description: "The servers of the source, or of the other site" }),
     source: orNull(t.String({ description: "The primary that this cluster follows" })),
-    head: orNull(t.String({ description: "The member that streams from there" })),
-    isStreaming: orNull(t.Boolean({ description: "The site that follows receives WAL. Null: not known" })),
+    head: orNull(t.String({ description: "The standby leader: the member that streams from the source" })),
+    isStreaming: orNull(t.Boolean({ description: "The standby cluster receives WAL. Null: not known" })),
     lagBytes: orNull(t.Number({ description: "WAL that it has not received. Null: not known" })),
     heardAgoMs: orNull(
       t.Number({ description: "Since the other site, or the source's primary, last answered" }),
@@ -118,7 +118,7 @@ export const PromotionSchema = t.Object(
     expiresAt: orNull(instant),
     readiness: t.Optional(ReadinessSchema),
   },
-  { title: "Promotion", description: "What would happen if this site got a primary now" },
+  { title: "Promotion", description: "What would happen if this standby cluster were promoted now" },
 );
 
 export type PromotionDocument = Static<typeof PromotionSchema>;

@@ -26,7 +26,7 @@ export const sourceRoutes = [
   operation("POST /v1/site/source", {
     scope: "admin",
     group: "site",
-    summary: "Create the PostgreSQL cluster as a copy of a primary elsewhere, and follow that",
+    summary: "Create a standby cluster of a remote primary",
     description:
       "Instead of `POST /v1/cluster/initialize`. Every member that answers tries the source first.",
     body: FollowRequestSchema,
@@ -54,7 +54,7 @@ export const sourceRoutes = [
   command("PATCH /v1/site/source", {
     scope: "admin",
     group: "site",
-    summary: "Change the hosts or the login of the source, or copy it anew",
+    summary: "Change the source's hosts or login, or clone it again",
     body: SourceChangeSchema,
     answers: { 200: SiteSchema },
     async change({ ports, snapshot, state: { following }, body }) {

@@ -58,9 +58,9 @@ export const fullSpecRoutes = [
   read("GET /v1/spec/full", {
     scope: "viewer",
     group: "spec",
-    summary: "Show all that builds the same cluster again",
+    summary: "Show everything needed to rebuild the cluster",
     description:
-      "The spec with the members' tags, how the data was initialized, and whom the cluster follows. Secrets are masked. With a link, the rules for connections are as the writing site has them.",
+      "The spec with the members' tags, how the data was initialized, and the source of a standby cluster. Secrets are masked. With a link, the pg_hba.conf rules are those of the primary cluster.",
     answers: { 200: FullSpecSchema },
     async show({ ports, snapshot, state, caller }) {
       const origin = await originOf(ports, snapshot);

@@ -89,7 +89,7 @@ export const SpecAppliedSchema = t.Object(
     }),
     tried: t.Array(t.Object({ member: t.String(), isGood: t.Boolean(), detail: t.String() }), {
       description:
-        "The members whose PostgreSQL checked the rules for connections. Empty: the rules are the same",
+        "The members whose PostgreSQL checked the pg_hba.conf rules. Empty: the rules are the same",
     }),
   },
   { title: "SpecApplied" },

@@ -56,7 +56,7 @@ export const specRoutes = [
     scope: "viewer",
     group: "spec",
     summary: "Apply a whole spec atomically",
-    description: `A section that is missing stays as it is; a section that is sent replaces all that was set there. Each difference is checked like on its own route, and needs the same scope: ${sectionsByScope.join("; ")}. A site that follows a linked one skips access and declared.`,
+    description: `A section that is missing stays as it is; a section that is sent replaces all that was set there. Each difference is checked like on its own route, and needs the same scope: ${sectionsByScope.join("; ")}. A linked standby cluster skips access and declared.`,
     query: {
       dryRun: queryFlag("Check everything and show the changes, but change nothing"),
       declare: queryFlag(

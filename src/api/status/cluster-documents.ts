@@ -32,7 +32,7 @@ export const ReignSchema = t.Object(
     pendingCohort: orNull(CohortSchema),
     fence: orNull(t.Object({ reason: t.String(), since: instant })),
   },
-  { title: "Reign", description: "The time of one primary" },
+  { title: "Reign", description: "One primary's term of office (an epoch)" },
 );
 
 export const WarningSchema = t.Object(
@@ -54,7 +54,7 @@ export const ScheduledSwitchoverSchema = t.Object(
     askedAt: instant,
     price: t.Optional(PriceSchema),
   },
-  { title: "ScheduledSwitchover", description: "Done once, or given up with a reason; never tried for ever" },
+  { title: "ScheduledSwitchover", description: "Run once, or cancelled with a reason; never retried indefinitely" },
 );
 
 export type ScheduledSwitchoverDocument = Static<typeof ScheduledSwitchoverSchema>;
@@ -155,7 +155,7 @@ export const EmptyUnloggedSchema = t.Boolean({
 
 export const DurabilityChoiceSchema = t.Union([t.Literal("quorum"), t.Literal("async")], {
   description:
-    "For a takeover: what commits wait for afterwards. Left out: as on the server now, if that has standbys; else as the cluster has it",
+    "For a takeover: the replication mode afterwards. Left out: as on the server now, if that has standbys; else as the cluster has it",
 });
 
 export const InitializeRequestSchema = t.Object(
@@ -199,7 +199,7 @@ export const SwitchoverRequestSchema = t.Object(
     interrupt: t.Optional(
       t.Boolean({
         description:
-          "Transactions that outlast the poolers' pause fail, and the switchover goes on. Left out: the switchover fails. Not with `at`",
+          "Transactions that outlast the poolers' pause fail, and the switchover continues. Left out: the switchover fails. Not with `at`",
       }),
     ),
   },

@@ -14,7 +14,7 @@ export function hostRoutes() {
     read("GET /v1/hosts", {
       scope: "viewer",
       group: "cluster",
-      summary: "Show each host's disks, and which members it hears",
+      summary: "Show each host's disks, and which members it can reach",
       description:
         "Each host is asked now, and has a second to answer. Requests within a second get the same answer. It needs no majority.",
       answers: { 200: t.Array(HostSchema) },

@@ -36,13 +36,13 @@ interface CompatibleRead {
 
 const COMPATIBLE_READS: Readonly<Record<string, CompatibleRead>> = {
   "/patroni": {
-    summary: "This member, as existing monitoring reads it",
+    summary: "This member, in Patroni's format",
     schema: t.Object(MEMBER_FIELDS, AS_PATRONI),
     read: (snapshot, { name, version, clock }) =>
       describeForMonitoring(snapshot, name, version, clock.wallMs()),
   },
   "/cluster": {
-    summary: "All members, as existing monitoring reads them",
+    summary: "All members, in Patroni's format",
     schema: t.Object({ scope: t.String(), members: t.Array(t.Object({}, AS_PATRONI)) }, AS_PATRONI),
     read: describeClusterForMonitoring,
   },
@@ -52,7 +52,7 @@ const COMPATIBLE_READS: Readonly<Record<string, CompatibleRead>> = {
     read: describeConfigForMonitoring,
   },
   "/history": {
-    summary: "Timelines that were left, as existing monitoring reads them",
+    summary: "The timeline history, in Patroni's format",
     schema: t.Array(
       t.Array(t.Union([t.Number(), t.String()]), { description: "Timeline, last position, reason" }),
     ),

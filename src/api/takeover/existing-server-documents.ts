@@ -52,14 +52,14 @@ export const ExistingServerSchema = t.Object(
         description: "The WAL file that its archive refuses; null: it takes all, or there is none",
       }),
     ),
-    kept: t.Array(t.Object(setting), { description: "Settings that go on as they are" }),
+    kept: t.Array(t.Object(setting), { description: "Settings that are kept unchanged" }),
     replaced: t.Array(t.Object({ ...setting, by: t.String() }), {
       description: "Settings that guacamole sets itself; `by`: what decides them then",
     }),
     others: t.Array(t.String(), { description: "What becomes of the other members" }),
     changes,
     warnings: t.Array(t.String(), { description: "What to know beforehand" }),
-    toDo: t.Array(t.String(), { description: "What is left to do by hand" }),
+    toDo: t.Array(t.String(), { description: "What is left to do manually" }),
     obstacles: t.Array(t.String(), { description: "Why it cannot be taken over as it is; empty: it can" }),
   },
   { title: "ExistingServer" },
@@ -70,7 +70,7 @@ export type ExistingServerDocument = Static<typeof ExistingServerSchema>;
 export const TakeoverCompletionSchema = t.Object(
   {
     changes,
-    warnings: t.Array(t.String(), { description: "What guacamole cannot mend by itself" }),
+    warnings: t.Array(t.String(), { description: "What guacamole cannot fix automatically" }),
     obstacles: t.Array(t.String(), { description: "What is in the way, or stays undone; empty: nothing" }),
   },
   { title: "TakeoverCompletion" },

@@ -32,7 +32,7 @@ export const takeoverCompletionRoutes = [
     group: "cluster",
     summary: "Complete the takeover of this cluster's PostgreSQL",
     description:
-      "Restarts nothing, and can be repeated. `changes` are those that a second look confirms; `obstacles` is what stays undone.",
+      "Restarts nothing, and can be repeated. `changes` are those that a second check confirms; `obstacles` is what stays undone.",
     body: EmptyRequestSchema,
     answers: { 200: TakeoverCompletionSchema },
     takesKey: false,

@@ -24,9 +24,9 @@ const OTHER_MAJOR =
 /** `guacamole backup` */
 export function backupCommand(ports: CliPorts) {
   return new Command("backup")
-    .summary("make and list backups of PostgreSQL's data")
+    .summary("backups, WAL archiving and restore tests")
     .description(
-      "Makes backups with the tool that each host's guacamole.toml names: pg_basebackup ('backup-dir' under [postgres]), or pgBackRest ([backup]).",
+      "Takes and lists base backups, and configures WAL archiving, schedules, retention and restore tests. Each host's guacamole.toml selects the tool: pg_basebackup ('backup-dir' under [postgres]) or pgBackRest ([backup]).",
     )
     .addCommand(createCommand(ports), { isDefault: true })
     .addCommand(listCommand(ports))
@@ -39,18 +39,18 @@ export function backupCommand(ports: CliPorts) {
 
 function createCommand(ports: CliPorts) {
   return clientCommand("create")
-    .summary("make a backup, and check it")
+    .summary("take a base backup and verify it")
     .description(
-      "Makes a backup. pg_basebackup copies a standby, and pg_verifybackup checks every file. pgBackRest copies the primary.",
+      "Takes a base backup. pg_basebackup copies a standby, and pg_verifybackup verifies every file. pgBackRest copies the primary.",
     )
-    .option("--member <member>", "the member whose PostgreSQL is copied (default: one that fits the tool)")
+    .option("--member <member>", "the member to back up (default: one that suits the tool)")
     .addOption(
       new Option(
         "--type <type>",
-        "how much pgBackRest copies; pg_basebackup copies all (default: full)",
+        "the backup type for pgBackRest; pg_basebackup always takes a full backup (default: full)",
       ).choices(BACKUP_TYPES),
     )
-    .option("--no-wait", "return once it has begun")
+    .option("--no-wait", "return once it has started")
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole backup create\n  guacamole backup create --type incremental\n  guacamole backup create --member m3 --no-wait",
@@ -97,8 +97,8 @@ async function untilMade(
 
 function listCommand(ports: CliPorts) {
   return clientCommand("list")
-    .summary("list backups, and from when to when everything can be restored")
-    .description("Lists backups, and from when to when everything can be restored.")
+    .summary("list backups and the recovery window for PITR")
+    .description("Lists backups and the recovery window: the period to which point-in-time recovery (PITR) is possible.")
     .addHelpText("after", "\nExample:\n  guacamole backup list")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/backups"), renderBackups));
 }

@@ -38,11 +38,11 @@ export function heldBackups({ backups }: ExpiryDocument): ExpiryDocument["backup
 /** `guacamole backup expire` */
 export function expireCommand(ports: CliPorts) {
   return clientCommand("expire")
-    .summary("remove old backups and WAL now, or show what would go")
+    .summary("remove expired backups and WAL now, or show what would be removed")
     .description(
-      "Removes the backups and the WAL that the retention does not need, and shows why the others stay. guacamole does the same by itself, but waits a day after a spec has set or shortened the retention.",
+      "Removes the backups and WAL that the retention policy does not need, and shows why the others are kept. guacamole also does this automatically, but waits one day after a spec has set or shortened the retention.",
     )
-    .option("--dry-run", "remove nothing")
+    .option("--dry-run", "only show what would be removed")
     .addHelpText("after", "\nExamples:\n  guacamole backup expire --dry-run\n  guacamole backup expire")
     .action(async (options) => {
       const client = await openClient(ports, options);

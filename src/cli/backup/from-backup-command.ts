@@ -19,32 +19,32 @@ const AGAIN = "Run the same command again.";
 /** `guacamole recover from-backup` */
 export function fromBackupCommand(ports: CliPorts) {
   return clientCommand("from-backup")
-    .summary("make a new cluster from a backup, after the loss of all hosts")
+    .summary("rebuild the cluster from a backup after the loss of all hosts")
     .description(
-      "Makes this host the primary of a new cluster, with the data, the spec, the tokens and the CA of a backup. guacamole must run here, without a cluster and without PostgreSQL's data, and its guacamole.toml must say where the backups are. Prints the commands with which other hosts join. After Ctrl-C or a crash, run it again.",
+      "Disaster recovery: makes this host the primary of a new cluster, with the data, spec, tokens and CA from a backup. guacamole must be running here, with no cluster and no PostgreSQL data, and its guacamole.toml must give the location of the backups. Prints the commands that join the other hosts. After Ctrl-C or a crash, run it again.",
     )
-    .requiredOption("--key <file>", "the file of 'guacamole backup key create'; - for standard input")
+    .requiredOption("--key <file>", "the key file from 'guacamole backup key create'; - for standard input")
     .option("--backup <name>", "the backup (default: the newest that ended before the target)")
     .option(
       "--to <time>",
       "recover to this time, UTC unless it names a zone (default: the end of the archive)",
     )
-    .option("--timeline <number>", "follow this timeline (default: the newest of the archive)", parseTimeline)
+    .option("--timeline <number>", "recover along this timeline (default: the newest in the archive)", parseTimeline)
     .option(
       "--archive-dir <directory>",
-      "read the archive from this directory (default: as the spec in the backup says)",
+      "read the archive from this directory (default: from the spec in the backup)",
     )
-    .option("--restore-command <command>", "fetch WAL with this command (default: the spec's in the backup)")
+    .option("--restore-command <command>", "fetch WAL with this command (default: from the spec in the backup)")
     .option(
       "--drill",
-      "practise beside the living cluster: the new one never archives, backs up or removes anything",
+      "a disaster recovery drill beside the live cluster: the new one never archives, backs up or removes anything",
     )
-    .option("--confirm", "this is no drill: members of the lost cluster that come back are told to stop")
-    .option("--skip-verify", "take a backup of pg_basebackup even if its files are damaged")
-    .option("--accept-shorter", "go on if the archive has a gap, or ends before the target")
+    .option("--confirm", "a real recovery, not a drill: members of the lost cluster that come back are told to stop")
+    .option("--skip-verify", "use a backup from pg_basebackup even if its files are damaged")
+    .option("--accept-shorter", "continue if the archive has a gap or ends before the target")
     .option(
       "--ignore-address <host:port...>",
-      "a former member's address at which something else answers now",
+      "ignore this address of a former member, because something else now answers there",
     )
     .addHelpText(
       "after",

@@ -26,9 +26,9 @@ interface KeyUse {
 /** `guacamole backup key` */
 export function keyCommand(ports: CliPorts) {
   return new Command("key")
-    .summary("keys for the cluster state in backups")
+    .summary("manage the keys that encrypt the cluster state in backups")
     .description(
-      "With a key, each backup has the cluster state, encrypted: spec, tokens and CA. 'guacamole recover from-backup' needs it after the loss of all hosts.",
+      "When a key is set, each backup includes the encrypted cluster state: spec, tokens and CA. 'guacamole recover from-backup' needs the key after the loss of all hosts.",
     )
     .addCommand(createCommand(ports))
     .addCommand(listCommand(ports))
@@ -38,12 +38,12 @@ export function keyCommand(ports: CliPorts) {
 
 function createCommand(ports: CliPorts) {
   return clientCommand("create")
-    .summary("create a key, and encrypt later backups' state for it")
+    .summary("create a key, and encrypt the cluster state in future backups for it")
     .description(
-      "Writes a new secret key to a file, and adds its public key to the spec. The cluster never gets the secret key. Keys that the spec has stay.",
+      "Writes a new secret key to a file and adds its public key to the spec. The cluster never receives the secret key. Keys that are already in the spec are kept.",
     )
     .argument("<file>", "the file to write; it must not exist, and only its owner can read it")
-    .option("--public-key-file <file>", "ask no cluster, and write the public key to this file, for a spec")
+    .option("--public-key-file <file>", "do not contact a cluster; write the public key to this file, for use in a spec")
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole backup key create orders.key\n  guacamole backup key create orders.key --public-key-file orders.pub",
@@ -88,17 +88,17 @@ function createCommand(ports: CliPorts) {
 
 function listCommand(ports: CliPorts) {
   return clientCommand("list")
-    .summary("list keys, and the backups that each opens")
-    .description("Lists the keys of the spec, and former keys that existing backups still need.")
+    .summary("list keys and the backups that each one decrypts")
+    .description("Lists the keys in the spec, and removed keys that existing backups still need.")
     .addHelpText("after", "\nExample:\n  guacamole backup key list")
     .action((options) => askAndPrint(ports, options, readUse, renderUse));
 }
 
 function checkCommand(ports: CliPorts) {
   return clientCommand("check")
-    .summary("check that a key file fits the newest backup")
+    .summary("check that a key file matches the newest backup")
     .description(
-      "Checks that a key file is intact, and that the newest backup has the cluster state for its key. The file is not sent anywhere. Exit code 5 means that it does not fit.",
+      "Checks that a key file is intact, and that the cluster state in the newest backup is encrypted for its key. The file is not sent anywhere. Exit code 5 means that the key does not match.",
     )
     .argument("<file>", "the key file; - for standard input")
     .addHelpText("after", "\nExample:\n  guacamole backup key check orders.key")
@@ -119,9 +119,9 @@ function checkCommand(ports: CliPorts) {
 
 function removeCommand(ports: CliPorts) {
   return clientCommand("remove")
-    .summary("encrypt no further backup's state for a key")
+    .summary("stop using a key for future backups")
     .description(
-      "Removes a public key from the spec. The backups that exist do not change: the key still opens them.",
+      "Removes a public key from the spec. Existing backups are not changed, and the key still decrypts them.",
     )
     .argument("<id>", "the key's id, as 'guacamole backup key list' shows it")
     .option(...YES_TO_ENDS)

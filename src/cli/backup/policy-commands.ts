@@ -20,31 +20,31 @@ const ARCHIVE_DEADLINE_MS = 2 * TRIAL_DEADLINE_MS;
 
 export function setPolicyCommand(ports: CliPorts) {
   return clientCommand("set")
-    .summary("set where WAL is archived, when backups are made and rehearsed, and how long they are kept")
+    .summary("configure WAL archiving, backup schedules, restore tests and retention")
     .description(
-      `Changes the settings that are named; '${OFF}' takes one out. A schedule is a line as in crontab (minute, hour, day, month, weekday), or an interval such as 'every 6h'. Without any backup, the first one begins at once.`,
+      `Changes the given settings; '${OFF}' removes one. A schedule is a crontab expression (minute, hour, day, month, weekday) or an interval such as 'every 6h'. If there is no backup yet, the first one starts immediately.`,
     )
     .addOption(
       new Option(
         "--archive-dir <directory>",
-        "archive WAL into this directory, which every host has",
+        "archive WAL to this directory, which must exist on every host",
       ).conflicts("archiveStanza"),
     )
-    .option("--archive-stanza <name>", "archive WAL into this stanza of pgBackRest")
-    .option("--full <schedule>", "when a full backup is made")
-    .option("--differential <schedule>", "when the changes since the last full backup are saved (pgBackRest)")
-    .option("--incremental <schedule>", "when the changes since the last backup are saved (pgBackRest)")
-    .option("--rehearse <schedule>", "when the newest backup is restored for a test")
-    .option("--time-zone <zone>", "of these schedules, such as Europe/Berlin (default: UTC)")
+    .option("--archive-stanza <name>", "archive WAL to this pgBackRest stanza")
+    .option("--full <schedule>", "schedule for full backups")
+    .option("--differential <schedule>", "schedule for differential backups: changes since the last full backup (pgBackRest)")
+    .option("--incremental <schedule>", "schedule for incremental backups: changes since the last backup (pgBackRest)")
+    .option("--rehearse <schedule>", "schedule for restore tests of the newest backup")
+    .option("--time-zone <zone>", "time zone of the schedules, such as Europe/Berlin (default: UTC)")
     .option(
       "--keep <duration>",
-      "every moment of this time stays restorable; older backups and WAL are REMOVED",
+      "recovery window to keep for PITR; older backups and WAL are REMOVED",
     )
-    .option("--keep-full <count>", "so many full backups stay; older backups and WAL are REMOVED", (text) =>
+    .option("--keep-full <count>", "number of full backups to keep; older backups and WAL are REMOVED", (text) =>
       text === OFF ? OFF : numberFromOne(text),
     )
     .addOption(
-      new Option("--clone-from <source>", "what a new standby is copied from (default: primary)").choices([
+      new Option("--clone-from <source>", "where a new standby is cloned from (default: primary)").choices([
         "backup",
         "primary",
         OFF,
@@ -159,8 +159,8 @@ function changed<Fields extends object>(
 
 export function showPolicyCommand(ports: CliPorts) {
   return clientCommand("show")
-    .summary("show schedule and retention, and the last backup and rehearsal")
-    .description("Shows the schedule and the retention, and how the last backup and the last rehearsal went.")
+    .summary("show the schedule, the retention, and the last backup and restore test")
+    .description("Shows the schedule, the retention policy, and the results of the last backup and the last restore test (rehearsal).")
     .addHelpText("after", "\nExample:\n  guacamole backup show")
     .action(async (options) => {
       const policy = await readPolicy(await openClient(ports, options));

@@ -8,13 +8,13 @@ const BEGIN_DEADLINE_MS = 120_000;
 /** `guacamole backup rehearse` */
 export function rehearseCommand(ports: CliPorts) {
   return clientCommand("rehearse")
-    .summary("restore the newest backup for a test, check it, and remove the copy")
+    .summary("restore test: restore the newest backup to a temporary copy and verify it")
     .description(
-      "Recovers a copy of the newest backup to a new restore point, on a standby's host. It checks files, pages, tables and indexes, runs the queries of backups.rehearsal.checks in the spec, and removes the copy. The cluster's data does not change.",
+      "Runs a restore test (rehearsal). It recovers a copy of the newest backup to a new restore point on a standby's host, verifies files, pages, tables and indexes, runs the queries in backups.rehearsal.checks of the spec, and removes the copy. The cluster's data does not change.",
     )
-    .option("--member <member>", "the member on whose host the copy is made (default: a standby)")
-    .option("--backup <name>", "as 'guacamole backup list' names it (default: the newest)")
-    .option("--no-wait", "return once it has begun")
+    .option("--member <member>", "the member whose host runs the test (default: a standby)")
+    .option("--backup <name>", "the backup's name in 'guacamole backup list' (default: the newest)")
+    .option("--no-wait", "return once it has started")
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole backup rehearse\n  guacamole backup rehearse --member m3 --no-wait",

@@ -19,9 +19,9 @@ const SILENCE_MS_MAX = 60_000;
 /** `guacamole restore` */
 export function restoreCommand(ports: CliPorts) {
   return new Command("restore")
-    .summary("bring PostgreSQL's data back to an earlier time")
+    .summary("point-in-time recovery (PITR) from a backup")
     .description(
-      "Brings PostgreSQL's data back to an earlier time, from a base backup and the WAL archive. The cluster, its members and settings stay.",
+      "Point-in-time recovery (PITR): restores PostgreSQL's data to an earlier time, from a base backup and the WAL archive. The cluster keeps its members and settings.",
     )
     .addCommand(beginCommand(ports), { isDefault: true })
     .addCommand(adoptCommand(ports))
@@ -31,28 +31,28 @@ export function restoreCommand(ports: CliPorts) {
 
 function beginCommand(ports: CliPorts) {
   return clientCommand("begin")
-    .summary("restore a backup, and make it the cluster's data")
+    .summary("restore the cluster to a time, WAL position or restore point")
     .description(
-      "Recovers a backup beside the data of one standby, and shows where recovery ended. Until then the cluster works as before. Then that member becomes primary, and the others are cloned from it: ALL THAT WAS WRITTEN AFTER THE TARGET IS LOST. The standby's data from before is kept until 'guacamole restore forget'.",
+      "Recovers a backup into a separate directory on one standby, and shows where recovery ended. Up to that point the cluster keeps serving. That member then becomes primary, and the others are cloned from it: EVERYTHING WRITTEN AFTER THE TARGET IS LOST. The standby's previous data is kept until 'guacamole restore forget'.",
     )
-    .option("--to <time>", "go back to this time: '2027-01-31 14:03', UTC unless it names a zone")
-    .option("--to-lsn <lsn>", "go back to this WAL position")
-    .option("--to-name <name>", "go back to this restore point")
-    .option("--latest", "restore all that the archive has")
+    .option("--to <time>", "recover to this time: '2027-01-31 14:03', UTC unless it names a zone")
+    .option("--to-lsn <lsn>", "recover to this WAL position")
+    .option("--to-name <name>", "recover to this restore point")
+    .option("--latest", "recover to the end of the archive")
     .option(
       "--timeline <number>",
-      "follow this timeline (default: the cluster's at the target time, or else the present one)",
+      "recover along this timeline (default: the cluster's at the target time, or else the current one)",
       parseTimeline,
     )
-    .option("--skip-verify", "take a backup even if it is damaged, or a rehearsal has failed")
-    .option("--accept-shorter", "go on if the WAL ends before the target, or its end is not known")
+    .option("--skip-verify", "use a backup even if it is damaged or has failed a restore test")
+    .option("--accept-shorter", "continue if the WAL ends before the target, or its end is unknown")
     .option(
       "--from <directory>",
       "the base backup, on the standby's host (default: guacamole chooses one of its own)",
     )
-    .option("--command <command>", "a command that brings a base backup to the directory %p")
+    .option("--command <command>", "a command that fetches a base backup into the directory %p")
     .option("--member <member>", "the standby to restore first (default: guacamole chooses)")
-    .option("--only-recover", "stop once the backup is recovered, and change nothing")
+    .option("--only-recover", "stop once the backup is recovered, and leave the cluster unchanged")
     .option(...YES)
     .addHelpText(
       "after",
@@ -78,9 +78,9 @@ function beginCommand(ports: CliPorts) {
 
 function adoptCommand(ports: CliPorts) {
   return clientCommand("adopt")
-    .summary("make a member's restored data the cluster's")
+    .summary("switch the cluster to a member's restored data")
     .description(
-      "Makes data that a member has restored the cluster's: after 'restore begin --only-recover', or after somebody has restored a backup in the member's data directory. That member becomes primary, and the others are cloned from it, whatever data they have: ALL THAT WAS WRITTEN SINCE IS LOST.",
+      "Switches the cluster to the data that a member has restored: after 'restore begin --only-recover', or after a backup was restored manually into the member's data directory. That member becomes primary, and the others are cloned from it, whatever data they have: EVERYTHING WRITTEN SINCE IS LOST.",
     )
     .argument("<member>", "name of the member")
     .option(...YES)
@@ -136,15 +136,15 @@ function printRecovered(ports: CliPorts, { member, reached, timeline, missing }:
 
 function listCommand(ports: CliPorts) {
   return clientCommand("status")
-    .summary("show restores, and the data that they have kept")
-    .description("Shows the restore of each member, where it ended, and where the data from before is kept.")
+    .summary("show restores and the previous data that they have kept")
+    .description("Shows each member's restore, where recovery ended, and where the previous data is kept.")
     .addHelpText("after", "\nExample:\n  guacamole restore status")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/restore"), renderRestores));
 }
 
 function forgetCommand(ports: CliPorts) {
   return clientCommand("forget")
-    .summary("remove the data from before a restore")
+    .summary("remove the previous data that a restore has kept")
     .description(
       "Removes the data that a member had before a restore, or data that was recovered and not used.",
     )

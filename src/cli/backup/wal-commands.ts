@@ -3,15 +3,15 @@ import { Command } from "@commander-js/extra-typings";
 /** `guacamole wal`, for the help and the completion. `main/backup/wal-command.ts` runs the two commands, before any of this is loaded. */
 export function walCommand() {
   return new Command("wal")
-    .summary("copy a WAL file into a directory, or out of it; PostgreSQL runs this")
+    .summary("archive or fetch a WAL file; PostgreSQL runs this")
     .description(
-      "The archive_command and the restore_command that 'guacamole backup set --archive-dir' sets. They need no configuration and no member.",
+      "The archive_command and restore_command that 'guacamole backup set --archive-dir' configures. They need no configuration file and no running member.",
     )
     .addCommand(
       new Command("archive")
-        .summary("put a WAL file into an archive, whole and synced")
+        .summary("copy a WAL file to an archive, complete and synced to disk")
         .description(
-          "Copies a file into the directory, which must exist. Exit code 0: it is there, also after a power cut. 1: it is not. A file with the same contents counts as archived, an incomplete copy is replaced, and other contents are never overwritten.",
+          "Copies a file into the directory, which must exist. Exit code 0: the file is archived and survives a power failure. 1: it is not archived. An existing file with the same contents counts as archived, an incomplete copy is replaced, and a file with different contents is never overwritten.",
         )
         .argument("<file>", "the WAL file: %p")
         .argument("<directory>", "the archive")
@@ -24,11 +24,11 @@ export function walCommand() {
       new Command("fetch")
         .summary("copy a WAL file out of an archive")
         .description(
-          "Exit code 0: the file is copied. 1: the archive lacks it. 200: the archive cannot be read, or the copy cannot be written; that fails a recovery, which would otherwise end early. A standby's own fetch gets 1 then, and tries again.",
+          "Copies a file out of the archive. Exit code 0: the file was copied. 1: it is not in the archive. 200: the archive cannot be read or the copy cannot be written; this fails a recovery, which would otherwise end early. A standby's own fetch gets 1 in that case, and retries.",
         )
         .argument("<directory>", "the archive")
         .argument("<name>", "the name of the WAL file: %f")
-        .argument("<file>", "where the copy goes: %p")
+        .argument("<file>", "the destination: %p")
         .addHelpText(
           "after",
           "\nExample:\n  guacamole wal fetch /backup/wal 000000010000000000000007 /tmp/segment",

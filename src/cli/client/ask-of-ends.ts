@@ -9,13 +9,13 @@ import { warnFirst } from "./warn-first.ts";
 /** For a command that can put a role out of the poolers, and has no other use for `--yes`. */
 export const YES_TO_PUTTING_OUT = [
   "--yes",
-  "do not ask on a terminal before this puts a role out of the poolers",
+  "do not ask on a terminal before this locks a role out of the poolers",
 ] as const;
 
 /** For a command that has no other use for `--yes`. */
 export const YES_TO_ENDS = [
   "--yes",
-  "do not ask on a terminal before this ends a protection of the data",
+  "do not ask on a terminal before this turns off a data protection, such as archiving",
 ] as const;
 
 /** Undefined: nobody is asked. `--yes` may be meant for something else, so it confirms nothing, and the warning stays. */

@@ -7,7 +7,7 @@ const THINK_MS = 5_000;
 /** The option of every command that calls `warnFirst`. */
 export const YES = [
   "--yes",
-  "start at once: on a terminal you otherwise have five seconds to cancel",
+  "start immediately: on a terminal you otherwise have five seconds to cancel",
 ] as const;
 
 /**

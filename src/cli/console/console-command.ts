@@ -7,14 +7,14 @@ import type { CliPorts } from "../client/ports.ts";
 /** `guacamole console` */
 export function consoleCommand(ports: CliPorts) {
   return clientCommand("console")
-    .summary("print a link that signs in to the web console")
+    .summary("print a sign-in link for the web console")
     .description(
-      "Prints a link to the web console of the member that answers. It signs in once, within five minutes, also without a majority. The session has your rights, at most those of the scope operator, and lasts up to 12 hours.",
+      "Prints a link to the web console of the member that answers. The link works once, within five minutes, even without a quorum. The session has your permissions, up to the operator scope, and lasts at most 12 hours.",
     )
-    .option("--read-only", "the session may only read")
+    .option("--read-only", "make the session read-only")
     .option("--address <host:port>", "the address for the link, such as that of an SSH tunnel", hostAndPort)
     .addOption(
-      new Option("--sign-out-all", "end all sessions and links on all members (scope admin)").conflicts([
+      new Option("--sign-out-all", "end all sessions and links on all members (needs the admin scope)").conflicts([
         "readOnly",
         "address",
       ]),

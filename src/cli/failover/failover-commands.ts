@@ -21,9 +21,9 @@ export function historyCommand(ports: CliPorts) {
       printResult(ports, options.output, failovers, (all) => renderFailovers(all, widthMax));
     });
   const show = clientCommand("show")
-    .summary("show one of them as a timeline, with its evidence")
+    .summary("show the phases and the evidence of one failover or switchover")
     .description(
-      "Shows one failover or switchover as a timeline: the evidence, the time of each phase, how far each standby was, and why the others were not chosen.",
+      "Shows one failover or switchover in detail: the evidence, the duration of each phase, each standby's WAL position, and why the other standbys were not chosen.",
     )
     .argument("<number>", "its number in 'guacamole history list'")
     .addHelpText("after", "\nExample:\n  guacamole history show 3")
@@ -35,7 +35,7 @@ export function historyCommand(ports: CliPorts) {
   return new Command("history")
     .summary("list failovers and switchovers, with their phases")
     .description(
-      "Shows failovers and switchovers: why they happened, the evidence, and the time of each phase.",
+      "Shows failovers and switchovers: their cause, the evidence, and the duration of each phase.",
     )
     .addCommand(list, { isDefault: true })
     .addCommand(show);
@@ -44,9 +44,9 @@ export function historyCommand(ports: CliPorts) {
 /** `guacamole explain` */
 export function explainCommand(ports: CliPorts) {
   return clientCommand("explain")
-    .summary("show what prevents a failover now, or what would happen if members were lost")
+    .summary("show what blocks a failover, or predict the effect of losing members")
     .description(
-      "Shows the state of the cluster with its reasons, or predicts the loss of hosts: whether a failover would happen, to which member, how fast, and what might be lost. If no failover is possible, it says why and what to do.",
+      "Explains the state of the cluster, or predicts the effect of losing hosts: whether a failover would happen, to which member, the downtime (RTO), and the possible data loss (RPO). If no failover is possible, it says why and what to do.",
     )
     .option("--if <words>", "the loss to predict: 'm1,m2 lost' or 'zone=a lost'")
     .option("--lost <members>", "the lost members: m1,m2")
@@ -103,15 +103,15 @@ function zoneOf(part: string): string {
 /** `guacamole failover` */
 export function failoverCommand(ports: CliPorts) {
   return clientCommand("failover")
-    .summary("replace the primary by hand")
+    .summary("manual failover: replace a failed primary")
     .description(
-      "Replaces a primary that does not work. If it works, use 'guacamole switchover'. No acknowledged commit is lost. If that is impossible, --accept-loss shows which commits would be lost, and continues without them.",
+      "Replaces a failed primary. For a healthy primary, use 'guacamole switchover'. No acknowledged commit is lost. If a failover without data loss is impossible, --accept-loss shows which commits would be lost, and continues without them.",
     )
     .argument("[member]", "the member to prefer, the same as --to")
     .option("--to <member>", "prefer this member, if it has every acknowledged commit")
     .option(
       "--accept-loss [token]",
-      "accept lost commits: asks on a terminal, or takes the token from 'guacamole explain'",
+      "accept data loss: asks on a terminal, or takes the token from 'guacamole explain'",
     )
     .option(...YES)
     .addHelpText(

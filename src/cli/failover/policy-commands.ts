@@ -20,16 +20,16 @@ import { renderTags } from "../members/render-members.ts";
 export function topologyCommand(ports: CliPorts) {
   // The group has no options, because it would take those of its subcommands.
   return new Command("topology")
-    .summary("show and change replication, durability and failover settings")
-    .description("Shows and changes how many standbys a commit waits for, and when a failover happens.")
+    .summary("replication mode, synchronous standbys, cascading replication and failover settings")
+    .description("Shows and changes the replication mode (durability), the synchronous standbys, cascading and delayed standbys, and when a failover happens.")
     .addCommand(showCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports));
 }
 
 function showCommand(ports: CliPorts) {
   return clientCommand("show")
-    .summary("show the topology and its settings")
-    .description("Shows which standby follows which server, and all settings with their defaults.")
+    .summary("show the replication topology and its settings")
+    .description("Shows which server each standby streams from, and all settings with their defaults.")
     .addHelpText("after", "\nExample:\n  guacamole topology show --output yaml")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/topology"), renderTopology));
 }
@@ -37,17 +37,17 @@ function showCommand(ports: CliPorts) {
 /** `set` with its options, whose types `changeOf` uses. */
 function setOptions() {
   return clientCommand("set")
-    .summary("change settings")
+    .summary("change the replication mode, the topology and failover settings")
     .description(
-      "Changes durability and failover settings. The options that are given change, the rest stays. With 'quorum' no acknowledged commit is lost. With 'async' a failover can lose the latest commits.",
+      "Changes the replication mode (durability) and failover settings. Only the given options change. With 'quorum' a failover loses no acknowledged commit. With 'async' it can lose the latest commits.",
     )
     .addOption(
-      new Option("--durability <mode>", "quorum: commits wait for standbys; async: they do not").choices([
+      new Option("--durability <mode>", "replication mode: with quorum, commits wait for synchronous standbys; with async they do not").choices([
         "quorum",
         "async",
       ] as const),
     )
-    .option("--synchronous-standbys <k>", "quorum: how many standbys must have a commit", whole)
+    .option("--synchronous-standbys <k>", "quorum: the number of standbys that must acknowledge each commit", whole)
     .addOption(
       new Option(
         "--on-quorum-loss <policy>",
@@ -57,19 +57,19 @@ function setOptions() {
     .addOption(
       new Option(
         "--stale-reads <policy>",
-        "quorum: allow or refuse reads on a primary that is cut off",
+        "quorum: allow or refuse reads on a primary that is isolated by a network partition",
       ).choices(["allow", "refuse"] as const),
     )
     .addOption(
-      yesOrNo("--across-zones <yes|no>", "quorum: prefer standbys in other zones than the primary's"),
+      yesOrNo("--across-zones <yes|no>", "quorum: prefer synchronous standbys outside the primary's zone"),
     )
-    .option("--preferred-zone <zone>", "the zone in which the primary should be; '' removes it")
+    .option("--preferred-zone <zone>", "the zone in which the primary should run; '' removes it")
     .option(
       "--return-after <duration>",
-      "the primary returns to that zone once a member there has been healthy for so long: 5m; or never",
+      "automatic failback to that zone once a member there has been healthy for this long: 5m; or never",
       returnAfter,
     )
-    .option("--max-lag <size>", "async: a standby that is further behind is not promoted: 16MB, 1GB", bytes)
+    .option("--max-lag <size>", "async: do not promote a standby that lags by more than this: 16MB, 1GB", bytes)
     .addOption(
       new Option("--on-crash <policy>", "when PostgreSQL crashes: restart it, or fail over").choices([
         "auto",
@@ -84,53 +84,53 @@ function setOptions() {
     )
     .option(
       "--calm <duration>",
-      "for this long after a failover, wait twice as long before the next one",
+      "for this long after a failover, wait twice as long for an unresponsive host",
       milliseconds,
     )
     .option(
       "--crash-loop-count <n>",
-      "stop failing over after this many primaries have crashed in a row",
+      "once this many primaries have crashed in a row, delay each further failover, by 5 minutes at most",
       whole,
     )
     .option(
       "--crash-loop <duration>",
-      "a primary that crashes within this time counts for --crash-loop-count",
+      "a primary that crashes within this time of its promotion counts for --crash-loop-count",
       milliseconds,
     )
     .option(
       "--patience <duration>",
-      "how long a silent host, disk or network is waited for, from 1s to 1m; a crash is acted on at once",
+      "heartbeat timeout: how long to wait for an unresponsive host, disk or network, from 1s to 1m; a crash is handled immediately",
       patience,
     )
     .option(
       "--disk-stall <duration>",
-      "a disk that needs longer for a small sync is considered stalled; by default the patience",
+      "treat a disk as stalled if a small sync takes longer than this (default: the patience)",
       milliseconds,
     )
     .addOption(
       new Option(
         "--timing <profile>",
-        "fixed times instead of the patience: with lan a pause of 1 s causes a failover",
+        "a fixed timing profile instead of the patience: with lan, a pause of 1 s causes a failover",
       ).choices(["lan-fast", "lan", "wan"] as const),
     )
     .option(
       "--lease <duration>",
-      "async: how long a primary runs without contact to the Raft leader; at least twice the suspicion that 'guacamole topology show' prints",
+      "async: how long a primary runs without contact to the Raft leader before it is fenced; at least twice the suspicion time in 'guacamole topology show'",
       milliseconds,
     )
     .option(
       "--upstream <standby=upstream>",
-      "which server a standby follows: a member's name, nearest (in its zone) or primary; can be repeated",
+      "cascading replication: the server that a standby streams from, as a member's name, nearest (in its zone) or primary; can be repeated",
       upstream,
     )
     .option(
       "--apply-delay <standby=duration>",
-      "replay WAL late on a standby, so that deleted data is still there: m4=4h; m4=0 ends it; can be repeated",
+      "delayed standby: replay WAL this much later, so that deleted data can be recovered: m4=4h; m4=0 removes the delay; can be repeated",
       applyDelay,
     )
     .option(
       "--clone-rate-max <size>",
-      "how much a second a clone copies at most, to spare the network: 50MB; 0 for no limit",
+      "the maximum transfer rate of a clone, per second: 50MB; 0 for no limit",
       bytes,
     )
     .addOption(
@@ -142,7 +142,7 @@ function setOptions() {
     .option("--yes", "do not ask for confirmation")
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole topology set --synchronous-standbys 2\n  guacamole topology set --on-quorum-loss degrade\n  guacamole topology set --durability async --max-lag 16MB\n  guacamole topology set --patience 15s\n  guacamole topology set --on-crash restart --restart-max 20s\n  guacamole topology set --crash-loop-count 3 --crash-loop 10s\n  guacamole topology set --preferred-zone a --return-after 5m\n  guacamole topology set --upstream m4=m3 --upstream m5=nearest\n  guacamole topology set --apply-delay m4=4h\n\nDurations: 500ms, 10s, 2m; a number without a unit is in milliseconds. 'guacamole topology show' shows the current settings.",
+      "\nExamples:\n  guacamole topology set --synchronous-standbys 2\n  guacamole topology set --on-quorum-loss degrade\n  guacamole topology set --durability async --max-lag 16MB\n  guacamole topology set --patience 15s\n  guacamole topology set --on-crash restart --restart-max 20s\n  guacamole topology set --crash-loop-count 3 --crash-loop 10s\n  guacamole topology set --preferred-zone a --return-after 5m\n  guacamole topology set --upstream m4=m3 --upstream m5=nearest\n  guacamole topology set --apply-delay m4=4h\n\nDurations: 500ms, 10s, 2m; a number without a unit must be 0 or at least 500, and is in milliseconds. 'guacamole topology show' shows the current settings.",
     );
 }
 
@@ -400,7 +400,7 @@ export function pauseCommand(ports: CliPorts) {
   return clientCommand("pause")
     .summary("pause automatic failover")
     .description(
-      "Pauses automatic failover until 'guacamole resume'. If it is paused for several reasons, it stays paused until all are removed. 'guacamole switchover' and 'guacamole failover' still work.",
+      "Pauses automatic failover until 'guacamole resume'. If it was paused for several reasons, it stays paused until all of them are removed. 'guacamole switchover' and 'guacamole failover' still work.",
     )
     .requiredOption("--reason <text>", "the reason, shown in 'guacamole status'")
     .addHelpText("after", '\nExample:\n  guacamole pause --reason "moving the storage of m2"')
@@ -418,7 +418,7 @@ export function resumeCommand(ports: CliPorts) {
     .description(
       "Resumes automatic failover. With --reason only that reason is removed: failover stays paused if there are others.",
     )
-    .option("--reason <text>", "only this reason")
+    .option("--reason <text>", "remove only this reason")
     .addHelpText("after", '\nExample:\n  guacamole resume --reason "moving the storage of m2"')
     .action(async (options) => {
       const client = await openClient(ports, options);

@@ -16,17 +16,17 @@ const HOOKED_DEADLINE_MS = 40_000;
 /** `guacamole switchover` */
 export function switchoverCommand(ports: CliPorts) {
   const command = clientCommand("switchover")
-    .summary("make another member primary, now or at a given time")
+    .summary("planned switchover to another member, now or at a scheduled time")
     .description(
-      "Makes another member primary. The old primary shuts down cleanly and comes back as a standby. Clients wait for a moment, and no acknowledged commit is lost.\n\nWith --at the switchover is scheduled. At that time it is checked again, and run once. If it is impossible then (the primary has changed, automatic failover is paused, the target does not stream, the cluster has had no Raft leader for five minutes) it is cancelled, and 'guacamole operation list' says why.",
+      "Makes another member the primary. The old primary shuts down cleanly and rejoins as a standby. Clients wait briefly, and no acknowledged commit is lost.\n\nWith --at, the switchover is scheduled. At that time it is checked again and run once. If it is impossible then (the primary has changed, automatic failover is paused, the target is not streaming, or the cluster has had no Raft leader for five minutes), it is cancelled, and 'guacamole operation list' says why.",
     )
     .argument("[member]", "the new primary, the same as --to")
     .option("--to <member>", "the new primary (default: a standby in the preferred zone, then by priority)")
-    .option("--zone <zone>", "the best standby of this zone; nothing happens if the primary is there")
-    .option("--preferred-zone", "the same for the zone that 'guacamole topology show' prints")
-    .option("--at <time>", "time with a zone: 2027-01-31T03:00:00+01:00 (default: now)")
+    .option("--zone <zone>", "the best standby in this zone; nothing happens if the primary is already there")
+    .option("--preferred-zone", "the same for the preferred zone in 'guacamole topology show'")
+    .option("--at <time>", "the scheduled time, with a time zone: 2027-01-31T03:00:00+01:00 (default: now)")
     .option("--if-here", "only if the member that answers is the primary; for scripts that stop its host")
-    .option("--interrupt", "go on if transactions outlast the poolers' pause: they fail (--if-here does so)")
+    .option("--interrupt", "continue if transactions outlast the poolers' pause; those transactions fail (implied by --if-here)")
     .option("--list", "show the scheduled switchover")
     .option("--cancel", "cancel the scheduled switchover");
   return withWait(command, "it has finished (not with --at)")
@@ -150,9 +150,9 @@ function renderSchedule(scheduled: readonly ScheduledSwitchoverDocument[]): stri
 /** `guacamole hooks` */
 export function hooksCommand(ports: CliPorts) {
   return clientCommand("hooks")
-    .summary("show the hook programs that run at a switchover or failover, and their results")
+    .summary("list the hooks that run on a switchover or failover, and their results")
     .description(
-      "Lists the hook programs of all hosts, with their latest results. Each host names them in its guacamole.toml under [hooks]: before-switchover, on-role-change, after-switchover, after-failover, timeout-seconds, attempts.",
+      "Lists the hook programs of all hosts, with their latest results. Each host configures them in its guacamole.toml under [hooks]: before-switchover, on-role-change, after-switchover, after-failover, timeout-seconds, attempts.",
     )
     .addHelpText("after", "\nExample:\n  guacamole hooks --output json")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/hooks"), renderHooks));

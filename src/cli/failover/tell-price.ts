@@ -10,11 +10,11 @@ import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { warnFirst } from "../client/warn-first.ts";
 
-export const DRY_RUN = ["--dry-run", "check it, show its price, and change nothing"] as const;
+export const DRY_RUN = ["--dry-run", "only run the checks and show the impact (price); change nothing"] as const;
 
 export const YES_TO_PRICE = [
   "--yes",
-  "start at once: a terminal otherwise asks before rows or slots are lost, or gives you five seconds to cancel",
+  "start immediately: a terminal otherwise asks before rows or slots are lost, or gives you five seconds to cancel",
 ] as const;
 
 type Asked = NonNullable<RequestParts<Contracts["GET /v1/price"]>["query"]>;

@@ -33,7 +33,7 @@ export interface ItemList {
 }
 
 export const HOW =
-  "The PostgreSQL of each reachable member checks the whole list first: if one rejects it, nothing changes anywhere. Simultaneous changes by others are kept.";
+  "PostgreSQL on each reachable member validates the whole list first; if one rejects it, nothing changes anywhere. Concurrent changes by others are kept.";
 
 /** The help for the argument that names an item. */
 export function whichOf({ one }: ItemList): string {
@@ -43,10 +43,10 @@ export function whichOf({ one }: ItemList): string {
 /** The options of every change of a single item. */
 export function changing(name: string) {
   const command = clientCommand(name)
-    .option("--dry-run", "check the change on every member, and change nothing")
+    .option("--dry-run", "validate the change on every member, and change nothing")
     .option(
       "--generation <number>",
-      "refuse the change if somebody has changed the rules since this version",
+      "refuse the change if the rules have changed since this version",
       whole,
     )
     .option(...YES_TO_PUTTING_OUT);

@@ -20,9 +20,9 @@ const PATH = "/v1/access/hba";
 /** `guacamole hba` */
 export function hbaCommand(ports: CliPorts) {
   return new Command("hba")
-    .summary("who may connect: the rules of pg_hba.conf, on every member")
+    .summary("manage the pg_hba.conf rules of all members")
     .description(
-      "Shows and changes the rules of pg_hba.conf. They are the same on every member. The first matching rule decides. guacamole's own rules come first, so that no rule can lock members out.",
+      "Shows and changes the pg_hba.conf rules, which are the same on every member. The first matching rule applies. guacamole's own rules come first, so that no rule can lock members out.",
     )
     .addCommand(showCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports))
@@ -41,7 +41,7 @@ function showCommand(ports: CliPorts) {
     .description(
       "Shows the rules with their numbers, likely mistakes, and whether each member has applied them.",
     )
-    .option("--text", "as a pg_hba.conf: edit it, then use 'guacamole hba set'")
+    .option("--text", "print them in pg_hba.conf format, to edit and pass to 'guacamole hba set'")
     .addHelpText("after", "\nExamples:\n  guacamole hba show\n  guacamole hba show --text > pg_hba.conf")
     .action(async (options) => {
       const client = await openClient(ports, options);
@@ -57,14 +57,14 @@ function changing(name: string) {
 
 function setCommand(ports: CliPorts) {
   return changing("set")
-    .summary("replace all rules with a pg_hba.conf")
+    .summary("replace all rules with a pg_hba.conf file")
     .description(
-      "Replaces all rules with those of a pg_hba.conf. The PostgreSQL of each reachable member checks them first: if one rejects them, nothing changes anywhere. A comment '# guacamole: name=reports roles=standby members=m2,m3' gives the next rule a name, and limits it to these roles and members.",
+      "Replaces all rules with those in a pg_hba.conf file. PostgreSQL on each reachable member validates them first; if one rejects them, nothing changes anywhere. A comment '# guacamole: name=reports roles=standby members=m2,m3' gives the next rule a name, and limits it to these roles and members.",
     )
     .option("-f, --file <file>", "the file; '-' reads standard input")
     .option("--none", "remove all rules: no application can connect")
-    .option("--ident <file>", "a pg_ident.conf (default: the maps stay as they are)")
-    .option("--dry-run", "check it on every member, and change nothing")
+    .option("--ident <file>", "a pg_ident.conf file (default: keep the current maps)")
+    .option("--dry-run", "validate it on every member, and change nothing")
     .option(...YES)
     .addHelpText(
       "after",

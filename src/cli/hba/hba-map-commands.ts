@@ -39,7 +39,7 @@ const LINE = `An entry is a line of pg_ident.conf: the map (rules name it as map
 /** `guacamole hba map` */
 export function hbaMapCommand(ports: CliPorts) {
   return new Command("map")
-    .summary("change single entries of pg_ident.conf")
+    .summary("manage the user name maps of pg_ident.conf")
     .description(
       "Changes which system users may connect as which role, for rules with the option 'map'. 'guacamole hba show' lists the entries.",
     )

@@ -28,7 +28,7 @@ export const RULES: ItemList = {
   move: (client, rule, options, body) => client.patch(ONE, { ...writing(options), params: { rule }, body }),
   remove: (client, rule, options) => client.delete(ONE, { ...writing(options), params: { rule } }),
   command: "guacamole hba",
-  whyOrder: "the first matching rule decides",
+  whyOrder: "the first matching rule applies",
   named: "sales-app",
 };
 
@@ -37,7 +37,7 @@ export function addRuleCommand(ports: CliPorts) {
   return placing("add")
     .summary("add a rule")
     .description(
-      `Adds a rule, written as a line of pg_hba.conf. The first matching rule decides, so its place matters. By default it is placed before the first rule that already matches its connections. If there is no such rule, or if that rule rejects them, it is placed last. ${HOW}`,
+      `Adds a rule, written as a line of pg_hba.conf. The first matching rule applies, so its position matters. By default it is placed before the first rule that already matches its connections. If there is no such rule, or if that rule rejects them, it is placed last. ${HOW}`,
     )
     .argument("<rule...>", "the line")
     .option("--name <name>", "a name for later changes")
@@ -68,7 +68,7 @@ export function changeRuleCommand(ports: CliPorts) {
   return changing("change")
     .summary("change a rule")
     .description(
-      `Changes a rule: its line, name, comment or limits. 'guacamole hba move' changes its place. ${whichOf(RULES)} ${HOW}`,
+      `Changes a rule: its line, name, comment or limits. 'guacamole hba move' changes its position. ${whichOf(RULES)} ${HOW}`,
     )
     .argument("<rule>", "its name or number", reference)
     .argument("[line...]", "the new line of pg_hba.conf")

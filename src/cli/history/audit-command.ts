@@ -15,9 +15,9 @@ const LOOK_EVERY_MS = 1_000;
 /** `guacamole audit` */
 export function auditCommand(ports: CliPorts) {
   const command = clientCommand("audit")
-    .summary("show who changed what, and which requests were refused")
+    .summary("show the audit trail: who changed what, and which requests were refused")
     .description(
-      `Prints the audit trail, oldest first: changes with the values before and after, and refused requests. Changes are the same on every member. Refused requests are those of the member that answers, since it started. The members' logs have everything (events audit.change and audit.refused), and so has syslog if [audit] syslog is set. --output jsonl prints one JSON object per line.`,
+      "Prints the audit trail, oldest first: changes with the values before and after, and refused requests. Changes are the same on every member. Refused requests are those of the member that answers, since it started. The complete trail is in the members' logs (events audit.change and audit.refused), and in syslog if [audit] syslog is set. --output jsonl prints one JSON object per line.",
     )
     .option("-f, --follow", "wait for new entries and print them, until Ctrl-C")
     .option(

@@ -31,7 +31,7 @@ export function operationCommand(ports: CliPorts) {
   const show = clientCommand("show")
     .summary("show an operation with its log")
     .description("Shows an operation with its log.")
-    .argument("<id>", "id of the operation; its beginning is enough")
+    .argument("<id>", "id of the operation, or a prefix of it")
     .addHelpText("after", "\nExample:\n  guacamole operation show key-f496")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
@@ -43,7 +43,7 @@ export function operationCommand(ports: CliPorts) {
   return new Command("operation")
     .summary("show long-running operations; pause, resume or cancel one")
     .description(
-      "Shows long-running operations and their results. A rolling restart can be paused, resumed and cancelled, and a switchover, a new clone, a backup, a restore or a rehearsal cancelled. An operation that makes no progress ends by itself, and says what it waited for.",
+      "Shows long-running operations and their results. A rolling restart can be paused, resumed and cancelled. A switchover, a new clone, a backup, a restore or a restore test can be cancelled. An operation that makes no progress times out, and reports what it was waiting for.",
     )
     .addCommand(list)
     .addCommand(show)
@@ -59,13 +59,13 @@ const STEERING = {
       "Pauses a rolling restart: no further member is restarted. The member that is restarting comes back first.",
   },
   resume: {
-    summary: "continue a paused rolling restart",
-    description: "Continues a rolling restart after 'guacamole operation pause'.",
+    summary: "resume a paused rolling restart",
+    description: "Resumes a rolling restart after 'guacamole operation pause'.",
   },
   cancel: {
-    summary: "cancel a rolling restart, a switchover, a new clone, a backup, a restore or a rehearsal",
+    summary: "cancel a rolling restart, a switchover, a new clone, a backup, a restore or a restore test",
     description:
-      "Cancels a rolling restart. The member that is restarting comes back first, and no further member is restarted. A switchover can be cancelled until its primary begins to shut down. After 'member reinit' is cancelled, the member goes on with the data that it has. A backup, a rehearsal and a restore that copies or recovers are stopped, and their copy is removed; the command waits for that.",
+      "Cancels an operation. In a rolling restart, the member that is restarting comes back first, and no further member is restarted. A switchover can be cancelled until its primary begins to shut down. After 'member reinit' is cancelled, the member continues with the data that it has. A backup, a restore test, or a restore that is still copying or recovering is stopped and its copy is removed; the command waits for that.",
   },
 } as const;
 
@@ -74,7 +74,7 @@ function steerCommand(ports: CliPorts, wish: keyof typeof STEERING) {
   return clientCommand(wish)
     .summary(STEERING[wish].summary)
     .description(STEERING[wish].description)
-    .argument("<id>", "id of the operation; its beginning is enough")
+    .argument("<id>", "id of the operation, or a prefix of it")
     .addHelpText("after", `\nExample:\n  guacamole operation ${wish} 6f0c…`)
     .action(async (id, options) => {
       const client = await openClient(ports, options);

@@ -14,9 +14,9 @@ const PATH = "/v1/certificates/authority";
 /** `guacamole certificates …` */
 export function certificatesCommand(ports: CliPorts) {
   return new Command("certificates")
-    .summary("show the cluster's certificate authority, or replace it without a restart")
+    .summary("show the cluster's certificate authority, or rotate it without a restart")
     .description(
-      `The cluster has its own certificate authority (CA). It signs the certificates that members use among themselves, for the API and for PostgreSQL. Members renew their certificates by themselves. You can replace the CA:
+      `The cluster has its own certificate authority (CA). It signs the certificates that members use among themselves, for the API and for PostgreSQL. Members renew their certificates automatically. You can replace the CA:
 
   trusting   a new CA exists, and every member trusts both
   signing    members get certificates of the new CA, within seconds
@@ -92,9 +92,9 @@ Unused join tokens expire when the new CA starts to sign. If the key of the old 
 
 function resumeCommand(ports: CliPorts) {
   return clientCommand("resume")
-    .summary("continue the replacement after 'hold'")
+    .summary("resume the replacement after 'hold'")
     .description(
-      "Continues the replacement of the certificate authority after 'guacamole certificates hold'.",
+      "Resumes the replacement of the certificate authority after 'guacamole certificates hold'.",
     )
     .option(...YES)
     .addHelpText("after", "\nExample:\n  guacamole certificates resume")
@@ -119,9 +119,9 @@ async function warnOfRoles(
 
 function holdCommand(ports: CliPorts) {
   return clientCommand("hold")
-    .summary("hold the replacement: no further step begins")
+    .summary("pause the replacement: no further step starts")
     .description(
-      "Holds the replacement of the certificate authority: no further step begins. Both CAs stay trusted meanwhile.",
+      "Pauses the replacement of the certificate authority: no further step starts. Both CAs stay trusted in the meantime.",
     )
     .addHelpText("after", "\nExample:\n  guacamole certificates hold")
     .action((options) =>
@@ -131,9 +131,9 @@ function holdCommand(ports: CliPorts) {
 
 function cancelCommand(ports: CliPorts) {
   return clientCommand("cancel")
-    .summary("cancel the replacement: the old CA stays")
+    .summary("cancel the replacement and keep the old CA")
     .description(
-      "Cancels the replacement of the certificate authority. Members get certificates of the old CA again, and the new CA is removed once it is unused. Certificates that it has signed for roles end with it.",
+      "Cancels the replacement of the certificate authority. Members get certificates of the old CA again, and the new CA is removed once it is unused. Role certificates that it has signed then stop working.",
     )
     .option(...YES)
     .addHelpText("after", "\nExample:\n  guacamole certificates cancel")

@@ -16,7 +16,7 @@ const PATH = "/v1/access/client-certificates";
 /** `guacamole client-certificate …` */
 export function clientCertificateCommand(ports: CliPorts) {
   return new Command("client-certificate")
-    .summary("let people and programs in by TLS client certificates of your own CA")
+    .summary("authenticate API clients with TLS client certificates from your own CA")
     .description(
       `Sets which client certificates are accepted instead of tokens, and with which scopes. Members accept them on a separate port, set in their file ([api] certificate-listen = "0.0.0.0:8010"): 'guacamole status --client-cert FILE --client-key FILE --endpoint HOST:8010', or 'curl --cert FILE --key FILE'. Tokens keep working.`,
     )
@@ -37,7 +37,7 @@ function setCommand(ports: CliPorts) {
   return clientCommand("set")
     .summary("accept client certificates, or change the rules")
     .description(
-      `Sets the accepted CAs and the rules. The options that are given replace what was set, the rest stays. A certificate gets the scopes of all rules that match it, and no access if none does. Attributes: ${CERTIFICATE_ATTRIBUTES.join(", ")}. 'guacamole token --help' describes the scopes. '--block' refuses a single certificate before it expires.`,
+      `Sets the accepted CAs and the rules. Only the given options change. A certificate gets the scopes of all rules that match it, and no access if none does. Attributes: ${CERTIFICATE_ATTRIBUTES.join(", ")}. 'guacamole token --help' describes the scopes. '--block' refuses a single certificate before it expires.`,
     )
     .option("--ca-file <file>", "PEM file with all accepted CAs")
     .option(
@@ -73,8 +73,8 @@ Examples:
 
 function removeCommand(ports: CliPorts) {
   return clientCommand("remove")
-    .summary("accept no client certificates")
-    .description("Removes the CAs and the rules. Every member ends connections that were let in by them.")
+    .summary("stop accepting client certificates")
+    .description("Removes the CAs and the rules. Every member closes the connections that they authenticated.")
     .addHelpText("after", "\nExample:\n  guacamole client-certificate remove")
     .action((options) => askAndPrint(ports, options, (client) => client.delete(PATH), render));
 }

@@ -25,7 +25,7 @@ const PATH = "/v1/access/identity-providers";
 /** `guacamole identity-provider …` */
 export function identityProviderCommand(ports: CliPorts) {
   return new Command("identity-provider")
-    .summary("let people in by single sign-on (OpenID Connect)")
+    .summary("single sign-on for the API (OpenID Connect)")
     .description(
       `Sets which OpenID Connect issuers are trusted, and which scopes their tokens get. Clients send such a token like one of guacamole's own: with --token, GUACAMOLE_TOKEN, or 'Authorization: Bearer eyJ…'. If an issuer is down, guacamole's own tokens and the Unix sockets keep working.`,
     )
@@ -49,7 +49,7 @@ function setCommand(ports: CliPorts) {
   return clientCommand("set")
     .summary("trust an issuer, or change its settings")
     .description(
-      `Trusts an issuer, or changes its settings. The options that are given replace what was set, the rest stays. A token gets the scopes of all rules that match it, and no access if none does. 'guacamole token --help' describes the scopes.`,
+      "Trusts an issuer, or changes its settings. Only the given options change. A token gets the scopes of all rules that match it, and no access if none does. 'guacamole token --help' describes the scopes.",
     )
     .argument("<name>", "a name for it: a-z, 0-9 and -")
     .option("--issuer <url>", "the issuer (iss), exactly as in its tokens")
@@ -132,9 +132,9 @@ function explainCommand(ports: CliPorts) {
   return clientCommand("explain")
     .summary("show why a token is accepted or refused, and its scopes")
     .description(
-      "Reads a token from standard input, or asks for it. Shows whom it names, which scopes it has, or why it is refused. API clients get a shorter answer. It needs a token of scope admin.",
+      "Reads a token from standard input, or asks for it. Shows its identity and scopes, or why it is refused, in more detail than API clients get. It needs a token with the admin scope.",
     )
-    .option("--stdin", "read the token from standard input, its first line")
+    .option("--stdin", "read the token from the first line of standard input")
     .addHelpText(
       "after",
       "\nExample:\n  oidc-token corp | guacamole identity-provider explain --stdin --output yaml",

@@ -16,7 +16,7 @@ export function tokenCommand(ports: CliPorts) {
 
   health     metrics
   viewer     reads everything except tokens and the audit trail
-  operator   as viewer; switchovers, restarts, parameters, durability
+  operator   as viewer; switchovers, restarts, parameters, replication mode
   access     as viewer; PostgreSQL's roles, databases, pg_hba.conf
   dba        as operator and access
   admin      everything`,
@@ -32,7 +32,7 @@ function createCommand(ports: CliPorts) {
     .description("Creates a token and prints it. It is shown once and never stored.")
     .argument("<name>", "a unique name: the person or program that uses it")
     .addOption(
-      new Option("--scope <scope>", "what it may do, see 'guacamole token --help'")
+      new Option("--scope <scope>", "its permissions; see 'guacamole token --help'")
         .choices(SCOPES)
         .makeOptionMandatory(),
     )

@@ -9,9 +9,9 @@ const REMOVAL_MS_MAX = 90_000;
 /** `guacamole member await-removal` */
 export function awaitRemovalCommand(ports: CliPorts) {
   return clientCommand("await-removal")
-    .summary("in a pod that ends: wait until the member is removed, if the Helm chart has fewer now")
+    .summary("in a terminating pod: wait for the member's removal if the Helm chart was scaled down")
     .description(
-      "For the hook preStop of the Helm chart. If the chart no longer asks for this member, it waits up to 90 s until the leader has removed it, so that the others keep a majority. Otherwise it ends at once. It changes nothing.",
+      "For the preStop hook of the Helm chart. If the chart was scaled down and excludes this member, it waits up to 90 s for the leader to remove the member, so that the others keep a quorum. Otherwise it exits immediately. It changes nothing.",
     )
     .addHelpText("after", "\nExample:\n  guacamole member await-removal")
     .action(async (options) => {

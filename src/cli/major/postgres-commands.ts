@@ -16,7 +16,7 @@ const HOOK_DEADLINE_MS = 150_000;
 /** `guacamole postgres` */
 export function postgresCommand(ports: CliPorts) {
   return new Command("postgres")
-    .summary("upgrade PostgreSQL to another major version, and go back")
+    .summary("major version upgrade of PostgreSQL, with a rollback window")
     .description(
       "Changes PostgreSQL's major version. For a minor version, install it and run 'guacamole restart'.",
     )
@@ -28,9 +28,9 @@ export function postgresCommand(ports: CliPorts) {
 
 function showCommand(ports: CliPorts) {
   return clientCommand("show")
-    .summary("show each member's major version, and the way back")
+    .summary("show each member's major version and the rollback window")
     .description(
-      "Shows each member's major version, a running upgrade, and until when the last one can be rolled back.",
+      "Shows each member's major version, any running upgrade, and when the rollback window of the last upgrade ends.",
     )
     .addHelpText("after", "\nExample:\n  guacamole postgres show")
     .action((options) =>
@@ -65,38 +65,38 @@ function renderMajor({ members, upgrade, wayBack, siteWayBack }: MajorDocument):
 }
 
 function upgradeCommand(ports: CliPorts) {
-  return withWait(clientCommand("upgrade"), "the new major accepts writes, and has its statistics")
+  return withWait(clientCommand("upgrade"), "the new major version accepts writes and has its statistics")
     .summary("upgrade the cluster to another major version")
     .description(
-      "Every host checks first, while the cluster serves. Then writes pause while pg_upgrade runs on the primary and the standbys link their own files. Until the new data is the cluster's, every failure goes back by itself. The new major must be installed on every host.",
+      "Upgrades the cluster with pg_upgrade. Every host runs its checks first, while the cluster keeps serving. Writes then pause while pg_upgrade runs on the primary and the standbys link their own files. Until the cluster has switched to the new data, any failure is rolled back automatically. The new major version must be installed on every host.",
     )
     .requiredOption("--to <major>", "the new major version", wholeNumber)
-    .option("--dry-run", "only check, and show its price")
-    .option("--rehearse", "check, upgrade a copy, and say how long writes would pause")
+    .option("--dry-run", "only run the checks and show the impact (price)")
+    .option("--rehearse", "run the checks, upgrade a copy, and report the expected downtime")
     .option(
       "--way-back <duration>",
-      "for how long one standby, and a linked site, keep the old data; 0s: none does (default: 10m)",
+      "rollback window: how long one standby, and a linked standby cluster, keep the old data; 0s: no rollback (default: 10m)",
       seconds,
     )
     .option(
       "--clone <members>",
-      "these take no part, and get a new copy afterwards: absent, stopped or delayed ones, or the linked site",
+      "leave these out and clone them afterwards: unreachable, stopped or delayed members, or the linked standby cluster",
       list,
     )
     .option(
       "--archive-dir <directory>",
-      "an empty directory for the new major's WAL (default: after 'backup set --archive-dir', a new one inside that)",
+      "an empty directory for the new version's WAL archive (default: after 'backup set --archive-dir', a new subdirectory of that)",
     )
     .option(
       "--archive-command <command>",
-      "archive_command for the new major, with an empty place (not for pgBackRest)",
+      "archive_command for the new version, with an empty destination (not for pgBackRest)",
     )
-    .option("--restore-command <command>", "restore_command that reads from there")
+    .option("--restore-command <command>", "the matching restore_command")
     .option(
       "--give-up-replication",
-      "accept that slots and subscriptions which pg_upgrade does not keep need a new copy",
+      "accept that slots and subscriptions which pg_upgrade does not preserve must be resynchronized",
     )
-    .option("--interrupt", "go on if transactions outlast the poolers' pause: they fail")
+    .option("--interrupt", "continue if transactions outlast the poolers' pause; those transactions fail")
     .option(...YES)
     .addHelpText(
       "after",
@@ -126,9 +126,9 @@ function upgradeCommand(ports: CliPorts) {
 
 function finishCommand(ports: CliPorts) {
   return clientCommand("finish")
-    .summary("end the way back before its time")
+    .summary("close the rollback window early")
     .description(
-      "The standby that has kept the old data changes to the new major, and follows the primary. A linked site copies anew. There is no rollback afterwards.",
+      "Closes the rollback window. The standby that kept the old data switches to the new major version and follows the primary. A linked standby cluster is cloned again. No rollback is possible afterwards.",
     )
     .option(...YES)
     .addHelpText("after", "\nExample:\n  guacamole postgres finish")
@@ -145,12 +145,12 @@ function finishCommand(ports: CliPorts) {
 }
 
 function rollbackCommand(ports: CliPorts) {
-  return withWait(clientCommand("rollback"), "the old major accepts writes")
-    .summary("go back to the old major, and lose every commit since the upgrade")
+  return withWait(clientCommand("rollback"), "the old major version accepts writes")
+    .summary("roll back to the old major version, losing every commit since the upgrade")
     .description(
-      "The standby that has kept the old data becomes primary, and all others are cloned from it. Commits wait for the first clone. Without --accept-loss it only says what would be lost.",
+      "Rolls back a major version upgrade. The standby that kept the old data becomes primary, and all others are cloned from it. Commits wait for the first clone. Without --accept-loss it only reports the data loss.",
     )
-    .option("--accept-loss", "give up every commit since the upgrade")
+    .option("--accept-loss", "accept the loss of every commit since the upgrade")
     .option(...YES)
     .addHelpText(
       "after",

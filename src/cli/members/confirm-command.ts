@@ -7,9 +7,9 @@ import { warnFirst, YES } from "../client/warn-first.ts";
 /** `guacamole recover confirm` */
 export function confirmCommand(ports: CliPorts) {
   return clientCommand("confirm")
-    .summary("stop the members of the cluster that this one was recovered from")
+    .summary("fence the members of the cluster that this one was recovered from")
     .description(
-      "Confirms that this running cluster replaces the one that it was recovered from. Each member of that one stops its PostgreSQL when it is reached, also if its cluster is healthy, and keeps its data. A drill of 'recover from-backup --drill' refuses it. Never run it in any other drill, which guacamole cannot tell from a real recovery.",
+      "Confirms that this running cluster replaces the one that it was recovered from. Each member of the old cluster stops its PostgreSQL when it is reached, even if that cluster is healthy, and keeps its data. A cluster from 'recover from-backup --drill' refuses this command. Never run it in any other drill, because guacamole cannot tell that from a real recovery.",
     )
     .argument("<cluster>", "the cluster's name")
     .option(...YES)

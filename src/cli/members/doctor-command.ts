@@ -10,9 +10,9 @@ import type { HostFinding } from "./host-finding.ts";
 /** `guacamole doctor` */
 export function doctorCommand(ports: CliPorts) {
   return new Command("doctor")
-    .summary("check whether this host can run a member, and what the cluster lacks for production")
+    .summary("check this host, and the cluster's readiness for production")
     .description(
-      "Checks this host before (or while) a member runs on it: the configuration, PostgreSQL's programs and system user, permissions, how long the disks take to sync, ports, addresses, the clock, and the watchdog if one is configured. If a member of a cluster runs here, it also says what the cluster still lacks for production, each with its command: a rehearsed backup, somebody who is told, TLS, a chosen pool mode, a third failure domain. That is advice, and does not change the exit code. It changes nothing and contacts no other host. Run it as the user who runs the member, or as root. Exit code 5 means that something is wrong.",
+      "Checks this host before or while a member runs on it: the configuration, PostgreSQL's programs and system user, permissions, disk sync latency, ports, addresses, the clock, and the watchdog if one is configured. If a member of a cluster runs here, it also lists what the cluster still lacks for production, with the command for each: a backup that has passed a restore test, alerting, TLS, an explicit pool mode, a third failure domain. That list is advice, and does not affect the exit code. The command changes nothing and contacts no other host. Run it as the member's user or as root. Exit code 5 means that a check has failed.",
     )
     .addOption(outputOption())
     .option(...MEMBER_CONFIG)

@@ -16,9 +16,9 @@ const VOTE_MS_MAX = 30_000;
 /** `guacamole member promote-voter` */
 export function promoteCommand(ports: CliPorts) {
   return voterCommand(ports, "promote-voter", "voter")
-    .summary("let a member vote in the Raft group")
+    .summary("make a member a voter in the Raft group")
     .description(
-      "Lets a member vote in the Raft group. If the maximum of voters is reached, it replaces another one. It votes once it has caught up. 'guacamole member set NAME --voting auto' leaves the choice to the cluster again.",
+      "Makes a member a voter in the Raft group, once it has caught up. If the group already has the maximum number of voters, it replaces another one. 'guacamole member set NAME --voting auto' leaves the choice to the cluster again.",
     )
     .addHelpText("after", "\nExample:\n  guacamole member promote-voter m4");
 }
@@ -26,9 +26,9 @@ export function promoteCommand(ports: CliPorts) {
 /** `guacamole member demote-voter` */
 export function demoteCommand(ports: CliPorts) {
   return voterCommand(ports, "demote-voter", "learner")
-    .summary("take a member's vote in the Raft group away")
+    .summary("make a member a non-voting learner in the Raft group")
     .description(
-      "Takes a member's vote away, for a slow or distant host: it becomes a learner. The number of voters stays odd, so another member may lose its vote too.",
+      "Makes a member a non-voting learner, which suits a slow or distant host. The number of voters stays odd, so another member may lose its vote too.",
     )
     .addHelpText("after", "\nExample:\n  guacamole member demote-voter m4");
 }
@@ -69,7 +69,7 @@ async function awaitVote(
 export function changeCommand(ports: CliPorts) {
   return clientCommand("set")
     .summary("change a member's failover priority, zone and other settings")
-    .description("Changes a member's settings. The options that are given change, the rest stays.")
+    .description("Changes a member's settings (tags). Only the given options change.")
     .argument("<member>", "name of the member")
     .option(
       "--failover-priority <number>",
@@ -79,9 +79,9 @@ export function changeCommand(ports: CliPorts) {
     .addOption(yesOrNo("--failover <yes|no>", "whether it can become primary"))
     .addOption(yesOrNo("--sync <yes|no>", "whether it can be a synchronous standby"))
     .addOption(yesOrNo("--clone-source <yes|no>", "whether other members are cloned from it"))
-    .addOption(yesOrNo("--load-balance <yes|no>", "whether health checks send readers to it"))
-    .option("--custom <tags>", "tags of your own for health checks, 'dc=ams, disk=ssd'; '' removes them")
-    .option("--zone <zone>", "a rack or data centre that fails as a whole; '' removes it")
+    .addOption(yesOrNo("--load-balance <yes|no>", "whether health checks send read traffic to it"))
+    .option("--custom <tags>", "custom tags for health checks: 'dc=ams, disk=ssd'; '' removes them")
+    .option("--zone <zone>", "its failure domain, such as a rack or data centre; '' removes it")
     .addOption(
       new Option("--voting <wish>", "whether it votes in the Raft group").choices([
         "auto",

@@ -51,9 +51,9 @@ const ttlOption = () =>
 
 function forksCommand(ports: CliPorts) {
   return clientCommand("forks")
-    .summary("list transactions that only a former primary had")
+    .summary("list the transactions in a former primary's diverged WAL")
     .description(
-      "Lists transactions that a former primary had committed, but that the new primary never received. They are kept (the last three times) before the data directory is rewound. None of them was acknowledged, unless an operator accepted a loss ('guacamole history').",
+      "Lists transactions that a former primary committed but the new primary never received. This diverged WAL (a fork) is saved before the data directory is rewound, and the last three forks are kept. None of these transactions was acknowledged, unless an operator accepted data loss ('guacamole history').",
     )
     .argument("<member>", "name of the member")
     .addHelpText("after", "\nExample:\n  guacamole member forks m1 --output json")
@@ -68,7 +68,7 @@ function listCommand(ports: CliPorts) {
   return clientCommand("list")
     .summary("list the members, with release, certificates and vote")
     .description(
-      "Lists the members with their place in the Raft group: voter, learner, or leaving. Only the Raft leader knows how far the others have caught up.",
+      "Lists the members with their role in the Raft group: voter, learner, or leaving. Only the Raft leader knows how far the others have caught up.",
     )
     .option(...LINEARIZABLE)
     .addHelpText("after", "\nExamples:\n  guacamole member list\n  guacamole member list --output json")
@@ -82,9 +82,9 @@ function listCommand(ports: CliPorts) {
 
 function hostsCommand(ports: CliPorts) {
   return clientCommand("hosts")
-    .summary("show which members hear each other, and the room on their disks")
+    .summary("show connectivity between members, and free disk space")
     .description(
-      "Asks each host which members answer it directly, and how much room its disks have. It needs no majority. A host that the answering member does not reach is shown as unknown: run the command there too.",
+      "Asks each host which members it can reach directly, and how much disk space is free. It needs no quorum. A host that the answering member cannot reach is shown as unknown; run the command there too.",
     )
     .addHelpText("after", "\nExamples:\n  guacamole member hosts\n  guacamole member hosts --output json")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/hosts"), renderHosts));
@@ -121,7 +121,7 @@ function replaceCommand(ports: CliPorts) {
   return clientCommand("replace")
     .summary("create a join token for the replacement of a lost member")
     .description(
-      "Creates a join token for the replacement of a lost member: after a wiped disk, or for a new machine. The new host gets the same name. When it joins, the old member is removed.",
+      "Creates a join token to replace a lost member, after a wiped disk or on a new machine. The new host gets the same name. When it joins, the old member is removed.",
     )
     .argument("<member>", "the member to replace")
     .addOption(ttlOption())
@@ -148,11 +148,11 @@ function replaceCommand(ports: CliPorts) {
 
 function reinitCommand(ports: CliPorts) {
   return withWait(clientCommand("reinit"))
-    .summary("replace a standby's data with a new copy")
+    .summary("reinitialize a standby: replace its data with a new clone")
     .description("Rebuilds a standby as a new clone. The contents of its data directory are replaced.")
     .argument("<member>", "name of the member")
     .addOption(
-      new Option("--from-backup", "begin with the newest backup, if one fits").conflicts("fromPrimary"),
+      new Option("--from-backup", "start from the newest backup, if a suitable one exists").conflicts("fromPrimary"),
     )
     .option("--from-primary", "copy a running server, even if the spec says 'cloneFrom: backup'")
     .option(...YES)

@@ -13,8 +13,8 @@ import type { Inspection, MemberPlace, MovedMember, NewGroup, NewGroupPlan } fro
 import { renderComparison, renderInspection, renderPlan } from "./render-recovery.ts";
 
 const STEPS = `
-When most members are lost for good:
-  1. stop guacamole on each host that is left
+When most members are permanently lost:
+  1. stop guacamole on each surviving host
   2. guacamole recover inspect --output json > m1.json     on each of them
   3. guacamole recover compare m1.json m3.json             anywhere: says which member has the most commits
   4. guacamole recover force-new-group --dry-run           on that member: shows what is kept and what is lost
@@ -29,9 +29,9 @@ With the Helm chart, its value 'recover' stops the members and gives these comma
 /** `guacamole recover …` */
 export function recoverCommand(ports: CliPorts) {
   return new Command("recover")
-    .summary("recover a cluster that has lost most of its hosts for good")
+    .summary("disaster recovery after the permanent loss of most or all hosts")
     .description(
-      "Recovers a cluster that has lost most of its members for good. Except for from-backup and confirm, these commands work on the files of this host; guacamole must be stopped here.",
+      "Recovers a cluster that has permanently lost its quorum, or all its hosts. Except for from-backup and confirm, these commands work on this host's files, and guacamole must be stopped here.",
     )
     .addHelpText("after", STEPS)
     .addCommand(inspectCommand(ports))
@@ -77,9 +77,9 @@ async function placeOf(
 
 function inspectCommand(ports: CliPorts) {
   return memberCommand("inspect")
-    .summary("check the log of a stopped member")
+    .summary("check the Raft log of a stopped member")
     .description(
-      "Checks the log of a stopped member, and shows how much it contains, and where PostgreSQL's WAL ends. Changes nothing. Exit code 5 means that something is damaged.",
+      "Checks the Raft log of a stopped member, and shows how far that log and PostgreSQL's WAL reach. It changes nothing. Exit code 5 means that something is damaged.",
     )
     .addHelpText(
       "after",
@@ -116,16 +116,16 @@ function compareCommand(ports: CliPorts) {
 
 function forceCommand(ports: CliPorts) {
   return memberCommand("force-new-group")
-    .summary("make the member on this host a new cluster of one")
+    .summary("force a new single-member cluster from the member on this host")
     .description(
-      "Makes the stopped member on this host a new cluster of one, with everything in its log. All other members are removed, and are told to stop if they boot again. Asks for the cluster's name first.",
+      "Turns the stopped member on this host into a new single-member cluster, with everything in its Raft log. All other members are removed, and are told to stop if they boot again. It asks for the cluster's name first.",
     )
     .option(
       "--dry-run",
       "show what would be kept and lost, and what to do on the other hosts; change nothing",
     )
     .option("--make-primary", "promote its PostgreSQL; commits that it has not received are lost")
-    .option("--yes-i-lose-the-others <cluster>", "the cluster's name, for scripts, instead of the question")
+    .option("--yes-i-lose-the-others <cluster>", "the cluster's name, to skip the confirmation in scripts")
     .addHelpText("after", "\nExample:\n  guacamole recover force-new-group --dry-run")
     .action(async ({ dryRun, makePrimary, yesILoseTheOthers, output, ...place }) => {
       const request = { ...(await placeOf(ports, place)), makePrimary: makePrimary === true };
@@ -142,9 +142,9 @@ function forceCommand(ports: CliPorts) {
 
 function restoreCommand(ports: CliPorts) {
   return memberCommand("restore")
-    .summary("the same, from a file of 'guacamole backup-state'")
+    .summary("create a single-member cluster from a 'guacamole backup-state' file")
     .description(
-      "Makes this host a new cluster of one, from a file of 'guacamole backup-state' and with an empty data-dir. Changes since the backup are lost. Use it only if no member's data-dir is left.",
+      "Turns this host into a new single-member cluster, from a 'guacamole backup-state' file and an empty data-dir. Changes since that backup are lost. Use it only if no member's data-dir has survived.",
     )
     .argument("<file>", "the backup file")
     .requiredOption("--member <name>", "the member of the backup that this host becomes")
@@ -170,7 +170,7 @@ function setAddressCommand(ports: CliPorts) {
     )
     .argument(
       "<member=address...>",
-      "new address of each member that moved; with the port, if that changed, too",
+      "the new address of each member that moved, with the port if that also changed",
     )
     .addHelpText(
       "after",

@@ -15,7 +15,7 @@ export function removeCommand(ports: CliPorts) {
   return withWait(clientCommand("remove"))
     .summary("remove a member, running or lost")
     .description(
-      "Removes a member, running or lost. Commits stop waiting for it first, then it leaves the Raft group. Its PostgreSQL is stopped, and its data stays. If it runs, it erases the cluster's secrets from its disk. The primary cannot be removed: use 'guacamole switchover' first.",
+      "Removes a running or lost member. It first leaves the synchronous standbys, and then the Raft group. Its PostgreSQL is stopped, and its data is kept. If the member is running, it erases the cluster's secrets from its disk. The primary cannot be removed; run 'guacamole switchover' first.",
     )
     .argument("<member>", "name of the member")
     .option(...DRY_RUN)

@@ -20,7 +20,7 @@ export function restartCommand(ports: CliPorts) {
   const command = clientCommand("restart")
     .summary("rolling restart of PostgreSQL")
     .description(
-      "Restarts PostgreSQL on all members, one after another: standbys first, and the primary last, after a switchover if another member can take over. If that would empty unlogged tables or lose slots, or may, the primary restarts in place. Each member must be back and streaming before the next. If max_connections or a similar limit is lowered, the primary comes first.\n\nA member that is sick comes first. Otherwise it waits while the cluster is unhealthy, for at most --timeout, and stops at the first member that does not come back. It fails if a value is not in force afterwards. It continues without this command: 'guacamole operation pause|resume|cancel ID' controls it.",
+      "Restarts PostgreSQL on all members, one at a time: the standbys first and the primary last, after a switchover if another member can take over. If a switchover might empty unlogged tables or lose slots, the primary restarts in place. Each member must be streaming again before the next one restarts. If max_connections or a similar limit is lowered, the primary restarts first.\n\nAn unhealthy member is restarted first. Otherwise the restart waits while the cluster is unhealthy, for at most --timeout, and stops at the first member that does not come back. It fails if a value is not in effect afterwards. It continues even if this command exits; control it with 'guacamole operation pause|resume|cancel ID'.",
     )
     .argument("[members...]", "only these members (default: all)")
     .option("--pending-only", "only members with a pending restart ('guacamole config diff')")
@@ -28,10 +28,10 @@ export function restartCommand(ports: CliPorts) {
     .addOption(strategyOption().default("auto" as const))
     .option(
       "--timeout <duration>",
-      "how long a member may take to come back, from its last progress: 30s, 5m, 1h",
+      "how long a member may go without progress while it restarts: 30s, 5m, 1h",
       seconds,
     )
-    .option("--allow-stall", "restart even if commits have to wait meanwhile");
+    .option("--allow-stall", "restart even if commits have to wait in the meantime");
   return withWait(command)
     .option(...DRY_RUN)
     .option(...YES_TO_PRICE)
@@ -74,9 +74,9 @@ export async function untilPending(ports: CliPorts, client: Client): Promise<boo
 /** `guacamole member restart` */
 export function memberRestartCommand(ports: CliPorts) {
   const command = clientCommand("restart")
-    .summary("restart a member's PostgreSQL; the primary's without a failover")
+    .summary("restart one member's PostgreSQL; a primary restarts without a failover")
     .description(
-      "Restarts a member's PostgreSQL. The primary shuts down cleanly and comes back as primary. If that stands still for half a minute, a failover may follow.",
+      "Restarts a member's PostgreSQL. The primary shuts down cleanly and comes back as primary. If that makes no progress for 30 seconds, a failover may follow.",
     )
     .argument("<member>", "name of the member")
     .option("--pending-only", "only if a restart is pending")
@@ -91,10 +91,10 @@ export function memberRestartCommand(ports: CliPorts) {
     )
     .option(
       "--timeout <duration>",
-      "how long it may take to come back, from its last progress: 30s, 5m, 1h",
+      "how long it may go without progress while it restarts: 30s, 5m, 1h",
       seconds,
     )
-    .option("--allow-stall", "restart even if commits have to wait meanwhile");
+    .option("--allow-stall", "restart even if commits have to wait in the meantime");
   return withWait(command)
     .option(...DRY_RUN)
     .option(...YES_TO_PRICE)
@@ -121,7 +121,7 @@ export function memberReloadCommand(ports: CliPorts) {
   return clientCommand("reload")
     .summary("reload the configuration files of a member's PostgreSQL")
     .description(
-      "Reloads a member's PostgreSQL, for files that you edited and that postgresql.conf includes. Changes made with guacamole are reloaded by themselves.",
+      "Reloads a member's PostgreSQL, after you have edited files that postgresql.conf includes. Changes made through guacamole are reloaded automatically.",
     )
     .argument("<member>", "name of the member")
     .addHelpText("after", "\nExample:\n  guacamole member reload m2")

@@ -13,7 +13,7 @@ export function formCommand(ports: CliPorts) {
       "Starts a new cluster. This host is its first member. PostgreSQL is not touched. Prints the first admin token, which is shown once and never stored.",
     )
     .option("--name <cluster>", "name of the cluster", "main")
-    .option("--require-tls", "clients on other hosts need TLS to connect to PostgreSQL")
+    .option("--require-tls", "require TLS for PostgreSQL clients on other hosts")
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole form --name orders --require-tls\n  guacamole form --output json | jq -r .token",

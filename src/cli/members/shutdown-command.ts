@@ -14,23 +14,23 @@ const REMOVAL_MS_MAX = 90_000;
 /** `guacamole shutdown` */
 export function shutdownCommand(ports: CliPorts) {
   return new Command("shutdown")
-    .summary("before this host or pod ends: hand over, drain the pooler, stop PostgreSQL")
+    .summary("before this host or pod stops: switch over, drain the pooler, stop PostgreSQL")
     .description(
-      "Prepares this host or pod for its end. The unit guacamole-handover and the Helm chart run it. A primary hands over, running transactions finish, the pooler ends, and PostgreSQL stops cleanly. Nothing starts here until the next boot or container, or until --cancel. It also works without a majority, and without the member. The last third of the time is kept for PostgreSQL's checkpoint, which is never interrupted while it advances.",
+      "Prepares this host or pod for shutdown. The guacamole-handover unit and the Helm chart run it. A primary switches over, running transactions finish, the pooler exits, and PostgreSQL stops cleanly. Nothing starts here until the next boot or container start, or until --cancel. It also works without a quorum, and without the member process. The last third of the time is reserved for PostgreSQL's checkpoint, which is never interrupted while it makes progress.",
     )
-    .option("--seconds <number>", "the time for all of it", wholeSeconds, 180)
+    .option("--seconds <number>", "the total time limit", wholeSeconds, 180)
     .option(
       "--drain-seconds <number>",
-      "the time for running transactions (default and limit: about half)",
+      "the time limit for running transactions (default and maximum: about half of the total)",
       wholeSeconds,
     )
     .option(
       "--await-removal",
-      "in a pod: first wait for the member's removal, if the Helm chart has fewer now",
+      "in a pod: first wait for the member's removal if the Helm chart was scaled down",
     )
     .option(
       "--final",
-      "only while the host stops: the member and the supervisor end too, which frees the data's mount",
+      "only during a host shutdown: also stop the member and the supervisor, which releases the data volume",
     )
     .addOption(
       new Option("--cancel", "let PostgreSQL and the pooler start again").conflicts([
@@ -40,7 +40,7 @@ export function shutdownCommand(ports: CliPorts) {
     )
     .option(
       "--supervisor-socket <path>",
-      "the supervisor's socket (default: as the member's configuration says)",
+      "the supervisor's socket (default: from the member's configuration)",
     )
     .option(...MEMBER_CONFIG)
     .option(...YES)

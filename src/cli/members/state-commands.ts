@@ -34,7 +34,7 @@ interface BackupResult {
 /** `guacamole backup-state` */
 export function backupStateCommand(ports: CliPorts) {
   return clientCommand("backup-state")
-    .summary("back up the cluster state to a file")
+    .summary("back up guacamole's cluster state to a file")
     .description(
       "Writes the cluster state to a file: members, settings, the primary, hashes of tokens. It does not contain PostgreSQL's data. It contains the key of the cluster's CA: keep the file secret.",
     )

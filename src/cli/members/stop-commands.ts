@@ -15,7 +15,7 @@ export function memberStopCommand(ports: CliPorts) {
   const command = clientCommand("stop")
     .summary("stop a member's PostgreSQL until 'member start', also across reboots")
     .description(
-      "Stops a member's PostgreSQL. It stays stopped until 'guacamole member start', also if its host reboots. A primary hands over first. PostgreSQL stops once no commit relies on this member.",
+      "Stops a member's PostgreSQL. It stays stopped until 'guacamole member start', even if its host reboots. A primary switches over first. PostgreSQL stops once no commit depends on this member.",
     )
     .argument("<member>", "name of the member")
     .addOption(reasonOption())
@@ -32,7 +32,7 @@ export function memberStartCommand(ports: CliPorts) {
   return withWait(clientCommand("start"))
     .summary("start a member's PostgreSQL after 'member stop'")
     .description(
-      "Starts a member's PostgreSQL that 'guacamole member stop' stopped. It comes back as a standby. This also cancels a stop that has not ended yet.",
+      "Starts a member's PostgreSQL that 'guacamole member stop' stopped. It comes back as a standby. This also cancels a stop that is still in progress.",
     )
     .argument("<member>", "name of the member")
     .addHelpText("after", "\nExample:\n  guacamole member start m2")
@@ -42,9 +42,9 @@ export function memberStartCommand(ports: CliPorts) {
 /** `guacamole maintenance` */
 export function maintenanceCommand(ports: CliPorts) {
   return new Command("maintenance")
-    .summary("take a host out of service for a while; set the window for restarts")
+    .summary("take a host out of service, or set the maintenance window for restarts")
     .description(
-      "Takes a member's host out of service for a while, and brings it back. 'window' sets the time in which pending restarts happen by themselves.",
+      "Takes a member's host out of service temporarily, and brings it back. 'window' sets the maintenance window, in which pending restarts run automatically.",
     )
     .addCommand(onCommand(ports))
     .addCommand(offCommand(ports))
@@ -53,9 +53,9 @@ export function maintenanceCommand(ports: CliPorts) {
 
 function onCommand(ports: CliPorts) {
   const command = clientCommand("on")
-    .summary("hand over, stop PostgreSQL, and keep it stopped")
+    .summary("switch over if needed, stop PostgreSQL, and keep it stopped")
     .description(
-      "Prepares a member's host for being switched off. A primary hands over, PostgreSQL stops once no commit relies on it, and another member leads the Raft group. It stays so across reboots, until 'guacamole maintenance off'.",
+      "Prepares a member's host to be switched off. A primary switches over, PostgreSQL stops once no commit depends on it, and another member leads the Raft group. The member stays in maintenance across reboots, until 'guacamole maintenance off'.",
     )
     .argument("<member>", "name of the member")
     .addOption(reasonOption())

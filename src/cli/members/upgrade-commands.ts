@@ -26,9 +26,9 @@ export function upgradeCommand(ports: CliPorts) {
       printResult(ports, options.output, upgrade, renderUpgrade);
     });
   return new Command("upgrade")
-    .summary("show the release of each member, and finish an upgrade")
+    .summary("rolling upgrade of guacamole: show each member's release, and finish the upgrade")
     .description(
-      "To upgrade, replace the binary and restart guacamole on one host after another. PostgreSQL is not restarted. For a day, the same steps with the old binary are a downgrade.",
+      "To upgrade guacamole, replace the binary and restart it on one host at a time. PostgreSQL is not restarted. For one day, you can downgrade by the same steps with the old binary.",
     )
     .addCommand(show, { isDefault: true })
     .addCommand(finish);

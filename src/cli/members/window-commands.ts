@@ -9,9 +9,9 @@ import { requireChange } from "../client/typed-values.ts";
 /** `guacamole maintenance window` */
 export function windowCommand(ports: CliPorts) {
   return new Command("window")
-    .summary("show and set the time in which pending restarts happen by themselves")
+    .summary("show and set the window in which pending restarts run automatically")
     .description(
-      "In the maintenance window the cluster does what 'guacamole restart --pending-only' does: once in each window, and only while it is healthy and no other operation runs.",
+      "In the maintenance window, the cluster runs the equivalent of 'guacamole restart --pending-only': once per window, and only while it is healthy and no other operation is running.",
     )
     .addCommand(showCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports))
@@ -32,12 +32,12 @@ function setCommand(ports: CliPorts) {
   return clientCommand("set")
     .summary("set or change the window")
     .description(
-      "Sets the maintenance window, and prints its next times. The options that are given change, the rest stays. A window that is open at this moment begins no restart: the next one does.",
+      "Sets the maintenance window and prints its next times. Only the given options change. If a window is open at that moment, pending restarts wait for the next one.",
     )
-    .option("--schedule <schedule>", "when it opens: as in crontab, or 'every 6h'")
+    .option("--schedule <schedule>", "when it opens: a crontab expression, or 'every 6h'")
     .option("--duration <duration>", "how long it stays open: 30m, 2h")
-    .option("--time-zone <zone>", "of the schedule, such as Europe/Berlin (at first: UTC)")
-    .addOption(yesOrNo("--restart-pending <yes|no>", "whether pending restarts happen in it (at first: yes)"))
+    .option("--time-zone <zone>", "time zone of the schedule, such as Europe/Berlin (initially UTC)")
+    .addOption(yesOrNo("--restart-pending <yes|no>", "whether pending restarts run in it (initially yes)"))
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole maintenance window set --schedule '0 3 * * sun' --duration 2h --time-zone Europe/Berlin\n  guacamole maintenance window set --restart-pending no",
@@ -62,9 +62,9 @@ function setCommand(ports: CliPorts) {
 
 function removeCommand(ports: CliPorts) {
   return clientCommand("remove")
-    .summary("remove the window: nothing restarts by itself")
+    .summary("remove the window, which turns off automatic restarts")
     .description(
-      "Removes the maintenance window. A restart that it has begun ends when the member in progress is back.",
+      "Removes the maintenance window. A restart that the window has started ends once the current member is back.",
     )
     .addHelpText("after", "\nExample:\n  guacamole maintenance window remove")
     .action((options) =>

@@ -6,11 +6,11 @@ import type { CliPorts } from "../client/ports.ts";
 /** `guacamole confirm` */
 export function confirmCommand(ports: CliPorts) {
   return clientCommand("confirm")
-    .summary("end a warning whose cause is meant, such as the end of archiving")
+    .summary("acknowledge a warning whose cause is intended, such as turning off archiving")
     .description(
-      "Some warnings of 'guacamole status' stay until somebody confirms that their cause is meant. Their hints name the subject. The audit trail records who has confirmed it. Nothing is confirmed in advance.",
+      "Some warnings in 'guacamole status' remain until you confirm that their cause is intended. Each such warning names the subject to confirm. The audit trail records who confirmed it. A warning cannot be confirmed in advance.",
     )
-    .addArgument(new Argument("<subjects...>", "as the warnings name them").choices(SUBJECTS))
+    .addArgument(new Argument("<subjects...>", "the subjects that the warnings name").choices(SUBJECTS))
     .option(...REASON)
     .addHelpText(
       "after",

@@ -53,13 +53,13 @@ const PANELS: readonly Panel[] = [
   stat("Writes", "Commits are accepted and acknowledged.", seen("guacamole_cluster_writable"), {
     defaults: words("not accepted", "accepted", "red"),
   }),
-  stat("Primary", "The member that is appointed.", `${seen("guacamole_member_primary", "member")} == 1`, {
+  stat("Primary", "The member that is appointed primary.", `${seen("guacamole_member_primary", "member")} == 1`, {
     legend: "{{member}}",
     options: { textMode: "name" },
   }),
   stat(
     "Failover",
-    "Writes would go on after the loss of the primary's host.",
+    "Writes would resume automatically after the loss of the primary's host.",
     seen("guacamole_failover_possible"),
     { defaults: words("not possible", "possible", "orange") },
   ),
@@ -115,7 +115,7 @@ const PANELS: readonly Panel[] = [
   ),
   graph(
     "WAL kept by slots",
-    "A slot whose consumer is away fills the disk.",
+    "An inactive slot fills the disk.",
     measured("guacamole_slot_kept_bytes", "member, slot"),
     "{{member}}: {{slot}}",
     "bytes",

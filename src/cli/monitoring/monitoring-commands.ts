@@ -8,9 +8,9 @@ import { dashboard } from "./dashboard.ts";
 /** `guacamole monitoring …` */
 export function monitoringCommand(ports: CliPorts) {
   return new Command("monitoring")
-    .summary("print alert rules for Prometheus, and a dashboard for Grafana")
+    .summary("print Prometheus alert rules and a Grafana dashboard")
     .description(
-      "Prints alert rules for Prometheus, and a dashboard for Grafana. They serve any number of clusters, and printing them needs none.",
+      "Prints Prometheus alert rules and a Grafana dashboard. They work for any number of clusters, and printing them needs no running cluster.",
     )
     .addCommand(rulesCommand(ports))
     .addCommand(dashboardCommand(ports));
@@ -24,10 +24,10 @@ function rulesCommand(ports: CliPorts) {
     )
     .option(
       "--lag <duration>",
-      "how far a standby may be behind, beyond its configured delay (default: 60s)",
+      "the maximum replication lag of a standby, beyond its configured delay (default: 60s)",
       seconds,
     )
-    .option("--backup-age <duration>", "how old the newest backup may be (default: 26h)", seconds)
+    .option("--backup-age <duration>", "the maximum age of the newest backup (default: 26h)", seconds)
     .option(
       "--runbook <url>",
       "link to your copy of docs/troubleshooting.md (default: to /remedies of a member that answers)",

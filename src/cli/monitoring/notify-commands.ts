@@ -8,9 +8,9 @@ import { TRIAL_DEADLINE_MS } from "../client/typed-client.ts";
 /** `guacamole notify` */
 export function notifyCommand(ports: CliPorts) {
   return new Command("notify")
-    .summary("try the webhook and the hook that are told of warnings and failovers")
+    .summary("test the webhook and hook that receive warnings and failovers")
     .description(
-      "Each host names its receivers in guacamole.toml: [notify] webhook-url, and [hooks] on-event. They are told when a warning begins and ends, and of failovers.",
+      "Each host configures its receivers in guacamole.toml: [notify] webhook-url and [hooks] on-event. They are notified of failovers, and when a warning starts or clears.",
     )
     .addHelpText("after", "\nExample:\n  guacamole notify test")
     .addCommand(testCommand(ports));
@@ -20,9 +20,9 @@ const NOT_YET = "Until the upgrade is finished ('guacamole upgrade'), only a los
 
 function testCommand(ports: CliPorts) {
   return clientCommand("test")
-    .summary("send a test notification from each host, and show the answers")
+    .summary("send a test notification from each host, and show the responses")
     .description(
-      "Each host sends one notification to each of its receivers, because any host may have to. It fails if one of them is not accepted.",
+      "Sends one notification from each host to each of its receivers, because any host may have to send one. It fails if a notification is not accepted.",
     )
     .argument("[member]", "only from this member")
     .addHelpText("after", "\nExample:\n  guacamole notify test m2")

@@ -16,9 +16,9 @@ const MEMBER_DEADLINE_MS = 60_000;
 /** `guacamole support-bundle` */
 export function supportBundleCommand(ports: CliPorts) {
   return clientCommand("support-bundle")
-    .summary("collect state, history, settings and logs of all members in one archive, without secrets")
+    .summary("collect state, history, settings and logs of all members in one archive, with secrets masked")
     .description(
-      "Writes a .tar.gz with what explains an incident: each member's view of the cluster, failovers, events, settings, and the ends of the logs. It needs the scope admin, and no majority. On a host whose member does not run, it collects that host's files. It ends with 0 if the archive is written, and says what is missing from it.",
+      "Writes a .tar.gz for diagnosing an incident: each member's view of the cluster, failovers, events, settings, and the most recent log lines. Read it before you share it. It needs the admin scope, but no quorum. On a host whose member is not running, it collects that host's files. It exits with 0 if the archive was written, and lists anything that is missing from it.",
     )
     .argument("[file]", "a new file; only its owner can read it (default: guacamole-support-TIME.tar.gz)")
     .addHelpText("after", "\nExample:\n  sudo guacamole support-bundle incident.tar.gz")

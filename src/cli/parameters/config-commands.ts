@@ -56,7 +56,7 @@ function historyCommand(ports: CliPorts) {
     .description(
       "Lists the versions that changed parameters, newest first. 'guacamole spec history' lists all versions with all their changes.",
     )
-    .option("--limit <count>", "how many at most", numberFromOne, 20)
+    .option("--limit <count>", "the maximum number to show", numberFromOne, 20)
     .addHelpText("after", "\nExample:\n  guacamole config history --limit 5")
     .action(async (options) => {
       const client = await openClient(ports, options);
@@ -136,7 +136,7 @@ function unknownIn({ parameters, unseen }: ParametersDocument): readonly string[
 
 export const RESTART = [
   "--restart",
-  "then restart PostgreSQL where that is needed, like 'guacamole restart --pending-only'",
+  "then restart PostgreSQL where needed, like 'guacamole restart --pending-only'",
 ] as const;
 
 /** Before a change with `RESTART`. A script gets the price later, and only if a restart is needed. */
@@ -175,7 +175,7 @@ function setCommand(ports: CliPorts) {
   return clientCommand("set")
     .summary("set parameters: for the cluster, or with --role or --member for a part of it")
     .description(
-      "Sets parameters. Every reachable member checks name and value first, and whether PostgreSQL would start with them; otherwise nothing changes. Most changes are active at once. The answer names those that need a restart. It fails if another value stays in force on a member that runs, and then restarts nothing.",
+      "Sets parameters. Every reachable member first validates the names and values, and checks that PostgreSQL would start with them; if a check fails, nothing changes. Most changes take effect immediately, and the output lists those that need a restart. If a different value stays in effect on a running member, the command fails and restarts nothing.",
     )
     .argument("<values...>", "name=value, as in postgresql.conf")
     .addOption(roleOption())
@@ -201,7 +201,7 @@ function resetCommand(ports: CliPorts) {
   return clientCommand("reset")
     .summary("remove values that were set")
     .description(
-      "Removes the values that were set for the cluster, or with --role or --member for a part of it. What is left applies: the value of the role, of the cluster, or of postgresql.conf.",
+      "Removes the values that were set for the cluster, or with --role or --member for a part of it. The next remaining value applies: the value of the role, of the cluster, or of postgresql.conf.",
     )
     .argument("<parameters...>", "names of parameters")
     .addOption(roleOption())

@@ -14,11 +14,11 @@ export function suggestCommand(ports: CliPorts) {
   return clientCommand("suggest")
     .summary("suggest parameters for the members' memory, cores and disks")
     .description(
-      "Suggests starting values, each with its reason, beside the active ones. They fit the weakest member, since each can become primary; with --member they fit that one. They are a start: measure, and adjust. Nothing changes without --apply.",
+      "Suggests starting values, each with its reason, next to the active ones. They are sized for the smallest member, because any member can become primary; with --member they are sized for that member. Treat them as a starting point: measure and adjust. Nothing changes without --apply.",
     )
     .option("--member <member>", "for this member only, without parameters that must be equal on all")
     .addOption(
-      new Option("--workload <kind>", "kind of load")
+      new Option("--workload <kind>", "the type of workload")
         .choices(["web", "oltp", "analytics", "mixed"] as const)
         .default("mixed" as const),
     )

@@ -13,12 +13,12 @@ const TAKEN_MS_MAX = 15_000;
 /** `guacamole pooler admit` */
 export function admitCommand(ports: CliPorts) {
   return declaringCommand("admit")
-    .summary("let a powerful role log in through the poolers")
+    .summary("allow a privileged role to log in through the poolers")
     .description(
-      "Poolers refuse superusers and other powerful roles, such as members of pg_read_all_data, because each pooler can read the password hashes of the roles that it lets in. This admits one role all the same: not its members, and no later role of its name. It needs a token of scope admin.",
+      "Poolers refuse superusers and other privileged roles, such as members of pg_read_all_data, because each pooler can read the password hashes of the roles that it admits. This command makes an exception for one role. The exception does not cover the role's members, or a later role with the same name. It needs a token with the admin scope.",
     )
     .argument("<role>", "the role's name")
-    .option("--revoke", "take the admission back")
+    .option("--revoke", "remove the exception")
     .option(...YES_TO_PUTTING_OUT)
     .addHelpText(
       "after",

@@ -12,11 +12,11 @@ const DEADLINE_MS = 30_000;
 /** `guacamole pooler reconnect` */
 export function reconnectCommand(ports: CliPorts) {
   return clientCommand("reconnect")
-    .summary("have all poolers replace their server connections")
+    .summary("make all poolers replace their server connections")
     .description(
       "Closes the poolers' connections to PostgreSQL, each when its transaction or session has ended. Clients stay connected, and get new ones. It fails if a host does not answer.",
     )
-    .argument("[database]", "only those to this database, also under NAME_ro")
+    .argument("[database]", "only connections to this database, including NAME_ro")
     .addHelpText("after", "\nExample:\n  guacamole pooler reconnect orders")
     .action(async (database, options) => {
       const client = await openClient(ports, options);
@@ -37,9 +37,9 @@ export function reconnectCommand(ports: CliPorts) {
 /** `guacamole role disconnect` */
 export function disconnectCommand(ports: CliPorts) {
   return clientCommand("disconnect")
-    .summary("end a role's connections to all poolers and servers")
+    .summary("terminate a role's connections to all poolers and servers")
     .description(
-      "Ends the role's clients on each pooler, and its sessions on each server, also those of its two logins if its password is rotated. Open transactions are rolled back. The role can log in again: after a leak, change its password first. It fails if a host does not answer, or a session does not end.",
+      "Disconnects the role's clients from each pooler and terminates its sessions on each server, including those of its two logins if its password is rotated. Open transactions are rolled back. The role can log in again, so after a leak change its password first. The command fails if a host does not answer or a session does not end.",
     )
     .argument("<role>", "the role's name; it need not be declared")
     .option(...YES)

@@ -41,9 +41,9 @@ export const NO_POOLER =
 /** `guacamole pooler` */
 export function poolerCommand(ports: CliPorts) {
   return new Command("pooler")
-    .summary("show and set the PgBouncers, which hold clients while the primary changes")
+    .summary("manage the connection pooler (PgBouncer), which holds clients while the primary changes")
     .description(
-      "Each host with [pooler] in its guacamole.toml runs PgBouncer. A database's name leads to the primary there, and NAME_ro to a standby. 'guacamole dsn --pooler' prints the connection string.",
+      "Each host with [pooler] in its guacamole.toml runs PgBouncer as a connection pooler. It routes a database's name to the primary, and NAME_ro to a standby. 'guacamole dsn --pooler' prints the connection string.",
     )
     .addCommand(showCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports))
@@ -56,7 +56,7 @@ function showCommand(ports: CliPorts) {
   return clientCommand("show")
     .summary("show the settings, each host's pooler, and its pools")
     .description(
-      "Shows the poolers' settings, and for each host its pooler's state, where it leads, and its clients.",
+      "Shows the pooler settings and, for each host, its pooler's state, routing and clients.",
     )
     .addHelpText("after", "\nExample:\n  guacamole pooler show")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/pooler"), renderPoolers));
@@ -64,18 +64,18 @@ function showCommand(ports: CliPorts) {
 
 function setCommand(ports: CliPorts) {
   const command = clientCommand("set")
-    .summary("choose the mode of pooling, for all roles or one; change the sizes")
+    .summary("set the pool mode, for all roles or one, and the pool sizes")
     .description(
-      "Changes the options that are given, on all hosts. No pooler is restarted. Session pooling works with every driver, and a switchover ends its sessions. Transaction pooling keeps clients connected, and breaks some drivers. Another mode disconnects the clients that would not work on in it.",
+      "Changes the given options on all hosts, without restarting a pooler. Session pooling works with every driver, but a switchover ends its sessions. Transaction pooling keeps clients connected, but breaks some drivers. Changing the mode disconnects the clients that could not continue in the new mode.",
     )
     .addOption(
       new Option(
         "--mode <mode>",
-        "for how long a client keeps a server connection; 'default' takes a role's own mode back (until one is chosen: transaction)",
+        "the pool mode; 'default' removes a role's own mode (transaction until a mode is chosen)",
       ).choices([...POOL_MODES, "default"] as const),
     )
     .addOption(
-      new Option("--role <name>", "choose the mode for this role only").conflicts([
+      new Option("--role <name>", "set the mode for this role only").conflicts([
         "poolSize",
         "reserve",
         "maxClients",
@@ -84,22 +84,22 @@ function setCommand(ports: CliPorts) {
     )
     .option(
       "--pool-size <count>",
-      "with transaction pooling: server connections of each host, for each pair of database and role (at first: 20)",
+      "with transaction pooling: server connections per host, for each pair of database and role (initially 20)",
       numberFromOne,
     )
     .option(
       "--reserve <count>",
-      "connections that the poolers leave to direct clients and members, or 'default': a tenth of max_connections, mostly at least 10",
+      "connections reserved for direct clients and members, or 'default': a tenth of max_connections, usually at least 10",
       reserveOption,
     )
-    .option("--max-clients <count>", "clients of each host (at first: 1000)", numberFromOne)
+    .option("--max-clients <count>", "the maximum number of clients per host (initially 1000)", numberFromOne)
     .option(
       "--pause-timeout <duration>",
-      "how long a planned change waits for running transactions: 100ms to 30s (at first: 2s)",
+      "how long a planned change waits for running transactions: 100ms to 30s (initially 2s)",
     )
     .addOption(resetOption())
     .addOption(readFallbackOption());
-  return withWait(command, "each pooler that runs has read it", COMMITTED)
+  return withWait(command, "every running pooler has applied it", COMMITTED)
     .option(...YES)
     .addHelpText(
       "after",
@@ -157,9 +157,9 @@ async function announce(
 
 function stopCommand(ports: CliPorts) {
   return new Command("stop")
-    .summary("end this host's PgBouncer, after guacamole was stopped")
+    .summary("stop this host's PgBouncer after guacamole has been stopped")
     .description(
-      "PgBouncer keeps running when guacamole stops. This ends it, with its clients' connections, until guacamole starts again. PostgreSQL keeps running. To do without a pooler for good, remove [pooler] from guacamole.toml and restart guacamole.",
+      "PgBouncer keeps running when guacamole stops. This command stops it and closes its client connections, until guacamole starts again. PostgreSQL keeps running. To remove the pooler permanently, delete [pooler] from guacamole.toml and restart guacamole.",
     )
     .addOption(outputOption())
     .option(...MEMBER_CONFIG)

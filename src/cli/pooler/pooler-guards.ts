@@ -9,11 +9,11 @@ import { warnFirst } from "../client/warn-first.ts";
 export const resetOption = () =>
   yesOrNo(
     "--reset <yes|no>",
-    "whether transaction pooling resets a server connection between two clients (at first: yes; after an upgrade from 0.4.0: no)",
+    "whether transaction pooling resets a server connection between two clients (initially yes; after an upgrade from 0.4.0: no)",
   ).conflicts("role");
 
 export const readFallbackOption = () =>
-  new Option("--read-fallback <server>", "where NAME_ro leads while no standby serves (at first: primary)")
+  new Option("--read-fallback <server>", "where NAME_ro is routed while no standby is available (initially primary)")
     .choices(["primary", "none"] as const)
     .conflicts("role");
 

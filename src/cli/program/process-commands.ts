@@ -23,17 +23,17 @@ export function runCommand(ports: CliPorts, finish: Finish) {
 /** `guacamole supervise` */
 export function superviseCommand(ports: CliPorts, finish: Finish) {
   return new Command("supervise")
-    .summary("run the small process that controls PostgreSQL ('run' starts it by itself)")
+    .summary("run the supervisor, which controls PostgreSQL ('run' starts it automatically)")
     .description(
-      "Runs PostgreSQL for a member, which controls it over a Unix socket. 'guacamole run' starts it by itself. Only in containers it is started separately, in that of PostgreSQL.",
+      "Runs PostgreSQL for a member, which controls it over a Unix socket. 'guacamole run' starts the supervisor automatically. It is started separately only in containers, where it runs in PostgreSQL's container.",
     )
     .requiredOption("--socket <path>", "the Unix socket to listen on")
     .requiredOption("--data-dir <dir>", "PostgreSQL's data directory")
-    .option("--bin-dir <dir>", "directory of PostgreSQL's programs (default: found by itself)")
+    .option("--bin-dir <dir>", "directory of PostgreSQL's programs (default: detected automatically)")
     .option("--container", "stop PostgreSQL when this process stops (default for process 1)")
     .option(
       "--stop-seconds <number>",
-      "the time for that stop, which goes as 'guacamole shutdown --seconds' does",
+      "the time limit for that stop, as in 'guacamole shutdown --seconds'",
       secondsToStop,
       20,
     )
@@ -72,15 +72,15 @@ function secondsToStop(text: string): number {
 /** `guacamole demo` */
 export function demoCommand(ports: CliPorts, finish: Finish) {
   return new Command("demo")
-    .summary("try a whole cluster on this machine: two failures, nothing lost")
+    .summary("try a cluster on this machine: two failures, no data loss")
     .description(
       "Starts three members in a temporary directory, writes to them, kills the primary and then a whole member, and checks every acknowledged row. It needs only PostgreSQL's programs, and removes everything at the end. With PgBouncer it first shows a switchover that no client notices.",
     )
     .option("--keep", "keep the cluster running, and print how to connect")
     .option("--plain", "plain lines instead of a live table")
     .option("--seconds <number>", "how long to write around each failure", parseSeconds, 5)
-    .option("--bin-dir <dir>", "directory of PostgreSQL's programs (default: found by itself)")
-    .option("--pgbouncer <program>", "PgBouncer 1.24 or later (default: found by itself, if there is one)")
+    .option("--bin-dir <dir>", "directory of PostgreSQL's programs (default: detected automatically)")
+    .option("--pgbouncer <program>", "PgBouncer 1.24 or later (default: detected automatically, if installed)")
     .addHelpText("after", "\nExamples:\n  guacamole demo\n  guacamole demo --keep")
     .action(async ({ keep, plain, seconds, binDir, pgbouncer }) =>
       finish(

@@ -16,7 +16,7 @@ const ONE = `${PATH}/:database/:name` as const;
 /** `guacamole publication` */
 export function publicationCommand(ports: CliPorts) {
   return new Command("publication")
-    .summary("publish tables for other databases and servers")
+    .summary("logical replication: manage publications")
     .description(
       "Publishes tables by logical replication. Other databases and servers receive their changes with a subscription.",
     )
@@ -28,7 +28,7 @@ export function publicationCommand(ports: CliPorts) {
 function listCommand(ports: CliPorts) {
   return clientCommand("list")
     .summary("list the publications")
-    .description("Lists the publications that were set with guacamole, and whether the primary has them.")
+    .description("Lists the publications that guacamole manages, and whether the primary has them.")
     .addHelpText("after", "\nExample:\n  guacamole publication list")
     .action((options) => askAndPrint(ports, options, (client) => client.get(PATH), render));
 }
@@ -37,7 +37,7 @@ function setCommand(ports: CliPorts) {
   return declaringCommand("set")
     .summary("create or change a publication")
     .description(
-      "Creates a publication, or replaces what it contains. It first says which tables would refuse UPDATE and DELETE, because their replica identity lacks the columns of a filter, is not among the listed columns, or is missing; and what subscribers would lack.",
+      "Creates a publication, or replaces its contents. It first reports which data subscribers would miss, and which tables would refuse UPDATE and DELETE because their replica identity is missing, lacks the columns of a row filter, or is not in the column list.",
     )
     .argument("<database>", "the database")
     .argument("<publication>", "its name")
@@ -49,8 +49,8 @@ function setCommand(ports: CliPorts) {
     )
     .option("--operations <list>", "only these: insert,update,delete,truncate", list)
     .option("--via-root", "publish changes of partitions as changes of the partitioned table")
-    .option("--dry-run", "say what it would do to writers and subscribers, and change nothing")
-    .option("--yes", "do not ask on a terminal before this stops writes, or leaves rows out at subscribers")
+    .option("--dry-run", "show the effect on writers and subscribers, and change nothing")
+    .option("--yes", "do not ask on a terminal before this blocks writes or makes subscribers miss rows")
     .addHelpText(
       "after",
       `
@@ -91,7 +91,7 @@ Examples:
 function dropCommand(ports: CliPorts) {
   return clientCommand("drop")
     .summary("drop a publication, and keep it dropped")
-    .description("Drops a publication. Subscriptions to it receive nothing any more.")
+    .description("Drops a publication. Its subscriptions receive no further changes.")
     .argument("<database>", "the database")
     .argument("<publication>", "its name")
     .addHelpText("after", "\nExample:\n  guacamole publication drop sales orders")

@@ -6,16 +6,16 @@ import type { CliPorts } from "../client/ports.ts";
 /** `guacamole member replay` */
 export function replayCommand(ports: CliPorts) {
   return clientCommand("replay")
-    .summary("show the data of an earlier moment on a delayed standby")
+    .summary("replay a delayed standby up to a point in time, and pause it there")
     .description(
-      "Moves a delayed standby (see 'guacamole topology set --apply-delay') to a moment, and holds it there. So you can copy data that was deleted after it. Its PostgreSQL restarts. With --continue it replays on, with its delay.",
+      "Replays a delayed standby (see 'guacamole topology set --apply-delay') up to a point in time and pauses it there, so that you can copy out data that was deleted later. Its PostgreSQL restarts. With --continue, replay resumes with the configured delay.",
     )
     .argument("<member>", "name of the delayed standby")
-    .option("--until <time>", "the moment: '2027-01-31 14:03', UTC unless it names a zone")
-    .option("--continue", "replay on")
+    .option("--until <time>", "the target time: '2027-01-31 14:03', UTC unless it names a zone")
+    .option("--continue", "resume replay with the configured delay")
     .addHelpText(
       "after",
-      "\nExamples:\n  guacamole member replay m4 --until '2027-01-31 14:03'\n  guacamole member replay m4 --continue\n\nIt can only move forward, to moments that the archive has. It stops before anything that an open transaction locks or drops: 'guacamole status' says where.",
+      "\nExamples:\n  guacamole member replay m4 --until '2027-01-31 14:03'\n  guacamole member replay m4 --continue\n\nIt can only move forward, to times that the archive covers. It stops before anything that an open transaction locks or drops: 'guacamole status' says where.",
     )
     .action(async (name, options) => {
       const isHeld = options.until !== undefined;

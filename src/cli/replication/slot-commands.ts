@@ -18,9 +18,9 @@ const MADE_MS_MAX = 15_000;
 /** `guacamole slot` */
 export function slotCommand(ports: CliPorts) {
   return new Command("slot")
-    .summary("replication slots for backup tools, kept across failovers")
+    .summary("manage replication slots that survive a failover")
     .description(
-      "Declares physical replication slots for programs that receive WAL, such as backup tools. Every member has them, so such a program continues after a failover.",
+      "Declares physical replication slots for programs that receive WAL, such as backup tools. They exist on every member, so such a program continues after a failover.",
     )
     .addCommand(listCommand(ports), { isDefault: true })
     .addCommand(addCommand(ports))
@@ -31,7 +31,7 @@ function listCommand(ports: CliPorts) {
   return clientCommand("list")
     .summary("list the declared slots, with the WAL that each member keeps for them")
     .description(
-      "Lists the declared slots and those for members, and on each member how much WAL is kept for them.",
+      "Lists the declared slots and the members' own slots, with the WAL that each member retains for them.",
     )
     .addHelpText("after", "\nExample:\n  guacamole slot list")
     .action(async (options) => {
@@ -52,8 +52,8 @@ function addCommand(ports: CliPorts) {
     .description(
       "Declares a physical replication slot. The primary keeps WAL for it from now on, up to max_slot_wal_keep_size. A physical slot of this name that exists on the primary is taken over.",
     )
-    .argument("<name>", "small letters, digits and underscores")
-    .option("--database <database>", "a slot for logical replication, with the changes of this database")
+    .argument("<name>", "lower-case letters, digits and underscores")
+    .option("--database <database>", "create a logical replication slot in this database")
     .option("--plugin <name>", "its output plugin (default: pgoutput)");
   return withWait(command, "the primary has it", COMMITTED)
     .addHelpText(
@@ -80,7 +80,7 @@ function removeCommand(ports: CliPorts) {
   return clientCommand("remove")
     .summary("drop a declared slot on every member")
     .description(
-      "Drops a declared slot on every member, so that no WAL is kept for it. A member that is away drops it when it is back.",
+      "Drops a declared slot on every member, so that no WAL is retained for it. A member that is down drops it when it returns.",
     )
     .argument("<name>", "name of the slot")
     .addHelpText("after", "\nExample:\n  guacamole slot remove nightly_backup")

@@ -17,9 +17,9 @@ const ONE = `${PATH}/:database/:name` as const;
 /** `guacamole subscription` */
 export function subscriptionCommand(ports: CliPorts) {
   return new Command("subscription")
-    .summary("receive tables from another database or server")
+    .summary("logical replication: manage subscriptions")
     .description(
-      "Receives the tables of another server's publications by logical replication, and every later change. The tables must exist here.",
+      "Copies the tables of another server's publications by logical replication, and applies every later change. The tables must already exist here.",
     )
     .addCommand(listCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports))
@@ -32,7 +32,7 @@ function listCommand(ports: CliPorts) {
   return clientCommand("list")
     .summary("list the subscriptions, with their state and lag")
     .description(
-      "Lists the subscriptions that were set with guacamole: their state, lag, errors and conflicts.",
+      "Lists the subscriptions that guacamole manages: their state, lag, errors and conflicts.",
     )
     .addHelpText("after", "\nExample:\n  guacamole subscription list")
     .action(async (options) => {
@@ -56,16 +56,16 @@ function setCommand(ports: CliPorts) {
   return declaringCommand("set")
     .summary("create or change a subscription")
     .description(
-      "Creates a subscription, or changes it. The options that are given replace what was set, the rest stays. Before it is created, the publisher is asked whether its tables fit here.",
+      "Creates or changes a subscription. Only the given options change. Before it is created, the publisher's tables are checked against those here.",
     )
-    .argument("<database>", "the database that receives")
-    .argument("<subscription>", "its name: small letters, digits and underscores")
+    .argument("<database>", "the subscribing database")
+    .argument("<subscription>", "its name: lower-case letters, digits and underscores")
     .option(
       "--from <source>",
       "the publisher: host:port,host:port/database; a database alone: one of this cluster",
     )
-    .option("--user <role>", "a role there with the attribute REPLICATION")
-    .option("--publication <names...>", "the publications there")
+    .option("--user <role>", "a role on the publisher with the REPLICATION attribute")
+    .option("--publication <names...>", "the publications to subscribe to")
     .addOption(
       new Option("--tls <mode>", "how the connection is encrypted").choices([
         "disable",
@@ -74,14 +74,14 @@ function setCommand(ports: CliPorts) {
       ] as const),
     )
     .option("--ca-file <path>", "the publisher's CA, at this path on each host; implies --tls verify-full")
-    .option("--no-copy", "do not copy the rows that exist now")
+    .option("--no-copy", "do not copy existing rows")
     .addOption(
       new Option("--state <state>", "paused: the publisher keeps WAL for it").choices([
         "running",
         "paused",
       ] as const),
     )
-    .option("--stdin", "read the role's password from standard input, its first line")
+    .option("--stdin", "read the role's password from the first line of standard input")
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole subscription set reports orders --from 10.1.0.1:5432,10.1.0.2:5432/sales --user reader --publication orders\n  guacamole subscription set reports orders --from sales --publication orders\n  guacamole subscription set reports orders --state paused",
@@ -118,9 +118,9 @@ function passwordCommand(ports: CliPorts) {
   return declaringCommand("password")
     .summary("set the password of the publisher's role")
     .description("Asks for the password with which a subscription connects to its publisher.")
-    .argument("<database>", "the database that receives")
+    .argument("<database>", "the subscribing database")
     .argument("<subscription>", "its name")
-    .option("--stdin", "read the password from standard input, its first line")
+    .option("--stdin", "read the password from the first line of standard input")
     .addHelpText("after", "\nExample:\n  guacamole subscription password reports orders")
     .action(async (database, name, options) => {
       const client = await openClient(ports, options);
@@ -137,11 +137,11 @@ function passwordCommand(ports: CliPorts) {
 
 function resumeCommand(ports: CliPorts) {
   return declaringCommand("resume")
-    .summary("go on after a restore, without the changes in between")
+    .summary("resume a subscription after a restore, skipping the changes in between")
     .description(
-      "Resumes a subscription that a restore has paused. What its publisher sent between the restored moment and the restore stays missing. For a new copy, drop it, empty its tables, and set it again.",
+      "Resumes a subscription that a restore has paused. Changes that the publisher sent between the recovery target and the restore remain missing. To resynchronize instead, drop the subscription, truncate its tables, and set it again.",
     )
-    .argument("<database>", "the database that receives")
+    .argument("<database>", "the subscribing database")
     .argument("<subscription>", "its name")
     .addHelpText("after", "\nExample:\n  guacamole subscription resume reports orders")
     .action(async (database, name, options) => {
@@ -157,7 +157,7 @@ function dropCommand(ports: CliPorts) {
     .description(
       "Drops a subscription. Its tables and rows stay. If the publisher does not answer, its replication slot is dropped later, and 'guacamole status' warns until then.",
     )
-    .argument("<database>", "the database that receives")
+    .argument("<database>", "the subscribing database")
     .argument("<subscription>", "its name")
     .addHelpText("after", "\nExample:\n  guacamole subscription drop reports orders")
     .action(async (database, name, options) => {

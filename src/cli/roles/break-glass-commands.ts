@@ -15,9 +15,9 @@ const PATH = "/v1/access/break-glass";
 /** `guacamole break-glass …` */
 export function breakGlassCommand(ports: CliPorts, finish: (exitCode: number) => void) {
   return new Command("break-glass")
-    .summary("emergency superuser access that expires by itself")
+    .summary("emergency superuser access that expires automatically")
     .description(
-      `Gives a person a PostgreSQL superuser: for a reason, for a limited time, from one address, over TLS. Each request creates a role of its own. It expires on every member by that member's own clock, even if the leader or the network is down: its sessions are ended, its rule leaves pg_hba.conf, and the role is dropped.`,
+      "Gives a person temporary superuser access to PostgreSQL: with a stated reason, from one address, over TLS. Each request creates its own role. The access expires on every member by that member's own clock, even if the leader or the network is down: its sessions are terminated, its pg_hba.conf rule is removed, and the role is dropped.",
     )
     .addCommand(requestCommand(ports))
     .addCommand(listCommand(ports))
@@ -40,9 +40,9 @@ function approveCommand(ports: CliPorts) {
   return clientCommand("approve")
     .summary("approve somebody else's request")
     .description(
-      "Approves a request. It needs an admin token of your own: neither the one that requested it, nor one created by that token or since.",
+      "Approves a request. It needs your own admin token: not the requesting token, nor one created by that token or since the request.",
     )
-    .argument("<id>", "id of the request; its beginning is enough")
+    .argument("<id>", "id of the request, or a prefix of it")
     .addHelpText("after", "\nExample:\n  guacamole break-glass approve 3f2a")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
@@ -53,9 +53,9 @@ function approveCommand(ports: CliPorts) {
 
 function extendCommand(ports: CliPorts) {
   return clientCommand("extend")
-    .summary("extend the time")
-    .description("Extends the time, up to the policy's maximum. Expired access stays expired.")
-    .argument("<id>", "id of the request; its beginning is enough")
+    .summary("extend the access")
+    .description("Extends the access, up to the policy's maximum. Expired access stays expired.")
+    .argument("<id>", "id of the request, or a prefix of it")
     .requiredOption("--by <duration>", "how much longer: 90s, 30m, 2h", seconds)
     .addHelpText("after", "\nExample:\n  guacamole break-glass extend 3f2a --by 30m")
     .action(async (id, options) => {
@@ -73,9 +73,9 @@ function revokeCommand(ports: CliPorts) {
   return clientCommand("revoke")
     .summary("end the access now")
     .description(
-      "Ends sessions, rule and role now. A member that is cut off ends them when the time expires, at the latest.",
+      "Terminates the sessions and removes the rule and the role immediately. A member that is isolated by a network partition does so when the access expires, at the latest.",
     )
-    .argument("<id>", "id of the request; its beginning is enough")
+    .argument("<id>", "id of the request, or a prefix of it")
     .addHelpText("after", "\nExample:\n  guacamole break-glass revoke 3f2a")
     .action(async (id, options) => {
       const client = await openClient(ports, options);
@@ -89,8 +89,8 @@ function policyCommand(ports: CliPorts) {
     .summary("show or change the maximum time and the required approvals")
     .description("Shows the policy for break-glass access, or changes it for later requests.")
     .option("--approvals <n>", "how many others must approve: 0 to 3", whole)
-    .option("--default <duration>", "the time if a request names none", seconds)
-    .option("--max <duration>", "the maximum time, extensions included", seconds)
+    .option("--default <duration>", "the duration if a request gives none", seconds)
+    .option("--max <duration>", "the maximum duration, including extensions", seconds)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole break-glass policy\n  guacamole break-glass policy --approvals 1 --max 4h",
@@ -116,7 +116,7 @@ function localCommand(ports: CliPorts, finish: (exitCode: number) => void) {
   return new Command("local")
     .summary("psql as superuser on this host, without contacting any member")
     .description(
-      `Runs psql as PostgreSQL's superuser over this host's Unix socket, for the day when no member answers. Run it as root or as PostgreSQL's system user. A file in <data directory>.guacamole/local-access/ records who came, why, and when they left; the member adds it to the audit trail later. Statements are logged.`,
+      "Runs psql as PostgreSQL's superuser over this host's Unix socket, for when no member answers. Run it as root or as PostgreSQL's system user. A file in <data directory>.guacamole/local-access/ records who connected, why, and when they disconnected; the member adds it to the audit trail later. Statements are logged.",
     )
     .requiredOption("--reason <text>", "the reason, for the audit trail")
     .option("--who <name>", "who you are (default: the user who ran sudo, or the system user)")
@@ -125,7 +125,7 @@ function localCommand(ports: CliPorts, finish: (exitCode: number) => void) {
     .argument("[psql-arguments...]", "arguments for psql, after --")
     .addHelpText(
       "after",
-      '\nExamples:\n  sudo -u postgres guacamole break-glass local --reason "INC-4711: no leader"\n  sudo guacamole break-glass local --reason INC-4711 --start -- -c "SELECT pg_last_wal_replay_lsn()"\n\nIt never promotes PostgreSQL. If most members are lost for good, use \'guacamole recover\'.',
+      "\nExamples:\n  sudo -u postgres guacamole break-glass local --reason \"INC-4711: no leader\"\n  sudo guacamole break-glass local --reason INC-4711 --start -- -c \"SELECT pg_last_wal_replay_lsn()\"\n\nIt never promotes PostgreSQL. If most members are permanently lost, use 'guacamole recover'.",
     )
     .action(async (parameters, { reason, who, start, config }) => {
       const fault =

@@ -18,7 +18,7 @@ export function databaseCommand(ports: CliPorts) {
     noun: "database",
     example: "sales",
     dropText:
-      "Drops a database with everything in it, once: a restored or later database of that name stays. It ends only the idle connections of poolers: it waits until nobody else is connected.",
+      "Drops a database and everything in it, once: a restored or later database with that name is kept. It closes only the poolers' idle connections, and waits until nobody else is connected.",
     dropWarning: (name) => `This drops the database ${name} with everything in it.`,
     readAll: (client) => client.get("/v1/access/databases"),
     read: (client, name) => client.get(ONE, { params: { name } }),
@@ -45,7 +45,7 @@ function setOptions() {
   return declaringCommand("set")
     .summary("create or change a database")
     .description(
-      "Creates a database, or changes it. The options that are given replace what was set, the rest stays. Extensions that PostgreSQL does not call trusted need a token of scope admin.",
+      "Creates or changes a database. Only the given options change. Extensions that PostgreSQL does not mark as trusted need a token with the admin scope.",
     )
     .argument("<database>", "the database's name")
     .option("--owner <role>", "the owner")

@@ -76,7 +76,7 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
   const list = clientCommand("list")
     .summary(`list the ${noun}s that guacamole manages, and whether the primary has them`)
     .description(
-      `Lists the ${noun}s that were set with guacamole: their settings, whether the primary has them, and manual changes that were reverted.`,
+      `Lists the ${noun}s that guacamole manages: their settings, whether the primary has them, and manual changes that were reverted.`,
     )
     .addHelpText("after", `\nExample:\n  guacamole ${noun} list`)
     .action((options) => askAndPrint(ports, options, kind.readAll, renderAll));
@@ -84,7 +84,7 @@ export function declaredCommands<One extends Item, Many extends Items, Request>(
   const show = clientCommand("show")
     .summary(`show the settings of a ${noun} that guacamole manages`)
     .description(
-      `Shows what was set for a ${noun}, and whether the primary has it. Passwords are never shown.`,
+      `Shows the declared settings of a ${noun}, and whether the primary has it. Passwords are never shown.`,
     )
     .argument(`<${noun}>`, `the ${noun}'s name`)
     .addHelpText("after", `\nExample:\n  guacamole ${noun} show ${example} --output yaml`)

@@ -20,7 +20,7 @@ export function grantCommand(change: Change<DatabaseRequest>) {
   const command = clientCommand("grant")
     .summary("set a role's privileges on a schema, or its tables, columns, sequences, functions and types")
     .description(
-      "Gives a role exactly these privileges, and revokes its others on the same objects. Without --named, the objects are all of the schema, also those that are created later (within a minute; with --made-by at once). To reach them, the role needs usage of the schema, too.",
+      "Grants a role exactly these privileges, and revokes its other privileges on the same objects. Without --named, this covers all such objects in the schema, including those created later (within a minute; immediately with --made-by). The role also needs usage on the schema.",
     )
     .argument("<database>", "name of the database")
     .argument("<privileges>", "privileges: select,insert, or 'none'")

@@ -33,7 +33,7 @@ function issueCommand(ports: CliPorts) {
   return clientCommand("issue")
     .summary("issue or renew a certificate")
     .description(
-      `Creates a key on this host, which never leaves it, and has the cluster's CA sign a certificate for the role. Writes NAME.key (mode 0600), NAME.crt and ca.crt. An existing key is used again: that renews the certificate. PostgreSQL accepts it if a rule has the method 'cert' or the option clientcert=verify-full. Roles with the power of a superuser need a token of scope admin.`,
+      "Creates a key on this host, which never leaves it, and has the cluster's CA sign a certificate for the role. Writes NAME.key (mode 0600), NAME.crt and ca.crt. An existing key is reused, which renews the certificate. PostgreSQL accepts it if a rule has the method 'cert' or the option clientcert=verify-full. Roles with superuser-equivalent privileges need a token with the admin scope.",
     )
     .argument("<role>", "name of the role")
     .option("--for <duration>", "how long it is valid: 12h, 90d (default: 90d)", seconds)
@@ -96,7 +96,7 @@ function revokeCommand(ports: CliPorts) {
       `Revokes one or all certificates of a role. Every member's PostgreSQL refuses them within seconds, without a restart. This is final: issue a new one if needed. Dropping a role revokes its certificates too. Open sessions continue; pg_stat_ssl shows the certificate of each (client_serial).`,
     )
     .argument("<role>", "name of the role")
-    .argument("[serial]", "serial number, or a unique beginning of it")
+    .argument("[serial]", "the serial number, or a unique prefix of it")
     .option("--all", "every certificate of the role");
   return withWait(command, "every member refuses it", COMMITTED)
     .addHelpText(

@@ -22,7 +22,7 @@ export function roleCommand(ports: CliPorts) {
     noun: "role",
     example: "app",
     dropText:
-      "Drops a role, and drops it again if somebody creates it, but not after a restore. A role that owns objects is not dropped: the answer says what to do first.",
+      "Drops a role, and drops it again if somebody creates it, but not after a restore. A role that owns objects is not dropped: the output says what to do first.",
     dropWarning: (name) => `This drops the role ${name}: nobody can log in with it afterwards.`,
     readAll: (client) => client.get("/v1/access/roles"),
     read: (client, name) => client.get(ONE, { params: { name } }),
@@ -55,7 +55,7 @@ function setOptions() {
   return declaringCommand("set")
     .summary("create or change a role")
     .description(
-      "Creates a role, or changes it. The options that are given replace what was set, the rest stays. superuser, createrole, replication, bypassrls, and memberships that give such power, need a token of scope admin.",
+      "Creates or changes a role. Only the given options change. superuser, createrole, replication, bypassrls, and memberships that give such privileges need a token with the admin scope.",
     )
     .argument("<role>", "the role's name")
     .option("--login", "can log in")
@@ -91,10 +91,10 @@ function passwordCommand(ports: CliPorts, changeBy: ChangeBy<RoleDocument>) {
   return declaringCommand("password")
     .summary("set a role's password")
     .description(
-      "Asks for a password and sends only its SCRAM-SHA-256 verifier. The password itself never leaves this process. If it is the one that the role has, its verifier stays.",
+      "Asks for a password and sends only its SCRAM-SHA-256 verifier. The password itself never leaves this process. If the role already has this password, its verifier is kept.",
     )
     .argument("<role>", "the role's name")
-    .option("--stdin", "read the password from standard input, its first line")
+    .option("--stdin", "read the password from the first line of standard input")
     .option("--none", "remove the password: logins with a password fail")
     .option(...YES_TO_PUTTING_OUT)
     .addHelpText(

@@ -33,9 +33,9 @@ interface Rotated {
 /** `guacamole role rotate` */
 export function rotateCommand(ports: CliPorts) {
   const command = clientCommand("rotate")
-    .summary("change a password, while the old one still works")
+    .summary("rotate a password while the old one keeps working")
     .description(
-      "Changes a password while applications keep running. It prints a new login (app_a and app_b take turns for the role app) and its password, once. Give both to the applications: the old login and password work until the overlap ends. What the new login creates belongs to the role. Open sessions continue, but a pooler disconnects its clients of the old login then. Only the SCRAM-SHA-256 verifier is sent.",
+      "Rotates a password while applications keep running. It prints a new login (app_a and app_b alternate for the role app) and its password, once. Give both to the applications; the old login and password work until the overlap ends. Objects that the new login creates belong to the role. Open sessions continue when the overlap ends, but a pooler then disconnects clients of the old login. Only the SCRAM-SHA-256 verifier is sent.",
     )
     .argument("<role>", "name of the role")
     .option(
@@ -43,7 +43,7 @@ export function rotateCommand(ports: CliPorts) {
       "how long the old password keeps working: 0s, 30m, 24h, 7d (default: 24h)",
       seconds,
     )
-    .option("--stdin", "read the new password from standard input, its first line")
+    .option("--stdin", "read the new password from the first line of standard input")
     .option(
       "--again",
       "create the new password again, because it was lost; the old one works until the overlap ends",
@@ -84,8 +84,8 @@ export function overlapCommand(ports: CliPorts) {
   const command = clientCommand("overlap")
     .summary("show or change how long the old password works")
     .description("Shows how long the old password works, or changes that.")
-    .argument("<role>", "name of a role with a changed password")
-    .option("--for <duration>", "new time from now: 30m, 24h, 7d", seconds)
+    .argument("<role>", "name of a role whose password was rotated")
+    .option("--for <duration>", "the remaining time, from now: 30m, 24h, 7d", seconds)
     .option("--end", "end it now: the old login is locked")
     .option("--forget", "stop managing the two logins as a pair; both stay as they are");
   return withWait(command, "the primary has the change", COMMITTED)

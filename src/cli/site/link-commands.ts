@@ -22,9 +22,9 @@ export function linkCommands(ports: CliPorts) {
 
 function linkCommand(ports: CliPorts) {
   return clientCommand("link")
-    .summary("print the command with which a second cluster follows this one")
+    .summary("print the command that links a standby cluster to this one")
     .description(
-      "Creates a link token, and prints the command to run on the second site: a cluster that is formed, and not initialized. The token works once. Whoever has it can copy all data, and the linked site can take over from this one.",
+      "Creates a link token, and prints the command to run on the future standby cluster, which must be formed but not initialized. The token works once. Anyone who has it can copy all data, and the linked cluster can take over from this one.",
     )
     .option("--ttl <duration>", "how long it is valid: 30m, 2h, 7d (default: 1h)", seconds)
     .addHelpText("after", "\nExample:\n  guacamole site link --ttl 10m")
@@ -47,11 +47,11 @@ function linkCommand(ports: CliPorts) {
 
 function followCommand(ports: CliPorts) {
   return withWait(clientCommand("follow"))
-    .summary("make this new cluster the second site of another one")
+    .summary("make this new cluster a standby cluster of another one")
     .description(
-      "Instead of 'guacamole init': this cluster copies the site at ADDRESS, and follows it. 'guacamole site link' there prints the whole command. Declared roles and databases and the rules for connections are replaced by that site's, and stay the same as there.",
+      "Use this instead of 'guacamole init': this cluster clones the primary cluster at ADDRESS and becomes its standby cluster. 'guacamole site link' on the primary cluster prints the whole command. Declared roles, databases and pg_hba.conf rules are replaced by those of the primary cluster, and kept in sync with them.",
     )
-    .argument("<address>", "host:port of the API of any member of the first site")
+    .argument("<address>", "host:port of the API of any member of the primary cluster")
     .option("--link-token <token>", `the link token (${TOKEN_VARIABLE})`)
     .addHelpText("after", `\nExample:\n  ${TOKEN_VARIABLE}=gcm_link.… guacamole site follow 10.0.0.1:8008`)
     .action(async (address, options) => {
@@ -71,16 +71,16 @@ function followCommand(ports: CliPorts) {
 
 function handoverCommand(ports: CliPorts) {
   return withWait(clientCommand("handover"), "the other site accepts writes")
-    .summary("have the other site accept writes, and follow it")
+    .summary("site switchover: swap the roles of the primary and standby clusters")
     .description(
-      "Run on the site that accepts writes. The other site tries what it needs as the writer, and a terminal asks if it lacks something. Then the primary shuts down cleanly, the other site takes over once it has the last record, and this one follows it without a new copy. No acknowledged commit is lost. The same command there leads back.",
+      "Planned site switchover; run it on the primary cluster. The standby cluster first tests its readiness to take over, and a terminal asks for confirmation if something is missing. The primary then shuts down cleanly, the standby cluster takes over once it has the last WAL record, and this cluster follows it without a new clone. No acknowledged commit is lost. For a failback, run the same command on the other site.",
     )
-    .option("--interrupt", "go on if transactions outlast the poolers' pause: they fail")
+    .option("--interrupt", "continue if transactions outlast the poolers' pause; those transactions fail")
     .option(
       "--leave-slots",
-      "go on without logical slots of which the other site has no complete copy: they end",
+      "continue without logical slots that the other site has not fully copied; those slots are lost",
     )
-    .option("--dry-run", "only ask whether the other site is ready, and show the price")
+    .option("--dry-run", "only check that the other site is ready, and show the impact (price)")
     .option(...YES)
     .addHelpText("after", "\nExamples:\n  guacamole site handover --dry-run\n  guacamole site handover")
     .action(async (options) => {
@@ -118,9 +118,9 @@ function handoverCommand(ports: CliPorts) {
 
 function unlinkCommand(ports: CliPorts) {
   return clientCommand("unlink")
-    .summary("remove the link to the other site")
+    .summary("remove the link to the standby cluster")
     .description(
-      "Run on the site that accepts writes. The other site receives no more WAL, and keeps its data. It loses all rights here, and cannot be linked again without a new copy. If it comes back with its former primary, it is still told to stop. If it is promoted, both sites accept writes, and this one warns. 'guacamole confirm unlinked-site' ends both the telling and the warning.",
+      "Run this on the primary cluster. The standby cluster receives no more WAL, and keeps its data. It loses all access to this cluster, and cannot be linked again without a new clone. If it comes back with its former primary, it is still told to stop. If it is promoted, both sites accept writes (split brain), and this one warns. 'guacamole confirm unlinked-site' ends both the stop requests and the warning.",
     )
     .option(...YES)
     .addHelpText("after", "\nExample:\n  guacamole site unlink")

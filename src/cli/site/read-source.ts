@@ -14,10 +14,10 @@ export const SURVEY_DEADLINE_MS = 40_000;
 
 /** `--slot` */
 export const slotOption = () =>
-  new Option("--slot <name>", "a physical replication slot that exists on the source, and keeps WAL there");
+  new Option("--slot <name>", "an existing physical replication slot on the source, which retains WAL there");
 /** `--password-file` */
 export const passwordFileOption = () =>
-  new Option("--password-file <file>", "has the password for the source; '-' reads standard input");
+  new Option("--password-file <file>", "a file with the password for the source; '-' reads standard input");
 
 /** These are guacamole's business, so a string that was copied from elsewhere may have them. */
 const IGNORED: readonly string[] = ["dbname", "application_name", "target_session_attrs", "connect_timeout"];

@@ -13,9 +13,9 @@ import { passwordFileOption, readSource, SURVEY_DEADLINE_MS, slotOption } from "
 /** `guacamole site` */
 export function siteCommand(ports: CliPorts) {
   const site = new Command("site")
-    .summary("a second site: follow a primary elsewhere, hand over, promote")
+    .summary("standby cluster for disaster recovery: link, site switchover, promote")
     .description(
-      "A cluster can follow a primary elsewhere: another cluster of guacamole's, Patroni's, or a plain server ('guacamole init --follow'). It serves reads until it is promoted.",
+      "A standby cluster replicates from a remote primary, its source: another guacamole cluster, a Patroni cluster, or a plain server ('guacamole init --follow'). It serves reads until it is promoted.",
     )
     .addCommand(showCommand(ports), { isDefault: true })
     .addCommand(promoteCommand(ports))
@@ -26,9 +26,9 @@ export function siteCommand(ports: CliPorts) {
 
 function showCommand(ports: CliPorts) {
   return clientCommand("show")
-    .summary("show whom this cluster follows or feeds, and the lag")
+    .summary("show the source or the standby cluster, and the replication lag")
     .description(
-      "Shows whom this cluster follows, or which site follows it, how far behind that is, and whether it has what it would need as the writer.",
+      "Shows the source of this standby cluster, or the standby cluster of this primary cluster, with the replication lag and the standby cluster's readiness to take over.",
     )
     .addHelpText("after", "\nExample:\n  guacamole site show")
     .action((options) =>
@@ -58,15 +58,15 @@ function renderSite(site: SiteDocument | null): string {
 
 function promoteCommand(ports: CliPorts) {
   const command = clientCommand("promote")
-    .summary("stop following, and give this site a primary")
+    .summary("promote this standby cluster, so that it accepts writes")
     .description(
-      "Gives a cluster that follows a primary of its own. If the source was stopped cleanly, and this site has the last record that was seen of it, it goes on. Otherwise it says what would be lost, and asks. Between two linked sites that both run, 'guacamole site handover' loses nothing.",
+      "Promotes a standby cluster. If the source was stopped cleanly and this site has its last known WAL record, the promotion proceeds. Otherwise the command shows the possible data loss and asks for confirmation. If two linked sites are both running, use 'guacamole site handover', which loses nothing.",
     )
     .option(
       "--accept-loss [token]",
-      "accept lost commits: asks on a terminal, or takes the token that a refusal has printed",
+      "accept data loss: asks on a terminal, or takes the token that a refusal printed",
     )
-    .option("--dry-run", "only say what would be lost");
+    .option("--dry-run", "only show the possible data loss");
   return withWait(command)
     .option(...YES)
     .addHelpText(
@@ -113,16 +113,16 @@ async function confirmed(
 
 function setCommand(ports: CliPorts) {
   return clientCommand("set")
-    .summary("change the source's hosts or login, or copy it anew")
+    .summary("change the source's hosts or login, or clone it again")
     .description(
-      "Changes where a cluster that follows finds its source. The connection string, password and slot replace the former ones, and are tried first.",
+      "Changes how a standby cluster connects to its source. The connection string, password and slot are tested first, and then replace the previous ones.",
     )
     .argument("[conninfo]", "as for 'guacamole init --follow'")
     .addOption(slotOption())
     .addOption(passwordFileOption())
     .option(
       "--anew",
-      "follow the source whatever its history is: every member's data is replaced by a new copy",
+      "follow the source even if its history has diverged: every member's data is replaced by a new clone",
     )
     .option(...YES)
     .addHelpText(

@@ -14,16 +14,16 @@ import { sendSpec, specFor } from "./send-spec.ts";
 /** `guacamole apply` */
 export function applyCommand(ports: CliPorts, finish: (exitCode: number) => void) {
   return clientCommand("apply")
-    .summary("apply a file with settings of the cluster: all of it, or nothing")
+    .summary("apply a spec file with the cluster's desired state, atomically")
     .description(
-      `Applies a YAML spec: durability, timing, parameters, access rules, roles, databases. 'guacamole spec export' writes one, and it can live in git. A section of the file replaces all settings of that section. Sections that are missing from the file stay as they are. All of the file is applied, or nothing.`,
+      "Applies a YAML spec, the desired state of the cluster: replication mode, timing, parameters, pg_hba.conf rules, roles and databases. 'guacamole spec export' writes such a file, which you can keep in git. A section in the file replaces all settings of that section, and sections that the file omits are unchanged. The file is applied completely or not at all.",
     )
     .requiredOption("-f, --file <file>", "the YAML file; '-' reads standard input")
-    .option("--dry-run", "check it, and show what would change; exit code 7 if anything would")
+    .option("--dry-run", "validate it and show what would change; exit code 7 if anything would")
     .option("--declare", "also accept custom parameters, such as app.tenant")
     .option(
       "--keep-archive",
-      "keep archive_command and the other parameters of archiving, unless the file sets them",
+      "keep archive_command and the other archiving parameters, unless the file sets them",
     )
     .option(...RESTART)
     .option(...YES)

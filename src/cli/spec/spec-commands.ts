@@ -16,7 +16,7 @@ export function specCommand(ports: CliPorts) {
   return new Command("spec")
     .summary("show all settings of the cluster and their history; export, edit, roll back")
     .description(
-      `Shows all settings of the cluster, and who changed them. Each change of settings, parameters, access rules, roles or databases creates a new version. Secrets are never shown. 'guacamole apply -f FILE' applies a file. GUACAMOLE_REASON gives the reason for any command that changes something.`,
+      "Shows the spec, which holds all settings of the cluster (its desired state), and who changed them. Each change of settings, parameters, pg_hba.conf rules, roles or databases creates a new version. Secrets are never shown. 'guacamole apply -f FILE' applies a file. GUACAMOLE_REASON gives the reason for any command that changes something.",
     )
     .addCommand(historyCommand(ports), { isDefault: true })
     .addCommand(showCommand(ports))
@@ -31,7 +31,7 @@ function historyCommand(ports: CliPorts) {
   return clientCommand("history")
     .summary("list versions, newest first")
     .description("Lists the versions: when, by whom, why, and what changed.")
-    .option("--limit <count>", "how many at most", numberFromOne, 20)
+    .option("--limit <count>", "the maximum number to show", numberFromOne, 20)
     .option("--before <generation>", "only versions older than this", numberFromOne)
     .addHelpText(
       "after",
@@ -81,7 +81,7 @@ function exportCommand(ports: CliPorts) {
     .argument("[generation]", "an earlier version (default: the current one)", numberFromOne)
     .option(
       "--full",
-      "a file that builds the same cluster again: also its locale, the members' tags and the site to follow, with references to files in place of secrets",
+      "print a file that can rebuild the cluster: adds its locale, the members' tags and the source of a standby cluster, with file references in place of secrets",
     )
     .addHelpText(
       "after",

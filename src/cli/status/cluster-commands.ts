@@ -30,7 +30,7 @@ export function initCommand(ports: CliPorts) {
   const command = clientCommand("init")
     .summary("create the PostgreSQL cluster: initdb on one member, clones on the others")
     .description(
-      "Creates the PostgreSQL cluster: initdb on one member, then the others clone it. Existing data is never overwritten: a data directory that is not empty is refused. With --file the settings in the file are applied first, so PostgreSQL starts with them. If they are refused, nothing is created. Options count more than the file's 'initialize'.",
+      "Creates the PostgreSQL cluster: initdb on one member, then the others clone it. Existing data is never overwritten: a data directory that is not empty is refused. With --file the settings in the file are applied first, so PostgreSQL starts with them. If they are refused, nothing is created. Options override the file's 'initialize'.",
     )
     .option("--primary <member>", "the member that runs initdb (default: the one that answers)")
     .option("--encoding <name>", "encoding of the databases", "UTF8")
@@ -45,7 +45,7 @@ export function initCommand(ports: CliPorts) {
     .addOption(
       new Option(
         "--follow <conninfo>",
-        "copy a primary elsewhere, and follow it: its hosts, user and sslmode, as for psql",
+        "create a standby cluster of a remote primary: its hosts, user and sslmode, as for psql",
       ).conflicts(["encoding", "locale", "walSegmentMb", "file"]),
     )
     .addOption(slotOption())
@@ -84,9 +84,9 @@ export function initCommand(ports: CliPorts) {
 /** `guacamole status` */
 export function statusCommand(ports: CliPorts) {
   return clientCommand("status")
-    .summary("show the primary, the standbys (replicas), their lag, and what is wrong")
+    .summary("show the primary, the standbys (replicas), their lag, and any problems")
     .description(
-      "Shows the cluster as one member sees it: who is primary, how far each standby is behind, what is wrong, and the command that helps.",
+      "Shows the cluster as one member sees it: the primary, each standby's replication lag, and any problems, with the command that fixes each.",
     )
     .option("-w, --watch", "repeat every second, until Ctrl-C")
     .option("-v, --verbose", "also show the Raft group: leader, voters, learners")

@@ -21,7 +21,7 @@ export function dsnCommand(ports: CliPorts) {
   return clientCommand("dsn")
     .summary("print the connection string for applications")
     .description(
-      "Prints a connection string with all hosts. With it, clients find the primary by themselves, also after a failover. It has no password. The format of a driver has time limits for a host that is dead; uri and keywords have none, because no limit is understood by all drivers. Options that a driver needs and reads from no string are printed on stderr. With --pooler, string and options fit the mode of --user.",
+      "Prints a multi-host connection string, with which clients find the primary automatically, including after a failover. It contains no password. The driver formats include timeouts for a dead host; uri and keywords do not, because no timeout option is common to all drivers. Options that a driver needs but cannot read from the string are printed on stderr. With --pooler, the string and options match the pool mode of --user.",
     )
     .option("--user <role>", "the role that connects")
     .option("--database <database>", "the database")
@@ -38,10 +38,10 @@ export function dsnCommand(ports: CliPorts) {
         .choices(FORMATS)
         .default("uri" as const),
     )
-    .option("--pooler", "name the hosts' poolers, which hold clients while the primary changes")
+    .option("--pooler", "use the connection poolers, which hold clients while the primary changes")
     .option(
       "--address <host:port>",
-      "name only this address, of a load balancer in front of the servers or, with --pooler, of the poolers",
+      "use only this address: a load balancer or virtual IP (VIP) in front of the servers or, with --pooler, the poolers",
       address,
     )
     .addHelpText(

@@ -13,22 +13,22 @@ import { renderExisting } from "./render-takeover.ts";
 /** `guacamole adopt` */
 export function adoptCommand(ports: CliPorts) {
   const command = clientCommand("adopt")
-    .summary("take over an existing PostgreSQL, without dump or copy")
+    .summary("migrate an existing PostgreSQL or Patroni cluster in place, without a dump or copy")
     .description(
-      "Takes over the PostgreSQL that runs in a member's data directory, with its data, settings, rules and roles. It is restarted once. Its standbys on the other members' hosts are taken over as they are; members with an empty data directory clone it. Use it instead of 'guacamole init'.",
+      "Takes over the PostgreSQL that runs in a member's data directory, with its data, settings, pg_hba.conf rules and roles. It is restarted once. Its standbys on the other members' hosts are taken over as they are; members with an empty data directory clone it. Use it instead of 'guacamole init'.",
     )
     .argument("[member]", "the member on the host of that PostgreSQL")
     .option("--dry-run", "only show what would be kept and what would change")
     .option(
       "--complete",
-      "complete a takeover by release 0.3.0: settings into the spec, former services closed",
+      "complete a takeover made by release 0.3.0: move settings into the spec, and disable the former services",
     )
     .addOption(
-      new Option("--durability <mode>", "what commits wait for; default: as on the server now")
+      new Option("--durability <mode>", "the replication mode (default: the server's current one)")
         .choices(["quorum", "async"] as const)
         .conflicts("complete"),
     )
-    .option("--empty-unlogged", "give up the contents of unlogged tables, which no takeover can keep")
+    .option("--empty-unlogged", "accept that unlogged tables are emptied, which a takeover cannot avoid")
     .option("--yes", "do not ask for confirmation");
   return withWait(command)
     .addHelpText(

@@ -9,9 +9,9 @@ import type { Released } from "./released.ts";
 /** `guacamole release` */
 export function releaseCommand(ports: CliPorts) {
   return new Command("release")
-    .summary("leave a plain PostgreSQL on this host, without guacamole")
+    .summary("stop managing this host's PostgreSQL, and leave it as a plain server")
     .description(
-      "Stops the PostgreSQL and the pooler on this host, and writes PostgreSQL's configuration to the usual files in its data directory, so that it starts without guacamole. A cluster of Debian's that was taken over gets it in /etc/postgresql, and starts at boot again. Pause automatic failover, and stop guacamole on this host first. Data and replication stay as they are.",
+      "Stops the PostgreSQL and the pooler on this host, and writes PostgreSQL's configuration to the usual files in its data directory, so that it starts without guacamole. An adopted Debian cluster gets its configuration in /etc/postgresql, and starts at boot again. Pause automatic failover, and stop guacamole on this host first. Data and replication stay as they are.",
     )
     .addOption(outputOption())
     .option(...MEMBER_CONFIG)

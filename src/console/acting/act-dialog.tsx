@@ -52,7 +52,7 @@ function Dialog({ act, cluster }: { readonly act: Act; readonly cluster: Cluster
   const objection =
     whyNot ??
     (hasChanged
-      ? "The primary has changed since this was opened. Close it, and look again."
+      ? "The primary has changed since this dialog was opened. Close it and check again."
       : plan.objection);
 
   const send = async (key: string) => {
@@ -84,7 +84,7 @@ function Dialog({ act, cluster }: { readonly act: Act; readonly cluster: Cluster
               ))}
             </ul>
             {plan.price !== undefined && <Price cluster={cluster} query={plan.price} />}
-            <h3>The same in the terminal</h3>
+            <h3>Equivalent command</h3>
           </>
         )}
         <Command text={commandOf(plan)} isBlock />
@@ -127,7 +127,7 @@ function Price({ cluster, query }: { readonly cluster: ClusterDocument; readonly
     );
   return (
     <>
-      <h3>Its price</h3>
+      <h3>Impact</h3>
       {value.losses.map((loss) => (
         <Note key={loss} tone="warn">
           {loss}
@@ -187,7 +187,7 @@ function Followed({ id }: { readonly id: string }) {
                   ? resultOfOperation(operation)
                   : operation.status === "failed"
                     ? "It has ended without success."
-                    : "It goes on, also if you close this."}
+                    : "It continues even if you close this dialog."}
               </strong>
             </p>
             {operation.status === "running" && <OperationProgress operation={operation} />}

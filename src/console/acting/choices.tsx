@@ -35,7 +35,7 @@ export function Choices({ act, cluster }: { readonly act: Act; readonly cluster:
                 checked={act.interrupt}
                 onChange={() => (wish.value = { ...act, interrupt: !act.interrupt })}
               />
-              Go on if transactions outlast the poolers' pause: they fail
+              Continue if transactions outlast the poolers' pause; those transactions fail
             </label>
           )}
         </>

@@ -48,7 +48,7 @@ export interface Plan {
 export function whyNoAction({ raft, freshness }: ClusterDocument, isStale: boolean): string | null {
   if (isStale) return `Nothing can be changed from here until ${freshness.answeredBy} answers.`;
   return raft.leader === null
-    ? `${freshness.answeredBy} hears no Raft leader, so the console only reads.`
+    ? `${freshness.answeredBy} cannot reach a Raft leader, so the console is read-only.`
     : null;
 }
 
@@ -89,9 +89,9 @@ export function planOf(act: Act, cluster: ClusterDocument): Plan {
         verb: "Pause",
         effects: [
           "If the primary fails, no other member takes over until somebody resumes.",
-          "Switchovers and failovers by hand still work.",
+          "Switchovers and manual failovers still work.",
         ],
-        objection: reason === "" ? "Give a reason, for the next person who looks." : undefined,
+        objection: reason === "" ? "Give a reason, so that others know why." : undefined,
         words: ["pause", "--reason", reason || "REASON"],
         write: { route: "POST /v1/pause", parts: { body: { reason } } },
       };
@@ -131,11 +131,11 @@ export function planOf(act: Act, cluster: ClusterDocument): Plan {
     }
     case "backup":
       return {
-        title: "Make a backup",
+        title: "Take a backup",
         verb: "Back up",
         effects: [
-          "A full backup is made with the tool that the hosts' files name, and then checked.",
-          "PostgreSQL goes on as it is. The host that copies has more load.",
+          "A full backup is taken with the tool configured on the hosts, and then verified.",
+          "PostgreSQL keeps running. The host that takes the backup has more load.",
         ],
         words: ["backup", "create"],
         write: { route: "POST /v1/backups", parts: {} },
@@ -196,7 +196,7 @@ function planRestart(cluster: ClusterDocument, onlyIfPending: boolean): Plan {
       ...(primary === undefined
         ? []
         : [
-            `${primary} hands over to a standby if it can and that loses nothing, and otherwise restarts in place.`,
+            `${primary} switches over to a standby if it can and that loses nothing, and otherwise restarts in place.`,
           ]),
     ],
     price: { change: "restart", onlyIfPending: onlyIfPending || undefined },
@@ -226,7 +226,7 @@ function planMemberRestart(cluster: ClusterDocument, name: string): Plan {
     verb: `Restart ${name}`,
     effects: [
       ifRole === "primary"
-        ? `${name} shuts down cleanly and comes back as primary. If that stands still for half a minute, a failover may follow.`
+        ? `${name} shuts down cleanly and comes back as primary. If that makes no progress for 30 seconds, a failover may follow.`
         : `${name} shuts down and comes back as a standby.`,
     ],
     price: { change: "restart", members: name, strategy: "in-place" },
@@ -244,7 +244,7 @@ function planMaintenance(cluster: ClusterDocument, name: string, reason: string)
     title: `Take ${name} out of service`,
     verb: "Begin maintenance",
     effects: [
-      ...(isPrimary ? [`${name} hands over to a standby first.`] : []),
+      ...(isPrimary ? [`${name} switches over to a standby first.`] : []),
       `PostgreSQL on ${name} stops once no commit relies on it. It stays stopped, also across reboots, until the maintenance is ended.`,
     ],
     price: { change: "stop", members: name },

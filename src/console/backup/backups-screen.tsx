@@ -27,7 +27,7 @@ export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }
       <Warnings warnings={warnings} />
       <dl class="tiles">
         <JobTile label="Last backup" job={cluster.backup} />
-        <JobTile label="Last rehearsal of a restore" job={cluster.rehearsal} />
+        <JobTile label="Last restore test" job={cluster.rehearsal} />
         {archive === null ? (
           <Tile label="WAL archive" value="None reported" />
         ) : (
@@ -45,7 +45,7 @@ export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }
               "No file is known to be archived yet."
             ) : (
               <>
-                It took the last one <Since at={archive.archivedAt} /> ago.
+                The last file was archived <Since at={archive.archivedAt} /> ago.
               </>
             )}
           </Tile>
@@ -57,7 +57,7 @@ export function BackupsScreen({ cluster }: { readonly cluster: ClusterDocument }
       >
         <Loaded read={read}>{(backups) => <List backups={backups} />}</Loaded>
         <p class="quiet">
-          Restores are made in the terminal: <Command text="guacamole restore --help" />
+          Point-in-time recovery (PITR) is done in the terminal: <Command text="guacamole restore --help" />
         </p>
       </Card>
     </>
@@ -78,7 +78,7 @@ function Restorable({
       <div>
         <h2 id="restorable">
           {restorable === null ? (
-            "No span of time is known to be restorable"
+            "No recovery window is known"
           ) : (
             <>
               Restorable from <Moment at={restorable.from} /> to <Moment at={restorable.until} />
@@ -90,8 +90,7 @@ function Restorable({
         </p>
         {restorable !== null && (
           <p class="quiet">
-            A file that was fetched once is not fetched at every look. Only a rehearsal proves that all are
-            still there.
+            A file that was fetched once is not fetched again at every check. Only a restore test proves that all files are still there.
           </p>
         )}
       </div>
@@ -133,10 +132,10 @@ function List({ backups: { backups, running, problems } }: { readonly backups: B
           ["Ended", ({ endedAt }) => <Moment at={endedAt} />],
           ["Size", ({ bytes }) => renderBytes(bytes)],
           [
-            "Checked",
+            "Verified",
             ({ isVerified, failedRehearsal }) =>
               failedRehearsal != null ? (
-                <Status tone="bad">rehearsal failed</Status>
+                <Status tone="bad">restore test failed</Status>
               ) : (
                 <Status tone={isVerified ? "good" : "warn"}>{isVerified ? "yes" : "no"}</Status>
               ),

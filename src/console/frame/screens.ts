@@ -8,8 +8,8 @@ import { ReplicationScreen } from "../replication/replication-screen.tsx";
 import { WhatIfScreen } from "../what-if/what-if-screen.tsx";
 
 export const SCREENS = [
-  { id: "now", title: "Now", View: NowScreen },
-  { id: "history", title: "What happened", View: HistoryScreen },
+  { id: "now", title: "Overview", View: NowScreen },
+  { id: "history", title: "History", View: HistoryScreen },
   { id: "what-if", title: "What if", View: WhatIfScreen },
   { id: "backups", title: "Backups", View: BackupsScreen },
   { id: "replication", title: "Replication", View: ReplicationScreen },

@@ -38,7 +38,7 @@ export function SignIn() {
         <p class="or">or</p>
         <form class="stack" onSubmit={submit}>
           <label class="field">
-            Paste a token of the API
+            Paste an API token
             <input
               type="password"
               required

@@ -38,7 +38,7 @@ export function FailoverView({ failover }: { readonly failover: FailoverDocument
               <li key={label}>
                 <span>{label}</span>
                 {isLate ? (
-                  <span class="quiet">after writes went on</span>
+                  <span class="quiet">after writes resumed</span>
                 ) : (
                   <Bar from={fromMs / scaleMs} share={(toMs - fromMs) / scaleMs} tone="busy" />
                 )}
@@ -52,7 +52,7 @@ export function FailoverView({ failover }: { readonly failover: FailoverDocument
         rows={positions}
         columns={[
           ["Member", ({ member }) => member],
-          ["Its WAL reached", ({ position }) => (position === null ? "unknown" : <code>{position}</code>)],
+          ["WAL position", ({ position }) => (position === null ? "unknown" : <code>{position}</code>)],
           ["Left the old primary", ({ hasPledged }) => (hasPledged ? "yes" : "no")],
           [
             "Choice",

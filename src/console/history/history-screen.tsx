@@ -171,7 +171,7 @@ function tell(entry: Entry): Told {
 function tellFailover(failover: FailoverDocument): Omit<Told, "details"> {
   const { kind, from, to, loss, by, byName = by } = failover;
   const isOver = sinceFirstSign(failover, "writable") !== null;
-  const name = { automatic: "Failover", manual: "Failover by hand", switchover: "Switchover" }[kind];
+  const name = { automatic: "Failover", manual: "Manual failover", switchover: "Switchover" }[kind];
   const tone =
     loss !== null
       ? "bad"

@@ -48,13 +48,13 @@ export function MemberCard({ member, source, disks }: Props) {
           </Fact>
         )}
         {role === "standby" && isHeard && stopped === null && (
-          <Fact label="Behind">
+          <Fact label="Lag">
             {renderLag(lagBytes)}
             {replayLagBytes !== lagBytes && `, ${renderLag(replayLagBytes)} to replay`}
           </Fact>
         )}
         {!isHeard && (
-          <Fact label="Heard">{seenAgoMs === null ? "not yet" : `${renderSpan(seenAgoMs)} ago`}</Fact>
+          <Fact label="Last contact">{seenAgoMs === null ? "not yet" : `${renderSpan(seenAgoMs)} ago`}</Fact>
         )}
         {isHeard &&
           toneOf(member) !== "good" &&

@@ -74,12 +74,12 @@ export function NowScreen({
         </section>
       )}
       {cluster.members.length > 1 && (
-        <Card title="Who hears whom">
+        <Card title="Connectivity">
           <Loaded read={hosts}>{(value) => <Hearing cluster={cluster} hosts={value} />}</Loaded>
         </Card>
       )}
       {cluster.advice.length > 0 && (
-        <Card title="Could be safer">
+        <Card title="Recommendations">
           {cluster.advice.map(({ text, hint }) => (
             <p key={text}>
               {text}{" "}
@@ -110,7 +110,7 @@ function WayOut({ cluster }: { readonly cluster: ClusterDocument }) {
       {waitsFor != null && <p>{waitsFor}</p>}
       {wayOut !== null && (
         <div class="way-out">
-          <h3>What helps</h3>
+          <h3>How to fix it</h3>
           <p>
             <Advice text={wayOut} />
           </p>

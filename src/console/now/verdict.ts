@@ -32,7 +32,7 @@ export function verdictOf(cluster: ClusterDocument, isStale: boolean): Verdict {
     const isWell = site.problem === null && members.every((each) => toneOf(each) === "good");
     return {
       tone: isWell ? "good" : "warn",
-      headline: `Read-only: this site follows ${site.other ?? "a primary elsewhere"}`,
+      headline: `Read-only: standby cluster of ${site.other ?? "a remote primary"}`,
       reason: site.text,
       since,
     };

@@ -121,7 +121,7 @@ function List({ parameters }: { readonly parameters: readonly Parameter[] }) {
               </>
             ),
           ],
-          ["In force", (parameter) => <Values parameter={parameter} />],
+          ["In effect", (parameter) => <Values parameter={parameter} />],
           [
             "Set by",
             ({ members }) =>

@@ -65,7 +65,7 @@ export function Logical({ version }: { readonly version: number }) {
               ["Name", ({ name }) => name],
               ["Database", ({ database }) => database],
               ["State", (row) => <Subscription row={row} />],
-              ["Behind", ({ now }) => renderLag(now?.behindBytes ?? null)],
+              ["Lag", ({ now }) => renderLag(now?.behindBytes ?? null)],
               ["Errors", ({ now }) => now?.errors ?? "unknown"],
               ["Conflicts", ({ now }) => now?.conflicts ?? "unknown"],
             ]}

@@ -64,8 +64,8 @@ function Standbys({ cluster }: Props) {
               ].join(", ");
             },
           ],
-          ["To receive", ({ lagBytes }) => renderLag(lagBytes)],
-          ["To replay", ({ replayLagBytes }) => renderLag(replayLagBytes)],
+          ["Receive lag", ({ lagBytes }) => renderLag(lagBytes)],
+          ["Replay lag", ({ replayLagBytes }) => renderLag(replayLagBytes)],
         ]}
       />
     </Card>

@@ -12,7 +12,7 @@ export function SiteCard({ site }: { readonly site: SiteDocument }) {
     <div class={`member is-${tone}`}>
       <div class="member-head">
         <h3>{other ?? "Source"}</h3>
-        <span class="tag">{head === null ? "follows this site" : "primary elsewhere"}</span>
+        <span class="tag">{head === null ? "standby cluster" : "remote primary"}</span>
         <Status tone={tone}>
           {isStreaming === null ? "unknown" : isStreaming ? "streaming" : "not streaming"}
         </Status>
@@ -20,7 +20,7 @@ export function SiteCard({ site }: { readonly site: SiteDocument }) {
       <dl class="facts">
         <Fact label={source === null ? "Servers" : "Address"}>{source ?? hosts.join(", ")}</Fact>
         <Fact label="Lag">{renderLag(lagBytes)}</Fact>
-        {problem !== null && heardAgoMs !== null && <Fact label="Heard">{renderSpan(heardAgoMs)} ago</Fact>}
+        {problem !== null && heardAgoMs !== null && <Fact label="Last contact">{renderSpan(heardAgoMs)} ago</Fact>}
         {problem !== null && <Fact label="Problem">{problem}</Fact>}
       </dl>
     </div>

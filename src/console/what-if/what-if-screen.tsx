@@ -37,7 +37,7 @@ export function WhatIfScreen({ cluster }: { readonly cluster: ClusterDocument })
   return (
     <>
       <Card title="Choose members to lose" tools={tools}>
-        <p class="quiet">This only asks. Nothing happens to the cluster.</p>
+        <p class="quiet">This is only a prediction. Nothing happens to the cluster.</p>
         <fieldset class="losses">
           <legend class="unseen">Lost members</legend>
           {members.map((member) => (
@@ -100,7 +100,7 @@ function Outcome({ explained }: { readonly explained: ExplanationDocument }) {
           </ul>
           {wayOut !== null && (
             <div class="way-out">
-              <h3>What would help</h3>
+              <h3>How to fix it</h3>
               <p>
                 <Advice text={wayOut} />
               </p>

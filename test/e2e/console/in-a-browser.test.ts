@@ -52,7 +52,7 @@ async function judgeScreens(page: Page): Promise<void> {
     }
     expect({ screen, found: await judgePage(page) }).toEqual({ screen, found: [] });
   }
-  await visit(page, "Now");
+  await visit(page, "Overview");
 }
 
 async function standbyOf(life: ClusterLife): Promise<LocalMember> {
@@ -92,7 +92,7 @@ describeLife(
         const { id, token } = JSON.parse(
           await life.command("token", "create", "ann", "--scope", "viewer", "-o", "json"),
         );
-        await page.getByLabel("Paste a token").fill(` ${token} `);
+        await page.getByLabel("Paste an API token").fill(` ${token} `);
         await page.keyboard.press("Enter");
         await page.getByText("may only read").waitFor();
         await card(page, member).waitFor();
@@ -126,7 +126,7 @@ describeLife(
         await life.cluster.start(former);
         await card(page, former).getByText(`${next.name}, synchronously`).waitFor();
 
-        await visit(page, "What happened");
+        await visit(page, "History");
         await page.getByText(`Failover from ${former.name} to ${next.name}`).click();
         await page.getByRole("heading", { name: "Evidence" }).waitFor();
         await page.getByText("commits acknowledged").waitFor();
@@ -194,7 +194,7 @@ describeLife(
 
         await life.untilWhole();
         const standby = await standbyOf(life);
-        await visit(page, "Now");
+        await visit(page, "Overview");
         await press(page, `Maintenance ${standby.name}`);
         await confirm(page, `PostgreSQL on ${standby.name} is stopped.`);
         expect(await life.sql(standby, "select 1")).toContain("failed");
@@ -261,7 +261,7 @@ describeLife(
         await life.cluster.killEverything(primary);
         await onConsole(life, last, async (page) => {
           await headline(page, `${last.name} cannot tell whether writes are accepted`);
-          await page.getByText("so the console only reads").waitFor();
+          await page.getByText("so the console is read-only").waitFor();
           expect(await page.getByRole("button", { name: "Pause failover" }).isDisabled()).toBe(true);
           await judgeScreens(page);
           for (const member of [primary, first]) await life.cluster.start(member);

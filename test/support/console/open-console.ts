@@ -7,7 +7,7 @@ import { WAIT_MS_MAX } from "../limits.ts";
 export const WIDE = { width: 1280, height: 900 };
 export const NARROW = { width: 360, height: 740 };
 
-export const SCREENS = ["Now", "What happened", "What if", "Backups", "Replication", "Parameters"] as const;
+export const SCREENS = ["Overview", "History", "What if", "Backups", "Replication", "Parameters"] as const;
 
 export const originOf = ({ host, apiPort }: LocalMember) => `https://${host.address}:${apiPort}`;
 

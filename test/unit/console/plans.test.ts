@@ -96,7 +96,7 @@ test("a switchover is not sent to another member than the chosen one", () => {
 test("nothing is offered on an old answer, or without a leader", () => {
   expect(whyNoAction(HEALTHY, false)).toBeNull();
   expect(whyNoAction(HEALTHY, true)).toContain("until");
-  expect(whyNoAction({ ...HEALTHY, raft: { ...HEALTHY.raft, leader: null } }, false)).toContain("only reads");
+  expect(whyNoAction({ ...HEALTHY, raft: { ...HEALTHY.raft, leader: null } }, false)).toContain("read-only");
 });
 
 test.each([

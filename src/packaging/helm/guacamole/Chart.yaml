@@ -1,6 +1,6 @@
 apiVersion: v2
 name: guacamole
-description: A PostgreSQL cluster that fails over by itself and loses no acknowledged commit
+description: A highly available PostgreSQL cluster with automatic failover that loses no acknowledged commit
 type: application
 version: 0.5.0
 appVersion: 0.5.0

@@ -1,23 +1,23 @@
-# The release's name is the cluster's name. docs/kubernetes.md is the manual.
+# The Helm release name is the cluster's name. See docs/kubernetes.md.
 
-# Required: a Secret whose key cluster-secret has the output of `openssl rand -hex 32`.
+# Required: a Secret whose key cluster-secret holds the output of `openssl rand -hex 32`.
 existingSecret: ""
 
-# 3 or more. With a smaller number than before, the members of the last pods are removed; their volumes stay.
+# The number of members: 3 or more. Scaling down removes the members of the last pods, and keeps their volumes.
 members: 3
 
-# The spec file, as for `guacamole apply`. It is applied before PostgreSQL first starts, and then once for each change.
-# `initialize` and `follow` count only for a cluster without data. In `sites`, the release's name picks the block.
+# The spec (desired state), as for `guacamole apply`. It is applied before PostgreSQL first starts, and again after each change.
+# `initialize` and `follow` (a standby cluster) apply only to a cluster without data. In `sites`, the release name selects the block.
 # WAL is archived with `backups: {archive: {directory: /backup/wal}}`, or with `stanza` for pgBackRest.
 spec: {}
 
-# A Secret for the spec's `{file: KEY}`: passwords, and the secret of a link. Its keys are files in /etc/guacamole/secrets.
+# A Secret for the spec's `{file: KEY}`: passwords, and the secret that links a standby cluster. Its keys are mounted in /etc/guacamole/secrets.
 specSecret: ""
 
-# Only for a lost majority: stops ALL pods, and makes a pod NAME-N-recover with the volume of each pod that is listed here.
+# Disaster recovery after a lost quorum: stops ALL pods, and creates a pod NAME-N-recover with the volume of each pod listed here.
 recover: []
 
-# Without the hooks, in which a refused spec and a rollout that would take the majority fail. As --no-hooks, for tools that lack it.
+# Skips the hooks that fail on a refused spec or on a rollout that would lose the quorum. Like --no-hooks, for tools that lack that flag.
 skipChecks: false
 
 image:
@@ -28,7 +28,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# One volume for each pod, with PostgreSQL's data and the member's own files. Kubernetes allows no later change of these values.
+# One volume per pod, for PostgreSQL's data and the member's own files. Kubernetes does not allow changing these values later.
 storage:
   size: 10Gi
   # Empty: the default class.
@@ -37,14 +37,14 @@ storage:
 postgres:
   resources:
     requests: { cpu: 500m, memory: 1Gi }
-  # /dev/shm, for parallel queries and VACUUM. What is used of it counts as the container's memory.
+  # /dev/shm, for parallel queries and VACUUM. The part in use counts towards the container's memory.
   sharedMemory: 1Gi
   # archive_command and the backup tool run in this container.
   extraEnv: []
   extraVolumeMounts: []
 
 member:
-  # Set no limit for the CPU: a member that is throttled looks dead.
+  # Do not set a CPU limit: a throttled member looks dead to the others.
   resources:
     requests: { cpu: 100m, memory: 256Mi }
   # Any key of guacamole.toml, such as GUACAMOLE_BACKUP_TOOL.
@@ -56,10 +56,10 @@ extraVolumes: []
 service:
   type: ClusterIP
   annotations: {}
-  # That of the pods' first address: IPv4 or IPv6.
+  # The IP family of the pods' first address: IPv4 or IPv6.
   ipFamily: IPv4
 
-# Besides the Services' names, for PostgreSQL's certificate.
+# Extra names for PostgreSQL's certificate, in addition to the Services' names.
 certificateNames: []
 clusterDomain: cluster.local
 
@@ -78,20 +78,20 @@ podAnnotations: {}
 disruptionBudget:
   enabled: true
 
-# For the end of a pod: running transactions get half, and PostgreSQL's last checkpoint at least a third.
+# The time for a pod's shutdown: running transactions get half of it, and PostgreSQL's shutdown checkpoint at least a third.
 terminationGracePeriodSeconds: 180
 
-# PgBouncer in each pod, behind the Service NAME-pooler. A pod whose pooler does not serve, while another does, is not ready.
+# The connection pooler: PgBouncer in each pod, behind the Service NAME-pooler. A pod is not ready if its pooler fails while another works.
 pooler:
   enabled: false
-  # The mode with which the poolers begin. session works with every driver, and a switchover ends its sessions. transaction keeps clients
+  # The initial pool mode. session works with every driver, but a switchover ends its sessions. transaction keeps clients
   # connected, but PHP's and Perl's drivers then lose commits: read docs/pooler.md first.
-  # Poolers that run keep their mode: change that with spec.pooler.mode.
+  # Running poolers keep their mode; change it with spec.pooler.mode.
   firstMode: session
 
-# A PodMonitor for Prometheus' operator.
+# A PodMonitor for the Prometheus Operator.
 monitoring:
   enabled: false
-  # A Secret with the keys token (of scope health) and ca.crt. Empty: NAME-metrics.
+  # A Secret with the keys token (with the health scope) and ca.crt. Empty: NAME-metrics.
   existingSecret: ""
   labels: {}

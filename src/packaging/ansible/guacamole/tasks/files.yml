@@ -1,4 +1,4 @@
-# guacamole and pgBackRest read these again by themselves, so none of them is a reason for a restart.
+# guacamole and pgBackRest reread these automatically, so none of them needs a restart.
 - name: Make the directory for secrets
   ansible.builtin.file:
     path: /etc/guacamole/secrets

@@ -52,7 +52,7 @@
   diff: false
   register: guacamole_file
 
-# A member goes on with its old certificate if the new one is unusable, so that would show only when the old one ends.
+# A member keeps its old certificate if the new one is unusable, so the fault would show only when the old one expires.
 - name: Require that the copied files are usable
   ansible.builtin.command: guacamole doctor
   changed_when: false
@@ -74,14 +74,14 @@
     name: guacamole
     enabled: true
     state: "{{ 'restarted' if guacamole_file is changed or guacamole_newer.rc == 0 else 'started' }}"
-  # A check has not installed the unit.
+  # In check mode the unit has not been installed.
   when: not (ansible_check_mode and guacamole_file is changed)
 
 - name: Wait before the next host
   ansible.builtin.import_tasks: wait.yml
   when: guacamole_was_ready and not ansible_check_mode
 
-# Also in a cluster that takes no writes: the next restart must not take the majority.
+# Wait even in a cluster that accepts no writes: the next restart must not lose the quorum.
 - name: Wait until the member is with a majority again
   ansible.builtin.command: "{{ guacamole_status_command }}"
   register: guacamole_status

@@ -53,7 +53,7 @@
       ansible.builtin.import_tasks: apply-the-spec.yml
       when:
         - guacamole_spec_file != ""
-        # A check has nobody to ask where no cluster is yet.
+        # In check mode there may be no cluster to ask yet.
         - inventory_hostname in (guacamole_ready_hosts if ansible_check_mode else guacamole_fellows)[:1]
-        # A check has not copied the files that the spec may refer to.
+        # In check mode the files that the spec may refer to have not been copied.
         - not (ansible_check_mode and guacamole_secret_copies is changed)

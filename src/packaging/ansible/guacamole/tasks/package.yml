@@ -55,7 +55,7 @@
 - name: Install the PostgreSQL, PgBouncer and pgBackRest that the host lacks (Debian 12 needs guacamole_apt_source)
   ansible.builtin.package:
     name: "{{ guacamole_programs }}"
-  # A check has not added the source.
+  # In check mode the source has not been added.
   when: guacamole_programs != [] and not (ansible_check_mode and guacamole_source is changed)
 
 - name: Install from a repository
@@ -72,7 +72,7 @@
   when: guacamole_package_file != ""
 
 - name: Install from the file
-  # A check has not copied it.
+  # In check mode it has not been copied.
   when: guacamole_package_file != "" and not (ansible_check_mode and guacamole_copy is changed)
   block:
     - name: Install with apt

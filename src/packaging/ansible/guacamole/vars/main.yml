@@ -34,7 +34,7 @@ guacamole_cluster: "{{ guacamole_status.stdout | from_json if guacamole_status.r
 guacamole_member: >-
   {{ guacamole_cluster.members | selectattr('name', 'eq', guacamole_cluster.freshness.answeredBy) | first
      if guacamole_cluster else {} }}
-# A site that follows another takes no writes, and a member that somebody has stopped stays so.
+# A standby cluster accepts no writes, and a member that an operator has stopped stays stopped.
 guacamole_is_ready: >-
   {{ guacamole_status.rc == 0
      and (guacamole_cluster.isWritable or guacamole_cluster.site.role | default('') == 'standby')
