@@ -9,7 +9,9 @@ const backupType = t.Union([t.Literal("full"), t.Literal("differential"), t.Lite
 export const BackupSchema = t.Object(
   {
     name: t.String(),
-    member: t.String({ description: "The member whose host took the backup. Empty if guacamole did not take it" }),
+    member: t.String({
+      description: "The member whose host took the backup. Empty if guacamole did not take it",
+    }),
     type: t.Optional(backupType),
     prior: t.Optional(t.String({ description: "The backup that it builds on. Absent if it is full" })),
     startedAt: instant,
@@ -28,7 +30,8 @@ export const BackupSchema = t.Object(
     ),
     stateKeys: t.Optional(
       t.Array(t.String(), {
-        description: "The ids of the keys that decrypt the cluster state in it. Empty: it has no cluster state",
+        description:
+          "The ids of the keys that decrypt the cluster state in it. Empty: it has no cluster state",
       }),
     ),
     isOfOtherMajor: t.Optional(

@@ -17,7 +17,11 @@ const line = (description: string) => t.String({ pattern: ONE_LINE, maxLength: 2
 
 const CheckSchema = t.Object(
   {
-    database: t.String({ pattern: ONE_LINE, maxLength: 63, description: "The database in which the query runs" }),
+    database: t.String({
+      pattern: ONE_LINE,
+      maxLength: 63,
+      description: "The database in which the query runs",
+    }),
     sql: t.String({
       minLength: 1,
       maxLength: 4_000,
@@ -44,7 +48,11 @@ export const RetentionSchema = t.Object(
       }),
     ),
   },
-  { ...closed, description: "The retention policy. Backups and WAL that neither field needs are removed. Default: all are kept" },
+  {
+    ...closed,
+    description:
+      "The retention policy. Backups and WAL that neither field needs are removed. Default: all are kept",
+  },
 );
 
 export const BackupPolicySchema = t.Object(
@@ -54,8 +62,12 @@ export const BackupPolicySchema = t.Object(
       t.Object(
         {
           full: t.Optional(line("Schedule for full backups: a crontab expression, or `every 6h`")),
-          differential: t.Optional(line("Schedule for differential backups, which hold the changes since the last full backup")),
-          incremental: t.Optional(line("Schedule for incremental backups, which hold the changes since the last backup")),
+          differential: t.Optional(
+            line("Schedule for differential backups, which hold the changes since the last full backup"),
+          ),
+          incremental: t.Optional(
+            line("Schedule for incremental backups, which hold the changes since the last backup"),
+          ),
         },
         { ...closed, description: "The backup schedule. `pg_basebackup` takes only full backups" },
       ),
@@ -75,7 +87,8 @@ export const BackupPolicySchema = t.Object(
     ),
     cloneFrom: t.Optional(
       t.Union([t.Literal("primary"), t.Literal("backup")], {
-        description: "`backup`: a clone starts from the newest backup, if a suitable one exists. Default: `primary`",
+        description:
+          "`backup`: a clone starts from the newest backup, if a suitable one exists. Default: `primary`",
       }),
     ),
     publicKeys: t.Optional(
@@ -86,7 +99,11 @@ export const BackupPolicySchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "BackupPolicy", description: "WAL archiving, backup schedule, retention and restore tests" },
+  {
+    ...closed,
+    title: "BackupPolicy",
+    description: "WAL archiving, backup schedule, retention and restore tests",
+  },
 );
 
 export type BackupPolicy = Static<typeof BackupPolicySchema>;

@@ -24,7 +24,10 @@ const ExpirySchema = t.Object(
         type: t.UnionEnum(BACKUP_TYPES),
         endedAt: instant,
         stays: orNull(
-          t.Object({ reason: t.UnionEnum(KEEP_REASONS), why: t.String() }, { description: "Null: it will be removed" }),
+          t.Object(
+            { reason: t.UnionEnum(KEEP_REASONS), why: t.String() },
+            { description: "Null: it will be removed" },
+          ),
         ),
       }),
       { description: "Those that exist now, oldest first" },

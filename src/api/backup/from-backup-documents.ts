@@ -22,12 +22,17 @@ export const FromBackupRequestSchema = t.Object(
     restoreCommand: t.Optional(line("For this recovery, in place of the spec's `restore_command`")),
     archiveDirectory: t.Optional(line("For this recovery, the archive is read from this directory")),
     drill: t.Optional(
-      t.Literal(true, { description: "A disaster recovery drill: the new cluster never touches the old one or its storage" }),
+      t.Literal(true, {
+        description: "A disaster recovery drill: the new cluster never touches the old one or its storage",
+      }),
     ),
-    acceptShorter: t.Optional(t.Literal(true, { description: "Continue even if WAL is known to be missing" })),
+    acceptShorter: t.Optional(
+      t.Literal(true, { description: "Continue even if WAL is known to be missing" }),
+    ),
     confirm: t.Optional(
       t.Literal(true, {
-        description: "A real recovery, not a drill: members of the lost cluster that come back are told to stop",
+        description:
+          "A real recovery, not a drill: members of the lost cluster that come back are told to stop",
       }),
     ),
     skipVerify: RestoreRequestSchema.properties.skipVerify,

@@ -30,7 +30,8 @@ export const RestoreRequestSchema = t.Object(
     ),
     skipVerify: t.Optional(
       t.Literal(true, {
-        description: "Continue even if files differ from the manifest of `pg_basebackup`, or a restore test has failed",
+        description:
+          "Continue even if files differ from the manifest of `pg_basebackup`, or a restore test has failed",
       }),
     ),
     from: t.Optional(line("A base backup that `pg_basebackup` made: its directory on the member's host")),

@@ -23,7 +23,8 @@ export const stateKeyRoutes = [
     scope: "admin",
     group: "backups",
     summary: "Add a public key for the cluster state in backups",
-    description: "Anyone who has its secret key can read the key of the cluster's CA from every later backup.",
+    description:
+      "Anyone who has its secret key can read the key of the cluster's CA from every later backup.",
     body: t.Object(
       { publicKey: PublicKeySchema },
       { ...closed, title: "AddBackupKey", examples: [{ publicKey: `gcm_backup_public.${"09".repeat(32)}` }] },

@@ -53,7 +53,9 @@ export const FailoverSchema = t.Object(
       { description: "How far each member's WAL reached when the successor was chosen" },
     ),
     passedOver: t.Array(t.Object({ member: t.String(), reason: t.String() })),
-    loss: orNull(t.String({ description: "The possible data loss: which acknowledged commits may be lost. Null: none" })),
+    loss: orNull(
+      t.String({ description: "The possible data loss: which acknowledged commits may be lost. Null: none" }),
+    ),
     lost: t.Optional(
       t.Object(
         {
@@ -125,7 +127,9 @@ export const ExplanationSchema = t.Object(
           "How long a lost host is unresponsive before the decision. A crash is handled without this wait",
       }),
     ),
-    writableAfterMs: orNull(t.Number({ description: "The downtime (RTO): from the loss to the first acknowledged commit" })),
+    writableAfterMs: orNull(
+      t.Number({ description: "The downtime (RTO): from the loss to the first acknowledged commit" }),
+    ),
     replay: t.Optional(
       t.Array(
         t.Object({
@@ -142,7 +146,9 @@ export const ExplanationSchema = t.Object(
         },
       ),
     ),
-    loss: orNull(t.String({ description: "The possible data loss: which acknowledged commits may be lost. Null: none" })),
+    loss: orNull(
+      t.String({ description: "The possible data loss: which acknowledged commits may be lost. Null: none" }),
+    ),
     lossOffer: orNull(LossOfferSchema),
     archive: orNull(t.String({ description: "What becomes of WAL that is not archived yet" })),
     consumersLost: t.Array(t.Object({ member: t.String(), slots: t.Array(t.String()) }), {

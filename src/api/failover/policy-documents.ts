@@ -21,7 +21,8 @@ export const quorumFields = {
     description: "How many standbys must have flushed a commit before it is acknowledged",
   }),
   onQuorumLoss: t.Union([t.Literal("block"), t.Literal("degrade")], {
-    description: "If too few synchronous standbys are left: block commits, or require fewer standbys and report it",
+    description:
+      "If too few synchronous standbys are left: block commits, or require fewer standbys and report it",
   }),
   staleReads: t.Optional(
     t.Union([t.Literal("allow"), t.Literal("refuse")], {
@@ -61,7 +62,11 @@ export const DurabilitySchema = t.Union(
     t.Object({ mode: t.Literal("quorum"), ...quorumFields }, { ...closed, ...ofQuorum }),
     t.Object({ mode: t.Literal("async"), ...asyncFields }, { ...closed, ...ofAsync }),
   ],
-  { title: "Durability", description: "The replication mode: when a commit is acknowledged, and therefore what a failover can lose" },
+  {
+    title: "Durability",
+    description:
+      "The replication mode: when a commit is acknowledged, and therefore what a failover can lose",
+  },
 );
 
 /** The mode is required, other fields only if they change. */
@@ -158,7 +163,8 @@ export const TimingSchema = t.Object(
     suspectMs: t.Integer({
       minimum: 100,
       maximum: 600_000,
-      description: "How long a member must be unresponsive before it is suspected. With `isPatient` this is the heartbeat timeout (patience)",
+      description:
+        "How long a member must be unresponsive before it is suspected. With `isPatient` this is the heartbeat timeout (patience)",
     }),
     isPatient: t.Optional(
       t.Boolean({
@@ -190,7 +196,11 @@ export const memberSlots = t.Boolean({
 
 export const DelaySchema = t.Object(
   {
-    ms: t.Integer({ minimum: 1_000, maximum: DELAY_MS_MAX, description: "The replay delay, in milliseconds" }),
+    ms: t.Integer({
+      minimum: 1_000,
+      maximum: DELAY_MS_MAX,
+      description: "The replay delay, in milliseconds",
+    }),
     until: t.Optional(
       t.String({
         maxLength: 40,

@@ -5,14 +5,14 @@ export const GROUPS = {
   failover: "Switchover and failover, predictions for the loss of hosts, and the failover history",
   members: "Add, change, restart, rebuild and remove members",
   postgres: "PostgreSQL's parameters, restarts for pending changes, and major version upgrades",
-  pooler: "The connection pooler: PgBouncer on the members' hosts, which holds clients while the primary changes",
+  pooler:
+    "The connection pooler: PgBouncer on the members' hosts, which holds clients while the primary changes",
   replication:
     "Logical replication: publications for other servers, subscriptions to them, and where consumers continue after a failover",
   site: "Standby clusters for disaster recovery: replication from a remote primary, site switchover (handover) and promotion",
   backups: "Backups, retention, restore tests and point-in-time recovery (PITR)",
   spec: "The desired state of the cluster in one document, with versions, authors, reasons and rollback",
-  connections:
-    "The `pg_hba.conf` rules and user name maps, and which rule matches a connection",
+  connections: "The `pg_hba.conf` rules and user name maps, and which rule matches a connection",
   roles: "Declared PostgreSQL roles, their passwords and their certificates",
   databases: "Declared databases, schemas, extensions and privileges",
   "break-glass": "Temporary superuser access for a person",

@@ -83,7 +83,8 @@ export const PROBLEM_MEANINGS = {
   "role-unknown": "No role of this name is declared or, where it need not be, on the server.",
   "rule-unknown": "No pg_hba.conf rule has this name or number.",
   "scope-insufficient": "The caller's scopes do not allow this.",
-  "session-ended": "The session of the console was signed out, or the credential behind it is not valid any more.",
+  "session-ended":
+    "The session of the console was signed out, or the credential behind it is not valid any more.",
   "site-not-ready": "The other site cannot take over now.",
   "slot-unknown": "No replication slot of this name is declared.",
   "stale-generation": "The spec has changed since the version that the request was made for.",

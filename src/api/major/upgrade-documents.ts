@@ -48,7 +48,9 @@ export type UpgradeRequest = Static<typeof UpgradeRequestSchema>;
 
 export const RollbackRequestSchema = t.Object(
   {
-    acceptLoss: flag("Accept the loss of every commit since the upgrade. Without it, the response reports the data loss"),
+    acceptLoss: flag(
+      "Accept the loss of every commit since the upgrade. Without it, the response reports the data loss",
+    ),
   },
   { ...closed, title: "RollbackRequest", examples: [{ acceptLoss: true }] },
 );

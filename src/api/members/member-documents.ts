@@ -38,7 +38,9 @@ export type HooksDocument = Static<typeof HooksSchema>;
 
 /** They count beside those of the member's guacamole.toml. */
 export const BALANCING_TAGS = {
-  isNoLoadBalance: t.Optional(t.Boolean({ description: "Health checks send read traffic to other standbys" })),
+  isNoLoadBalance: t.Optional(
+    t.Boolean({ description: "Health checks send read traffic to other standbys" }),
+  ),
   custom: t.Optional(
     t.Record(t.String({ pattern: "^[\\w.-]{1,60}$" }), t.String({ pattern: "^[\\w.:-]{1,60}$" }), {
       ...closed,
@@ -126,7 +128,8 @@ export const MemberSchema = t.Object(
       t.Object(
         {
           guardsSwitchover: t.Boolean({
-            description: "A program runs before this member gives up the primary role in a switchover, and can refuse it",
+            description:
+              "A program runs before this member gives up the primary role in a switchover, and can refuse it",
           }),
           last: orNull(HookResultSchema),
         },

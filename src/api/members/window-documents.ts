@@ -42,7 +42,8 @@ export const RestartWindowSchema = t.Object(
   },
   {
     title: "RestartWindow",
-    description: "The maintenance window in which a pending restart happens. Absent: no restart runs automatically",
+    description:
+      "The maintenance window in which a pending restart happens. Absent: no restart runs automatically",
   },
 );
 export type RestartWindowDocument = Static<typeof RestartWindowSchema>;

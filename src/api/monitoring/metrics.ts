@@ -175,18 +175,31 @@ const OF_CLUSTER: readonly Metric[] = [
       codes.filter((each) => each === code).length,
     ]);
   }),
-  labelled("leader_reason", ["reason"], "1 for the step that the leader is taking or waiting for.", (seen) => {
-    const leading = leadingOf(seen);
-    return leading === null ? [] : [[leading.reason, 1]];
-  }),
+  labelled(
+    "leader_reason",
+    ["reason"],
+    "1 for the step that the leader is taking or waiting for.",
+    (seen) => {
+      const leading = leadingOf(seen);
+      return leading === null ? [] : [[leading.reason, 1]];
+    },
+  ),
   single("epoch", "Epoch of the current primary.", ({ state }) => state.reign?.epoch),
   single(
     "fenced",
     "1 while the current primary is fenced and being replaced.",
     ({ state: { reign } }) => reign && reign.fence !== null,
   ),
-  single("cohort_standbys", "Number of synchronous standbys.", ({ state }) => state.reign?.cohort.standbyIds.length),
-  single("cohort_k", "Number of standbys that must acknowledge a commit.", ({ state }) => state.reign?.cohort.k),
+  single(
+    "cohort_standbys",
+    "Number of synchronous standbys.",
+    ({ state }) => state.reign?.cohort.standbyIds.length,
+  ),
+  single(
+    "cohort_k",
+    "Number of standbys that must acknowledge a commit.",
+    ({ state }) => state.reign?.cohort.k,
+  ),
   single("failovers_total", "Failovers.", ({ state }) => state.failoverCount),
   single("switchovers_total", "Switchovers.", ({ state }) => state.switchoverCount),
   single("failover_last_seconds", "When the last automatic failover began, in seconds since 1970.", (seen) =>
@@ -262,14 +275,20 @@ const OF_CLUSTER: readonly Metric[] = [
   ofSlot("slot_kept_bytes", "WAL that a replication slot retains on this host.", (slot) => slot.keptBytes),
   ofSlot("slot_active", "1 if a consumer is connected to the slot.", (slot) => slot.isActive),
 
-  ofDisk("disk_free_bytes", "Free space on a file system that this host uses for the cluster.", (d) => d.freeBytes),
+  ofDisk(
+    "disk_free_bytes",
+    "Free space on a file system that this host uses for the cluster.",
+    (d) => d.freeBytes,
+  ),
   ofDisk(
     "disk_size_bytes",
     "Size of the file system, without the part reserved for root.",
     (d) => d.freeBytes + d.usedBytes,
   ),
-  ofDisk("disk_free_inodes", "Free inodes of the file system, if they are limited.", ({ freeInodes, totalInodes }) =>
-    totalInodes === 0 ? null : freeInodes,
+  ofDisk(
+    "disk_free_inodes",
+    "Free inodes of the file system, if they are limited.",
+    ({ freeInodes, totalInodes }) => (totalInodes === 0 ? null : freeInodes),
   ),
 
   single(
@@ -296,10 +315,14 @@ const OF_CLUSTER: readonly Metric[] = [
     "When the last restore test succeeded, in seconds since 1970.",
     ({ state }) => seconds(state.jobs?.rehearsal?.succeeded?.endedAtMs),
   ),
-  single("rehearsal_duration_seconds", "Duration of the last successful restore test, including its checks.", ({ state }) => {
-    const last = state.jobs?.rehearsal?.succeeded;
-    return last && seconds(tookMs(last));
-  }),
+  single(
+    "rehearsal_duration_seconds",
+    "Duration of the last successful restore test, including its checks.",
+    ({ state }) => {
+      const last = state.jobs?.rehearsal?.succeeded;
+      return last && seconds(tookMs(last));
+    },
+  ),
 
   perMember("pooler_state", ["state"], "1 for the present state of the host's pooler.", (seen, { id }) => {
     const status = poolerStatusOf(seen, id);

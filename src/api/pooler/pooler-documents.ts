@@ -52,7 +52,11 @@ export const PoolerSpecSchema = t.Object(
     ),
     reserve: t.Optional(reserve),
     maxClients: t.Optional(
-      t.Integer({ minimum: 1, maximum: 100_000, description: "The maximum number of clients per host. Default: 1000" }),
+      t.Integer({
+        minimum: 1,
+        maximum: 100_000,
+        description: "The maximum number of clients per host. Default: 1000",
+      }),
     ),
     pauseTimeout: t.Optional(
       t.String({
@@ -75,7 +79,11 @@ export const PoolerSpecSchema = t.Object(
       }),
     ),
   },
-  { ...closed, title: "PoolerSpec", description: "Connection pooler settings, for the hosts with `[pooler]` in their files" },
+  {
+    ...closed,
+    title: "PoolerSpec",
+    description: "Connection pooler settings, for the hosts with `[pooler]` in their files",
+  },
 );
 export type PoolerSpecBody = Static<typeof PoolerSpecSchema>;
 

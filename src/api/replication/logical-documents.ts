@@ -83,7 +83,8 @@ export const SubscriptionRequestSchema = t.Object(
     password: t.Optional(
       t.String({
         maxLength: 500,
-        description: "The password of `source.user`. PostgreSQL stores it; it is never shown. ***: keep the current one",
+        description:
+          "The password of `source.user`. PostgreSQL stores it; it is never shown. ***: keep the current one",
       }),
     ),
     publications: t.Array(name("A publication of the publisher"), {

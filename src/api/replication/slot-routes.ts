@@ -41,8 +41,7 @@ export const slotRoutes = [
     scope: "operator",
     group: "replication",
     summary: "Drop a declared replication slot on every member",
-    description:
-      "A member that is down drops it when it returns. A slot that is in use is kept.",
+    description: "A member that is down drops it when it returns. A slot that is in use is kept.",
     params: { name: slotName },
     body: EmptyRequestSchema,
     answers: { 200: SlotsSchema },

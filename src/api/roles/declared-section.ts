@@ -48,7 +48,8 @@ export const declared = section("declared", {
       },
       {
         ...closed,
-        description: "The desired state of roles and databases. Those that are removed from it stay on the server unchanged",
+        description:
+          "The desired state of roles and databases. Those that are removed from it stay on the server unchanged",
       },
     ),
   ),

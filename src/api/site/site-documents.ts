@@ -54,7 +54,9 @@ export const SourceChangeSchema = t.Object(
   {
     source: t.Optional(SourceSchema),
     anew: t.Optional(
-      t.Boolean({ description: "Follow the source even if its history has diverged. Every member is cloned again" }),
+      t.Boolean({
+        description: "Follow the source even if its history has diverged. Every member is cloned again",
+      }),
     ),
   },
   { ...closed, minProperties: 1, title: "SourceChange", examples: [{ source: SOURCE_EXAMPLE }] },

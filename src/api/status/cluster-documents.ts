@@ -54,7 +54,10 @@ export const ScheduledSwitchoverSchema = t.Object(
     askedAt: instant,
     price: t.Optional(PriceSchema),
   },
-  { title: "ScheduledSwitchover", description: "Run once, or cancelled with a reason; never retried indefinitely" },
+  {
+    title: "ScheduledSwitchover",
+    description: "Run once, or cancelled with a reason; never retried indefinitely",
+  },
 );
 
 export type ScheduledSwitchoverDocument = Static<typeof ScheduledSwitchoverSchema>;

@@ -98,7 +98,9 @@ async function untilMade(
 function listCommand(ports: CliPorts) {
   return clientCommand("list")
     .summary("list backups and the recovery window for PITR")
-    .description("Lists backups and the recovery window: the period to which point-in-time recovery (PITR) is possible.")
+    .description(
+      "Lists backups and the recovery window: the period to which point-in-time recovery (PITR) is possible.",
+    )
     .addHelpText("after", "\nExample:\n  guacamole backup list")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/backups"), renderBackups));
 }

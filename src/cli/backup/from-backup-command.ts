@@ -29,17 +29,27 @@ export function fromBackupCommand(ports: CliPorts) {
       "--to <time>",
       "recover to this time, UTC unless it names a zone (default: the end of the archive)",
     )
-    .option("--timeline <number>", "recover along this timeline (default: the newest in the archive)", parseTimeline)
+    .option(
+      "--timeline <number>",
+      "recover along this timeline (default: the newest in the archive)",
+      parseTimeline,
+    )
     .option(
       "--archive-dir <directory>",
       "read the archive from this directory (default: from the spec in the backup)",
     )
-    .option("--restore-command <command>", "fetch WAL with this command (default: from the spec in the backup)")
+    .option(
+      "--restore-command <command>",
+      "fetch WAL with this command (default: from the spec in the backup)",
+    )
     .option(
       "--drill",
       "a disaster recovery drill beside the live cluster: the new one never archives, backs up or removes anything",
     )
-    .option("--confirm", "a real recovery, not a drill: members of the lost cluster that come back are told to stop")
+    .option(
+      "--confirm",
+      "a real recovery, not a drill: members of the lost cluster that come back are told to stop",
+    )
     .option("--skip-verify", "use a backup from pg_basebackup even if its files are damaged")
     .option("--accept-shorter", "continue if the archive has a gap or ends before the target")
     .option(

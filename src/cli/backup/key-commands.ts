@@ -43,7 +43,10 @@ function createCommand(ports: CliPorts) {
       "Writes a new secret key to a file and adds its public key to the spec. The cluster never receives the secret key. Keys that are already in the spec are kept.",
     )
     .argument("<file>", "the file to write; it must not exist, and only its owner can read it")
-    .option("--public-key-file <file>", "do not contact a cluster; write the public key to this file, for use in a spec")
+    .option(
+      "--public-key-file <file>",
+      "do not contact a cluster; write the public key to this file, for use in a spec",
+    )
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole backup key create orders.key\n  guacamole backup key create orders.key --public-key-file orders.pub",

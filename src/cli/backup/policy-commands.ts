@@ -32,16 +32,21 @@ export function setPolicyCommand(ports: CliPorts) {
     )
     .option("--archive-stanza <name>", "archive WAL to this pgBackRest stanza")
     .option("--full <schedule>", "schedule for full backups")
-    .option("--differential <schedule>", "schedule for differential backups: changes since the last full backup (pgBackRest)")
-    .option("--incremental <schedule>", "schedule for incremental backups: changes since the last backup (pgBackRest)")
+    .option(
+      "--differential <schedule>",
+      "schedule for differential backups: changes since the last full backup (pgBackRest)",
+    )
+    .option(
+      "--incremental <schedule>",
+      "schedule for incremental backups: changes since the last backup (pgBackRest)",
+    )
     .option("--rehearse <schedule>", "schedule for restore tests of the newest backup")
     .option("--time-zone <zone>", "time zone of the schedules, such as Europe/Berlin (default: UTC)")
+    .option("--keep <duration>", "recovery window to keep for PITR; older backups and WAL are REMOVED")
     .option(
-      "--keep <duration>",
-      "recovery window to keep for PITR; older backups and WAL are REMOVED",
-    )
-    .option("--keep-full <count>", "number of full backups to keep; older backups and WAL are REMOVED", (text) =>
-      text === OFF ? OFF : numberFromOne(text),
+      "--keep-full <count>",
+      "number of full backups to keep; older backups and WAL are REMOVED",
+      (text) => (text === OFF ? OFF : numberFromOne(text)),
     )
     .addOption(
       new Option("--clone-from <source>", "where a new standby is cloned from (default: primary)").choices([
@@ -160,7 +165,9 @@ function changed<Fields extends object>(
 export function showPolicyCommand(ports: CliPorts) {
   return clientCommand("show")
     .summary("show the schedule, the retention, and the last backup and restore test")
-    .description("Shows the schedule, the retention policy, and the results of the last backup and the last restore test (rehearsal).")
+    .description(
+      "Shows the schedule, the retention policy, and the results of the last backup and the last restore test (rehearsal).",
+    )
     .addHelpText("after", "\nExample:\n  guacamole backup show")
     .action(async (options) => {
       const policy = await readPolicy(await openClient(ports, options));

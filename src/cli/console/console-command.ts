@@ -14,10 +14,10 @@ export function consoleCommand(ports: CliPorts) {
     .option("--read-only", "make the session read-only")
     .option("--address <host:port>", "the address for the link, such as that of an SSH tunnel", hostAndPort)
     .addOption(
-      new Option("--sign-out-all", "end all sessions and links on all members (needs the admin scope)").conflicts([
-        "readOnly",
-        "address",
-      ]),
+      new Option(
+        "--sign-out-all",
+        "end all sessions and links on all members (needs the admin scope)",
+      ).conflicts(["readOnly", "address"]),
     )
     .addHelpText(
       "after",

@@ -21,7 +21,9 @@ export function topologyCommand(ports: CliPorts) {
   // The group has no options, because it would take those of its subcommands.
   return new Command("topology")
     .summary("replication mode, synchronous standbys, cascading replication and failover settings")
-    .description("Shows and changes the replication mode (durability), the synchronous standbys, cascading and delayed standbys, and when a failover happens.")
+    .description(
+      "Shows and changes the replication mode (durability), the synchronous standbys, cascading and delayed standbys, and when a failover happens.",
+    )
     .addCommand(showCommand(ports), { isDefault: true })
     .addCommand(setCommand(ports));
 }
@@ -42,12 +44,16 @@ function setOptions() {
       "Changes the replication mode (durability) and failover settings. Only the given options change. With 'quorum' a failover loses no acknowledged commit. With 'async' it can lose the latest commits.",
     )
     .addOption(
-      new Option("--durability <mode>", "replication mode: with quorum, commits wait for synchronous standbys; with async they do not").choices([
-        "quorum",
-        "async",
-      ] as const),
+      new Option(
+        "--durability <mode>",
+        "replication mode: with quorum, commits wait for synchronous standbys; with async they do not",
+      ).choices(["quorum", "async"] as const),
     )
-    .option("--synchronous-standbys <k>", "quorum: the number of standbys that must acknowledge each commit", whole)
+    .option(
+      "--synchronous-standbys <k>",
+      "quorum: the number of standbys that must acknowledge each commit",
+      whole,
+    )
     .addOption(
       new Option(
         "--on-quorum-loss <policy>",
@@ -69,7 +75,11 @@ function setOptions() {
       "automatic failback to that zone once a member there has been healthy for this long: 5m; or never",
       returnAfter,
     )
-    .option("--max-lag <size>", "async: do not promote a standby that lags by more than this: 16MB, 1GB", bytes)
+    .option(
+      "--max-lag <size>",
+      "async: do not promote a standby that lags by more than this: 16MB, 1GB",
+      bytes,
+    )
     .addOption(
       new Option("--on-crash <policy>", "when PostgreSQL crashes: restart it, or fail over").choices([
         "auto",

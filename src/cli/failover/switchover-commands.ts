@@ -26,7 +26,10 @@ export function switchoverCommand(ports: CliPorts) {
     .option("--preferred-zone", "the same for the preferred zone in 'guacamole topology show'")
     .option("--at <time>", "the scheduled time, with a time zone: 2027-01-31T03:00:00+01:00 (default: now)")
     .option("--if-here", "only if the member that answers is the primary; for scripts that stop its host")
-    .option("--interrupt", "continue if transactions outlast the poolers' pause; those transactions fail (implied by --if-here)")
+    .option(
+      "--interrupt",
+      "continue if transactions outlast the poolers' pause; those transactions fail (implied by --if-here)",
+    )
     .option("--list", "show the scheduled switchover")
     .option("--cancel", "cancel the scheduled switchover");
   return withWait(command, "it has finished (not with --at)")

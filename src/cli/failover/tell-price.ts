@@ -10,7 +10,10 @@ import { renderLines } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { warnFirst } from "../client/warn-first.ts";
 
-export const DRY_RUN = ["--dry-run", "only run the checks and show the impact (price); change nothing"] as const;
+export const DRY_RUN = [
+  "--dry-run",
+  "only run the checks and show the impact (price); change nothing",
+] as const;
 
 export const YES_TO_PRICE = [
   "--yes",

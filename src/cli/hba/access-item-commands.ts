@@ -44,11 +44,7 @@ export function whichOf({ one }: ItemList): string {
 export function changing(name: string) {
   const command = clientCommand(name)
     .option("--dry-run", "validate the change on every member, and change nothing")
-    .option(
-      "--generation <number>",
-      "refuse the change if the rules have changed since this version",
-      whole,
-    )
+    .option("--generation <number>", "refuse the change if the rules have changed since this version", whole)
     .option(...YES_TO_PUTTING_OUT);
   return withWait(command, "every reachable member has applied it", COMMITTED);
 }

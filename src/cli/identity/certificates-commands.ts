@@ -93,9 +93,7 @@ Unused join tokens expire when the new CA starts to sign. If the key of the old 
 function resumeCommand(ports: CliPorts) {
   return clientCommand("resume")
     .summary("resume the replacement after 'hold'")
-    .description(
-      "Resumes the replacement of the certificate authority after 'guacamole certificates hold'.",
-    )
+    .description("Resumes the replacement of the certificate authority after 'guacamole certificates hold'.")
     .option(...YES)
     .addHelpText("after", "\nExample:\n  guacamole certificates resume")
     .action(async (options) => {

@@ -74,7 +74,9 @@ Examples:
 function removeCommand(ports: CliPorts) {
   return clientCommand("remove")
     .summary("stop accepting client certificates")
-    .description("Removes the CAs and the rules. Every member closes the connections that they authenticated.")
+    .description(
+      "Removes the CAs and the rules. Every member closes the connections that they authenticated.",
+    )
     .addHelpText("after", "\nExample:\n  guacamole client-certificate remove")
     .action((options) => askAndPrint(ports, options, (client) => client.delete(PATH), render));
 }

@@ -152,7 +152,9 @@ function reinitCommand(ports: CliPorts) {
     .description("Rebuilds a standby as a new clone. The contents of its data directory are replaced.")
     .argument("<member>", "name of the member")
     .addOption(
-      new Option("--from-backup", "start from the newest backup, if a suitable one exists").conflicts("fromPrimary"),
+      new Option("--from-backup", "start from the newest backup, if a suitable one exists").conflicts(
+        "fromPrimary",
+      ),
     )
     .option("--from-primary", "copy a running server, even if the spec says 'cloneFrom: backup'")
     .option(...YES)

@@ -55,9 +55,7 @@ export function poolerCommand(ports: CliPorts) {
 function showCommand(ports: CliPorts) {
   return clientCommand("show")
     .summary("show the settings, each host's pooler, and its pools")
-    .description(
-      "Shows the pooler settings and, for each host, its pooler's state, routing and clients.",
-    )
+    .description("Shows the pooler settings and, for each host, its pooler's state, routing and clients.")
     .addHelpText("after", "\nExample:\n  guacamole pooler show")
     .action((options) => askAndPrint(ports, options, (client) => client.get("/v1/pooler"), renderPoolers));
 }

@@ -13,7 +13,10 @@ export const resetOption = () =>
   ).conflicts("role");
 
 export const readFallbackOption = () =>
-  new Option("--read-fallback <server>", "where NAME_ro is routed while no standby is available (initially primary)")
+  new Option(
+    "--read-fallback <server>",
+    "where NAME_ro is routed while no standby is available (initially primary)",
+  )
     .choices(["primary", "none"] as const)
     .conflicts("role");
 

@@ -80,7 +80,10 @@ export function demoCommand(ports: CliPorts, finish: Finish) {
     .option("--plain", "plain lines instead of a live table")
     .option("--seconds <number>", "how long to write around each failure", parseSeconds, 5)
     .option("--bin-dir <dir>", "directory of PostgreSQL's programs (default: detected automatically)")
-    .option("--pgbouncer <program>", "PgBouncer 1.24 or later (default: detected automatically, if installed)")
+    .option(
+      "--pgbouncer <program>",
+      "PgBouncer 1.24 or later (default: detected automatically, if installed)",
+    )
     .addHelpText("after", "\nExamples:\n  guacamole demo\n  guacamole demo --keep")
     .action(async ({ keep, plain, seconds, binDir, pgbouncer }) =>
       finish(

@@ -31,9 +31,7 @@ export function subscriptionCommand(ports: CliPorts) {
 function listCommand(ports: CliPorts) {
   return clientCommand("list")
     .summary("list the subscriptions, with their state and lag")
-    .description(
-      "Lists the subscriptions that guacamole manages: their state, lag, errors and conflicts.",
-    )
+    .description("Lists the subscriptions that guacamole manages: their state, lag, errors and conflicts.")
     .addHelpText("after", "\nExample:\n  guacamole subscription list")
     .action(async (options) => {
       const client = await openClient(ports, options);

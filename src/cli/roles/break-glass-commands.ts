@@ -125,7 +125,7 @@ function localCommand(ports: CliPorts, finish: (exitCode: number) => void) {
     .argument("[psql-arguments...]", "arguments for psql, after --")
     .addHelpText(
       "after",
-      "\nExamples:\n  sudo -u postgres guacamole break-glass local --reason \"INC-4711: no leader\"\n  sudo guacamole break-glass local --reason INC-4711 --start -- -c \"SELECT pg_last_wal_replay_lsn()\"\n\nIt never promotes PostgreSQL. If most members are permanently lost, use 'guacamole recover'.",
+      '\nExamples:\n  sudo -u postgres guacamole break-glass local --reason "INC-4711: no leader"\n  sudo guacamole break-glass local --reason INC-4711 --start -- -c "SELECT pg_last_wal_replay_lsn()"\n\nIt never promotes PostgreSQL. If most members are permanently lost, use \'guacamole recover\'.',
     )
     .action(async (parameters, { reason, who, start, config }) => {
       const fault =

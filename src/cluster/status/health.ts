@@ -352,8 +352,7 @@ export const HEALTH_MEANINGS: Readonly<Record<string, string>> = {
   "/read-write": "200: PostgreSQL here accepts writes",
   "/master": "Alias of /primary",
   "/leader": "200: this member is appointed primary (it may not accept writes yet)",
-  "/standby-leader":
-    "200: the standby leader of a standby cluster, which streams from the source",
+  "/standby-leader": "200: the standby leader of a standby cluster, which streams from the source",
   "/standby_leader": "Alias of /standby-leader",
   "/replica": "200: a running standby (?lag=10MB: which has at most that much left to replay)",
   "/read-only": "200: a running standby, or the primary",

@@ -90,7 +90,8 @@ function Restorable({
         </p>
         {restorable !== null && (
           <p class="quiet">
-            A file that was fetched once is not fetched again at every check. Only a restore test proves that all files are still there.
+            A file that was fetched once is not fetched again at every check. Only a restore test proves that
+            all files are still there.
           </p>
         )}
       </div>

@@ -20,7 +20,9 @@ export function SiteCard({ site }: { readonly site: SiteDocument }) {
       <dl class="facts">
         <Fact label={source === null ? "Servers" : "Address"}>{source ?? hosts.join(", ")}</Fact>
         <Fact label="Lag">{renderLag(lagBytes)}</Fact>
-        {problem !== null && heardAgoMs !== null && <Fact label="Last contact">{renderSpan(heardAgoMs)} ago</Fact>}
+        {problem !== null && heardAgoMs !== null && (
+          <Fact label="Last contact">{renderSpan(heardAgoMs)} ago</Fact>
+        )}
         {problem !== null && <Fact label="Problem">{problem}</Fact>}
       </dl>
     </div>

@@ -61,6 +61,20 @@ describe("usage", () => {
     }
   });
 
+  test.each([
+    ["PITR", "restore"],
+    ["standby cluster", "site"],
+    ["restore test", "backup"],
+    ["pg_hba.conf", "hba"],
+    ["replication mode", "topology"],
+    ["disaster recovery", "recover"],
+    ["connection pooler", "pooler"],
+  ])("a search of the help for '%s' finds the line of '%s'", async (term, command) => {
+    const { out } = await member.guacamole(["--help"]);
+    const lines = out.split("\n").filter((line) => line.includes(term));
+    expect(lines.map((line) => line.trim().split(" ")[0])).toContain(command);
+  });
+
   test("every command has a description", async () => {
     const names = [
       "run",
