@@ -11,10 +11,24 @@ import { blocksIn, DOCUMENTS, documentAt } from "../support/documents.ts";
 import { listFiles, ROOT, readSource, type SourceFile } from "../support/source-tree.ts";
 
 const HOST = { hostName: "m1", firstAddress: "10.0.0.1" };
-const MOST_LINES = 150;
+const MOST_LINES = 130;
+const MOST_GUIDE_WORDS = 15_500;
 
 test("the README is short", () => {
   expect(documentAt("README.md").text.split("\n").length - 1).toBeLessThanOrEqual(MOST_LINES);
+});
+
+test("the guide is short", () => {
+  const guide = DOCUMENTS.filter(({ path }) => path.startsWith("docs/guide/"));
+  const words = guide.flatMap(({ text }) => text.match(/\S+/g) ?? []);
+  expect(guide).not.toBeEmpty();
+  expect(words.length).toBeLessThanOrEqual(MOST_GUIDE_WORDS);
+});
+
+test("the manual's index lists every page", () => {
+  const listed = linksIn(documentAt("docs/README.md")).map((target) => join("docs", target));
+  const pages = DOCUMENTS.map(({ path }) => path).filter((path) => !path.endsWith("README.md"));
+  expect(pages.filter((path) => !listed.includes(path))).toEqual([]);
 });
 
 /** systemd knows no comment behind a value: it ignores the whole line, and says so in a log that nobody reads. */
