@@ -1,5 +1,5 @@
 /**
- * How long each sort of silence is borne (`roadmap/0002-failover.md`, *Proof and silence*). Several detectors watch one event, and the
+ * How long each sort of silence is borne (`roadmap/0002-failover.md`, *Failure detection*). Several detectors watch one event, and the
  * quickest decides. So whatever ends an epoch, a session, a stream or a health check because something is silent takes its limit from here.
  */
 

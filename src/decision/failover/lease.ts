@@ -1,5 +1,5 @@
 /**
- * When a lease has ended for the leader (`roadmap/0002-failover.md`, *Async, with a lease*).
+ * When a lease has ended for the leader (`roadmap/0002-failover.md`, *Asynchronous replication and the lease*).
  *
  * The primary stamps its status with its own time. The leader returns the stamp after a quorum has confirmed, later than the stamp's
  * arrival, that it still leads. From the stamp on, the primary may run for `leaseMs` by its own clock. So every lease ends at most
