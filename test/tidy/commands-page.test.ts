@@ -11,11 +11,11 @@ const PAGE = "docs/commands.md";
 const SHARED: readonly Option[] = clientCommand("any").options;
 
 const EXITS_OF_RUN: Readonly<Record<Extract<keyof typeof member, `EXIT_${string}`>, string>> = {
-  EXIT_DIVERGED: "this member's state contradicts the majority's; a restart does not help",
+  EXIT_DIVERGED: "this member's state has diverged from the majority's; a restart does not help",
   EXIT_CONSENSUS_BROKEN: "a bug in guacamole's consensus",
-  EXIT_DISK_FULL: "the disk of guacamole's own files is full; start it again once there is room",
+  EXIT_DISK_FULL: "the disk with guacamole's own files is full; restart it once there is space",
   EXIT_DISK_FAILED: "that disk failed during a write",
-  EXIT_REMOVED: "this member was removed, or runs on a copied or old disk; a restart does not help",
+  EXIT_REMOVED: "this member was removed, or runs on a copy or snapshot of its disk; a restart does not help",
 };
 
 const childrenOf = (command: Command): readonly Command[] =>
@@ -76,7 +76,7 @@ test("the page has each command", () => {
     `## ${group}`,
     ...commands.flatMap(withChildren).flatMap(describeCommand),
   ]);
-  expectGenerated(PAGE, "index", markdownTable(["to", "commands"], index));
+  expectGenerated(PAGE, "index", markdownTable(["group", "commands"], index));
   expectGenerated(PAGE, "commands", sections.join("\n\n"));
 });
 

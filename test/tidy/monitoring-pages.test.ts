@@ -44,7 +44,7 @@ test("every hold has a way out", () => {
     withCode(REASONS[reason as Reason]),
     withCode(wayOut),
   ]);
-  expectGenerated(TROUBLESHOOTING, "holds", markdownTable(["reason", "meaning", "way out"], rows));
+  expectGenerated(TROUBLESHOOTING, "holds", markdownTable(["reason", "meaning", "what to do"], rows));
 });
 
 test("every exit code of the consensus is explained", () => {
