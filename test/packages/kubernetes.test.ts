@@ -204,7 +204,10 @@ describeStory(
       await settle(story);
       expect(uidsOf(story).filter((uid) => pods.includes(uid))).toEqual([]);
       const changes = (await changesOfPrimary(story)).slice(before.length);
-      expect(new Set(changes.map(({ kind }) => kind))).toEqual(new Set(["switchover"]));
+      expect(changes).not.toBeEmpty();
+      expect(changes.filter(({ kind }) => kind !== "switchover").map((each) => JSON.stringify(each))).toEqual(
+        [],
+      );
       expect(new Set(changes.map(({ from }) => from)).size).toBe(changes.length);
       const pooler = story.service("orders-pooler");
       await story.until("the poolers' Service has all pods", async () => pooler.names.length === 3);

@@ -95,7 +95,8 @@ function decideTurn(view: EndingView, { primaryId }: Reign): EndingDecision | nu
   const { snapshot } = view;
   const isAt = (id: MemberId, ...steps: readonly EndingStep[]) => {
     const { ending, postgres } = statusOf(snapshot, id) ?? {};
-    return isHeard(view, id) && postgres?.kind !== "stopped" && steps.some((step) => step === ending?.step);
+    const isThere = isHeard(view, id) && !isUnreachable(snapshot, id);
+    return isThere && postgres?.kind !== "stopped" && steps.some((step) => step === ending?.step);
   };
   if (primaryId !== snapshot.selfId)
     return isAt(primaryId, "handing-over", "draining")
@@ -105,7 +106,10 @@ function decideTurn(view: EndingView, { primaryId }: Reign): EndingDecision | nu
   return snapshot.state.members.some(isEarly) ? wait("standbys that end too") : null;
 }
 
-/** The other members with PostgreSQL that are heard, and do not end. */
+/**
+ * The other members with PostgreSQL that are heard, and do not end. One that has just come back at another address is heard before a
+ * connection to it stands, so only silence rules it out.
+ */
 function staying(view: EndingView): readonly Member[] {
   const { snapshot } = view;
   return dataMembers(snapshot.state).filter(
@@ -114,5 +118,5 @@ function staying(view: EndingView): readonly Member[] {
 }
 
 function isHeard({ snapshot }: EndingView, id: MemberId): boolean {
-  return snapshot.observations.has(id) && !isUnreachable(snapshot, id) && !isSilent(snapshot, id);
+  return snapshot.observations.has(id) && !isSilent(snapshot, id);
 }

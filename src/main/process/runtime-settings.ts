@@ -25,6 +25,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
   // Helper threads that mark, and that prepare empty blocks, cost more than they save in heaps this small.
   BUN_JSC_numberOfGCMarkers: "1",
   BUN_JSC_useWarmUpMarkedBlocks: "0",
+  // A name would keep its address for 30 s, also one that refuses. A pod comes back with another within seconds.
+  BUN_CONFIG_DNS_TIME_TO_LIVE_SECONDS: "1",
   ...IO_THREADS,
 };
 

@@ -75,8 +75,14 @@ describe("a primary that ends", () => {
     expect(decided("m1", seen, { sinceMs: NOW_MS - 20_000 })).toBe("go-on: m2 does not stream");
   });
 
+  test("waits for standbys that are heard at new addresses, and not connected yet", () => {
+    const moved = { postgres: standby(), isConnected: false };
+    expect(decided("m1", { m2: moved, m3: moved })).toBe("wait: a standby that can take over");
+  });
+
   test("waits for no handover that cannot come", () => {
-    const gone = { m2: ends("handing-over"), m3: { postgres: standby(), isConnected: false } };
+    const dead = { postgres: standby(), isConnected: false, silentMs: 60_000 };
+    const gone = { m2: ends("handing-over"), m3: dead };
     expect(decided("m1", gone)).toBe("go-on: no other member with PostgreSQL stays");
     expect(decided("m1", {}, { ledAtMs: NOW_MS - 3_000 })).toBe("go-on: the cluster has no majority");
     expect(decided("m1", {}, { refusal: "no" })).toBe("go-on: the hook before-switchover refuses: no");
