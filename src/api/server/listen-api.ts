@@ -275,7 +275,7 @@ export function serveBehind(api: Api, path: string, { address, shown }: Behind):
 
 /** Patroni has the same default port. */
 export const BESIDE_PATRONI =
-  'If it is Patroni, let it run: give [api] listen and advertise the port 8018, and set health-listen = "0.0.0.0:8008" (docs/existing-databases.md)';
+  'If it is Patroni, let it run: give [api] listen and advertise the port 8018, and set health-listen = "0.0.0.0:8008" (docs/guide/migrating.md)';
 
 type ListenKey = "listen" | "health-listen";
 

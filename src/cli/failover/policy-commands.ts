@@ -327,7 +327,7 @@ function renderTopology(topology: TopologyDocument): string {
   const lines = [
     `commits    ${commits}`,
     `on crash   ${onCrash} (${failover.onCrash})`,
-    `failovers  for ${renderDuration(failover.calmMs)} after one, the next waits twice as long; none if ${failover.crashLoopCount} primaries in a row crash within ${renderDuration(failover.crashLoopMs)}`,
+    `failovers  for ${renderDuration(failover.calmMs)} after one, the next waits twice as long; delayed if ${failover.crashLoopCount} primaries in a row crash within ${renderDuration(failover.crashLoopMs)}`,
     ...(placement === undefined ? [] : [`zone       ${renderPlacement(placement)}`]),
     ...(timing.isPatient === true
       ? [`patience   a silent host, disk or network is waited for ${renderDuration(timing.suspectMs)}`]

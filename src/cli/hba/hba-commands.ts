@@ -65,7 +65,7 @@ function setCommand(ports: CliPorts) {
     .option("--none", "remove all rules: no application can connect")
     .option("--ident <file>", "a pg_ident.conf file (default: keep the current maps)")
     .option("--dry-run", "validate it on every member, and change nothing")
-    .option(...YES)
+    .option(YES[0], `with --none, ${YES[1]}`)
     .addHelpText(
       "after",
       "\nExamples:\n  guacamole hba set --file pg_hba.conf\n  guacamole hba set --file pg_hba.conf --dry-run\n  guacamole hba show --text | sed s/md5/scram-sha-256/ | guacamole hba set --file -",

@@ -8,6 +8,7 @@ import type { CliPorts } from "../client/ports.ts";
 import { renderTable, withoutControls } from "../client/render-table.ts";
 import type { Client } from "../client/typed-client.ts";
 import { COMMITTED, waitUntil, withWait } from "../client/wait.ts";
+import { warnFirst, YES } from "../client/warn-first.ts";
 
 const PATH = "/v1/replication/slots";
 const CONSUMERS = "/v1/replication/consumers";
@@ -83,9 +84,15 @@ function removeCommand(ports: CliPorts) {
       "Drops a declared slot on every member, so that no WAL is retained for it. A member that is down drops it when it returns.",
     )
     .argument("<name>", "name of the slot")
+    .option(...YES)
     .addHelpText("after", "\nExample:\n  guacamole slot remove nightly_backup")
     .action(async (name, options) => {
       const client = await openClient(ports, options);
+      await warnFirst(
+        ports,
+        options,
+        `This drops the slot ${name}: its consumer loses the changes that it has not read.`,
+      );
       const consumers = await client.get(CONSUMERS);
       const consumer = consumers.find(({ slot, isDeclared }) => slot === name && isDeclared);
       if (consumer !== undefined) {

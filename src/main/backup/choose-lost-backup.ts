@@ -58,7 +58,7 @@ export function chooseLostBackup(
   const other = chooseBackup(backups.filter(keyOf), aim, undefined, null);
   return err(
     other === null
-      ? `${why} This key opens no other backup either.`
+      ? `${why} This key opens no other backup either. The data alone needs no key: see "Without a key" in docs/lost-cluster.md.`
       : `${why} This key opens another one, with the state of its time: --backup ${other.name}`,
   );
 }

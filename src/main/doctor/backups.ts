@@ -10,6 +10,7 @@ import {
   infoCommand,
   pgbackrestCommand,
   repositoryHostCommand,
+  StanzaMissing,
   whyNoBackups,
 } from "../../postgres/backup/pgbackrest.ts";
 import type { PostgresConfig } from "../config/config.ts";
@@ -23,12 +24,15 @@ export function examineBackups(postgres: PostgresConfig): readonly HostFinding[]
   if (tool === null) return [];
   const flaw =
     tool.kind === "pg_basebackup" ? whyNotWritable(tool.directory, postgres.user) : whyNoInfo(tool, postgres);
-  const hint = "No backup can be made on this host until that is mended.";
+  const hint =
+    flaw instanceof StanzaMissing
+      ? "In a new cluster 'guacamole backup set --archive-stanza' creates it. Otherwise check that the repository is mounted."
+      : "No backup can be made on this host until that is fixed.";
   const subject = "backups";
   return [
     flaw === null
       ? { subject, state: "good", detail: describe(tool), hint: null }
-      : { subject, state: "doubtful", detail: flaw, hint },
+      : { subject, state: "doubtful", detail: messageOf(flaw), hint },
     ...(tool.kind === "pgbackrest" && flaw === null ? examineOptions(tool, postgres) : []),
   ];
 }
@@ -39,7 +43,7 @@ function describe(tool: BackupTool): string {
     : `pgBackRest reads its stanza ${tool.stanza}`;
 }
 
-function whyNoInfo(tool: PgBackRest, postgres: PostgresConfig): string | null {
+function whyNoInfo(tool: PgBackRest, postgres: PostgresConfig): string | StanzaMissing | null {
   try {
     const info = outputOf(infoCommand(tool), postgres);
     if (!info.ok) return info.error;
@@ -47,7 +51,7 @@ function whyNoInfo(tool: PgBackRest, postgres: PostgresConfig): string | null {
     const help = outputOf(repositoryHostCommand(tool), postgres);
     return help.ok ? whyNoBackups(tool, help.value) : help.error;
   } catch (error) {
-    return messageOf(error);
+    return error instanceof StanzaMissing ? error : messageOf(error);
   }
 }
 

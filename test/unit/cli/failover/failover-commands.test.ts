@@ -175,7 +175,7 @@ describe("guacamole topology set", () => {
     expect(shown.out).toContain(
       "on crash   PostgreSQL is restarted; failover if that takes more than 20 s (restart)\n",
     );
-    expect(shown.out).toContain("none if 3 primaries in a row crash within 1500 ms");
+    expect(shown.out).toContain("delayed if 3 primaries in a row crash within 1500 ms");
   });
 
   describe("with more synchronous standbys", () => {

@@ -37,3 +37,12 @@ test("slot add says why the primary does not have it", async () => {
   expect(err).toContain("does not have it yet: a logical replication slot has this name.");
   expect((await member.guacamole(["slot", "list", "--output", "json"])).code).toBe(0);
 });
+
+test("Ctrl-C on a terminal keeps the slot", async () => {
+  await member.guacamole(["slot", "add", "backup", "--no-wait"]);
+  const terminal = { isInteractive: true, hasColors: false, widthMax: () => null, out() {}, err() {} };
+  const ports = { terminal, interrupted: AbortSignal.abort(), enterPressed: async () => {} };
+  const before = member.fake.state;
+  expect((await member.guacamole(["slot", "remove", "backup"], ports)).code).toBe(3);
+  expect(member.fake.state).toBe(before);
+});
