@@ -216,7 +216,7 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   "describe-machine": async (called) => (await askSupervisor(called, { kind: "describe-machine" })).machine,
   "read-settings": async (called, { names }, deadlineMs) => {
     const [settings, { look }] = await Promise.all([
-      requirePostgres(called.local).probe.settings(names, deadlineMs / 2),
+      requirePostgres(called.local).probe.settings(names, 0.85 * deadlineMs),
       askSupervisor(called, { kind: "look", isPatient: true }),
     ]);
     const { takenOut = [], rewritten = [] } = look;

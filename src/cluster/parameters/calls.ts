@@ -14,7 +14,8 @@ export const DESCRIBE_MACHINE = hostCall({
 /** What a member's server reports about these parameters; null: about all. */
 export const READ_SETTINGS = hostCall({
   method: "read-settings",
-  deadlineMs: 6_000,
+  // It takes a new login, which outlasts a pause that causes no failover. The API's client waits longer.
+  deadlineMs: 8_000,
   request: (sent): { readonly names: readonly string[] | null } => {
     const { names } = trusted<{ readonly names: unknown }>(sent);
     return { names: Array.isArray(names) ? names.map(String) : null };

@@ -96,6 +96,17 @@ describeLife(
       }
     }
 
+    part("a parameter is set while logins to the primary stand still", async (life) => {
+      const primary = await life.primary();
+      const postmaster = life.cluster.postmasterPid(primary) ?? Number.NaN;
+      process.kill(postmaster, "SIGSTOP");
+      const asked = life.ask(primary, "config", "set", "work_mem=7MB");
+      await Bun.sleep(PAUSE_MS);
+      process.kill(postmaster, "SIGCONT");
+      expect(await asked).toMatchObject({ exitCode: 0 });
+      await life.until("it is applied", async () => (await life.sql(primary, "SHOW work_mem")) === "7MB");
+    });
+
     part("a dead primary's sessions are ended", async (life) => {
       const [primary, [standby]] = [await life.primary(), await life.standbys()];
       if (standby === undefined || haproxy === null) throw new Error("no standby");
