@@ -2,21 +2,25 @@
 import { randomBytes } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { DEFAULT_WAL_SEGMENT_MB } from "../../src/api/status/cluster-documents.ts";
 import { syncDirectory, writeDurably } from "../../src/disk/durable-file.ts";
 import { markArchive } from "../../src/postgres/backup/directory-archive.ts";
+import { median } from "./measured.ts";
 import { table } from "./publish.ts";
 
-const SEGMENT_MB = 16;
+/** Ours, and PostgreSQL's default. The start of a program weighs more in a small segment. */
+const SEGMENT_SIZES_MB = [DEFAULT_WAL_SEGMENT_MB, 16];
 const NAME = "000000010000000000000001";
 
 /** The shell gets the executable, the file, the archive and the file's name. */
 const COMMANDS = {
-  "`cp`, which loses files in a power cut": 'cp "$1" "$2/$3"',
-  "`cp`, and `sync` of file and directory": 'cp "$1" "$2/$3" && sync "$2/$3" "$2"',
+  "`cp` (can lose files in a power failure)": 'cp "$1" "$2/$3"',
+  "`cp`, then `sync` of file and directory": 'cp "$1" "$2/$3" && sync "$2/$3" "$2"',
   "`guacamole wal archive`": '"$0" wal archive "$1" "$2"',
 };
 
 export interface ArchiveTimes {
+  readonly segmentMb: number;
   readonly name: string;
   readonly ms: number;
   readonly processorMs: number;
@@ -24,8 +28,12 @@ export interface ArchiveTimes {
 
 /** The commands take turns. @returns the medians. */
 export function measureArchive(binary: string, directory: string, rounds: number): readonly ArchiveTimes[] {
-  const [file, archive] = [join(directory, NAME), join(directory, "archive")];
-  writeDurably(file, (write) => write(randomBytes(SEGMENT_MB * 1024 * 1024)));
+  return SEGMENT_SIZES_MB.flatMap((segmentMb) => measureSize(binary, directory, rounds, segmentMb));
+}
+
+function measureSize(binary: string, directory: string, rounds: number, segmentMb: number): readonly ArchiveTimes[] {
+  const [file, archive] = [join(directory, NAME), join(directory, `archive-${segmentMb}`)];
+  writeDurably(file, (write) => write(randomBytes(segmentMb * 1024 * 1024)));
   mkdirSync(archive);
   markArchive(archive);
   const runs = Array.from({ length: rounds }, () => Object.entries(COMMANDS))
@@ -39,9 +47,9 @@ export function measureArchive(binary: string, directory: string, rounds: number
       syncDirectory(archive);
       return { name, ms, processorMs: Number(ran.resourceUsage.cpuTime.total) / 1_000 };
     });
-  const median = (values: readonly number[]) =>
-    values.toSorted((a, b) => a - b)[values.length >> 1] ?? Number.NaN;
+  rmSync(file);
   return [...Map.groupBy(runs, ({ name }) => name)].map(([name, own]) => ({
+    segmentMb,
     name,
     ms: median(own.map(({ ms }) => ms)),
     processorMs: median(own.map(({ processorMs }) => processorMs)),
@@ -49,14 +57,15 @@ export function measureArchive(binary: string, directory: string, rounds: number
 }
 
 export function archiveTable(times: readonly ArchiveTimes[]): string {
-  const syncedMs = times[1]?.ms ?? Number.NaN;
+  const syncedMs = (size: number): number => times.filter(({ segmentMb }) => segmentMb === size)[1]?.ms ?? Number.NaN;
   return table(
-    [`a segment of ${SEGMENT_MB} MB`, "time", "ratio", "MB a second", "processor time"],
-    times.map(({ name, ms, processorMs }) => [
+    ["WAL segment", "command", "time", "ratio", "MB/s", "CPU time"],
+    times.map(({ segmentMb, name, ms, processorMs }) => [
+      `${segmentMb} MB`,
       name,
       `${ms.toFixed(0)} ms`,
-      (ms / syncedMs).toFixed(2),
-      ((1_000 * SEGMENT_MB) / ms).toFixed(0),
+      (ms / syncedMs(segmentMb)).toFixed(2),
+      ((1_000 * segmentMb) / ms).toFixed(0),
       `${processorMs.toFixed(0)} ms`,
     ]),
   );

@@ -42,6 +42,8 @@ It takes root, for network namespaces. Patroni and etcd are those on PATH, or el
 
 const WARM_UP_MS = 1_000;
 const CLIENTS = [1, 8] as const;
+/** Far more than there are clients: Patroni writes nothing to etcd for a value that it has already. */
+const VALUES = Array.from({ length: 99 }, (_, index) => index + 1);
 /** Long enough for several looks at what is declared. */
 const STEADY_MS = 10_000;
 
@@ -160,7 +162,7 @@ function ourTarget(ours: GuacamoleServers, name: string): HttpTarget {
     headers: { authorization: `Bearer ${token}` },
     caPem,
     read: "/v1/cluster",
-    write: { method: "PATCH", path: `/v1/members/${name}`, bodies: [priority(1), priority(2)] },
+    write: { method: "PATCH", path: `/v1/members/${name}`, bodies: VALUES.map(priority) },
   };
 }
 
@@ -172,7 +174,7 @@ function patroniTarget(origin: string): HttpTarget {
     headers: {},
     caPem: null,
     read: "/cluster",
-    write: { method: "PATCH", path: "/config", bodies: [lag(1_048_576), lag(1_048_577)] },
+    write: { method: "PATCH", path: "/config", bodies: VALUES.map((value) => lag(1_048_576 + value)) },
   };
 }
 

@@ -23,6 +23,8 @@ import {
   GROWN,
   nameOf,
   QUICK,
+  README_RUNS,
+  README_SCENARIOS,
   REPLICATING,
 } from "./failover/effort.ts";
 import { drawGaps } from "./failover/gap-plot.ts";
@@ -65,7 +67,8 @@ ${SCENARIOS.map((scenario) => `  ${scenario.padEnd(16)} ${SCENARIO_TEXTS[scenari
 With --mishaps the rivals are ${CONTENDERS.map(({ system }) => system).join(", ")} (which nobody promotes then), and the failures are:
 ${MISHAPS.map(({ name, title }) => `  ${name.padEnd(16)} ${title}`).join("\n")}
 
-Without options: sync mode, tight settings of the peers, ours 3 times, theirs once (about 20 min).
+Without options: sync mode; ${README_SCENARIOS.join(", ")} ${README_RUNS} times, for the README, and the other failures but
+frozen-agent once. patroni-default gets only the README's failures, and pg_auto_failover-default none (about 25 min).
 
   --full                 both modes, default settings too, ours 20 times, theirs 3 times, and whether ours depends on
                          the size of the database and the number of clients (some hours)
@@ -146,6 +149,9 @@ async function main(): Promise<void> {
     if (flags[flag] !== undefined) throw new Error(`--${flag} needs --grown`);
   if (flags.mishaps) return compareMishaps(common, place);
   const effort = effortFrom(flags.full ? FULL : QUICK);
+  const before = earlier<FailoverReport>(MEASURED);
+  if (before !== null && before.place !== place)
+    throw new Error(`--continue: the earlier samples are of ${before.place}`);
   const contest = new Contest(
     {
       effort,
@@ -156,7 +162,7 @@ async function main(): Promise<void> {
       say,
       keep: () => keep(report()),
     },
-    earlier<FailoverReport>(MEASURED) ?? { samples: [], bringUps: [], described: [] },
+    before ?? { samples: [], bringUps: [], described: [] },
   );
   const { samples, bringUps, described } = contest;
   const report = (): FailoverReport => ({ place, described, bringUps, samples });

@@ -1,6 +1,6 @@
 /** What was measured of APIs, as a table for people: medians over the rounds, and ratios to Patroni's. */
 import type { Seen } from "../consensus/closed-loop.ts";
-import { percentile } from "../measured.ts";
+import { median } from "../measured.ts";
 import { minuteOf } from "../publish.ts";
 import type { Amount } from "./amounts.ts";
 
@@ -75,14 +75,11 @@ function duration(ms: number | null): string {
 }
 
 function describe(seen: readonly Seen[], peer: readonly Seen[]): string {
-  const [p50Ms, p99Ms, perSecond] = [median(seen, "p50Ms"), median(seen, "p99Ms"), median(seen, "perSecond")];
-  const ratio = peer.length === 0 ? "" : `, ×${(perSecond / median(peer, "perSecond")).toFixed(1)}`;
+  const [p50Ms, p99Ms, perSecond] = [medianOf(seen, "p50Ms"), medianOf(seen, "p99Ms"), medianOf(seen, "perSecond")];
+  const ratio = peer.length === 0 ? "" : `, ×${(perSecond / medianOf(peer, "perSecond")).toFixed(1)}`;
   return `${p50Ms.toFixed(2)} ms (${p99Ms.toFixed(2)} ms), ${Math.round(perSecond).toLocaleString("en")}/s${ratio}`;
 }
 
-function median(seen: readonly Seen[], what: "p50Ms" | "p99Ms" | "perSecond"): number {
-  return percentile(
-    seen.map((each) => each[what]),
-    0.5,
-  );
+function medianOf(seen: readonly Seen[], what: "p50Ms" | "p99Ms" | "perSecond"): number {
+  return median(seen.map((each) => each[what]));
 }

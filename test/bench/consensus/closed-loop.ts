@@ -20,12 +20,15 @@ export interface Seen {
 /** Runs `call` again and again, in `clients` loops at once. @throws what `call` throws. */
 export async function runClosedLoop(load: Load, call: (client: number) => Promise<void>): Promise<Seen> {
   const latenciesMs: number[] = [];
+  // By their ends: those that both begin and end in the time are fewer, the more so the slower they are.
+  let count = 0;
   let phase: "warm-up" | "measure" | "end" = "warm-up";
   const loop = async (client: number): Promise<void> => {
     while (phase !== "end") {
       const isCounted = phase === "measure";
       const fromMs = performance.now();
       await call(client);
+      if (phase === "measure") count += 1;
       if (isCounted) latenciesMs.push(performance.now() - fromMs);
     }
   };
@@ -38,7 +41,6 @@ export async function runClosedLoop(load: Load, call: (client: number) => Promis
   await Promise.race([loops, Bun.sleep(load.measureMs)]);
   const tookMs = performance.now() - fromMs;
   const { user, system } = process.cpuUsage(processorBefore);
-  const count = latenciesMs.length;
   phase = "end";
   await loops;
   return {

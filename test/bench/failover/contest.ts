@@ -78,12 +78,18 @@ export class Contest {
     return arena;
   }
 
-  /** One failure, and what there is to say of it. */
-  async fail(arena: Arena, scenario: Scenario, condition: Condition): Promise<Sample> {
+  /**
+   * One failure, and what there is to say of it.
+   *
+   * @param phase the share of the rival's loop by which it is put off. A rival comes to rest at a turn of its loop, so without that every
+   * failure would fall on the same moment of the loop.
+   */
+  async fail(arena: Arena, scenario: Scenario, condition: Condition, phase = 0): Promise<Sample> {
     const { rival } = arena;
     const { clock, say, keep } = this.#options;
     const { system, tuning, mode } = rival;
     await prepareFor(scenario, arena, clock);
+    await clock.sleep(phase * (rival.loopMs ?? 0));
     const load = loadavg()[0] ?? Number.NaN;
     const trial = await (isBusy(scenario) ? this.#busyTrial(arena, scenario) : this.#trial(arena, scenario));
     const sample: Sample = { system, tuning, mode, scenario, condition, load, ...trial };
@@ -131,17 +137,19 @@ export class Contest {
     const { effort, cleanUps, say } = this.#options;
     const wanted = effort.scenarios
       .filter((scenario) => isBusy(scenario) === isLoaded)
-      .flatMap((scenario) => Array.from({ length: effort.runs(entrant, scenario) }, () => scenario));
+      .flatMap((scenario) => {
+        const runs = effort.runs(entrant, scenario);
+        return Array.from({ length: runs }, (_, run) => ({ scenario, phase: run / runs }));
+      });
     let falls = 0;
     let arena: Arena | null = null;
     while (wanted.length > 0 && falls <= REBUILDS_MAX) {
       try {
         arena ??= await this.enter(entrant, mode, isLoaded);
         if (arena === null) return;
-        const [scenario] = wanted;
-        if (scenario === undefined) break;
-        wanted.shift();
-        const { problem } = await this.fail(arena, scenario, "plain");
+        const next = wanted.shift();
+        if (next === undefined) break;
+        const { problem } = await this.fail(arena, next.scenario, "plain", next.phase);
         if (problem !== null) throw new Error(problem);
       } catch (error) {
         falls += 1;

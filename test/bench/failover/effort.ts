@@ -23,12 +23,14 @@ export const REPLICATING: Entrant = { system: "guacamole", tuning: "replicating"
 /** Ours, with the short times of `--timing lan` instead of the patience. */
 export const LAN: Entrant = { system: "guacamole", tuning: "lan" };
 
+const PATRONI_DEFAULT: Entrant = { system: "patroni", tuning: "default" };
+
 export const ENTRANTS: readonly Entrant[] = [
   { system: "bare", tuning: "default" },
   { system: "guacamole", tuning: "default" },
   LAN,
   { system: "patroni", tuning: "tight" },
-  { system: "patroni", tuning: "default" },
+  PATRONI_DEFAULT,
   { system: "pg_auto_failover", tuning: "tight" },
   { system: "pg_auto_failover", tuning: "default" },
 ];
@@ -60,12 +62,21 @@ function sameRuns(runs: number, frozenAgent: number): Runs {
   };
 }
 
-const QUICK_RUNS: Readonly<Record<System, Runs>> = {
-  bare: sameRuns(2, 0),
-  guacamole: sameRuns(3, 0),
-  patroni: sameRuns(1, 0),
-  pg_auto_failover: sameRuns(1, 0),
-};
+/** The README shows these, as medians. */
+export const README_SCENARIOS = [
+  "crash",
+  "busy-crash",
+  "host-death",
+  "switchover",
+] as const satisfies readonly Scenario[];
+/** The README shows no median of fewer. */
+export const README_RUNS = 3;
+
+/** The same for everybody, but Patroni with its defaults is too slow for more than the README needs. */
+function quickRuns(entrant: Entrant, scenario: Scenario): number {
+  if (README_SCENARIOS.some((each) => each === scenario)) return README_RUNS;
+  return scenario === "frozen-agent" || nameOf(entrant) === nameOf(PATRONI_DEFAULT) ? 0 : 1;
+}
 
 const FULL_RUNS: Readonly<Record<System, Runs>> = {
   bare: sameRuns(5, 0),
@@ -75,12 +86,10 @@ const FULL_RUNS: Readonly<Record<System, Runs>> = {
 };
 
 export const QUICK: Effort = {
-  entrants: ENTRANTS.filter(
-    ({ system, tuning }) => system === "bare" || system === "guacamole" || tuning === "tight",
-  ),
+  entrants: ENTRANTS.filter(({ system, tuning }) => system !== "pg_auto_failover" || tuning === "tight"),
   modes: ["sync"],
   scenarios: SCENARIOS,
-  runs: ({ system }, scenario) => QUICK_RUNS[system][scenario],
+  runs: quickRuns,
   independenceRuns: 0,
 };
 
@@ -94,7 +103,7 @@ export const FULL: Effort = {
 
 /** Each run is done to the empty cluster, and to the grown one. */
 export const GROWN: Effort = {
-  entrants: QUICK.entrants.filter((entrant) => entrant !== LAN && entrant.system !== "pg_auto_failover"),
+  entrants: QUICK.entrants.filter((entrant) => entrant !== LAN && entrant !== PATRONI_DEFAULT && entrant.system !== "pg_auto_failover"),
   modes: ["sync"],
   scenarios: ["crash", "switchover"],
   runs: () => 4,
@@ -112,7 +121,7 @@ export function chosenEffort(
     readonly runs: number | null;
   },
 ): Effort {
-  // Its system alone stands for ours as it comes.
+  // Its system alone stands for ours with its defaults.
   const namesOf = (entrant: Entrant) =>
     entrant === REPLICATING || entrant === LAN ? [nameOf(entrant)] : [nameOf(entrant), entrant.system];
   const entrants = pick([...ENTRANTS, REPLICATING], chosen.names, namesOf, "rival");

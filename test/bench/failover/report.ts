@@ -1,7 +1,7 @@
 /** What was found, and how people read it. */
 import { median } from "../measured.ts";
 import { minuteOf, table } from "../publish.ts";
-import { BESIDE, type Entrant, LAN, nameOf, REPLICATING } from "./effort.ts";
+import { BESIDE, type Entrant, LAN, nameOf, README_RUNS, README_SCENARIOS, REPLICATING } from "./effort.ts";
 import { MODES, type Mode, type System, type Tuning } from "./rival.ts";
 import { SCENARIO_TEXTS, SCENARIOS, type Scenario } from "./scenario.ts";
 import type { Trial } from "./trial.ts";
@@ -92,12 +92,12 @@ export function markdown(report: FailoverReport): string {
   return parts.filter((part) => part !== "").join("\n\n");
 }
 
-const SUMMARY_ROWS: readonly (readonly [Scenario, title: string])[] = [
-  ["crash", "PostgreSQL killed"],
-  ["busy-crash", "PostgreSQL killed under 100 sessions"],
-  ["host-death", "host dead"],
-  ["switchover", "planned switchover"],
-];
+const SUMMARY_TITLES: Readonly<Record<(typeof README_SCENARIOS)[number], string>> = {
+  crash: "PostgreSQL killed",
+  "busy-crash": "PostgreSQL killed under 100 sessions",
+  "host-death": "host failure",
+  switchover: "planned switchover",
+};
 
 const SUMMARY_COLUMNS: Columns = [
   { system: "guacamole", tuning: "default", title: "guacamole" },
@@ -106,24 +106,29 @@ const SUMMARY_COLUMNS: Columns = [
   { system: "patroni", tuning: "default", title: "Patroni, defaults" },
 ];
 
-/** For the README: a few of the same medians. */
+/** For the README: a few of the same medians, and none of fewer than `README_RUNS` runs. */
 export function summary(report: FailoverReport): string {
-  const columns = SUMMARY_COLUMNS.filter((column) =>
-    report.samples.some((each) => nameOf(each) === nameOf(column)),
-  );
-  const rows = SUMMARY_ROWS.map(([scenario, title]) => [
-    title,
-    ...columns.map((column) =>
-      short(median(samplesOf(report, column, "sync", scenario).map(({ gapMs }) => gapMs))),
-    ),
+  const gapsOf = (column: Entrant, scenario: Scenario): readonly number[] => {
+    const gaps = samplesOf(report, column, "sync", scenario).map(({ gapMs }) => gapMs);
+    return gaps.length < README_RUNS ? [] : gaps;
+  };
+  const runsOf = (column: Entrant): readonly number[] =>
+    README_SCENARIOS.map((scenario) => gapsOf(column, scenario).length).filter((runs) => runs > 0);
+  const columns = SUMMARY_COLUMNS.filter((column) => runsOf(column).length > 0);
+  if (columns.length === 0) return `No failure was measured at least ${README_RUNS} times.`;
+  const rows = README_SCENARIOS.map((scenario) => [
+    SUMMARY_TITLES[scenario],
+    ...columns.map((column) => short(median(gapsOf(column, scenario)))),
   ]);
+  const counts = columns.flatMap(runsOf);
+  const runs = [...new Set([Math.min(...counts), Math.max(...counts)])].join(" to ");
   const versions = new Set(
     columns.flatMap(
       (column) => report.described.find((each) => nameOf(each) === nameOf(column))?.version ?? [],
     ),
   );
   const day = minuteOf(Math.max(...report.samples.map(({ atWallMs }) => atWallMs))).slice(0, 10);
-  const header = ["no writes for, median", ...columns.map(({ title }) => title)];
+  const header = [`write downtime, median of ${runs} runs`, ...columns.map(({ title }) => title)];
   return `${table(header, rows)}\n\n${[...versions, report.place, day].join("; ")}.`;
 }
 

@@ -6,7 +6,7 @@ export const SYSTEMS = ["bare", "guacamole", "patroni", "pg_auto_failover"] as c
 export type System = (typeof SYSTEMS)[number];
 
 /**
- * `default`: as it comes. `tight`: the shortest times that it accepts. `lan`: ours, with that timing. `beside`: another build of ours.
+ * `default`: its defaults. `tight`: the shortest times that it accepts. `lan`: ours, with that timing. `beside`: another build of ours.
  * `replicating`: ours, with a cascaded standby and slots. `unmanaged`: bare servers that nobody promotes.
  */
 export const TUNINGS = ["default", "tight", "lan", "beside", "replicating", "unmanaged"] as const;
@@ -32,6 +32,8 @@ export interface Rival {
   readonly version: string;
   /** What differs from its defaults, for people. */
   readonly settings: string;
+  /** It notices a failure only this often, so the moment of the failure counts. Absent: too often to matter. */
+  readonly loopMs?: number;
   /** The first three have the servers, in the same order; more may watch. */
   readonly hosts: BenchHosts;
   readonly servers: readonly RivalServer[];

@@ -8,7 +8,7 @@ import { PORT, type RivalOptions, serversOn, TRUST_RULES } from "./common-ground
 import { type PatroniInstallation, patroniInstallations } from "./patroni-installations.ts";
 
 interface Timing {
-  readonly patroni: Readonly<Record<string, number>>;
+  readonly patroni: Readonly<Record<string, number> & { loop_wait: number }>;
   readonly etcd: readonly string[];
   readonly postgres: Readonly<Record<string, string>>;
   readonly text: string;
@@ -52,6 +52,7 @@ export class PatroniServers implements Rival {
   readonly mode: Mode;
   readonly version: string;
   readonly settings: string;
+  readonly loopMs: number;
   readonly hosts: BenchHosts;
   readonly servers: readonly RivalServer[];
   readonly #installation: PatroniInstallation;
@@ -74,6 +75,7 @@ export class PatroniServers implements Rival {
     this.mode = mode;
     this.version = installation.version;
     this.settings = `${TIMINGS[tuning].text}${mode === "sync" ? `, synchronous_mode ${synchronousMode(installation)}` : ""}`;
+    this.loopMs = 1_000 * TIMINGS[tuning].patroni.loop_wait;
     this.#binDirectory = binDirectory;
     this.#clock = clock;
     this.hosts = new BenchHosts(3, clock);
