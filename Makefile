@@ -56,7 +56,7 @@ IMAGE_CONTEXT := dist
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
 
-setup: $(PACKAGES_STAMP) ## Bring the pinned Bun and the packages (done by the others when needed)
+setup: $(PACKAGES_STAMP) ## Install the pinned Bun and the packages (other targets do this when needed)
 
 $(BUN_STAMP):
 	@command -v npm >/dev/null || { echo "make: npm is missing; install node and npm (Debian: apt-get install nodejs npm)" >&2; exit 1; }
@@ -78,11 +78,11 @@ $(PACKAGES_STAMP): $(BUN_STAMP) package.json bun.lock
 	@$(BUN) install --frozen-lockfile --ignore-scripts
 	@touch $@
 
-demo: build ## Three members here, two failures, every acknowledged row checked (ARGS=--keep leaves it running)
+demo: build ## Run three local members through two failovers, and check every acknowledged row (ARGS=--keep leaves it running)
 	@bin_dir="$$($(BUN) test/support/postgres/find-postgres.ts)" && dist/guacamole demo --bin-dir "$$bin_dir" \
 	  $(addprefix --pgbouncer ,$(wildcard $(TOOLS)/pgbouncer-trixie/pgbouncer)) $(ARGS)
 
-check: static ## Before each commit: form, types, dead code, quick unit tests, stories, a short simulation (under a minute)
+check: static ## Before each commit: formatting, lint, types, dead code, quick unit tests, scenarios, a short simulation (under a minute)
 	@$(RUN_TESTS) check
 
 static: setup
@@ -94,66 +94,66 @@ static: setup
 	@echo "check: unused files, exports and packages"
 	@$(RUN_TOOL)/knip --no-progress
 
-format: setup ## Format and sort imports, and mend what the linter can mend safely
+format: setup ## Format the code, sort imports, and apply the linter's safe fixes
 	@$(BIOME) check --write $(BIOME_FLAGS) .
 
-test: static build ## Each promise once, on real PostgreSQL too (fifteen minutes at most)
+test: static build ## Run the main test suite, which includes real PostgreSQL (about fifteen minutes)
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@# No shell in between: make waits until the runner has counted what a signal cut short.
 	@exec $(RUN_TESTS) $(RUNNER_ARGS) test
 
-test-long: build ## All the rest (two hours), or a part of ten minutes: PART=faults (PART=--help lists them)
+test-long: build ## Run the long tests (about four hours on two cores), or one part of them: PART=faults (PART=--help lists them)
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@$(RUN_TESTS) $(or $(PART),long)
 
-test-release: build ## Before a release: three members of the chart under a real kubelet, in an emulated guest (root; most of an hour)
+test-release: build ## Run three members of the Helm chart under a real kubelet in QEMU; it has never passed in full (root; about an hour)
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@$(RUN_TESTS) --complete before-release
 
-test-some: build ## Some files or folders: TESTS="test/e2e/failover/failover.test.ts test/unit/raft"
+test-some: build ## Run some test files or folders: TESTS="test/e2e/failover/failover.test.ts test/unit/raft"
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@$(RUN_TESTS) $(TESTS)
 
-simulate: setup ## Many simulated clusters: SEEDS=1000, or one again: SEED=42
+simulate: setup ## Simulate many clusters (SEEDS=1000), or repeat one history (SEED=42)
 	@SEEDS=$(SEEDS) $(if $(SEED),SEED=$(SEED)) $(RUN_TESTS) $(SIMULATIONS)
 
-simulate-long: setup ## Simulated groups of Raft (ARGS=cluster: whole clusters) without end, until one breaks a promise
+simulate-long: setup ## Simulate Raft groups (ARGS=cluster: whole clusters) until one violates an invariant
 	@$(BUN) test/simulation/$(if $(filter cluster,$(ARGS)),control-plane,raft)/run-simulation.ts $(filter-out cluster,$(ARGS))
 
-faults: build ## Faults on real hosts (network namespaces, root): none may lose anything (ARGS="--repeat 10", --help)
+faults: build ## Inject faults into hosts in network namespaces, and check for data loss (root; ARGS="--repeat 10", --help)
 	@$(BUN) test/support/postgres/find-postgres.ts >/dev/null
 	@$(RUN_ENCLOSED) test/faults/run-faults.ts $(ARGS)
 
-soak: build ## A random operator and random troubles on real servers, judged after each round (root; ARGS="--minutes 60", --help)
+soak: build ## Run random commands and faults on real servers, with checks after each round (root; ARGS="--minutes 60", --help)
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
 	@$(RUN_ENCLOSED) --in-memory test/soak/run-soak.ts $(ARGS)
 
-record: build $(if $(TESTS),,record-pages) ## Write generated tables, transcripts, scenarios and the sabotages' seeds anew, or the samples of a page: TESTS=test/manual/first-day.test.ts (read the diff)
+record: build $(if $(TESTS),,record-pages) ## Rewrite generated tables, transcripts, scenarios and the sabotages' seeds, or a page's sample output: TESTS=test/manual/quick-start.test.ts (read the diff)
 	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),test/transcripts test/scenarios test/simulation/control-plane/sabotages.test.ts test/simulation/sites)
 
-record-pages: setup ## Write only the tables of the manual that are generated from the code
+record-pages: setup ## Rewrite only the manual's tables that are generated from the code
 	@RECORD=1 $(RUN_TESTS) $$(grep -rl --include='*.test.ts' 'expectGenerated(' test)
 
-picture: build ## Take the README's picture of the console anew, on a real cluster (needs chromium, and looks best with the font Inter)
+picture: build ## Retake the README's screenshot of the console, on a real cluster (needs chromium, and looks best with the font Inter)
 	@$(BUN) test/support/postgres/find-postgres.ts >/dev/null
 	@$(RUN_ENCLOSED) test/support/console/take-picture.ts
 
-bench: build ## Consensus beside etcd, a host at rest beside Patroni, pgbench beside no manager, a major upgrade beside pg_upgrade: ratios of one run (as root; ARGS=--help)
+bench: build ## Benchmark Raft, an idle host, pgbench, a major upgrade and WAL archiving, each against a peer or baseline (root; ARGS=--help)
 	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
 	@$(BUN) test/support/site/patroni-programs.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench.ts $(ARGS)
 
-bench-failover: build ## Gaps after each failure: us, Patroni with etcd, pg_auto_failover, bare PostgreSQL (as root; ARGS=--help)
+bench-failover: build ## Benchmark write downtime after each failure, against Patroni, pg_auto_failover and bare PostgreSQL (root; ARGS=--help)
 	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
 	@$(BUN) test/support/site/patroni-programs.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-failover.ts $(ARGS)
 
-bench-api: build ## How fast the API answers, beside Patroni's, in one run (as root; ARGS=--help)
+bench-api: build ## Benchmark the API's latency and throughput, against Patroni's (root; ARGS=--help)
 	@$(BUN) test/support/site/patroni-programs.ts
 	@TESTED_POSTGRES_BIN_DIR="$$($(BUN) test/support/postgres/find-postgres.ts)" $(RUN_ENCLOSED) test/bench/bench-api.ts $(ARGS)
 
-build: setup ## Compile the one executable, dist/guacamole
+build: setup ## Compile the executable, dist/guacamole
 	@echo "build: dist/guacamole $(VERSION) ($(COMMIT))"
 	@mkdir -p dist
 	@# Each build gives its source maps new names.
@@ -170,18 +170,18 @@ prepare:
 	  *) $(MAKE) build ;; \
 	esac
 
-build-arm64: setup $(ARM64_BUN) ## The same executable for arm64, dist/arm64/guacamole
+build-arm64: setup $(ARM64_BUN) ## Compile the executable for arm64, dist/arm64/guacamole
 	@mkdir -p dist/arm64
 	@rm -f dist/arm64/*.js.map
 	@$(COMPILE) --target=bun-linux-arm64 --compile-executable-path=$(ARM64_BUN) --outfile dist/arm64/guacamole
 
-package: build build-arm64 ## Packages for Debian and Red Hat (amd64, arm64) and for npm, with SHA-256 sums, in dist/packages
+package: build build-arm64 ## Build packages for Debian and Red Hat (amd64, arm64) and for npm, with SHA-256 sums, in dist/packages
 	@command -v dpkg-deb >/dev/null || { echo "make package: dpkg-deb is missing (Debian: apt-get install dpkg)" >&2; exit 1; }
 	@command -v rpmbuild >/dev/null || { echo "make package: rpmbuild is missing (Debian: apt-get install rpm)" >&2; exit 1; }
 	@$(BUN) src/packaging/make-package.ts $(PACKAGE_VERSION) dist/packages amd64=dist/guacamole arm64=dist/arm64/guacamole
 	@cat dist/packages/SHA256SUMS
 
-image: build ## Container images: the sidecar, and PostgreSQL with our supervisor (BASE_IMAGE, POSTGRES_IMAGE, SECOND_MAJOR, PACKAGES, MINIMAL, BUILDER)
+image: build ## Build container images: the sidecar, and PostgreSQL with the supervisor (BASE_IMAGE, POSTGRES_IMAGE, SECOND_MAJOR, PACKAGES, MINIMAL, BUILDER)
 	@test -n "$(BUILDER)" || { echo "make image: none of buildah, podman, docker is here; install one" >&2; exit 1; }
 	@echo "image: $(IMAGE)-sidecar on $(BASE_IMAGE), by $(BUILDER)"
 	@$(BUILDER) build $(BUILDER_ARGS) -f Containerfile --target sidecar --build-arg BASE_IMAGE=$(BASE_IMAGE) \
@@ -191,7 +191,7 @@ image: build ## Container images: the sidecar, and PostgreSQL with our superviso
 	  --build-arg BASE_IMAGE=$(BASE_IMAGE) --build-arg SECOND_MAJOR="$(SECOND_MAJOR)" --build-arg PACKAGES="$(PACKAGES)" \
 	  --build-arg MINIMAL="$(MINIMAL)" --build-arg VERSION=$(VERSION) -t $(IMAGE)-postgres $(IMAGE_CONTEXT)
 
-clean: ## Remove what was built (distclean: what was downloaded too)
+clean: ## Remove build output (distclean also removes downloads)
 	@rm -rf dist coverage
 
 distclean: clean

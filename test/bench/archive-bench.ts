@@ -31,7 +31,12 @@ export function measureArchive(binary: string, directory: string, rounds: number
   return SEGMENT_SIZES_MB.flatMap((segmentMb) => measureSize(binary, directory, rounds, segmentMb));
 }
 
-function measureSize(binary: string, directory: string, rounds: number, segmentMb: number): readonly ArchiveTimes[] {
+function measureSize(
+  binary: string,
+  directory: string,
+  rounds: number,
+  segmentMb: number,
+): readonly ArchiveTimes[] {
   const [file, archive] = [join(directory, NAME), join(directory, `archive-${segmentMb}`)];
   writeDurably(file, (write) => write(randomBytes(segmentMb * 1024 * 1024)));
   mkdirSync(archive);
@@ -57,7 +62,8 @@ function measureSize(binary: string, directory: string, rounds: number, segmentM
 }
 
 export function archiveTable(times: readonly ArchiveTimes[]): string {
-  const syncedMs = (size: number): number => times.filter(({ segmentMb }) => segmentMb === size)[1]?.ms ?? Number.NaN;
+  const syncedMs = (size: number): number =>
+    times.filter(({ segmentMb }) => segmentMb === size)[1]?.ms ?? Number.NaN;
   return table(
     ["WAL segment", "command", "time", "ratio", "MB/s", "CPU time"],
     times.map(({ segmentMb, name, ms, processorMs }) => [

@@ -26,18 +26,18 @@ const ROOT = resolve(import.meta.dir, "../..");
 
 const HELP = `make bench-api ARGS="[options]"
 
-Reads of the whole cluster and small changes that are agreed, by one client and by eight, of ours and of Patroni's API (about 3 min);
-and what many rules for connections and many declared roles cost ours, which nothing else has (about 2 min more).
+Reads of the cluster's state and small committed changes, by one client and by eight, through guacamole's and Patroni's API (about 3 min);
+and, for guacamole only, the cost of many pg_hba.conf rules and many declared roles (about 2 min more).
 
   --seconds N   how long each load is measured (4)
-  --rounds N    how often each, both in turn; medians are told (3)
-  --rules N     so many rules for connections (2000)
-  --roles N     so many declared roles (10000)
-  --only WHAT   'speed' or 'amounts': just the one
-  --publish     write the table of docs/benchmarks.md anew
+  --rounds N    rounds of each load, the products in turn; medians are reported (3)
+  --rules N     number of pg_hba.conf rules (2000)
+  --roles N     number of declared roles (10000)
+  --only WHAT   'speed' or 'amounts': only that part
+  --publish     rewrite the tables of docs/benchmarks.md
 
-It takes root, for network namespaces. Patroni and etcd are those on PATH, or else the distribution's, which are unpacked in
-.tools; without them ours is measured alone.
+It needs root, for network namespaces. Patroni and etcd are those on PATH, or else the distribution's, which are unpacked in
+.tools; without them guacamole is measured alone.
 `;
 
 const WARM_UP_MS = 1_000;
@@ -148,8 +148,8 @@ async function ourSubjects(ours: GuacamoleServers): Promise<readonly Subject[]> 
   const { leader } = await ours.leaders();
   const other = ours.servers.find(({ name }) => name !== leader)?.name ?? leader;
   return [
-    { name: "guacamole, the leader", target: ourTarget(ours, leader) },
-    { name: "guacamole, another member", target: ourTarget(ours, other) },
+    { name: "guacamole, Raft leader", target: ourTarget(ours, leader) },
+    { name: "guacamole, follower", target: ourTarget(ours, other) },
   ];
 }
 

@@ -56,48 +56,48 @@ const MEASURED_GROWN = join(import.meta.dir, "failover/grown/measured.json");
 const MEASURED_MISHAPS = join(import.meta.dir, "failover/mishaps/measured.json");
 const POOLED_RUNS = 5;
 
-const HELP = `make bench-failover ARGS="[rival …] [options]"
+const HELP = `make bench-failover ARGS="[set-up …] [options]"
 
-Rivals: ${[...new Set(ENTRANTS.map(nameOf))].join(", ")}, and, only if named, ${nameOf(REPLICATING)}:
-ours with a standby that follows another one, slots for members and a backup tool, and a logical one
+Set-ups: ${[...new Set(ENTRANTS.map(nameOf))].join(", ")}, and, only if named, ${nameOf(REPLICATING)}:
+guacamole with cascading replication, physical slots for members and a backup tool, and a logical slot
 
-Failures, each done to whoever is the primary:
+Failures, each of the current primary:
 ${SCENARIOS.map((scenario) => `  ${scenario.padEnd(16)} ${SCENARIO_TEXTS[scenario].how}`).join("\n")}
 
-With --mishaps the rivals are ${CONTENDERS.map(({ system }) => system).join(", ")} (which nobody promotes then), and the failures are:
+With --mishaps the set-ups are ${CONTENDERS.map(({ system }) => system).join(", ")} (which never fails over), and the incidents are:
 ${MISHAPS.map(({ name, title }) => `  ${name.padEnd(16)} ${title}`).join("\n")}
 
-Without options: sync mode; ${README_SCENARIOS.join(", ")} ${README_RUNS} times, for the README, and the other failures but
-frozen-agent once. patroni-default gets only the README's failures, and pg_auto_failover-default none (about 25 min).
+Without options: sync mode; ${README_RUNS} runs of the README's failures (${README_SCENARIOS.join(", ")}), and one of each other
+but frozen-agent. patroni-default gets only the README's failures, and pg_auto_failover-default none (about 25 min).
 
-  --full                 both modes, default settings too, ours 20 times, theirs 3 times, and whether ours depends on
-                         the size of the database and the number of clients (some hours)
-  --scenarios A,B        only these failures, in this order; A=5 does it five times
+  --full                 both modes and all set-ups, 20 runs of guacamole and 3 of each peer, and --independence (some hours)
+  --scenarios A,B        only these failures, in this order; A=5 runs it five times
   --modes A,B            of ${MODES.join(", ")}
   --beside BINARY        another build of guacamole in the same run, as 'guacamole-beside'
-  --rounds N             everybody in turn, so often: what changes on the machine meanwhile changes for all
-  --runs N               of each failure, for everybody (of the frozen agent, which takes a minute: at most)
-  --independence         also without --full; with --full --no-independence leaves it out
-  --only-pooled          only errors and the longest wait at a switchover behind PgBouncer, ours and Patroni's (3 min);
-                         they are also measured when no failures and no rivals are named
-  --grown                only crash and switchover of a grown cluster beside the same one empty: bare, ours and Patroni,
-                         4 times each; --json, --continue and --publish then concern its samples and tables alone
+  --rounds N             repeat everything, the set-ups in turn, so that changes on the machine affect all of them
+  --runs N               runs of each failure, for every set-up (for frozen-agent, which takes a minute: the maximum)
+  --independence         whether guacamole's downtime depends on the size of the database and the number of clients;
+                         with --full, --no-independence leaves it out
+  --only-pooled          only errors and the longest wait at a switchover behind PgBouncer, for guacamole and Patroni (2 min);
+                         they are also measured when no failures and no set-ups are named
+  --grown                only crashes and switchovers of a cluster, first empty and then grown: bare, guacamole and Patroni,
+                         4 runs each (12 min); --json, --continue and --publish then apply to its samples and table only
   --spare-mb N           with --grown: recycled WAL on each host (${FULL_SIZE.spareMb})
   --write-spare          with --grown: write those files in full, which is slow; otherwise their blocks are only allocated
   --tables N             with --grown: tables (${FULL_SIZE.tables})
   --dirty-mb N           with --grown: dirty buffers of each server (${FULL_SIZE.dirtyMb})
-  --segment-mb A,B       with --grown: ours with each of these sizes of a WAL file; --beside keeps its default
-  --mishaps              only ordinary mishaps: seconds without writes and sessions ended, everybody with its defaults, once
-                         a round (15 min); --json, --continue and --publish then concern its samples and table alone
-  --json FILE            every sample, as JSON, written after each
-  --continue             add to what that file holds (measured in several sittings, say); with --rounds 0, add nothing
-  --publish              write the picture, its data and the tables of docs/benchmarks.md and the README anew
-  --keep-logs DIR        keep the logs of our members and of their PostgreSQL
+  --segment-mb A,B       with --grown: guacamole with each of these WAL segment sizes; --beside keeps its default
+  --mishaps              only transient incidents: write downtime and sessions ended, each set-up with its defaults, one run
+                         per round (15 min); --json, --continue and --publish then apply to its samples and table only
+  --json FILE            save all samples as JSON, after each run
+  --continue             add to the samples in that file, or else to the published ones; with --rounds 0, add nothing
+  --publish              rewrite the chart, its data and the tables of docs/benchmarks.md and the README
+  --keep-logs DIR        keep the logs of guacamole's members and of their PostgreSQL
 
-It takes root, for network namespaces. Patroni, etcd, HAProxy and pg_auto_failover are looked for on PATH (Debian: patroni,
-etcd-server, haproxy, pg-auto-failover-cli, postgresql-15-auto-failover), PgBouncer first in .tools, and Patroni last there;
-who is not there is left out.
-A gap is the longest time without an acknowledgement to any of four writers; every acknowledged row is looked for afterwards.
+It needs root, for network namespaces. Patroni, etcd, HAProxy and pg_auto_failover are searched for on PATH (Debian: patroni,
+etcd-server, haproxy, pg-auto-failover-cli, postgresql-15-auto-failover), PgBouncer first in .tools, and Patroni last there.
+A peer that is missing is left out.
+Write downtime is the longest time in which none of four writers gets a commit acknowledged. Every acknowledged row is checked afterwards.
 `;
 
 const { values: flags, positionals } = parseArgs({
@@ -231,7 +231,7 @@ async function compareGrown(common: Omit<RivalOptions, "mode" | "parameters">, p
         // The others are measured still.
         process.exitCode = 1;
         say(
-          `bench: ${nameOf(contender.entrant)} fell down: ${error instanceof Error ? error.message : String(error)}`,
+          `bench: ${nameOf(contender.entrant)} failed: ${error instanceof Error ? error.message : String(error)}`,
         );
       }
       await cleanUps.run();
@@ -298,7 +298,7 @@ function chosenSize(): Plan {
   };
 }
 
-/** Undefined: as it comes. */
+/** Undefined: the default. */
 function chosenSegmentSizes(): readonly (number | undefined)[] {
   const sizes = flags["segment-mb"]?.split(",").map((text) => {
     const size = WAL_SEGMENT_SIZES_MB.find((each) => String(each) === text);
@@ -374,7 +374,7 @@ function when({ samples }: { readonly samples: readonly Pick<Sample, "atWallMs" 
   const loads = samples.map(({ load }) => load);
   const [first, last] = [minuteOf(Math.min(...times)), minuteOf(Math.max(...times))];
   const until = last.startsWith(first.slice(0, 10)) ? last.slice(11) : last;
-  return `measured ${first} to ${until} UTC, load of the machine ${Math.min(...loads).toFixed(1)} to ${Math.max(...loads).toFixed(1)}`;
+  return `measured ${first} to ${until} UTC, load average ${Math.min(...loads).toFixed(1)} to ${Math.max(...loads).toFixed(1)}`;
 }
 
 function chosenRuns(): number | null {

@@ -37,29 +37,29 @@ const BINARY = resolve(process.env["TESTED_BINARY"] ?? join(ROOT, "dist/guacamol
 
 const HELP = `make bench ARGS="[what …] [options]"
 
-  consensus              ours beside etcd and beside the bare disk
+  consensus              guacamole's Raft, compared with etcd and with a bare fsync
 ${DURATIONS.map(([part, quick, full]) => `    ${part.padEnd(20)} ${quick}; --full: ${full}`).join("\n")}
-  idle                   processor time, memory and disk of a host at rest, beside Patroni with etcd (as root): 3.5 min
+  idle                   CPU, memory and disk writes of an idle host, compared with Patroni with etcd (as root): 3.5 min
   load                   pgbench (as root)
-    throughput           beside the same servers without a manager: 2 min; --full: 5 min
-    pooler               through our pooler, beside a plain PgBouncer: 2 min; --full: 4 min
-    recovery             until throughput is back after a crash and a switchover, beside Patroni: 4 min; --full: 9 min
-  major                  the pause of a major upgrade, beside a bare pg_upgrade --link: 2 min; --full: 6 min
-  archive                guacamole wal archive, beside cp with and without a sync: 20 s; --full: 1 min
+    throughput           compared with the same servers without a manager: 2 min; --full: 5 min
+    pooler               through the connection pooler, compared with a plain PgBouncer: 2 min; --full: 4 min
+    recovery             throughput after a crash and a switchover, compared with Patroni: 4 min; --full: 9 min
+  major                  downtime of a major upgrade, compared with a bare pg_upgrade --link: 2 min; --full: 6 min
+  archive                guacamole wal archive, compared with cp with and without a sync: 20 s; --full: 1 min
 
 Without a name: everything, quickly (about 17 min; --full: about 42 min).
 
   --full                 more rounds, more kills, longer loads
   --rounds N             of each load, of each upgrade, and of each failure under pgbench
-  --seconds N            at rest (120), of each pgbench (2), or after a failure (9); warm-ups shrink with it
+  --seconds N            idle (120), of each pgbench (2), or after a failure (9); warm-ups shrink with it
   --scale N              of pgbench's tables (10; recovery: 20)
   --kills N              of each group's leader
   --hour                 'steady' lasts an hour
-  --json FILE            everything that was measured, as JSON
-  --publish              write the tables of docs/benchmarks.md anew, with the picture and its data
+  --json FILE            save all results as JSON
+  --publish              rewrite the tables of docs/benchmarks.md, with the chart and its data
 
-etcd and Patroni are looked for on PATH. The distribution's Patroni with its etcd is also unpacked in .tools: 'idle' measures both,
-'recovery' the first. Without them ours is measured alone.
+etcd and Patroni are searched for on PATH. The distribution's Patroni with its etcd is also unpacked in .tools: 'idle' measures both,
+'recovery' the first. Without them guacamole is measured alone.
 `;
 
 const { values: flags, positionals } = parseArgs({
@@ -238,7 +238,7 @@ async function runMajor(): Promise<MajorReport> {
 function runArchive(): readonly ArchiveTimes[] {
   const rounds = chosen("rounds", flags.full ? 100 : 30);
   const times = measureArchive(BINARY, directory, rounds);
-  const facts = `${versionOf(BINARY)}; ${place()}; measured ${minuteOf(Date.now())} UTC; medians of ${rounds} files, load of the machine ${loadNow().toFixed(1)}.`;
+  const facts = `${versionOf(BINARY)}; ${place()}; measured ${minuteOf(Date.now())} UTC; medians of ${rounds} files, load average ${loadNow().toFixed(1)}.`;
   const tables = `${archiveTable(times)}\n\n${facts}`;
   process.stdout.write(`\n${tables}\n`);
   if (flags.publish) publishTables("archive", tables);
@@ -250,7 +250,7 @@ function publish(report: ConsensusReport): void {
   writeFileSync(MEASURED, `${JSON.stringify(report, null, 2)}\n`);
   const loads = report.loadAverages.map((load) => load.toFixed(1)).join(" before and ");
   const rounds = report.cells[0]?.rounds.length ?? 1;
-  const how = `${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, load of the machine ${loads} after`;
+  const how = `${rounds === 1 ? "one round" : `the first table has medians of ${rounds} rounds`}, load average ${loads} after`;
   const facts = `${versionOf(BINARY)}; ${report.place}; measured ${minuteOf(report.atWallMs)} UTC; ${how}.`;
   publishTables("consensus", `${markdown(report)}\n\n${facts}`);
 }

@@ -41,8 +41,14 @@ export async function measureAmounts(
 ): Promise<readonly Amount[]> {
   const { rules, roles, say } = wanted;
   const client = await clientOf(ours);
-  say("bench: nothing of it, for comparison");
-  const nothing = { what: "neither", agreedMs: null, inForceMs: null, oneMoreMs: null, readMs: null };
+  say("bench: no rules or roles, for comparison");
+  const nothing = {
+    what: "no rules or roles",
+    agreedMs: null,
+    inForceMs: null,
+    oneMoreMs: null,
+    readMs: null,
+  };
   const amounts: Amount[] = [{ ...nothing, ...(await costs(ours, wanted)) }];
 
   say(`bench: ${rules} rules`);
@@ -55,7 +61,7 @@ export async function measureAmounts(
   });
   const read = await timed(() => client("GET", "/v1/access/hba"));
   amounts.push({
-    what: `${rules.toLocaleString("en")} rules for connections`,
+    what: `${rules.toLocaleString("en")} \`pg_hba.conf\` rules`,
     agreedMs: many,
     inForceMs: many + manyInForce,
     oneMoreMs: one,

@@ -24,7 +24,7 @@ export interface ApiReport {
 }
 
 const PEER = "Patroni";
-const TEXTS = { read: "reads of the cluster", write: "small changes" } as const;
+const TEXTS = { read: "reads of the cluster state", write: "small changes" } as const;
 
 export function markdown(report: ApiReport): string {
   const { place, versions, samples, rounds, seconds, amounts, load, atWallMs } = report;
@@ -38,10 +38,10 @@ export function markdown(report: ApiReport): string {
       );
     const peer = of(PEER);
     const columns = subjects.map((subject) => describe(of(subject), subject === PEER ? [] : peer));
-    return `| ${TEXTS[kind as keyof typeof TEXTS]}, ${clients} at once | ${columns.join(" | ")} |`;
+    return `| ${TEXTS[kind as keyof typeof TEXTS]}, ${clients} ${clients === "1" ? "client" : "clients"} | ${columns.join(" | ")} |`;
   });
   const speed = [
-    `| p50 (p99), answers a second, × Patroni's | ${subjects.join(" | ")} |`,
+    `| latency p50 (p99), requests per second, × Patroni's | ${subjects.join(" | ")} |`,
     `| --- |${" --- |".repeat(subjects.length)}`,
     ...rows,
     "",
@@ -51,7 +51,7 @@ export function markdown(report: ApiReport): string {
   return [
     ...(samples.length === 0 ? [] : speed),
     ...(amounts.length === 0 ? [] : [...amountRows(amounts), ""]),
-    `${versions.join("; ")}; ${place}; measured ${minuteOf(atWallMs)} UTC, load of the machine ${load.toFixed(1)}.`,
+    `${versions.join("; ")}; ${place}; measured ${minuteOf(atWallMs)} UTC, load average ${load.toFixed(1)}.`,
   ].join("\n");
 }
 
@@ -63,7 +63,7 @@ function amountRows(amounts: readonly Amount[]): readonly string[] {
     return `| ${[what, ...times, `${memoryMb.toFixed(0)} MB`, ...shares].join(" | ")} |`;
   });
   return [
-    "| there are (one run) | agreed after | in force everywhere after | one more in force after | all read in | memory of the primary's member (RSS) | its share of a core, nothing happening | the busiest other's |",
+    "| desired state (one run) | time to commit | time until applied | time to apply one more | time to list all | memory of the primary's member (RSS) | its idle CPU, of one core | idle CPU of the busiest other member |",
     `| --- |${" --- |".repeat(7)}`,
     ...rows,
   ];
@@ -75,7 +75,11 @@ function duration(ms: number | null): string {
 }
 
 function describe(seen: readonly Seen[], peer: readonly Seen[]): string {
-  const [p50Ms, p99Ms, perSecond] = [medianOf(seen, "p50Ms"), medianOf(seen, "p99Ms"), medianOf(seen, "perSecond")];
+  const [p50Ms, p99Ms, perSecond] = [
+    medianOf(seen, "p50Ms"),
+    medianOf(seen, "p99Ms"),
+    medianOf(seen, "perSecond"),
+  ];
   const ratio = peer.length === 0 ? "" : `, ×${(perSecond / medianOf(peer, "perSecond")).toFixed(1)}`;
   return `${p50Ms.toFixed(2)} ms (${p99Ms.toFixed(2)} ms), ${Math.round(perSecond).toLocaleString("en")}/s${ratio}`;
 }

@@ -208,8 +208,8 @@ export class ConsensusBench {
       );
       return found;
     };
-    const kept = tell("nothing compacted", await this.#longLog({ trailingEntries: 10 * entries }));
-    const compacted = tell("as it comes", await this.#longLog({}));
+    const kept = tell("no compaction", await this.#longLog({ trailingEntries: 10 * entries }));
+    const compacted = tell("defaults", await this.#longLog({}));
     const etcd = await this.#longLogOfEtcd();
     if (etcd !== null) tell("etcd", etcd);
     this.#restart = { entries, etcd, whole: kept, compacted };

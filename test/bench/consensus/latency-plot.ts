@@ -34,9 +34,9 @@ export function drawLatencyOverLoad(report: ConsensusReport): string {
   );
   const scale = scaleOf(lines.flatMap(({ points }) => points));
   return `${[
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}" width="${WIDTH}" height="${HEIGHT}" role="img" aria-label="Latency of writes over their number per second, p50 and p99">`,
+    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}" width="${WIDTH}" height="${HEIGHT}" role="img" aria-label="Write latency by throughput, p50 and p99">`,
     STYLE_SHEET,
-    `<text class="title" x="${LEFT}" y="22">Latency of a write over writes per second (256 bytes, three members, one machine)</text>`,
+    `<text class="title" x="${LEFT}" y="22">Write latency by throughput (256 bytes, three members, one machine)</text>`,
     ...legend(lines),
     ...axes(scale),
     ...lines.flatMap(({ subject, points }) => [
@@ -99,7 +99,7 @@ function axes({ x, y, xTicks, yTicks }: Scale): readonly string[] {
       `<line class="grid" x1="${LEFT}" y1="${at(y(value))}" x2="${WIDTH - RIGHT}" y2="${at(y(value))}"/>`,
       `<text x="${LEFT - 8}" y="${at(y(value) + 4)}" text-anchor="end">${rounded(value)} ms</text>`,
     ]),
-    `<text x="${(LEFT + WIDTH - RIGHT) / 2}" y="${HEIGHT - 10}" text-anchor="middle">writes per second (small figures: clients)</text>`,
+    `<text x="${(LEFT + WIDTH - RIGHT) / 2}" y="${HEIGHT - 10}" text-anchor="middle">writes per second (small numbers: clients)</text>`,
   ];
 }
 

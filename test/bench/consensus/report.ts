@@ -1,5 +1,5 @@
 /** What was found, and how people read it. */
-import { median, percentile } from "../measured.ts";
+import { median } from "../measured.ts";
 import type { Memory } from "../resources.ts";
 import type { Seen } from "./closed-loop.ts";
 
@@ -21,11 +21,11 @@ export interface Growth {
 
 export interface Restart {
   readonly entries: number;
-  /** As it comes; null where it is not on this machine. */
+  /** With its defaults; null where it is not on this machine. */
   readonly etcd: LongLog | null;
   /** Ours, kept from compacting its log. */
   readonly whole: LongLog;
-  /** Ours as it comes: the log compacts itself. */
+  /** Ours with its defaults: the log compacts itself. */
   readonly compacted: LongLog;
 }
 
@@ -95,7 +95,7 @@ export function markdown(report: ConsensusReport): string {
   const lines: string[] = [];
   if (report.cells.length > 0) {
     lines.push(
-      "| | etcd | guacamole, inside a member | ratio | guacamole, HTTPS API with token | ratio |",
+      "| operations per second, latency p50 (p99) | etcd | guacamole, inside a member | throughput ÷ etcd | guacamole, HTTPS API with token | throughput ÷ etcd |",
       "| --- | --- | --- | --- | --- | --- |",
       ...(["write", "read"] as const).flatMap((kind) => loadRows(report, kind)),
       "",
@@ -115,7 +115,7 @@ function floorLine(report: ConsensusReport): string {
     const alone = series(report, subject, "write").find(({ clients }) => clients === 1);
     return alone === undefined ? NONE : (alone.p50Ms / floor.p50Ms).toFixed(1);
   };
-  return `Floor in the same run: 256 bytes appended and synced by one process with nothing around it take ${milliseconds(floor.p50Ms)} (p99 ${milliseconds(floor.p99Ms)}). One client's write takes ${multiple("etcd")} times as long with etcd, ${multiple("inside")} times inside a member, ${multiple("api")} times through the API.`;
+  return `Baseline in the same run: appending 256 bytes to a file and syncing it takes ${milliseconds(floor.p50Ms)} (p99 ${milliseconds(floor.p99Ms)}). One client's write takes ${multiple("etcd")} times as long with etcd, ${multiple("inside")} times inside a member, ${multiple("api")} times through the API.`;
 }
 
 function loadRows(report: ConsensusReport, kind: "write" | "read"): readonly string[] {
@@ -147,15 +147,13 @@ function replacementLines({ oursMs, etcdMs, etcdSameTimingMs }: Replacement): re
   const row = (who: string, samplesMs: readonly number[]): readonly string[] =>
     samplesMs.length === 0
       ? []
-      : [
-          `| ${who} | ${samplesMs.length} | ${whole(percentile(samplesMs, 0.5))} | ${whole(percentile(samplesMs, 0.99))} |`,
-        ];
+      : [`| ${who} | ${samplesMs.length} | ${whole(median(samplesMs))} | ${whole(Math.max(...samplesMs))} |`];
   return [
-    "| leader killed (kill -9) until a new write is committed | kills | p50 | p99 |",
+    "| time from killing the leader to the next committed write | runs | median | max |",
     "| --- | --- | --- | --- |",
     ...row("guacamole", oursMs),
     ...row("etcd", etcdMs),
-    ...row("etcd with guacamole's timing", etcdSameTimingMs),
+    ...row("etcd with guacamole's heartbeat and election timeout", etcdSameTimingMs),
   ];
 }
 
@@ -163,23 +161,23 @@ function restartLines({ entries, etcd, whole: kept, compacted }: Restart): reado
   const row = (what: string, cell: (found: LongLog) => string): string =>
     `| ${what} | ${etcd === null ? NONE : cell(etcd)} | ${cell(kept)} | ${cell(compacted)} |`;
   return [
-    `| after ${thousands(entries)} entries | etcd | guacamole, nothing compacted | guacamole as it comes |`,
+    `| after ${thousands(entries)} entries | etcd | guacamole, no compaction | guacamole, defaults |`,
     "| --- | --- | --- | --- |",
     row("entries left in the log", ({ logEntries }) => (logEntries === null ? NONE : thousands(logEntries))),
-    row("a follower starts again", ({ restartMs }) => whole(restartMs)),
-    row("one that missed all of them starts and catches up", ({ catchUpMs }) => whole(catchUpMs)),
-    row("memory of a process (proportional)", ({ memory }) => megabytes(memory)),
+    row("restart of a follower", ({ restartMs }) => whole(restartMs)),
+    row("restart and catch-up of a follower that missed all entries", ({ catchUpMs }) => whole(catchUpMs)),
+    row("memory of the largest process (PSS)", ({ memory }) => megabytes(memory)),
   ];
 }
 
 function steadyLine({ lastedMs, busyProcesses, elections, commits }: Steady): string {
   const lasted = lastedMs >= 3_600_000 ? "an hour" : `${Math.round(lastedMs / 1000)} s`;
-  return `Elections during ${lasted} with ${busyProcesses} processes keeping every core busy: ${elections} (one client wrote meanwhile: ${cells([commits])}).`;
+  return `Elections during ${lasted} with ${busyProcesses} processes keeping every core busy: ${elections} (writes of one client during that time: ${cells([commits])}).`;
 }
 
 function growthLines(growth: readonly Growth[]): readonly string[] {
   return [
-    "| group | 1 client | 64 clients |",
+    "| writes, by size of the Raft group | 1 client | 64 clients |",
     "| --- | --- | --- |",
     ...growth.map(({ voters, learners, oneClient, manyClients }) => {
       const group = learners === 0 ? `${voters} voters` : `${voters} voters, ${learners} learners`;

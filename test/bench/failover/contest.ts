@@ -72,7 +72,7 @@ export class Contest {
     const tookMs = clock.nowMs() - fromMs;
     if (!isLoaded) this.bringUps.push({ ...entrant, mode, tookMs, atWallMs: clock.wallMs() });
     this.#describe(rival);
-    say(`bench: ${nameOf(entrant)} ${mode}: three stream after ${seconds(tookMs)}`);
+    say(`bench: ${nameOf(entrant)} ${mode}: two standbys stream after ${seconds(tookMs)}`);
     if (isLoaded) await loadTables(await this.#busyPlace(arena));
     arena.writers.start();
     return arena;
@@ -98,7 +98,7 @@ export class Contest {
     const { gapMs, worstWriterMs, wholeMs, lost, problem } = trial;
     const rest = [
       `worst writer ${seconds(worstWriterMs)}`,
-      wholeMs === null ? "not whole again" : `whole after ${seconds(wholeMs)}`,
+      wholeMs === null ? "did not recover" : `full redundancy after ${seconds(wholeMs)}`,
       `${trial.acknowledged} rows checked`,
       ...(lost > 0 ? [`${lost} ROWS LOST`] : []),
       ...(problem === null ? [] : [problem]),
@@ -154,7 +154,7 @@ export class Contest {
       } catch (error) {
         falls += 1;
         say(
-          `bench: ${nameOf(entrant)} ${mode} fell down: ${error instanceof Error ? error.message : String(error)}`,
+          `bench: ${nameOf(entrant)} ${mode} failed: ${error instanceof Error ? error.message : String(error)}`,
         );
         arena = null;
         await cleanUps.run();

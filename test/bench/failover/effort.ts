@@ -103,7 +103,9 @@ export const FULL: Effort = {
 
 /** Each run is done to the empty cluster, and to the grown one. */
 export const GROWN: Effort = {
-  entrants: QUICK.entrants.filter((entrant) => entrant !== LAN && entrant !== PATRONI_DEFAULT && entrant.system !== "pg_auto_failover"),
+  entrants: QUICK.entrants.filter(
+    (entrant) => entrant !== LAN && entrant !== PATRONI_DEFAULT && entrant.system !== "pg_auto_failover",
+  ),
   modes: ["sync"],
   scenarios: ["crash", "switchover"],
   runs: () => 4,

@@ -1,11 +1,11 @@
-/** The silences after each failure as a picture, drawn by hand: readable on a light and on a dark page. */
+/** The write downtime after each failure as a picture, drawn by hand: readable on a light and on a dark page. */
 import { median } from "../measured.ts";
 import { COLUMNS, type FailoverReport, lostRows, type Sample, samplesOf, short } from "./report.ts";
 import { MODES, type Mode } from "./rival.ts";
 import { SCENARIO_TEXTS, SCENARIOS } from "./scenario.ts";
 
 const WIDTH = 900;
-const LEFT = 190;
+const LEFT = 230;
 const RIGHT = 210;
 const TOP = 74;
 const BOTTOM = 40;
@@ -58,9 +58,9 @@ export function drawGaps(report: FailoverReport): string {
   }
   const height = top + BOTTOM;
   return `${[
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" width="${WIDTH}" height="${height}" role="img" aria-label="Longest silence of writes after each failure, per manager">`,
+    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" width="${WIDTH}" height="${height}" role="img" aria-label="Write downtime after each failure, per manager">`,
     STYLE_SHEET,
-    `<text class="title" x="16" y="24">Longest silence of writes after a failure (four writers, three hosts, logarithmic)</text>`,
+    `<text class="title" x="16" y="24">Write downtime after a failure (four writers, three hosts, logarithmic scale)</text>`,
     ...legend(),
     ...axis(scale, top),
     ...bodies,
@@ -131,7 +131,7 @@ function legend(): readonly string[] {
   return [
     `<line class="whisker sync bare" x1="16" y1="${y - 4}" x2="56" y2="${y - 4}"/>`,
     `<circle class="dot sync bare" cx="34" cy="${y - 4}" r="${RADIUS}"/>`,
-    `<text x="64" y="${y}">sync: median, least and most</text>`,
+    `<text x="64" y="${y}">sync: median, min and max</text>`,
     `<line class="whisker async bare" x1="250" y1="${y - 4}" x2="290" y2="${y - 4}"/>`,
     `<circle class="dot async bare" cx="268" cy="${y - 4}" r="${RADIUS - 1}"/>`,
     `<text x="298" y="${y}">async</text>`,

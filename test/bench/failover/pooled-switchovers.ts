@@ -113,7 +113,7 @@ async function switchOver(title: string, place: Place): Promise<readonly PooledS
   };
   const untilWell = async (): Promise<void> => {
     await until(
-      "three stream",
+      "both standbys stream",
       async () => (await servers.areWhole("sync")) && rival.isSettled("switchover"),
     );
     const sinceMs = clock.nowMs();
@@ -234,19 +234,19 @@ export function pooledMarkdown(measured: readonly Measured[]): string {
       count(({ errors }) => errors.length),
     ),
     row(
-      `clients that got one, of ${CLIENTS}`,
+      `clients with an error, of ${CLIENTS}`,
       count(({ failedClients }) => failedClients),
     ),
     row("longest wait", (each) => `${short(median(waitOf(each)))} (${short(Math.max(...waitOf(each)))})`),
-    row("× guacamole's", (each) => ratioText(median(waitOf(each)) / oursMs)),
+    row("longest wait, × guacamole's", (each) => ratioText(median(waitOf(each)) / oursMs)),
     row(
       "acknowledged rows lost",
       count(({ lost }) => lost),
     ),
-    row("switchovers", ({ samples }) => `${samples.length}`),
+    row("switchovers measured", ({ samples }) => `${samples.length}`),
   ];
   const header = [
-    "errors and longest wait at a switchover: median (most)",
+    "errors and longest wait at a switchover: median (max)",
     ...measured.map(({ title }) => title),
   ];
   const settings = new Set(measured.map((each) => `- ${each.settings}`));

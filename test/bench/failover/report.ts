@@ -50,10 +50,10 @@ export const COLUMNS: readonly (Entrant & { readonly title: string })[] = [
   { ...LAN, title: "guacamole, lan" },
   { ...BESIDE, title: "guacamole, another build" },
   { ...REPLICATING, title: "guacamole, with a cascade and slots" },
-  { system: "patroni", tuning: "tight", title: "Patroni, tight" },
-  { system: "patroni", tuning: "default", title: "Patroni, default" },
-  { system: "pg_auto_failover", tuning: "tight", title: "pg_auto_failover, tight" },
-  { system: "pg_auto_failover", tuning: "default", title: "pg_auto_failover, default" },
+  { system: "patroni", tuning: "tight", title: "Patroni, shortest timeouts" },
+  { system: "patroni", tuning: "default", title: "Patroni, defaults" },
+  { system: "pg_auto_failover", tuning: "tight", title: "pg_auto_failover, short timeouts" },
+  { system: "pg_auto_failover", tuning: "default", title: "pg_auto_failover, defaults" },
 ];
 
 const NONE = "–";
@@ -142,14 +142,14 @@ function gapTable(report: FailoverReport, columns: Columns): string {
     );
     const floorMs = median(floor.map(({ gapMs }) => gapMs));
     return [
-      floor.length === 0 ? NONE : `${short(floorMs)}, n ${floor.length}`,
+      floor.length === 0 ? NONE : `${short(floorMs)}, n=${floor.length}`,
       ...managers.map((column) => gapCell(samplesOf(report, column, mode, scenario), floorMs)),
     ];
   });
   return table(
     [
-      "longest silence of writes: median (longest), × floor",
-      "bare PostgreSQL, the floor",
+      "write downtime: median (max), × baseline",
+      "bare PostgreSQL (baseline)",
       ...managers.map(({ title }) => title),
     ],
     rows,
@@ -166,9 +166,9 @@ function gapCell(samples: readonly Sample[], floorMs: number): string {
   const failed = samples.filter(({ problem }) => problem !== null).length;
   const remarks = [
     ...(lost > 0 ? [`**${lost.toLocaleString("en-US")} rows lost**`] : []),
-    ...(failed > 0 ? [`**${failed} not mended**`] : []),
+    ...(failed > 0 ? [`**${failed} did not recover**`] : []),
   ];
-  return [`${short(middleMs)}${spread}${ratio}, n ${samples.length}`, ...remarks].join(", ");
+  return [`${short(middleMs)}${spread}${ratio}, n=${samples.length}`, ...remarks].join(", ");
 }
 
 function wholeTable(report: FailoverReport, columns: Columns): string {
@@ -184,7 +184,7 @@ function wholeTable(report: FailoverReport, columns: Columns): string {
         : `${short(median(times))} (${short(Math.max(...times))})`;
     }),
   );
-  return table(["three stream again after: median (longest)", ...managers.map(({ title }) => title)], rows);
+  return table(["time to full redundancy: median (max)", ...managers.map(({ title }) => title)], rows);
 }
 
 /** A row for each scenario and mode of which there is anything. */
@@ -215,7 +215,7 @@ function independenceTable(report: FailoverReport): string {
         if (found.length === 0) return NONE;
         const gap = median(found.map(({ gapMs }) => gapMs));
         const whole = median(found.flatMap(({ wholeMs }) => (wholeMs === null ? [] : [wholeMs])));
-        return `${short(gap)}, whole after ${short(whole)}, n ${found.length}`;
+        return `${short(gap)}, full redundancy after ${short(whole)}, n=${found.length}`;
       }),
     ],
   );
@@ -230,7 +230,9 @@ function bringUpLine(report: FailoverReport, columns: Columns): string {
       .map(({ tookMs }) => tookMs);
     return times.length === 0 ? [] : [`${column.title} ${short(median(times))}`];
   });
-  return found.length === 0 ? "" : `From nothing to three that stream (medians): ${found.join(", ")}.`;
+  return found.length === 0
+    ? ""
+    : `Time to create a cluster with two streaming standbys: ${found.join("; ")}.`;
 }
 
 function lossLine({ samples }: FailoverReport): string {
@@ -241,7 +243,7 @@ function lossLine({ samples }: FailoverReport): string {
     return measured.length === 0 ? [] : [`${lostRows(measured)} in ${mode} mode`];
   });
   if (ours.length === 0) return "";
-  return `Of ${sum.toLocaleString("en-US")} rows that guacamole's servers acknowledged around ${ours.length} failures, lost: ${lost.join(", ")}.`;
+  return `Data loss: guacamole acknowledged ${sum.toLocaleString("en-US")} rows during ${ours.length} failures and switchovers, and lost ${lost.join(" and ")}.`;
 }
 
 function settingsLines({ described }: FailoverReport): string {

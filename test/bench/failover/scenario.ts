@@ -27,29 +27,29 @@ export interface ScenarioText {
 export const SCENARIO_TEXTS: Readonly<Record<Scenario, ScenarioText>> = {
   crash: { title: "postmaster killed", how: "SIGKILL to the primary's postmaster" },
   "host-death": {
-    title: "host death",
-    how: "the primary's host is unplugged and everything on it killed: nobody hears it end",
+    title: "host failure",
+    how: "the primary's host is unplugged, and then all its processes are killed",
   },
   partition: {
-    title: "partition",
-    how: "the primary's host is cut off from every other host; the writers still reach all of them",
+    title: "network partition",
+    how: "the primary's host is isolated from the other hosts; the writers still reach all of them",
   },
   "deaf-primary": {
-    title: "primary hears nobody, ordinary clients",
-    how: "nothing from another host arrives at the primary's; the writers stay there until it ends their sessions",
+    title: "one-way partition, libpq-style clients",
+    how: "the primary's host receives nothing from the other hosts; the writers stay until it ends their sessions",
   },
   "frozen-postgres": {
     title: "PostgreSQL frozen",
     how: "SIGSTOP to every PostgreSQL process of the primary's host",
   },
-  switchover: { title: "switchover", how: "asked for through its API" },
+  switchover: { title: "switchover", how: "requested through the manager's API" },
   "busy-crash": {
-    title: "busy: postmaster killed",
+    title: "postmaster killed under load",
     how: "a crash under 100 sessions of pgbench, with 1 GB of shared buffers",
   },
-  "busy-switchover": { title: "busy: switchover", how: "a switchover under the same load" },
+  "busy-switchover": { title: "switchover under load", how: "a switchover under the same load" },
   "frozen-agent": {
     title: "agent frozen for 60 s",
-    how: "SIGSTOP to what speaks for the primary's host (member, patroni, pg_autoctl), SIGCONT 60 s later",
+    how: "SIGSTOP to the manager on the primary's host (member, patroni, pg_autoctl), SIGCONT 60 s later",
   },
 };

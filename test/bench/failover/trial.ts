@@ -59,10 +59,10 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
   let wentOnMs = fromMs;
 
   const wait = async (what: string, isOver: () => Promise<boolean> | boolean) => {
-    if (!(await reached(clock, isOver))) problem ??= `not in ${WAIT_MS_MAX / 1000} s: ${what}`;
+    if (!(await reached(clock, isOver))) problem ??= `waited ${WAIT_MS_MAX / 1000} s in vain until ${what}`;
   };
   const waitForWriters = async (isOver = left) => {
-    await wait("every writer goes on", isOver);
+    await wait("every writer resumes", isOver);
     if (isFloor && problem === null) await watch?.(clock.nowMs());
     wentOnMs = clock.nowMs();
   };
@@ -129,7 +129,7 @@ export async function runTrial(scenario: Scenario, place: TrialPlace): Promise<T
     }
   }
 
-  await wait("three stream", () => servers.areWhole(rival.mode));
+  await wait("both standbys stream", () => servers.areWhole(rival.mode));
   const wholeMs = clock.nowMs() - wholeFromMs;
   if (!isFloor && problem === null) await watch?.(wentOnMs);
   const toMs = clock.nowMs();

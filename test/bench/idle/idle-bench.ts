@@ -37,7 +37,7 @@ export async function measureIdle(stage: Stage, seconds: number): Promise<IdleRe
     await checkpoint(rival);
   }
   const warmUpMs = 1_000 * seconds * WARM_UP_SHARE;
-  say(`bench: at rest for ${Math.round(warmUpMs / 1_000)} s, and then measured for ${seconds} s`);
+  say(`bench: idle for ${Math.round(warmUpMs / 1_000)} s, and then measured for ${seconds} s`);
   await clock.sleep(warmUpMs);
   const watches = clusters.map((cluster) => watchCluster(cluster, clock));
   const beganMs = clock.nowMs();
@@ -73,7 +73,7 @@ async function bringUp({ common, ours, directory, cleanUps }: Stage): Promise<re
     place(installation.version, "peer", () => new PatroniServers("default", common, installation)),
   );
   if (peers.length === 0) say("bench: there is no Patroni for this PostgreSQL, so it is left out");
-  const floor = place("floor: an empty Bun program, no manager", "floor", () => new PlainServers(common));
+  const floor = place("baseline: no manager, an empty Bun program", "floor", () => new PlainServers(common));
   const empty = compileEmptyProgram(directory);
   for (const host of floor.rival.hosts.hosts) floor.rival.hosts.spawn(host, [empty], "empty.log");
   // Patroni mostly waits for its loop, so the others come up meanwhile.

@@ -20,7 +20,7 @@ export interface IdleCluster {
 
 export interface IdleReport {
   readonly seconds: number;
-  /** Ours as it comes is the first. */
+  /** Ours with its defaults is the first. */
   readonly clusters: readonly IdleCluster[];
   readonly versions: readonly string[];
 }
@@ -33,12 +33,12 @@ const each =
     hosts.map(of);
 
 const ROWS: readonly (readonly [title: string, unit: "%" | "MB" | "GB", of: Values])[] = [
-  ["share of a core, the manager", "%", each((host) => host.managerPercent)],
-  ["share of a core, PostgreSQL", "%", each((host) => host.postgresPercent)],
-  ["share of a core, both", "%", each((host) => host.managerPercent + host.postgresPercent)],
-  ["memory of the manager, proportional (PSS)", "MB", each(({ pssMb }) => pssMb)],
-  ["of that, not backed by a file", "MB", each(({ anonymousMb }) => anonymousMb)],
-  ["written to disk a day, both", "GB", ({ diskGb }) => [diskGb]],
+  ["CPU of the manager, of one core", "%", each((host) => host.managerPercent)],
+  ["CPU of PostgreSQL", "%", each((host) => host.postgresPercent)],
+  ["CPU of both", "%", each((host) => host.managerPercent + host.postgresPercent)],
+  ["memory of the manager (PSS)", "MB", each(({ pssMb }) => pssMb)],
+  ["anonymous memory of the manager", "MB", each(({ anonymousMb }) => anonymousMb)],
+  ["disk writes of both, per day", "GB", ({ diskGb }) => [diskGb]],
 ];
 
 /** Each ratio is to the peer that needs least in that row. */
@@ -58,5 +58,5 @@ export function idleTable({ seconds, clusters }: IdleReport): string {
   });
   const ratio = peers.length === 0 ? [] : [`guacamole ÷ ${peers.length > 1 ? "the lighter " : ""}Patroni`];
   const titles = clusters.map(({ title }) => title);
-  return table([`a host during ${seconds} s: mean of three (least to most)`, ...titles, ...ratio], rows);
+  return table([`idle for ${seconds} s: mean of three hosts (min to max)`, ...titles, ...ratio], rows);
 }

@@ -83,9 +83,9 @@ export function throughputTable({
 }: Throughputs): string {
   const [ours, peer] = [columns.slice(0, -1), columns.at(-1)];
   const measures: readonly (readonly [string, keyof Run, (value: number) => string])[] = [
-    ["transactions a second", "perSecond", count],
-    ["processor time for one", "microseconds", (value) => `${count(value)} µs`],
-    ["share of a core, all managers", "managersPercent", (value) => `${value.toFixed(1)} %`],
+    ["transactions per second", "perSecond", count],
+    ["CPU time per transaction", "microseconds", (value) => `${count(value)} µs`],
+    ["CPU of all managers, of one core", "managersPercent", (value) => `${value.toFixed(1)} %`],
   ];
   const rows = WORKLOADS.flatMap((workload) =>
     measures.map(([title, key, text]) => {
@@ -100,27 +100,27 @@ export function throughputTable({
     }),
   );
   const ratioTitles = ours.map(({ title }) => (ours.length === 1 ? "ratio" : `ratio, ${title}`));
-  const header = ["median (least to most)", ...columns.map(({ title }) => title), ...ratioTitles];
+  const header = ["median (min to max)", ...columns.map(({ title }) => title), ...ratioTitles];
   return [
     table(header, rows),
     `${clients} clients, scale ${scale}, ${rounds} rounds of ${seconds} s.`,
     ...(differing.length === 0
       ? []
-      : [`Settings that differ, with those of the other side in brackets: ${differing.join(", ")}.`]),
+      : [`Settings that differ, with the value without a manager in parentheses: ${differing.join(", ")}.`]),
   ].join("\n\n");
 }
 
 export function recoveryTable({ columns, clients, scale, buffers, rounds }: Recoveries): string {
-  const orNever = (ms: number): string => (Number.isFinite(ms) ? short(ms) : "not back");
+  const orNever = (ms: number): string => (Number.isFinite(ms) ? short(ms) : "not reached");
   const measures: readonly (readonly [
     string,
     (trial: RecoveryTrial) => number,
     (value: number) => string,
   ])[] = [
-    ["back at 90 % after", ({ backMs }) => backMs ?? Number.POSITIVE_INFINITY, orNever],
-    ["longest silence", ({ silentMs }) => silentMs, short],
-    ["work lost in all", ({ lostMs }) => lostMs, (ms) => `${(ms / 1_000).toFixed(1)} s`],
-    ["three stream again after", ({ wholeMs }) => wholeMs, short],
+    ["time to 90 % of throughput", ({ backMs }) => backMs ?? Number.POSITIVE_INFINITY, orNever],
+    ["write downtime", ({ silentMs }) => silentMs, short],
+    ["throughput deficit", ({ lostMs }) => lostMs, (ms) => `${(ms / 1_000).toFixed(1)} s`],
+    ["time to full redundancy", ({ wholeMs }) => wholeMs, short],
   ];
   const rows = FAILURES.flatMap((failure) =>
     measures.map(([title, of, text]) => [
@@ -138,10 +138,10 @@ export function recoveryTable({ columns, clients, scale, buffers, rounds }: Reco
   );
   return [
     table(
-      ["median (least to most)", ...columns.map(({ title }) => title)],
-      [["transactions a second before", ...before], ...rows],
+      ["median (min to max)", ...columns.map(({ title }) => title)],
+      [["transactions per second before the failure", ...before], ...rows],
     ),
-    `${clients} clients, about ${scale * MB_PER_SCALE} MB of tables, \`shared_buffers\` ${buffers}, ${rounds} of each failure.`,
+    `${clients} clients, about ${scale * MB_PER_SCALE} MB of tables, \`shared_buffers\` ${buffers}, runs of each failure: ${rounds}.`,
   ].join("\n\n");
 }
 

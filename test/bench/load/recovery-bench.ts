@@ -14,7 +14,7 @@ import { FAILURES, type Failure, type Recoveries, type RecoveryTrial } from "./l
 import { CLIENT_OPTIONS, CLIENTS, type LoadEffort, Loaded } from "./loaded.ts";
 import { secured } from "./secured.ts";
 
-/** As guacamole comes. */
+/** guacamole's defaults. */
 const PARAMETERS = { shared_buffers: "128MB", max_wal_size: "1GB", wal_keep_size: "512MB" };
 const RETRY_MS = 50;
 /** An ended pgbench takes the last lines of its log with it, so it runs on for a moment. */
@@ -26,7 +26,7 @@ const WHOLE_MS_MAX = 120_000;
 export async function measureRecovery(stage: Stage, effort: LoadEffort): Promise<Recoveries> {
   const contenders = {
     guacamole: () => new GuacamoleServers(stage.ours),
-    "Patroni, tight": () =>
+    "Patroni, shortest timeouts": () =>
       PatroniServers.find("tight", {
         ...stage.common,
         parameters: { ...PARAMETERS, ...secured(stage.directory) },
@@ -46,9 +46,9 @@ export async function measureRecovery(stage: Stage, effort: LoadEffort): Promise
     for (const failure of Array.from({ length: effort.rounds }, () => FAILURES).flat()) {
       const trial = await runTrial(failure, cluster, stage, effort.seconds);
       trials.push(trial);
-      const back = trial.backMs === null ? "not back" : `back after ${short(trial.backMs)}`;
+      const back = trial.backMs === null ? "90 % not reached" : `90 % after ${short(trial.backMs)}`;
       say(
-        `bench: ${title}, ${failure}: ${Math.round(trial.beforePerSecond)}/s before, silent for ${short(trial.silentMs)}, ${back}`,
+        `bench: ${title}, ${failure}: ${Math.round(trial.beforePerSecond)}/s before, no writes for ${short(trial.silentMs)}, ${back}`,
       );
     }
     columns.push({ title, trials });
@@ -91,7 +91,7 @@ async function runTrial(
     // Seldom, since each try of a server costs a process and a handshake.
     do {
       if (clock.wallMs() > failedAtMs + WHOLE_MS_MAX)
-        throw new Error(`three do not stream again after a ${failure}`);
+        throw new Error(`both standbys do not stream again after a ${failure}`);
       await clock.sleep(WHOLE_POLL_MS);
     } while (!(await cluster.areWhole()));
     wholeMs = clock.wallMs() - failedAtMs;

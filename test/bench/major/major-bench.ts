@@ -114,5 +114,5 @@ export function majorTable({ runs }: MajorReport): string {
     ];
   });
   const bare = `one server, \`pg_upgrade --link --jobs=${pgUpgradeJobs()}\``;
-  return table([`no writes for, with ${TABLES} tables`, "guacamole, three members", bare, "ratio"], rows);
+  return table([`write downtime, with ${TABLES} tables`, "guacamole, three members", bare, "ratio"], rows);
 }

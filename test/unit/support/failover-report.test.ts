@@ -7,7 +7,15 @@ const OURS: Entrant = { system: "guacamole", tuning: "default" };
 const PATRONI: Entrant = { system: "patroni", tuning: "default" };
 
 function runs(entrant: Entrant, scenario: Scenario, ...gapsMs: readonly number[]): readonly Sample[] {
-  const rest = { atWallMs: 0, load: 0, worstWriterMs: 0, wholeMs: 0, acknowledged: 1, lost: 0, problem: null };
+  const rest = {
+    atWallMs: 0,
+    load: 0,
+    worstWriterMs: 0,
+    wholeMs: 0,
+    acknowledged: 1,
+    lost: 0,
+    problem: null,
+  };
   return gapsMs.map((gapMs) => ({ ...entrant, ...rest, mode: "sync", condition: "plain", scenario, gapMs }));
 }
 

@@ -72,7 +72,7 @@ describe("the tables under load", () => {
       columns: [column("ours", 900, 2_000), column("plain", 1_000, 2_000)],
       differing: [],
     });
-    expect(text).toContain("a second | 1,450 (900 to 2,000) | 1,500 (1,000 to 2,000) | 0.95 ± 0.05 |");
+    expect(text).toContain("per second | 1,450 (900 to 2,000) | 1,500 (1,000 to 2,000) | 0.95 ± 0.05 |");
     expect(text).toContain("| 1,350 µs (900 µs to 1,800 µs) | 1.06 ± 0.06 |");
   });
 
@@ -91,7 +91,7 @@ describe("the tables under load", () => {
     const rest = { beforePerSecond: 1, silentMs: 1, lostMs: 1, wholeMs: 1 };
     const trials = [500, null, 700].map((backMs) => ({ ...rest, failure: "crash" as const, backMs }));
     expect(recoveryTable({ ...EFFORT, buffers: "", columns: [{ title: "ours", trials }] })).toContain(
-      "| crash: back at 90 % after | 700 ms (500 ms to not back) |",
+      "| crash: time to 90 % of throughput | 700 ms (500 ms to not reached) |",
     );
   });
 });

@@ -24,7 +24,7 @@ describe("the table of mishaps", () => {
   test("holds each measure against whoever is better in that one", () => {
     const samples = [sample("guacamole", 7_000, 20), sample("patroni", 100, 20, 5), sample("bare", 10_000)];
     expect(defeats(samples)).toEqual([
-      "6.9 s more without writes than with Patroni (asynchronous)",
+      "6.9 s more downtime than with Patroni (asynchronous)",
       "20 more sessions ended than with no manager",
     ]);
   });

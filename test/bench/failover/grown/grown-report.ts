@@ -37,7 +37,7 @@ export function trialLines(sample: GrownSample, size: Size): readonly string[] {
   const timeOfDay = (afterMs: number): string => new Date(atWallMs + afterMs).toISOString().slice(11, 23);
   const outcome = [
     short(sample.gapMs),
-    wholeMs === null ? "not whole again" : `whole after ${short(wholeMs)}`,
+    wholeMs === null ? "did not recover" : `full redundancy after ${short(wholeMs)}`,
     `${sample.acknowledged} rows checked`,
     ...(lost > 0 ? [`${lost} ROWS LOST`] : []),
     ...(isShort(sample, size) ? ["NOT FULLY GROWN"] : []),
@@ -63,12 +63,12 @@ export function grownMarkdown({ size, samples }: GrownReport): string {
     }),
   );
   const header = [
-    "longest silence of writes: median (longest)",
+    "write downtime: median (max)",
     "empty",
     "grown",
     "grown ÷ empty",
-    `with all other silences from ${STALL_MS} ms: empty, grown`,
-    "three stream again after: empty, grown",
+    `including other stalls of ${STALL_MS} ms or more: empty, grown`,
+    "time to full redundancy: empty, grown",
   ];
   const lines = contenders.map(([title, own]) => {
     const found = own.filter(({ isGrown }) => isGrown).flatMap((each) => each.found);
@@ -78,13 +78,13 @@ export function grownMarkdown({ size, samples }: GrownReport): string {
       count(own.reduce((total, each) => total + each[part], 0));
     const facts = [
       ...new Set(own.flatMap(({ version, settings }) => [version, settings])),
-      ...(found.length === 0 ? [] : [`the least that a server had before a failure: ${sizeText(smallest)}`]),
+      ...(found.length === 0 ? [] : [`minimum on any server before a failure: ${sizeText(smallest)}`]),
       `${sum("lost")} of ${sum("acknowledged")} acknowledged rows lost`,
     ];
     return `- ${title}: ${facts.join("; ")}`;
   });
   return [
-    `Grown: ${sizeText(size)}; the spare files are ${size.isWritten ? "written in full" : "allocated"}.`,
+    `Each grown server has ${sizeText(size)}. The recycled WAL segments are ${size.isWritten ? "written in full" : "allocated, but not written"}.`,
     table(header, rows),
     lines.join("\n"),
   ].join("\n\n");
@@ -111,11 +111,11 @@ function gapCell(samples: readonly GrownSample[], size: Size): string {
   const gaps = samples.map(({ gapMs }) => gapMs);
   const remarks = [
     [samples.reduce((sum, { lost }) => sum + lost, 0), "rows lost"],
-    [samples.filter(({ problem }) => problem !== null).length, "not mended"],
+    [samples.filter(({ problem }) => problem !== null).length, "did not recover"],
     [samples.filter((each) => isShort(each, size)).length, "not fully grown"],
   ] as const;
   return [
-    `${short(median(gaps))} (${short(Math.max(...gaps))}), n ${samples.length}`,
+    `${short(median(gaps))}${gaps.length === 1 ? "" : ` (${short(Math.max(...gaps))})`}, n=${samples.length}`,
     ...remarks.flatMap(([times, text]) => (times === 0 ? [] : [`**${count(times)} ${text}**`])),
   ].join(", ");
 }
@@ -126,11 +126,11 @@ function isShort({ isGrown, found }: GrownSample, size: Size): boolean {
 
 function titleOf(sample: GrownSample): string {
   const title = COLUMNS.find((column) => nameOf(column) === nameOf(sample))?.title ?? nameOf(sample);
-  return `${title}, WAL files of ${sample.found[0]?.segmentMb} MB`;
+  return `${title}, ${sample.found[0]?.segmentMb} MB segments`;
 }
 
 function sizeText({ spareMb, tables, dirtyMb }: Size): string {
-  return `${count(spareMb)} MB of spare WAL, ${count(tables)} tables, ${count(dirtyMb)} MB of dirty buffers`;
+  return `${count(spareMb)} MB of recycled WAL, ${count(tables)} tables, ${count(dirtyMb)} MB of dirty buffers`;
 }
 
 function count(number: number): string {

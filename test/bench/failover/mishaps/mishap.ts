@@ -53,7 +53,7 @@ export const MISHAPS: readonly Mishap[] = [
   },
   {
     name: "reboot",
-    title: `the primary's host is reset, and away for ${REBOOT_MS / 1000} s`,
+    title: `the primary's host is reset and stays down for ${REBOOT_MS / 1000} s`,
     happen: (scene) => reset(scene, [scene.primary], REBOOT_MS),
   },
   {
@@ -67,7 +67,7 @@ export const MISHAPS: readonly Mishap[] = [
   },
   {
     name: "network-out",
-    title: `the primary's network is out for ${TROUBLE_MS / 1000} s`,
+    title: `the primary's network is down for ${TROUBLE_MS / 1000} s`,
     async happen({ rival: { hosts }, host, clock }) {
       hosts.unplug(host);
       await clock.sleep(TROUBLE_MS);
@@ -85,7 +85,7 @@ export const MISHAPS: readonly Mishap[] = [
   },
   {
     name: "catalog-locked",
-    title: `a catalog is locked for ${TROUBLE_MS / 1000} s`,
+    title: `a system catalog is locked for ${TROUBLE_MS / 1000} s`,
     happen: ({ primary, clock }) =>
       inSession(primary, async (sql) => {
         await sql`begin`;
@@ -95,7 +95,7 @@ export const MISHAPS: readonly Mishap[] = [
   },
   {
     name: "server-full",
-    title: `all connections are taken for ${TROUBLE_MS / 1000} s`,
+    title: `all connection slots are in use for ${TROUBLE_MS / 1000} s`,
     async happen({ primary, password, clock }) {
       const crowd = new Sessions(primary, password, clock);
       try {
@@ -109,7 +109,7 @@ export const MISHAPS: readonly Mishap[] = [
   },
   {
     name: "standbys-away",
-    title: `both standbys' hosts are reset, and away for ${TROUBLE_MS / 1000} s`,
+    title: `both standbys' hosts are reset and stay down for ${TROUBLE_MS / 1000} s`,
     happen: (scene) => reset(scene, standbysOf(scene), TROUBLE_MS),
   },
   {

@@ -37,17 +37,17 @@ const NOISE_MS = 500;
 /** Why we lose, by the mishap's name. Shown only where the figures say that we do. */
 const CAUSES: Readonly<Record<string, string>> = {
   "network-out":
-    "The outage outlasts the patience of 6.5 s, so guacamole fails over: writes are back sooner, but the sessions are gone.",
+    "The outage is longer than the heartbeat timeout, so guacamole fails over, which ends the sessions.",
   "disk-stall":
-    "The stall outlasts the patience, too, and the failover gains little when the disk is back soon after.",
+    "The stall is longer than the heartbeat timeout, so guacamole fails over. That gains little if the disk recovers soon afterwards.",
   "standbys-away":
-    "Commits wait for a standby, whose member starts before its PostgreSQL; and a primary that hears nobody cannot know whether it was replaced, so after the patience it sends its clients away.",
+    "Commits wait for a synchronous standby, whose member starts before its PostgreSQL. An isolated primary also cannot know whether it was replaced, so it disconnects its clients after the heartbeat timeout.",
   "power-cut":
-    "The members start and elect a leader first, and the servers then recover as standbys, of which one is promoted; plain PostgreSQL recovers at once.",
+    "The members first start and elect a leader. The servers then recover as standbys, and one is promoted. Without a manager, crash recovery starts immediately.",
 };
 
 const MEASURES = [
-  { of: silentMs, tolerance: NOISE_MS, text: (more: number) => `${seconds(more)} s more without writes` },
+  { of: silentMs, tolerance: NOISE_MS, text: (more: number) => `${seconds(more)} s more downtime` },
   {
     of: ({ ended }: MishapSample) => ended,
     tolerance: 0,
@@ -94,29 +94,29 @@ export function mishapsMarkdown({ samples }: MishapsReport): string {
   const lost = rows.filter(({ worse }) => worse.length > 0);
   const rounds = span(rows.flatMap(({ cells }) => cells.map(({ length }) => length)));
   const header = [
-    `without writes; sessions ended, of ${span(samples.map(({ sessions }) => sessions))}`,
+    `write downtime; sessions ended, of ${span(samples.map(({ sessions }) => sessions))}`,
     ...contenders.map(({ title }) => title),
-    "guacamole loses",
+    "guacamole is worse",
   ];
   const parts = [
     table(
       header,
       rows.map(({ title, cells, worse }) => [title, ...cells.map(cell), worse.length > 0 ? "**yes**" : ""]),
     ),
-    `Rounds: ${rounds}. A cell has the least and the most of them. guacamole loses a row if its median is worse than the better of the other two: by more than ${seconds(NOISE_MS)} s, by a session, or by a lost row. It loses ${lost.length} of ${rows.length}.`,
+    `Runs of each incident: ${rounds}. A range gives their minimum and maximum. guacamole counts as worse if, by the medians, another set-up has over ${seconds(NOISE_MS)} s less downtime, ends fewer sessions or loses fewer rows. It is worse in ${lost.length} of ${rows.length} incidents.`,
     lost
       .map(({ name, title, worse }) => {
         const cause = CAUSES[name] ?? "The cause is not known.";
         return `- **${title.charAt(0).toUpperCase()}${title.slice(1)}**: ${worse.join("; ")}. ${cause}`;
       })
       .join("\n"),
-    "Contenders:",
+    "Set-ups:",
     contenders
       .map((each) => {
         const own = samplesOf(each, samples);
         const facts = new Set(own.flatMap(({ version, settings }) => [version, settings]));
         const load = median(own.map((sample) => sample.load)).toFixed(1);
-        return `- ${each.title}: ${[...facts].join("; ")}; median load of the machine ${load}`;
+        return `- ${each.title}: ${[...facts].join("; ")}; median load average ${load}`;
       })
       .join("\n"),
   ];
@@ -135,7 +135,7 @@ function cell(samples: readonly MishapSample[]): string {
     `${span(samples.map(silentMs), seconds)} s`,
     span(samples.map(({ ended }) => ended)),
     ...remark("failover", ({ isReplaced }) => isReplaced),
-    ...remark("**not whole again**", ({ isWhole }) => !isWhole),
+    ...remark("**did not recover**", ({ isWhole }) => !isWhole),
     ...(Math.max(...lost) > 0 ? [`**acknowledged rows lost: ${span(lost)}**`] : []),
   ].join("; ");
 }

@@ -38,7 +38,7 @@ export class BareServers implements Rival {
   readonly tuning: Tuning = "default";
   readonly mode: Mode;
   readonly version: string;
-  readonly settings: string = "no manager: the steps of a failover, done at once by the benchmark itself";
+  readonly settings: string = "no manager; the benchmark itself fails over immediately";
   readonly hosts: BenchHosts;
   readonly servers: readonly Instance[];
   readonly #initdbArguments: readonly string[];

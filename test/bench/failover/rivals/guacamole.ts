@@ -19,7 +19,7 @@ export interface GuacamoleOptions extends RivalOptions {
   readonly integer: (min: number, max: number) => number;
   /** Where the members' logs are copied to before they are removed. */
   readonly logsDirectory: string | null;
-  /** Absent: as it comes. */
+  /** Absent: the default. */
   readonly segmentMb?: number | undefined;
   /** Absent: the hosts have no poolers. */
   readonly pgbouncer?: string;
@@ -68,9 +68,10 @@ export class GuacamoleServers implements Rival {
     this.tuning = tuning;
     this.mode = mode;
     this.version = versionOf(binary);
-    const durability = mode === "sync" ? "as it comes (quorum, ANY 1)" : "as it comes, durability async";
-    const more = tuning === "replicating" ? ", m3 follows m2, physical and logical slots" : "";
-    this.settings = `${durability}${tuning === "lan" ? ", timing lan" : more}`;
+    const durability =
+      mode === "sync" ? "defaults (quorum, ANY 1)" : "defaults, with asynchronous replication";
+    const more = tuning === "replicating" ? ", m3 cascades from m2, physical and logical slots" : "";
+    this.settings = `${durability}${tuning === "lan" ? ", but `--timing lan`" : more}`;
     this.#logsDirectory = logsDirectory;
     this.hosts = new BenchHosts(3, clock);
     this.#cluster = new LocalCluster({

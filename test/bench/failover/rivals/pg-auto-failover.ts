@@ -16,7 +16,7 @@ interface Timing {
 }
 
 const TIMINGS: Readonly<Record<PeerTuning, Timing>> = {
-  default: { monitor: {}, text: "as it comes" },
+  default: { monitor: {}, text: "defaults" },
   tight: {
     monitor: {
       "pgautofailover.health_check_period": 1_000,
