@@ -152,7 +152,7 @@ function decideStalled(view: MemberView, postgres: UnknownStatus): Plan | null {
 }
 
 const PROMISES_LEFT_BEHIND =
-  "it is beside the old place of the data: stop guacamole and 'guacamole supervise' here, move it beside the data, and start guacamole. If it is lost, 'guacamole member reinit' makes a new clone";
+  "it is beside the old place of the data: stop guacamole and 'guacamole supervise' here, move it beside the data, and start guacamole. If it is lost, 'guacamole member reinit NAME' makes a new clone";
 
 /**
  * Comes before everything else: pledges for an ending epoch, and stops a PostgreSQL that runs as primary without

@@ -180,7 +180,7 @@ export const REASONS = {
   "supervisor-unreachable": "The supervisor does not answer.",
   "data-directory-foreign": "The data directory holds data that this member cannot use; it is not touched.",
   "data-directory-missing":
-    "The data directory is missing, although this member had data. Mount it again, or rebuild the member with 'guacamole member reinit'.",
+    "The data directory is missing, although this member had data. Mount it again, or rebuild the member with 'guacamole member reinit NAME'.",
   "waiting-for-initialization": "Another member is initialized first.",
   initdb: "initdb runs here.",
   "taking-over": "The PostgreSQL that ran here before is being taken over.",
@@ -203,7 +203,7 @@ export const REASONS = {
   starting: "PostgreSQL is starting.",
   shutdown: "The member's host or pod shuts down, so nothing starts there.",
   "remedy-failed":
-    "A restart or a clone has not helped twice. Find the cause in PostgreSQL's log; 'guacamole member restart' and 'guacamole member reinit' work at once.",
+    "A restart or a clone has not helped twice. Find the cause in PostgreSQL's log; 'guacamole member restart NAME' and 'guacamole member reinit NAME' work at once.",
   "not-answering": "PostgreSQL runs, but does not answer.",
   pledging: "The old primary is being replaced: this standby stops receiving from it.",
   "replaying-own-wal":
@@ -228,7 +228,8 @@ export const REASONS = {
   rewinding: "The data has diverged from the primary, and is being rewound.",
   restored: "This is other data than the member had, such as a restored backup. It waits for an operator.",
   stopping: "PostgreSQL is being stopped, as an operator asked.",
-  "stopped-by-operator": "An operator stopped PostgreSQL: it stays stopped until 'guacamole member start'.",
+  "stopped-by-operator":
+    "An operator stopped PostgreSQL: it stays stopped until 'guacamole member start NAME'.",
   leaving: "This member is being removed: PostgreSQL is stopped, and its data stays.",
   "primary-left-behind":
     "The primary is not a member of the recovered cluster: this PostgreSQL stays as it is, and receives nothing.",

@@ -11,15 +11,16 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "It continues by itself, or is ended by force: after 30 s without progress, or at the deadline of its host's shutdown.",
   "primary-ended": "It starts again with its host, or after 'guacamole shutdown --cancel' there.",
   "primary-awaited":
-    "Start that member. Otherwise a failover follows, which empties unlogged tables; 'guacamole pause' holds it.",
+    "Start that member. Otherwise a failover follows, which empties unlogged tables; 'guacamole pause --reason TEXT' holds it.",
   "resume-comparing": "It continues by itself, within a minute.",
   "primary-resuming":
     "It continues by itself. If PostgreSQL does not start, mend what its member reports; a standby that can take over does.",
   "restart-waiting":
-    "It continues by itself, or is given up after its timeout. 'guacamole operation pause' or 'guacamole operation cancel' stops it.",
+    "It continues by itself, or is given up after its timeout. 'guacamole operation pause ID' or 'guacamole operation cancel ID' stops it.",
   "restart-pricing": "It continues within seconds.",
   "restart-under-way": "It continues by itself.",
-  "stop-waiting": "It continues within seconds, or is given up. 'guacamole member start' cancels the stop.",
+  "stop-waiting":
+    "It continues within seconds, or is given up. 'guacamole member start NAME' cancels the stop.",
   "source-away":
     "Check the source, and the way to it. If it is lost, 'guacamole site promote' says what would be lost, and gives this site a primary.",
   "source-set-back":
@@ -27,15 +28,15 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "head-connecting": "It continues by itself; 'guacamole status' shows what that member waits for.",
   "site-ceded":
     "Restore the connection to the other site: the rest happens by itself. If that site is lost, or you are sure that it accepts no writes, 'guacamole site promote' goes on here.",
-  "major-upgrading": "It continues by itself. 'guacamole operation cancel' goes back to the old major.",
-  "major-relinking": "It continues by itself. 'guacamole operation cancel' goes back to the old major.",
+  "major-upgrading": "It continues by itself. 'guacamole operation cancel ID' goes back to the old major.",
+  "major-relinking": "It continues by itself. 'guacamole operation cancel ID' goes back to the old major.",
   "site-way-back":
     "'guacamole postgres finish' on the other site ends that, and this one copies anew. So does the end of its time.",
   "major-copying": "It continues by itself; 'guacamole status' shows what that member waits for.",
   "major-switching": "It continues within ten seconds.",
   "major-undoing": "It continues within ten seconds.",
   "major-ending":
-    "Start guacamole on the primary's host, or on its standbys' hosts. 'guacamole operation cancel' goes on with the new major.",
+    "Start guacamole on the primary's host, or on its standbys' hosts. 'guacamole operation cancel ID' goes on with the new major.",
   "offer-awaiting-wal": "It is decided within three seconds.",
   "promotion-waiting":
     "Start the missing members. If they are lost, 'guacamole site promote' says what would be lost without them.",
@@ -82,7 +83,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
   "successor-too-far-behind":
     "Start the old primary, raise the limit ('guacamole topology set --max-lag'), or accept the loss: 'guacamole failover --accept-loss'.",
   "switchover-stopping":
-    "It continues by itself, also without a checkpoint that stands still. 'guacamole operation cancel' cancels it.",
+    "It continues by itself, also without a checkpoint that stands still. 'guacamole operation cancel ID' cancels it.",
   "switchover-due": "It begins within seconds, or is given up. 'guacamole switchover --cancel' cancels it.",
   "switchover-asking": "It continues when the hook before-switchover has ended.",
   "cohort-settling": "It continues when enough standbys have every commit.",
@@ -94,7 +95,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
 };
 
 const NOBODY_TO_OFFER =
-  "Start one of the missing members, with its data. No other member can take over now, not even with a loss: 'guacamole status' shows what each one waits for. If no member with its own data is left, only a backup helps, or data that it names for 'guacamole restore adopt'.";
+  "Start one of the missing members, with its data. No other member can take over now, not even with a loss: 'guacamole status' shows what each one waits for. If no member with its own data is left, only a backup helps, or data that it names for 'guacamole restore adopt NAME'.";
 
 /** @param hasOffer some member could be appointed with a loss. Otherwise the command for that is refused, so it is not named (F10). */
 export function wayOutOf(reason: Reason, hasOffer: boolean): string | null {

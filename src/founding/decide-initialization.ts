@@ -36,7 +36,7 @@ export function decideInitialization({
   if (stranger != null)
     return {
       kind: "ask",
-      why: `${stranger.name} belongs to another cluster, and this one has no data: on the hosts of one of them, stop guacamole, move its data-dir away, and start it again`,
+      why: `${stranger.name} belongs to another cluster, and this one has no data: on the hosts of one of them, stop guacamole, move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and start it again`,
     };
   const members = state.members.filter(({ isLeaving }) => isLeaving !== true);
   if (members.length < size) return wait(`${members.length} of ${size} members have joined`);

@@ -25,7 +25,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     );
     await archiveNow(story);
     await story.until("the list says what can be restored", async () =>
-      (await page.inline("guacamole backup list", m1)).includes("Everything can be restored"),
+      (await page.inline("guacamole backup list", m1)).includes("Restorable from"),
     );
   });
 

@@ -22,7 +22,7 @@ function disarm(command: CommandUnknownOpts): void {
 }
 
 /** Null: the line is right. */
-function flawOf(line: string): string | null {
+function flawOf(line: string, incomplete = INCOMPLETE): string | null {
   const terminal = { out: () => undefined, err: () => undefined };
   const program = createProgram({ version: "0", terminal } as unknown as CliPorts, () => undefined);
   disarm(program);
@@ -34,7 +34,7 @@ function flawOf(line: string): string | null {
     if (!(error instanceof CommanderError)) throw error;
     const code = error.code.replace("commander.", "");
     const isOfBlank = code === "invalidArgument" && /'(?:…|[A-Z]+)' is invalid/.test(error.message);
-    return INCOMPLETE.includes(code) || isOfBlank ? null : error.message;
+    return incomplete.includes(code) || isOfBlank ? null : error.message;
   }
 }
 
@@ -51,20 +51,44 @@ function adviceIn(text: string): readonly string[] {
   });
 }
 
-const ADVICE = [
-  ...new Set(
-    listFiles()
-      .filter(({ path }) => path.startsWith("src/") && /\.tsx?$/.test(path))
-      .flatMap((file) => adviceIn(readSource(file).text)),
-  ),
-];
+const QUOTED = listFiles()
+  .filter(({ path }) => path.startsWith("src/") && /\.tsx?$/.test(path))
+  .flatMap((file) => adviceIn(readSource(file).text).map((line) => ({ line, path: file.path })));
+
+const ADVICE = [...new Set(QUOTED.map(({ line }) => line))];
+
+/** Help texts refer to other commands by name. Sentences of the state machine are left as they were released. */
+const MAY_ONLY_NAME = /^src\/(?:cluster\/|cli\/.*(?:commands?|program)\.ts$)/;
+
+/** Messages name these as the place for a change, or as a command that was typed or printed in full before. */
+const ONLY_NAMED = [
+  "completion",
+  "config set",
+  "hba add",
+  "join",
+  "member set",
+  "recover from-backup",
+  "recover restore",
+  "subscription set",
+  "supervise",
+].map((each) => `guacamole ${each}`);
+
+const IN_MESSAGES = new Set(QUOTED.filter(({ path }) => !MAY_ONLY_NAME.test(path)).map(({ line }) => line));
+const TO_TYPE = ["optionMissingArgument", "help", "helpDisplayed"];
 
 test("advice was found", () => expect(ADVICE.length).toBeGreaterThan(100));
 
 test("all advice is accepted", () => {
-  const flaws = ADVICE.map((line) => [line, flawOf(line)]).filter(([, flaw]) => flaw !== null);
+  const flaws = ADVICE.map((line) => [
+    line,
+    flawOf(line, IN_MESSAGES.has(line) && !ONLY_NAMED.includes(line) ? TO_TYPE : INCOMPLETE),
+  ]).filter(([, flaw]) => flaw !== null);
   expect(flaws).toEqual([]);
-});
+}, 60_000);
+
+test.each(["guacamole database show", "guacamole pause"])("would be reported in a message: %s", (line) =>
+  expect(flawOf(line, TO_TYPE)).not.toBeNull(),
+);
 
 test.each([
   "guacamole stauts",

@@ -120,6 +120,7 @@ async function describeBackups(ports: ApiPorts, callsMax = 1): Promise<BackupsDo
       all.length === 0 && answers.some(({ error }) => error !== null)
         ? undefined
         : backups.map(({ backup }) => backup.name),
+      answers.some(({ error }) => error !== null),
     ),
   };
 }

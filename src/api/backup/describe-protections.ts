@@ -39,7 +39,7 @@ export function describeMissingArchive(snapshot: ClusterSnapshot): Warning[] {
     {
       code: "archive-missing",
       text: `The ${needs.join(" and the ")} cannot work without an archive: ${why}.`,
-      hint: "docs/backup-and-restore.md says how to archive WAL. To do without, run 'guacamole backup set --keep off --rehearse off'.",
+      hint: "docs/guide/backups.md says how to archive WAL. To do without, run 'guacamole backup set --keep off --rehearse off'.",
     },
   ];
 }
@@ -73,7 +73,7 @@ export function adviceOnBackups(snapshot: ClusterSnapshot): ClusterDocument["adv
   return [
     {
       text: "guacamole knows of no backup of this cluster. It does not see those of other tools.",
-      hint: "Standbys do not bring back deleted data. docs/backup-and-restore.md says how to set up backups.",
+      hint: "Standbys do not bring back deleted data. docs/guide/backups.md says how to set up backups.",
     },
   ];
 }

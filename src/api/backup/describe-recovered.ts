@@ -34,7 +34,7 @@ export function describeRecoveredTokens(state: ClusterState, recoveredAtMs: numb
   return {
     code: "tokens-recovered",
     text: `These tokens came back with the backup, and work even if they were revoked after it: ${tokens}.`,
-    hint: "'guacamole token revoke' ends one. Confirm those that are to stay.",
+    hint: "'guacamole token revoke NAME' ends one. Confirm those that are to stay.",
   };
 }
 

@@ -15,8 +15,15 @@ import type { ArchiveDocument } from "./archive-documents.ts";
 
 type Restorability = Pick<ArchiveDocument, "restorable" | "restorableNote">;
 
-/** @param listed the names of the backups that were seen just now. The members' own lists are some seconds old. */
-export function describeRestorable(snapshot: ClusterSnapshot, listed?: readonly string[]): Restorability {
+/**
+ * @param listed the names of the backups that were seen just now. The members' own lists are some seconds old.
+ * @param isUnlisted a host could not list them just now.
+ */
+export function describeRestorable(
+  snapshot: ClusterSnapshot,
+  listed?: readonly string[],
+  isUnlisted = false,
+): Restorability {
   const { reign } = snapshot.state;
   const checker = checkerOf(snapshot);
   const backup = checker?.verdict.restorable?.backup;
@@ -41,12 +48,26 @@ export function describeRestorable(snapshot: ClusterSnapshot, listed?: readonly 
         ]
       : [
           `restore_command has returned the WAL for that on ${name}.`,
+          ...doubtsOf(snapshot, isUnlisted),
           ...(lack === null ? [] : [`Beyond that, ${lack}.`]),
           ...(archives ? [] : [NOT_ARCHIVING]),
         ];
   // A replacement before the oldest backup that counts takes nothing away.
   if (backupMs <= (replacedAtMs ?? 0)) sentences.push(...replaced);
   return { restorable, restorableNote: sentences.join(" ") };
+}
+
+/** A file that was returned once is not fetched again at a failure, so the verdict outlasts a storage that has become unreadable. */
+function doubtsOf(snapshot: ClusterSnapshot, isUnlisted: boolean): readonly string[] {
+  const { reign, jobs } = snapshot.state;
+  const failures = [
+    ...(reign !== null && statusOf(snapshot, reign.primaryId)?.archiveFailure ? ["archiving fails"] : []),
+    ...(jobs?.backup?.failed === undefined ? [] : ["the last backup failed"]),
+    ...(isUnlisted ? ["a host could not list the backups"] : []),
+  ];
+  return failures.length === 0
+    ? []
+    : [`That was an earlier check, and the storage may be unreadable now: ${failures.join(", and ")}.`];
 }
 
 /** The archive does not give back a file that a backup needs, and that is older than the last one it took. */

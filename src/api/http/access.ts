@@ -119,7 +119,7 @@ function identify(authorization: string | null, tokens: readonly ApiToken[] | nu
       if (isExpired(token, wallMs)) {
         throw expiredToken(
           token.id,
-          "An admin token, or the Unix socket of a member, creates another one: 'guacamole token create'.",
+          "An admin token, or the Unix socket of a member, creates another one: 'guacamole token create NAME --scope SCOPE'.",
         );
       }
       return { by: token.id, scopes: [token.scope] };

@@ -62,7 +62,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "too-many-declared": {
     message: "The maximum number of roles and databases that guacamole manages is reached.",
-    hint: "Stop managing some of them with 'guacamole role forget'; they stay on the server.",
+    hint: "Stop managing some of them with 'guacamole role forget ROLE'; they stay on the server.",
   },
   "stale-loss": {
     message: "The loss that you accepted has changed, or was shown too long ago; nothing was done.",
@@ -114,7 +114,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "last-head": {
     message: "This is the last member that can stream from the source. Nothing was changed.",
-    hint: "Add or start another member first. 'guacamole member restart' and 'guacamole member replace' work on this one.",
+    hint: "Add or start another member first. 'guacamole member restart NAME' and 'guacamole member replace NAME' work on this one.",
   },
   "last-member": {
     message: "This is the last member.",
@@ -122,7 +122,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "last-voter": {
     message: "This is the last member that can vote.",
-    hint: "Give another member a vote first, with 'guacamole member promote-voter'.",
+    hint: "Give another member a vote first, with 'guacamole member promote-voter NAME'.",
   },
   "member-is-primary": {
     message: "This member is the primary.",
@@ -154,7 +154,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "too-many-voters": {
     message: "The maximum number of voters is reached.",
-    hint: "Take the vote from another member first, with 'guacamole member demote-voter'.",
+    hint: "Take the vote from another member first, with 'guacamole member demote-voter NAME'.",
   },
   "token-unknown": {
     message: "No token has this id.",
@@ -226,7 +226,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "break-glass-ended": {
     message: "This break-glass access has expired.",
-    hint: "Request it again: 'guacamole break-glass request'.",
+    hint: "Request it again: 'guacamole break-glass request --reason TEXT --from ADDRESS'.",
   },
   "break-glass-open": {
     message: "This break-glass access is approved already.",
@@ -234,7 +234,7 @@ export const REFUSAL_SENTENCES: Readonly<Record<RefusalCode, Said>> = {
   },
   "break-glass-not-approved": {
     message: "This break-glass access is not approved yet.",
-    hint: "Somebody else must approve it: 'guacamole break-glass approve'.",
+    hint: "Somebody else must approve it: 'guacamole break-glass approve ID'.",
   },
   "break-glass-same-asker": {
     message:

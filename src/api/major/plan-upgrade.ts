@@ -29,7 +29,7 @@ export function planUpgrade(
     throw conflict(
       "following",
       `This site follows ${site.name}, and an upgrade begins on the site that accepts writes. Nothing was changed.`,
-      `Run 'guacamole postgres upgrade' there (${site.apiAddresses.join(", ")}). This site then copies the new major by itself.`,
+      `Run 'guacamole postgres upgrade --to MAJOR' there (${site.apiAddresses.join(", ")}). This site then copies the new major by itself.`,
     );
   const reign = requireReign(snapshot, "to upgrade");
   if (state.wayBack != null || wayBackThere(state) !== null)

@@ -2,7 +2,8 @@ import type { HeardFormer } from "../../cluster/members/former-clusters.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
 import type { Warning } from "../status/warning.ts";
 
-const BY_HAND = "stop guacamole and PostgreSQL there, move guacamole's data-dir away, and let the host join";
+const BY_HAND =
+  "stop guacamole and PostgreSQL there, move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let the host join";
 const CHOOSE =
   "If this cluster is the one to keep, 'guacamole recover confirm CLUSTER' stops the other. If it is a drill or a copy, keep applications and the archive away from it.";
 

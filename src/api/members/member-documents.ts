@@ -262,7 +262,10 @@ export const ForkSchema = t.Object(
         at: t.String({ description: "The commit time in PostgreSQL's WAL" }),
         lsn: t.String(),
       }),
-      { description: "Transactions in doubt: committed on this member only. The first thousand" },
+      {
+        description:
+          "Transactions in doubt: committed on this member only, including guacamole's own test commits. The first thousand",
+      },
     ),
     problem: orNull(t.String({ description: "Why the WAL could not be read to its end" })),
   },

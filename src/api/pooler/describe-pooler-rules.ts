@@ -1,6 +1,6 @@
 /** Tells people where a pooler turns clients away whom the rules for connections admit. */
 import { accessInForce } from "../../cluster/hba/hba-own.ts";
-import { type RefusedHost, ruleNotices } from "../../cluster/pooler/rule-notices.ts";
+import { type RefusedHost, type RuleNotice, ruleNotices } from "../../cluster/pooler/rule-notices.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import type { HbaDocument } from "../hba/access-documents.ts";
 import type { Warning } from "../status/warning.ts";
@@ -23,9 +23,21 @@ export function describePoolerRules(state: ClusterState): Warning[] {
     warnings.push({
       code: "pooler-rule-unenforced",
       text: `Poolers are stricter than the rules for connections. ${named.join(" ")}${more}`,
-      hint: "'guacamole hba show' has each rule. Let those clients connect to PostgreSQL's own port, or give them a rule with names, a CIDR range and scram-sha-256.",
+      hint: `'guacamole hba show' has each rule. ${leftOver(state, unenforced) ?? "Let"} those clients connect to PostgreSQL's own port, or give them a rule with names, a CIDR range and scram-sha-256.`,
     });
   return warnings;
+}
+
+/** A rule of the form that `adviceFor` gives stays when its host goes. Only the last is named: removing one renumbers those after it. */
+function leftOver(state: ClusterState, unenforced: readonly RuleNotice[]): string | null {
+  const { hba } = accessInForce(state);
+  const last = unenforced.findLast(({ rule }) => {
+    const { address = "", options } = hba[rule - 1] ?? {};
+    return options?.["clientcert"] === "verify-ca" && /^[\d.]+\/32$|\/128$/.test(address);
+  });
+  return last === undefined
+    ? null
+    : `If rule ${last.rule} was for a pooler that has gone from that address, run 'guacamole hba remove ${last.rule}'. Otherwise let`;
 }
 
 /** The same where rules are shown and changed. */

@@ -41,7 +41,7 @@ export function describeConsumers(snapshot: ClusterSnapshot): ConsumerDocument[]
         following != null
           ? "this site follows, and only the one that accepts writes has it"
           : isLogical(spec)
-            ? "the primary does not have it: 'guacamole database show' says why"
+            ? `the primary does not have it: 'guacamole database show ${database}' says why`
             : "wal_level is not logical: 'guacamole config set wal_level=logical --restart'",
     })),
   ];

@@ -157,7 +157,7 @@ function requireMomentsAhead(snapshot: ClusterSnapshot, wanted: ClusterSpec): vo
     if (late?.replayedAtMs == null || !hasPassed(late, untilMs)) continue;
     throw contradiction(
       `delays.${name}.until`,
-      `${name} has replayed up to ${toInstant(late.replayedAtMs)} already, and cannot go back. Choose a later moment, or restore a backup (docs/backup-and-restore.md)`,
+      `${name} has replayed up to ${toInstant(late.replayedAtMs)} already, and cannot go back. Choose a later moment, or restore a backup (docs/guide/backups.md)`,
     );
   }
 }

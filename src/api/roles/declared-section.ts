@@ -214,7 +214,7 @@ function verifierOf(name: string, password: string | null, before: RoleSpec | nu
     throw invalidSpec(
       "role",
       name,
-      "a file cannot contain a password: use {file: PATH}, *** for the current one, or a SCRAM-SHA-256 verifier; 'guacamole role password' sets one",
+      "a file cannot contain a password: use {file: PATH}, *** for the current one, or a SCRAM-SHA-256 verifier; 'guacamole role password ROLE' sets one",
     );
   if (typeof before?.password === "string") return before.password;
   throw maskOfNothing(`declared.roles.${name.slice(0, 80)}.password`);
@@ -231,7 +231,7 @@ function withoutPasswords(database: string, subscriptions: Subscriptions): Subsc
   throw invalidSpec(
     "database",
     database,
-    `subscriptions: ${plain[0]}: a file cannot contain a password: use {file: PATH}, or *** for the current one; 'guacamole subscription password' sets one`,
+    `subscriptions: ${plain[0]}: a file cannot contain a password: use {file: PATH}, or *** for the current one; 'guacamole subscription password DATABASE SUBSCRIPTION' sets one`,
   );
 }
 

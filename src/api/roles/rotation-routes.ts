@@ -147,7 +147,7 @@ function neverRotated(name: string): ApiProblem {
   return conflict(
     "never-rotated",
     `The password of ${name.slice(0, 80)} was never rotated. Nothing was changed.`,
-    "'guacamole role rotate' rotates it.",
+    "'guacamole role rotate ROLE' rotates it.",
   );
 }
 
@@ -156,7 +156,7 @@ function overlapGoesOn(name: string, { logins }: RoleFields): ApiProblem {
   return conflict(
     "overlap-goes-on",
     `The previous password still works until ${logins?.previous.until}, and a third one would need its login, ${before.slice(0, 80)}. Nothing was changed.`,
-    "'guacamole role overlap --end' ends it now. If the newest password was lost, 'guacamole role rotate --again' replaces it.",
+    "'guacamole role overlap ROLE --end' ends it now. If the newest password was lost, 'guacamole role rotate ROLE --again' replaces it.",
   );
 }
 
@@ -164,6 +164,6 @@ function overlapOver(name: string, until: string): ApiProblem {
   return conflict(
     "overlap-over",
     `The previous password of ${name.slice(0, 80)} expired at ${until}, and cannot be extended. Nothing was changed.`,
-    "'guacamole role rotate' creates a new password.",
+    "'guacamole role rotate ROLE' creates a new password.",
   );
 }

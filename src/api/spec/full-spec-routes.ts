@@ -137,5 +137,5 @@ function* noticesOf({ members, spec, requiresTls }: ClusterState, isWhole: boole
       yield `${name} is a ${voting} by choice: 'guacamole member set ${name} --voting ${voting}'.`;
   const rotated = Object.entries(spec.declared?.roles ?? {}).filter(([, { logins }]) => logins !== undefined);
   if (rotated.length > 0)
-    yield `These roles get their logins from 'guacamole role rotate': ${rotated.map(([name]) => name).join(", ")}.`;
+    yield `These roles get their logins from 'guacamole role rotate ROLE': ${rotated.map(([name]) => name).join(", ")}.`;
 }

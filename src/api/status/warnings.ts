@@ -286,7 +286,7 @@ function describeOverlaps({ spec }: ClusterState, now: string): Warning[] {
       code: "passwords-overlap",
       reporters: [],
       text: `The previous password still works for ${told.slice(0, OVERLAPS_TOLD).join("; ")}${more}.`,
-      hint: "'guacamole role overlap' ends or extends that time.",
+      hint: "'guacamole role overlap ROLE' ends or extends that time.",
     },
   ];
 }

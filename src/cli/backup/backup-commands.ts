@@ -136,6 +136,6 @@ function renderBackups({ backups, running, problems, ...known }: BackupsDocument
   const table =
     rows.length === 0
       ? ""
-      : `${renderTable(["backup", "type", "ended", "size", "checked", "state", "path"], rows)}\n`;
+      : `${renderTable(["backup", "type", "ended", "size", "checked", "recovery key", "path"], rows)}\n`;
   return `${table}${notes.join("\n")}\n`;
 }

@@ -67,7 +67,7 @@ export async function readKeyFile(file: string): Promise<readonly string[]> {
     new CliError(
       EXIT.usage,
       `${nameOfFile(file)} ${why}`,
-      "Use the file that 'guacamole backup key create' wrote.",
+      "Use the file that 'guacamole backup key create FILE' wrote.",
     );
   if (found.length === 0)
     throw refuse(text.includes(PUBLIC_KEY_PREFIX) ? "has only a public key" : "has no key for backups");

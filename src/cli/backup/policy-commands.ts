@@ -102,6 +102,7 @@ export function setPolicyCommand(ports: CliPorts) {
       const loss = expiry === null ? "" : describeLoss(expiry);
       if (loss !== "") await warnFirst(ports, options, "The retention changes.", loss);
       if (options.restart === true) await warnOfRestart(ports, options);
+      const former = options.restart === true ? await primaryOf(client) : undefined;
       const changes = await put(undefined);
       // The trial has kept the last backup that passed. Without rehearsals that one goes too, and so gets its day of grace.
       const isAsTried = isNew && (rehearse !== OFF || present.rehearsal?.schedule === undefined);
@@ -109,12 +110,19 @@ export function setPolicyCommand(ports: CliPorts) {
       const isPending =
         (archive !== undefined || options.restart === true) &&
         (await settleParameters(ports, client, options, ["archive_mode", "archive_command"]));
+      const primary = former === undefined ? undefined : await primaryOf(client);
+      if (primary !== undefined && primary !== former)
+        ports.terminal.err(`The primary is now ${primary}; it was ${former}.\n`);
       const pending = `Archiving ${archive === null ? "ends" : "begins"} when PostgreSQL has restarted: 'guacamole restart --pending-only'.`;
       // The server's notice of the restart may be over by now.
       const left = notices.filter((notice) => !notice.startsWith("archive_mode:"));
       const shown = { ...(await readPolicy(client)), notices: isPending ? [...left, pending] : left };
       printResult(ports, options.output, shown, renderPolicy);
     });
+}
+
+async function primaryOf(client: Client): Promise<string | undefined> {
+  return (await client.get("/v1/cluster")).reign?.primary;
 }
 
 /** Undefined: it stays. Null: it is turned off. */
@@ -130,7 +138,8 @@ function archiveIn(options: {
 
 /** A sentence after a space. Empty: no backup goes. */
 function describeLoss(expiry: ExpiryDocument): string {
-  if (!expiry.isComplete) return " Not every host lists its backups, so it is not known which are removed.";
+  if (!expiry.isComplete)
+    return " It is not known whether the new retention removes any backup, because not every host could list its backups.";
   const [going, held] = [expiry.backups.filter(({ stays }) => stays === null), heldBackups(expiry)];
   const some = (list: typeof going) =>
     `${list.length} of ${expiry.backups.length} backups with their WAL, up to that of ${list.at(-1)?.endedAt}`;
@@ -187,6 +196,9 @@ async function readPolicy(client: Client) {
 
 type Shown = Awaited<ReturnType<typeof readPolicy>> & { readonly notices: readonly string[] };
 
+const FIRST_BACKUP =
+  "  if no backup exists, the first does not wait for that time: 'guacamole operation list' shows whether it has begun";
+
 function renderPolicy({ policy, backup, rehearsal, notices }: Shown): string {
   const { schedule = {}, retention = {}, timeZone = "UTC" } = policy;
   const kept = [
@@ -208,7 +220,9 @@ function renderPolicy({ policy, backup, rehearsal, notices }: Shown): string {
     if (job === null) return [];
     const failure =
       job.failed === null ? [] : `  since then one failed at ${job.failed.endedAt}: ${job.failed.text}`;
-    return [renderJob(label, job), failure].flat();
+    const isFirst =
+      label === "backup" && job.succeeded === null && job.failed === null && job.nextAt !== null;
+    return [renderJob(label, job), failure, isFirst ? FIRST_BACKUP : []].flat();
   });
   const settings = Object.entries(rows).flatMap(([name, value]) =>
     value === undefined ? [] : `  ${name.padEnd(14)}${value}`,

@@ -162,7 +162,11 @@ function forgetCommand(ports: CliPorts) {
         params: { member },
         deadlineMs: WRITE_DEADLINE_MS,
       });
-      printResult(ports, options.output, left, renderRestores);
+      printResult(ports, options.output, left, (restores) =>
+        restores.some((each) => each.member === member)
+          ? renderRestores(restores)
+          : `Whatever ${member} had kept from a restore is removed. The data in use is unchanged.\n`,
+      );
     });
 }
 
@@ -269,7 +273,7 @@ function waitsOf({ writableReason, members, decision }: ClusterDocument): string
 }
 
 function renderRestores(restores: readonly RestoreDocument[]): string {
-  if (restores.length === 0) return "Nothing was restored, and nothing is kept.\n";
+  if (restores.length === 0) return "No member reports a restore, or data that is kept from one.\n";
   const rows = restores.map(({ member, phase, target }) => [member, phase, target]);
   // Sentences and paths would make every row hundreds of columns wide.
   const notes = restores.flatMap(({ member, reached, problem, progress, keptIn, missing, copyIn }) => [

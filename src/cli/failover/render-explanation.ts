@@ -16,7 +16,9 @@ export function renderExplanation(explanation: ExplanationDocument): string {
     ...(successor === null || cohort === null
       ? []
       : [`Commits would then wait for any ${cohort.k} of ${cohort.standbys.join(", ") || "nobody"}.`]),
-    ...passedOver.map(({ member, reason }) => `Not ${member}: ${reason}.`),
+    ...passedOver
+      .filter(({ member }) => !lost.includes(member))
+      .map(({ member, reason }) => `Not ${member}: ${reason}.`),
     ...(explanation.isMajorityLeft
       ? []
       : [isAsked ? "Too few voters would be left for a majority." : NO_MAJORITY]),

@@ -9,6 +9,7 @@ import {
   sinceFirstSign,
   stepsOf,
 } from "../../api/failover/failover-steps.ts";
+import { RESTORED_LOSS } from "../../cluster/backup/restore.ts";
 import { type Column, renderFitting, renderTable, withoutControls } from "../client/render-table.ts";
 
 /**
@@ -29,7 +30,7 @@ export function renderFailovers(
     { head: "from", text: ({ from }) => from },
     { head: "to", text: ({ to }) => to ?? "-" },
     { head: "epoch", text: ({ epoch, nextEpoch }) => `${epoch} -> ${nextEpoch ?? "?"}`, leftOut: 6 },
-    { head: "reason", text: ({ reason }) => reason },
+    { head: "reason", text: ({ reason, loss }) => (loss === RESTORED_LOSS ? `${reason} (restore)` : reason) },
     { head: "writable in", text: renderPause, leftOut: 2 },
     { head: "all back in", text: (row) => renderMs(sinceFirstSign(row, "rejoined")), leftOut: 5 },
     {

@@ -54,7 +54,7 @@ export function renderHba(hba: HbaDocument): string {
   const parts = [
     "Guacamole's own, first:",
     renderRules(ownRules),
-    isDefault ? "The default rules apply instead:" : `Then (generation ${generation} of all settings):`,
+    isDefault ? "Then the default rules:" : `Then (generation ${generation} of all settings):`,
     rules.length === 0 ? "no rules: no application can connect\n" : renderRules(rules),
     ...(identMaps.length === 0 ? [] : ["Maps, for rules with the option map:", renderMaps(identMaps)]),
     ...(warnings.length === 0

@@ -33,7 +33,7 @@ function renderChange(change: NonNullable<AuthorityDocument["change"]>): string 
     endingRoleCertificates.length === 0
       ? ""
       : `\nThese role certificates stop working when the old CA is removed. Issue them again when every member is ready
-('guacamole role certificate issue'). 'guacamole certificates hold' keeps both CAs until then:\n\n${renderTable(
+('guacamole role certificate issue ROLE'). 'guacamole certificates hold' keeps both CAs until then:\n\n${renderTable(
           ["role", "serial", "until"],
           endingRoleCertificates.map(({ role, serial, expiresAt }) => [
             withoutControls(role),

@@ -36,7 +36,14 @@ async function examineCluster(ports: CliPorts, config: string | undefined): Prom
     const client = await openClient(ports, { socket });
     const { lacks } = await client.get("/v1/production", { deadlineMs: ANSWER_MS });
     if (lacks.length === 0)
-      return [{ subject, state: "good", detail: "nothing is known to be lacking", hint: null }];
+      return [
+        {
+          subject,
+          state: "good",
+          detail: "nothing is known to be lacking in the setup; 'guacamole status' shows current failures",
+          hint: null,
+        },
+      ];
     return lacks.map(({ code, text, command, note }) => ({
       subject,
       state: "doubtful",

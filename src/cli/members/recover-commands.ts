@@ -19,7 +19,8 @@ When most members are permanently lost:
   3. guacamole recover compare m1.json m3.json             anywhere: says which member has the most commits
   4. guacamole recover force-new-group --dry-run           on that member: shows what is kept and what is lost
   5. guacamole recover force-new-group                     on that member; then start guacamole there
-  6. on the others: move guacamole's data-dir away (not PostgreSQL's), and run 'guacamole join'
+  6. on the others: move guacamole's own directory away (/var/lib/guacamole by default, not PostgreSQL's),
+     and run 'guacamole join'
 If a majority of the members can come back, wait for them instead: then nothing is lost.
 If all hosts are lost with their data, see 'guacamole recover from-backup --help'.
 If all hosts got new addresses, nothing is lost either: see 'guacamole recover set-address --help'.
@@ -92,7 +93,7 @@ function inspectCommand(ports: CliPorts) {
         throw new CliError(
           EXIT.failed,
           `the log of ${inspection.memberName} is broken`,
-          "Recover from another member if there is one. This one cannot be used: remove it, move its own data-dir (not PostgreSQL's) away, and let it join again.",
+          "Recover from another member if there is one. This one cannot be used: remove it, move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let it join again.",
         );
       }
     });

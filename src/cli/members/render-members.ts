@@ -94,12 +94,17 @@ export function renderForks(forks: readonly ForkDocument[]): string {
   return forks.map(renderFork).join("\n");
 }
 
+/** A commit record does not say what its transaction wrote, and the test write (`WRITE_STATEMENTS`) goes on while a primary is cut off. */
+const OWN_COMMITS =
+  "The count and the list include any of guacamole's own test commits, which change no data. A primary makes them periodically, also while it is cut off and read-only.";
+
 function renderFork(fork: ForkDocument): string {
   const { timeline, forkedAt, keptAt, bytes, transactionCount, transactions, problem } = fork;
   const more = transactionCount - transactions.length;
   const head = [
     `timeline ${timeline} after ${forkedAt} · saved ${keptAt} · ${renderBytes(bytes)} · ${transactionCount} transactions in doubt`,
     ...(problem === null ? [] : [`not read completely: ${problem}`]),
+    ...(transactionCount === 0 ? [] : [OWN_COMMITS]),
   ];
   const rows = transactions.map(({ transactionId, kind, at, lsn }) => [String(transactionId), kind, at, lsn]);
   const table = rows.length === 0 ? "" : `\n${renderTable(["transaction", "", "at", "lsn"], rows)}`;

@@ -36,7 +36,7 @@ type Host = PoolerDocument["hosts"][number];
 const TAKEN_MS_MAX = 15_000;
 
 export const NO_POOLER =
-  "A host gets one by the section [pooler] in its guacamole.toml, and a restart of guacamole there: see docs/pooler.md.";
+  "A host gets one by the section [pooler] in its guacamole.toml, and a restart of guacamole there: see docs/guide/connecting.md.";
 
 /** `guacamole pooler` */
 export function poolerCommand(ports: CliPorts) {

@@ -30,7 +30,7 @@ export async function initFromFile(
     throw new CliError(
       EXIT.refused,
       `${file.name} has this cluster follow ${follow.site}, so it makes no data of its own. Nothing was changed.`,
-      "Name the file in [cluster] spec-file on both sites. Or run 'guacamole apply' here, and 'guacamole site link' there.",
+      "Name the file in [cluster] spec-file on both sites. Or run 'guacamole apply -f FILE' here, and 'guacamole site link' there.",
     );
   const source = await follow?.readSource();
   // A cluster with data keeps its settings, and refuses the next request.

@@ -43,7 +43,7 @@ export async function sendSpec(
       throw new CliError(
         EXIT.refused,
         "This member's release takes no password in a spec. Nothing was changed.",
-        "Upgrade guacamole to 0.5.0, or leave the passwords out and run 'guacamole role password'.",
+        "Upgrade guacamole to 0.5.0, or leave the passwords out and run 'guacamole role password ROLE'.",
         problem,
       );
     const others = error.others.map((text, at) => {

@@ -304,7 +304,7 @@ function nodePostgres([address]: readonly string[], asked: Connecting): string {
     throw new CliError(
       EXIT.usage,
       "node-postgres takes one host, and cannot find the primary.",
-      "Add --pooler, or name HAProxy with --address: see docs/connect.md.",
+      "Add --pooler, or name HAProxy with --address: see docs/drivers.md.",
     );
   // It decodes the path with `decodeURI`, which leaves these two encoded.
   if (/[?#]/.test(database))

@@ -159,11 +159,11 @@ function renderArchive(archive: ArchiveDocument): string {
   return `WAL: ${last}${waitingFiles === 0 ? "" : `; ${waitingFiles} files wait`}\n${renderRestorable(archive)}`;
 }
 
-/** From when to when everything can be restored, and what is not known. A member of 0.3.0 sends no note, and has checked nothing. */
+/** The range that was verified (later moments may be restorable too), and what is not known. A member of 0.3.0 sends no note, and has checked nothing. */
 export function renderRestorable({
   restorable,
   restorableNote = "The member that answers does not check whether restore_command returns the WAL.",
 }: Partial<Pick<ArchiveDocument, "restorable" | "restorableNote">>): string {
   if (restorable == null) return restorableNote;
-  return `Everything can be restored from ${restorable.from} to ${restorable.until}. ${restorableNote}`;
+  return `Restorable from ${restorable.from}, verified up to ${restorable.until}. ${restorableNote}`;
 }

@@ -22,7 +22,7 @@ export function decideOtherSystem(
   const member = memberById(state, selfId);
   const why = "its data is of the other major";
   if (member === undefined || member.data === "ready")
-    return wait("data-directory-foreign", `${why}: 'guacamole member reinit' makes a new copy`);
+    return wait("data-directory-foreign", `${why}: 'guacamole member reinit NAME' makes a new copy`);
   if (!shouldRun(member)) return wait("stopped-by-operator", member.stopped?.reason ?? null);
   return state.reign?.fence === null ? clone(view, why) : wait("waiting-for-primary", why);
 }

@@ -53,7 +53,7 @@ export function describeNewCluster(
     ...(tokens === ""
       ? []
       : [
-          `These tokens came back: ${tokens}. 'guacamole token revoke' ends one, and 'guacamole confirm recovered-tokens' keeps the rest.`,
+          `These tokens came back: ${tokens}. 'guacamole token revoke NAME' ends one, and 'guacamole confirm recovered-tokens' keeps the rest.`,
         ]),
     ...(countDeclared(spec.declared ?? null) === 0
       ? []
@@ -63,7 +63,7 @@ export function describeNewCluster(
     ...(rotated.length === 0
       ? []
       : [
-          `The overlap of a password rotation still runs, and its end closes the older login, also if that was rotated again after the backup. Check with 'guacamole role overlap': ${rotated.map(([role]) => role).join(", ")}.`,
+          `The overlap of a password rotation still runs, and its end closes the older login, also if that was rotated again after the backup. Check with 'guacamole role overlap ROLE': ${rotated.map(([role]) => role).join(", ")}.`,
         ]),
     ...(isDrill === true ? notesOfDrill(newWal) : notesOfSuccessor(state, usedCommand, newWal)),
   ];

@@ -248,7 +248,7 @@ function recoveryOf(
   }
   if (makePrimary && data?.problem != null) {
     return err(
-      `this member cannot become primary: ${data.problem}. Nothing was changed. Recover on another host. Or restore a backup of PostgreSQL's data here, run this command again, start guacamole, and run 'guacamole restore adopt'`,
+      `this member cannot become primary: ${data.problem}. Nothing was changed. Recover on another host. Or restore a backup of PostgreSQL's data here, run this command again, start guacamole, and run 'guacamole restore adopt NAME'`,
     );
   }
   return ok({ state, entries: commands.map((command) => encodeCommand(command)), data });

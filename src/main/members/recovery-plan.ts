@@ -64,7 +64,7 @@ export function planOf({ before, after, data, memberId, last, adoptedCount }: Re
     ],
     elsewhere: lost.flatMap((each) => {
       const isPrimary = before.reign !== null && memberName(before, before.reign.primaryId) === each;
-      const stop = `${each}: if it boots with its old data, it stops once it is in reach; a release before 0.5.0 does not. Move its own data-dir away (not PostgreSQL's), and let it join again`;
+      const stop = `${each}: if it boots with its old data, it stops once it is in reach; a release before 0.5.0 does not. Move guacamole's own directory away (/var/lib/guacamole by default, not the data-dir under [postgres]), and let it join again`;
       return isPrimary
         ? [`${each} was primary: make sure that its PostgreSQL is stopped, and stays stopped`, stop]
         : [stop];

@@ -154,7 +154,7 @@ export class Restoring {
   #whyNotBeside(): string | null {
     const { restoreDirectory } = this.#paths;
     if (existsSync(restoreDirectory))
-      return `not recovered: ${restoreDirectory} exists, which 'guacamole restore forget' removes`;
+      return `not recovered: ${restoreDirectory} exists, which 'guacamole restore forget NAME' removes`;
     try {
       this.#parts.data.requireRenamable();
       return null;
@@ -278,7 +278,7 @@ export class Restoring {
     if (existsSync(this.#paths.beforeRestoreDirectory))
       throw new RequestRefused(
         "not-empty",
-        `the data from before the last restore is still in ${this.#paths.beforeRestoreDirectory}: 'guacamole restore forget' removes it`,
+        `the data from before the last restore is still in ${this.#paths.beforeRestoreDirectory}: 'guacamole restore forget NAME' removes it`,
       );
     const oldWal = walBeside(this.#paths.dataDirectory, this.#paths.beforeRestoreDirectory);
     if (oldWal !== null)
@@ -370,11 +370,11 @@ export class Restoring {
     const hasCopy = ["copying", "recovering", "ready"].includes(this.#kept?.phase ?? "");
     if (other !== null && hasCopy && isGivenUp !== true)
       throw unavailable(
-        `it has unknown data, and a backup in ${this.#paths.restoreDirectory}. To adopt the first, remove the second: 'guacamole restore forget'. To adopt the second, give up the first: 'guacamole member reinit'`,
+        `it has unknown data, and a backup in ${this.#paths.restoreDirectory}. To adopt the first, remove the second: 'guacamole restore forget NAME'. To adopt the second, give up the first: 'guacamole member reinit NAME'`,
       );
     if (other !== null && !hasCopy && isGivenUp === true)
       throw unavailable(
-        `its data was given up with 'guacamole member reinit', and it has no recovered backup. To use that data all the same, stop guacamole and PostgreSQL there, and create the file recovery.signal in it`,
+        `its data was given up with 'guacamole member reinit NAME', and it has no recovered backup. To use that data all the same, stop guacamole and PostgreSQL there, and create the file recovery.signal in it`,
       );
     if (other !== null && !hasCopy) this.#take(other);
     const kept = this.#kept;

@@ -23,7 +23,7 @@ const AGAIN_MS = 3_000;
 const PAUSE_PER_READING = 4;
 
 const WOULD_PROMOTE =
-  "a transaction with more than 64 savepoints is open where it is to stay, so PostgreSQL would admit no session there, and promote itself. Name a later moment with 'guacamole member replay'";
+  "a transaction with more than 64 savepoints is open where it is to stay, so PostgreSQL would admit no session there, and promote itself. Name a later moment with 'guacamole member replay NAME --until TIME'";
 
 interface Found {
   /** Null: PostgreSQL stops by the time. */

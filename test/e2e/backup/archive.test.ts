@@ -111,7 +111,7 @@ describeLife(
       await untilUnknown(life, "no restore_command is set");
       await setRestoreCommand(life, `KEY=hush cp ${archive}/nowhere/%f %p`);
       await untilUnknown(life, "restore_command does not return");
-      expect(await life.command("status")).not.toMatch(/hush|nowhere|Everything can be restored/);
+      expect(await life.command("status")).not.toMatch(/hush|nowhere|Restorable from/);
       // Every segment is there under this command, and is another than was asked for.
       const [oldest] = segmentsIn(archive);
       await setRestoreCommand(

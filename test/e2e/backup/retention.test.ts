@@ -230,7 +230,7 @@ for (const tool of [OWN_BACKUPS, PGBACKREST]) {
       part("has raised no alarm over the archive, and leaves no warning", async (life) => {
         await life.seen("all is well", ({ warnings }) => warnings.length === 0);
         await life.until("the rest is restorable", async () =>
-          (await life.command("backup", "list")).includes("Everything can be restored"),
+          (await life.command("backup", "list")).includes("Restorable from"),
         );
         expect(await life.command("events")).not.toContain("restore_command does not return");
       });

@@ -113,7 +113,7 @@ test("a backup that was recovered by itself raises no alarm once the right data 
     m1.runAsOwner(["touch", join(dataDirectory, "recovery.signal")]);
     for (const kind of ["start", "adopt-restored"] as const)
       expect(await m1.refusal({ kind, epoch: epoch(1) })).toBe("unavailable");
-    expect((await m1.look()).foundRestore?.problem).toContain("'guacamole restore forget' removes");
+    expect((await m1.look()).foundRestore?.problem).toContain("'guacamole restore forget NAME' removes");
     rmSync(dataDirectory, { recursive: true });
 
     renameSync(`${dataDirectory}.right`, dataDirectory);

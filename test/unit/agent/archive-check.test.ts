@@ -9,6 +9,7 @@ import {
 } from "../../../src/api/backup/describe-restorable.ts";
 import { toInstant } from "../../../src/api/http/instant.ts";
 import type { MemberId } from "../../../src/base/ids.ts";
+import { renderRestorable } from "../../../src/cli/status/render-status.ts";
 import type { ArchiveStatus, OfferResult } from "../../../src/cluster/backup/archive.ts";
 import type { Backup } from "../../../src/cluster/backup/backup.ts";
 import type { BackupTool } from "../../../src/cluster/backup/backup-tool.ts";
@@ -415,4 +416,17 @@ test("after a site has given way, no backup of a timeline number that it had use
   const told = await world.after(15);
   expect(told.restorable).toBeNull();
   expect(told.restorableNote).toContain("no backup is of the cluster's present history");
+});
+
+test("the verified range does not stand alone beside a failure of the storage", async () => {
+  const { snapshot } = await checkedWorld();
+  expect(renderRestorable(describeRestorable(snapshot))).toMatch(/^Restorable from \S+, verified up to /);
+  expect(describeRestorable(snapshot).restorableNote).not.toContain("unreadable");
+  expect(describeRestorable(snapshot, undefined, true).restorableNote).toContain(
+    "may be unreadable now: a host could not list the backups.",
+  );
+  const state = { ...snapshot.state, jobs: { backup: { failed: {} as never } } };
+  expect(describeRestorable({ ...snapshot, state }).restorableNote).toContain(
+    "may be unreadable now: the last backup failed.",
+  );
 });

@@ -126,6 +126,9 @@ describe("recover force-new-group", () => {
       );
       expect(planned.dropped[0]).toContain("m2 is removed");
       expect(planned.elsewhere[0]).toContain("m2: if it boots with its old data, it stops");
+      expect(planned.elsewhere[0]).toContain(
+        "/var/lib/guacamole by default, not the data-dir under [postgres]",
+      );
       expect(loadIdentity(storePaths(directory).database)?.clusterId).toBe(CLUSTER);
       expect(stateIn(directory)?.members).toHaveLength(2);
     }));

@@ -20,7 +20,7 @@ const FEATURES: Readonly<Record<PatroniFeature, string>> = {
   primary_start_timeout: "does not come along: 'guacamole topology set --on-crash restart --restart-max 20s'",
   ttl: "and its other times do not come along: a failover begins after about a second. Between sites: 'guacamole topology set --timing wan'",
   "restapi.certfile":
-    "has load balancers ask over TLS, and health-listen answers without. Point their checks at guacamole before Patroni stops (docs/connect.md)",
+    "has load balancers ask over TLS, and health-listen answers without. Point their checks at guacamole before Patroni stops (docs/guide/connecting.md)",
   "settings by role": "(parameters_primary, pg_hba_replica, …) do not follow a change of the primary",
   citus: "is not supported: nobody would tell the coordinator of a failover. Keep this cluster with Patroni",
   standby_cluster:

@@ -43,7 +43,7 @@ const stored = () => member.fake.state?.spec.backups;
 test("each setting changes alone, and 'off' takes it out", async () => {
   const first = await set("--full", "0 2 * * *", "--keep", "14 days", "--time-zone", "Europe/Berlin");
   expect(first.out).toMatch(
-    /keep +14d\nbackup: none has succeeded yet; the next is due at \S+\nNo backup can be restored/,
+    /keep +14d\nbackup: none has succeeded yet; the next is due at \S+\n {2}if no backup exists, the first does not wait for that time.*\nNo backup can be restored/,
   );
   await set("--keep-full", "3", "--rehearse", "@weekly", "--time-zone", "off");
   expect(stored()).toEqual({
@@ -112,4 +112,27 @@ test("a retention that was tried beside rehearsals is not carried out at once wi
   await set("--rehearse", "@weekly");
   expect((await set("--keep-full", "1", "--rehearse", "off")).code).toBe(0);
   expect([stored(), removals]).toEqual([{ retention: { fullBackups: 1 } }, 0]);
+});
+
+test("a retention whose effect is not known says so", async () => {
+  member.fake.hosts.expire = () =>
+    ok({
+      backups: [],
+      walFrom: null,
+      hasOldWal: false,
+      holds: [],
+      failures: [],
+      isComplete: false,
+      isRunning: false,
+    });
+  expect((await set("--keep", "14d")).err).toContain(
+    "not known whether the new retention removes any backup",
+  );
+});
+
+test("restore forget says what it has done, and restore status only what members report", async () => {
+  expect((await member.guacamole(["restore", "forget", "m2", "--yes"])).out).toStartWith(
+    "Whatever m2 had kept from a restore is removed.",
+  );
+  expect((await member.guacamole(["restore", "status"])).out).toStartWith("No member reports a restore");
 });

@@ -193,3 +193,11 @@ test("a change is committed while its look still runs", async () => {
   member.fake.hosts["unlogged-tables"] = () => committed.promise.then(() => ok(CARTS));
   expect((await request(member.fake, "POST", "/v1/switchover", {})).status).toBe(202);
 });
+
+test("explain does not say why a member that is assumed lost is passed over", async () => {
+  const explanation = await read<ExplanationDocument>(await request(member.fake, "GET", "/v1/explain"));
+  const passedOver = ["m1", "m3"].map((name) => ({ member: name, reason: "silent" }));
+  expect(renderExplanation({ ...explanation, lost: ["m1"], passedOver }).match(/^Not m.*/gm)).toEqual([
+    "Not m3: silent.",
+  ]);
+});

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { FailoverDocument } from "../../../../src/api/failover/failover-documents.ts";
 import { renderFailover, renderFailovers } from "../../../../src/cli/failover/render-history.ts";
+import { RESTORED_LOSS } from "../../../../src/cluster/backup/restore.ts";
 
 const FAILOVER: FailoverDocument = {
   number: 3,
@@ -134,4 +135,10 @@ test("the list has one row per change, or says that there is none", () => {
   expect(rows).toHaveLength(3);
   expect(rows[1]).toContain("100 ms");
   expect(rows[2]).toContain("possible");
+});
+
+test("the list tells a restore from another accepted loss", () => {
+  const accepted = { ...FAILOVER, reason: "loss-accepted" };
+  expect(renderFailovers([{ ...accepted, loss: RESTORED_LOSS }])).toContain("loss-accepted (restore)");
+  expect(renderFailovers([{ ...accepted, loss: "some commits" }])).not.toContain("restore");
 });

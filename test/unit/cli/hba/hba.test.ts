@@ -3,6 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { HbaDocument } from "../../../../src/api/hba/access-documents.ts";
+import { describePoolerRules } from "../../../../src/api/pooler/describe-pooler-rules.ts";
+import type { ClusterState } from "../../../../src/cluster/state.ts";
 import {
   applyCommands,
   M1,
@@ -49,6 +51,21 @@ const rules = async () =>
   (JSON.parse((await guacamole(["hba", "show", "--output", "json"])).out) as HbaDocument).rules.map(
     ({ text }) => text.replace(/\s+/g, " "),
   );
+
+test("the default rules follow guacamole's own", async () =>
+  expect((await guacamole(["hba", "show"])).out).toContain("Then the default rules:"));
+
+test("a rule that a former pooler's host has left is to be removed, not widened", async () => {
+  const rule = ["hostssl", "all", "all", "192.0.2.9/32", "scram-sha-256", "clientcert=verify-ca"];
+  expect((await guacamole(["hba", "add", ...rule, "--after", "1"])).code).toBe(0);
+  const state = member.fake.state as ClusterState;
+  const members = state.members.map((each) => ({ ...each, hasPooler: true as const }));
+  const warning = describePoolerRules({ ...state, members }).find(
+    ({ code }) => code === "pooler-rule-unenforced",
+  );
+  expect(warning?.hint).toContain("run 'guacamole hba remove 2'. Otherwise let those clients");
+  expect((await guacamole(["hba", "reset"])).code).toBe(0);
+});
 
 test("guacamole hba: set, add, remove, show, explain, reset", async () => {
   const file = join(directory, "pg_hba.conf");

@@ -147,6 +147,7 @@ test("member forks lists transactions in doubt", async () => {
   ];
   expect((await member.guacamole(["member", "forks", "m2"])).out).toBe(
     `timeline 2 after 0/3000148 · saved 1970-01-01T00:00:00.000Z · 4.0 MB · 3 transactions in doubt
+The count and the list include any of guacamole's own test commits, which change no data. A primary makes them periodically, also while it is cut off and read-only.
 
 TRANSACTION          AT                         LSN
 740          commit  2026-11-25 21:00:00.5 UTC  0/3000200

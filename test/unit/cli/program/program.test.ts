@@ -212,7 +212,7 @@ describe("status", () => {
         "m3      standby  streaming  m3.test:5432  3         1.0 kB  steady",
         "",
         "advice: guacamole knows of no backup of this cluster. It does not see those of other tools.",
-        "  Standbys do not bring back deleted data. docs/backup-and-restore.md says how to set up backups.",
+        "  Standbys do not bring back deleted data. docs/guide/backups.md says how to set up backups.",
         "",
       ].join("\n"),
     );

@@ -164,7 +164,8 @@ describe("data that somebody restored by hand", () => {
     const view = { ...unrestored(clusterState({ reign: next })), promises: own };
     expect(decideMember(view)).toMatchObject({
       reason: "recloning",
-      detail: "timeline 1 was written under epoch 0 here, but 2 there",
+      detail:
+        "its data has another history than the primary's, as after a restore: timeline 1 was written under epoch 0 here, but 2 there",
     });
   });
 
