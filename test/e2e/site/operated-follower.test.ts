@@ -153,6 +153,9 @@ describeStory(
         async () => (await statuses()).filter((each) => each !== "running").length === 2,
       );
       expect(await statuses()).toEqual(["succeeded", "succeeded"]);
+      await life.until("the first restore test, which starts automatically, has ended", async () =>
+        (await operations(life, "rehearsal")).some(({ status }) => status !== "running"),
+      );
       await life.succeed("backup", "rehearse");
       expect(readdirSync(archiveOf(life))).toContain("00000002.history");
       expect((await life.now()).warnings.filter(({ code }) => /archive|overdue|failed/.test(code))).toEqual(
