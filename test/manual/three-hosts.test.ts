@@ -1,18 +1,26 @@
-/** docs/guide/production.md: one site from three bare hosts, by hand. Then TLS, the poolers, a killed primary and a PITR on that cluster. */
+/**
+ * docs/guide/production.md: one site from three bare hosts, by hand. Then TLS, the poolers, a killed primary and a PITR on that cluster,
+ * the restricted rules of docs/guide/operations.md, and the recovery without a key of docs/lost-cluster.md.
+ */
 import { afterAll, expect } from "bun:test";
-import { appendFileSync, mkdirSync } from "node:fs";
+import { appendFileSync, mkdirSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import { AptSources, POSTGRES_SOURCE } from "../support/hosts/apt-sources.ts";
+import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
 import { type DebianHost, MACHINE_ADDRESS } from "../support/hosts/debian-hosts.ts";
 import { WebhookReceiver } from "../support/monitoring/webhook-receiver.ts";
-import { NEW_PASSWORD, PASSWORD } from "./runner/example-data.ts";
+import { archiveNow, NEW_PASSWORD, PASSWORD } from "./runner/example-data.ts";
+import { TAKE_IT_OVER } from "./runner/former-servers.ts";
 import { expectSound, failOver, untilAllStream, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
 const page = new Page("docs/guide/production.md");
+const operations = new Page("docs/guide/operations.md");
+const lostCluster = new Page("docs/lost-cluster.md");
 const NOTES = "SELECT string_agg(note, ',' ORDER BY note) FROM notes";
 const POOLER_PORT = 6432;
+const RANDOM = "the output of: openssl rand -hex 32";
 
 let receiver: WebhookReceiver;
 /** The names of the events that the webhook has got. The page signs none. */
@@ -49,6 +57,37 @@ async function write(host: DebianHost, note: string): Promise<string> {
   return /^ (10\.[\d.]+)$/m.exec(said)?.[1] ?? said;
 }
 
+/** @returns the notes as the application reads them on `client`, or why it cannot. */
+async function notesFor(client: DebianHost, server: DebianHost, port: number): Promise<string> {
+  const target = `host=${server.address} port=${port} user=app dbname=orders sslmode=require`;
+  const { stdout, stderr } = await client.run(
+    "env",
+    `PGPASSWORD=${PASSWORD}`,
+    "psql",
+    "-XAtc",
+    NOTES,
+    target,
+  );
+  return `${stdout}${stderr}`.trim();
+}
+
+/** The hosts come back with their packages and files, without data, and guacamole does not run. */
+async function loseAll({ hosts, dataDirectory }: ManualHosts): Promise<void> {
+  const lose = async (host: DebianHost): Promise<void> => {
+    await host.succeed("systemctl", "disable", "guacamole");
+    await host.cutPower();
+    for (const place of [
+      "/var/lib/guacamole",
+      dataDirectory,
+      `${dataDirectory}.guacamole`,
+      `${dataDirectory}.before-restore`,
+    ])
+      rmSync(join(host.root, place), { recursive: true, force: true });
+  };
+  await Promise.all(hosts.map(lose));
+  await Promise.all(hosts.map((host) => host.boot()));
+}
+
 function untilNothingLacks(story: ManualHosts): Promise<void> {
   return story.untilNoneOf("doctor lacks nothing for production, and status has no warning", async () => {
     const { stdout } = await story.host("m1").run("guacamole", "doctor");
@@ -68,16 +107,17 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
         answers: { "[Y/n]": "" },
       });
     await Promise.all(story.hosts.map(install));
-    const secret = (await succeed(story.host("m1"), "openssl rand -hex 32")).trim();
+    const random = async () => (await succeed(story.host("m1"), "openssl rand -hex 32")).trim();
+    const [secret, passphrase] = [await random(), await random()];
     for (const host of story.hosts) {
       for (const only of ["systemctl", "install -d"]) await page.run("packages", host, { only });
       const fill = {
-        "the output of: openssl rand -hex 32": secret,
+        [RANDOM]: secret,
         "zone-a": `zone-${host.name}`,
         "https://alerts.example/guacamole": receiver.url,
       };
       await page.write("host-file", host, { fill });
-      await page.write("repository", host);
+      await page.write("repository", host, { fill: { [RANDOM]: passphrase } });
     }
     await page.run("start", story.hosts);
     await story.seen("three members", ({ members }) => members.length === 3);
@@ -93,6 +133,7 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
     await untilNothingLacks(story);
     expect(await page.inline("guacamole operation list", m1)).toMatch(/rehearsal .*succeeded/);
     expect(await succeed(m1, "guacamole backup key check /root/orders.key")).toContain("fits");
+    expect(await succeed(m1, "sudo -u postgres pgbackrest info")).toContain("cipher: aes-256-cbc");
   });
 
   part("the application gets through a pooler with verified TLS, and not without TLS", async (story) => {
@@ -148,5 +189,46 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
     const restored = await untilAllStream(story);
     await story.expectNothingLost();
     expect(await write(primary, "c")).toBe(restored.address);
+  });
+
+  part("the restricted rules admit one network, also through each pooler, and no other", async (story) => {
+    const [inside, outside] = await Promise.all([
+      story.addHost("app", "10.1.0.7", "postgres"),
+      story.addHost("other", "10.2.0.7", "postgres"),
+    ]);
+    const [m1, primary] = [story.host("m1"), await story.primary()];
+    const ways = [...story.hosts.map((host) => [host, POOLER_PORT] as const), [primary, 5432] as const];
+    const answers = (client: DebianHost) => Promise.all(ways.map((way) => notesFor(client, ...way)));
+    const admitted = ways.map(() => "a,b,c");
+    expect(await answers(outside)).toEqual(admitted);
+    await operations.write("rules", m1);
+    await operations.run("restrict", m1);
+    // Open server connections would hide that PostgreSQL refuses a pooler.
+    await story.sql(primary, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'");
+    expect(await answers(inside)).toEqual(admitted);
+    for (const said of await answers(outside)) expect(said).toMatch(/no pg_hba.conf entry|login rejected/);
+    expect(await notesFor(m1, primary, 5432)).toContain("certificate");
+    await untilNothingLacks(story);
+  });
+
+  part("without the key, pgBackRest and a takeover bring the data into a new cluster", async (story) => {
+    const m1 = story.host("m1");
+    await story.sql(await story.primary(), "INSERT INTO notes VALUES ('d')", "orders");
+    await archiveNow(story);
+    await loseAll(story);
+    for (const host of story.hosts) await host.succeed("sed", "-i", '/^init = "auto"$/d', CONFIGURATION);
+    lostCluster.configure("new-stanza", story.hosts);
+    await lostCluster.run("plain-restore", m1);
+    await Promise.all(story.hosts.map((host) => host.succeed("systemctl", "start", "guacamole")));
+    await lostCluster.inline("guacamole form", m1);
+    for (const host of story.hosts.filter((each) => each !== m1)) await story.join(host, m1);
+    await lostCluster.run("plain-adopt", m1, { only: "adopt", ...TAKE_IT_OVER });
+    for (const only of ["hba reset", "backup set"]) await lostCluster.run("plain-adopt", m1, { only });
+    await untilAllStream(story);
+    await story.until(
+      "the application has its password, and all notes",
+      async () => (await notesFor(story.host("app"), m1, POOLER_PORT)) === "a,b,c,d",
+    );
+    await archiveNow(story);
   });
 });
