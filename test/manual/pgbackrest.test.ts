@@ -38,6 +38,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     expect(await page.inline("sudo -u postgres pgbackrest info", story.host("m1"))).toMatch(
       /status: ok.*full backup/s,
     );
+    await page.inline("sudo -u postgres pgbackrest --stanza=orders", await story.primary());
   });
 
   part("the cluster goes back to a moment, once the recovered backup is adopted", async (story) => {

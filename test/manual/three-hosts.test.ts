@@ -160,7 +160,7 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
 
   part("the webhook is reached, and a switchover loses nothing", async (story) => {
     const former = await story.primary();
-    const said = await page.run("verify", story.host("m1"));
+    const said = await page.run("verify", story.host("m1"), { fill: { m1: former.name } });
     expect(said).toContain("no acknowledged commit is lost");
     expect(told.filter((name) => name === "notifications.test")).toHaveLength(3);
     expect(await expectSound(story)).not.toBe(former);
