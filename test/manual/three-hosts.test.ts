@@ -197,8 +197,9 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
       story.addHost("other", "10.2.0.7", "postgres"),
     ]);
     const [m1, primary] = [story.host("m1"), await story.primary()];
-    const ways = [...story.hosts.map((host) => [host, POOLER_PORT] as const), [primary, 5432] as const];
-    const answers = (client: DebianHost) => Promise.all(ways.map((way) => notesFor(client, ...way)));
+    const ways = [...story.hosts.map((host) => ({ host, port: POOLER_PORT })), { host: primary, port: 5432 }];
+    const answers = (client: DebianHost) =>
+      Promise.all(ways.map(({ host, port }) => notesFor(client, host, port)));
     const admitted = ways.map(() => "a,b,c");
     expect(await answers(outside)).toEqual(admitted);
     await operations.write("rules", m1);
