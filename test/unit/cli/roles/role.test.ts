@@ -80,7 +80,7 @@ test("guacamole role rotate and overlap: a new password is shown once, and only 
   expect(await scramVerifier(made.password, salt)).toBe(verifier);
   const refused = await guacamole(["role", "rotate", "shop"]);
   expect(refused).toMatchObject({ code: 3, out: "" });
-  expect(refused.err).toContain("guacamole role overlap --end");
+  expect(refused.err).toContain("guacamole role overlap ROLE --end");
   expect((await guacamole(["role", "show", "shop"])).out).toContain(
     "login before: shop, valid until 1970-01-02",
   );
