@@ -34,9 +34,14 @@ export function servesReaders(view: ReaderView, member: Member, isPaused: boolea
   return isPaused || postgres.walReceiver?.status === "streaming" || !isLeftOut(view, member);
 }
 
-/** A standby is the first to notice a dead primary. Its readers go there only if the primary itself says that it serves without it. */
-function isLeftOut({ state, observations }: ReaderView, { id }: Member): boolean {
-  const primary = state.reign === null ? undefined : observations.get(state.reign.primaryId)?.status.postgres;
+/**
+ * A standby is the first to notice a dead primary. Its readers go there only if the primary itself says that it serves without it. A
+ * primary that has fallen silent since is no place for them.
+ */
+function isLeftOut(view: ReaderView, { id }: Member): boolean {
+  const { state, observations } = view;
+  if (state.reign === null || isSilent(view, state.reign.primaryId)) return false;
+  const primary = observations.get(state.reign.primaryId)?.status.postgres;
   return (
     primary?.kind === "primary" && primary.standbys.every(({ name }) => name !== standbyNameOf(state, id))
   );

@@ -120,3 +120,10 @@ describe("in a cluster that follows", () => {
     expect(decide({ reign: null, following: { ...following, ending } }, standbys)?.pause?.id).toBe("op");
   });
 });
+
+test("a standby that the primary had left out gets its readers back when that primary falls silent", () => {
+  const without = { postgres: primary(1, ["m3"]) };
+  expect(decide({}, { m1: without, m2: NOT_STREAMING })?.standbyId).toBe(id("m3"));
+  const cutOff = { m1: { ...without, silentMs: 60_000 }, m3: { ...HEALTHY.m3, silentMs: 60_000 } };
+  expect(decide({}, { ...cutOff, m2: NOT_STREAMING })?.standbyId).toBe(id("m2"));
+});
