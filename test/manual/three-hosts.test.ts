@@ -122,7 +122,9 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
     await page.run("start", story.hosts);
     await story.seen("three members", ({ members }) => members.length === 3);
     await story.untilWhole();
-    expect(await page.inline("guacamole status", story.host("m2"))).toContain("synchronous: any 1");
+    await story.until("commits wait for a standby", async () =>
+      (await page.inline("guacamole status", story.host("m2"))).includes("synchronous: any 1 of m"),
+    );
   });
 
   part("the parameters are in effect, and the first backup is made and tested", async (story) => {
