@@ -153,6 +153,8 @@ export class Contest {
         if (problem !== null) throw new Error(problem);
       } catch (error) {
         falls += 1;
+        // The others are measured still, but a table that lacks runs must not pass for whole.
+        process.exitCode = 1;
         say(
           `bench: ${nameOf(entrant)} ${mode} failed: ${error instanceof Error ? error.message : String(error)}`,
         );
