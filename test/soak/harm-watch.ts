@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import type postgres from "postgres";
 import { within } from "../../src/base/within.ts";
+import { isAlive } from "../../src/demo/local-cluster.ts";
 import { processesOf } from "../faults/host-processes.ts";
 import { connect } from "../faults/recorder.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
@@ -123,7 +124,8 @@ export class HarmWatch {
         const host = this.#world.hosts.find(isThere);
         // While its PostgreSQL still runs, a member only tries whether a copy can begin.
         const isTrial = host !== undefined && processesOf(host.link, "postmaster").length > 0;
-        this.#clones.set(pid, isTrial ? undefined : host);
+        // A trial may have ended, and its PostgreSQL after it, while the host's processes were listed.
+        this.#clones.set(pid, isTrial || !isAlive(Number(pid)) ? undefined : host);
       });
   }
 }
