@@ -4,6 +4,7 @@ import { shortened } from "../../base/shortened.ts";
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import { BREAK_GLASS_PREFIX } from "../roles/break-glass.ts";
 import type { DeclaredSpec } from "../roles/declared.ts";
+import { LINK_ROLE } from "../site/link.ts";
 import type { Takeover } from "./host.ts";
 import type { PlanPart } from "./part.ts";
 
@@ -28,6 +29,12 @@ export function planRoles({ primary, state }: Takeover): PlanPart {
         ...made,
         subject: `rules for ${REPLICATION_ROLE}`,
         after: "before all others: members get in, and nobody else",
+      },
+      {
+        ...made,
+        subject: `rules for ${LINK_ROLE}`,
+        after: "before all others: rejected over TCP until a second site is linked",
+        why: "a second site logs in with it",
       },
     ],
     warnings: ofDeclared(state.spec.declared),

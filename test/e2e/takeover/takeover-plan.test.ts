@@ -63,7 +63,8 @@ function seenOn(life: ClusterLife, member: LocalMember): readonly string[] {
       life,
       member,
       `SELECT CASE WHEN user_name = '{postgres}' AND type = 'local' THEN 'login of postgres on the Unix socket'
-        ELSE 'rules for ' || array_to_string(user_name, ',') END, type, database, address, netmask, auth_method, options FROM pg_hba_file_rules`,
+        ELSE 'rules for ' || who END, type, database, address, netmask, auth_method, options
+        FROM pg_hba_file_rules, unnest(user_name) AS who`,
     ),
     ...LOGINS.map((login) => `login ${Object.values(login).join(" ")}|${mayLogIn(life, member, login)}`),
   ];
