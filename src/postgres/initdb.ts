@@ -79,7 +79,7 @@ function recordLowLimits({ binDirectory, program }: InitdbRun, dataDirectory: st
  */
 const DEFAULTS = { max_wal_size: "1GB", min_wal_size: "80MB", logging_collector: "off" } as const;
 /** PostgreSQL does not start with a `min_wal_size` of less than two files, so with larger ones initdb's sizes stay. */
-const SEGMENT_MB_MAX = 32;
+export const SEGMENT_MB_MAX = 32;
 
 function keepDefaults(dataDirectory: string, segmentMb: number): void {
   const { logging_collector } = DEFAULTS;

@@ -7,7 +7,9 @@ import { join } from "node:path";
 import type { Log } from "../../base/log.ts";
 import { CARRIED_SETTINGS } from "../../cluster/site/source-facts.ts";
 import { BRIEF_MS_MAX, runProgram } from "../../outside/program.ts";
+import { controlOf } from "../control-data.ts";
 import { writeDataFile } from "../data-files.ts";
+import { SEGMENT_MB_MAX } from "../initdb.ts";
 import { quoteSetting } from "../parameters/render-config.ts";
 import type { CloneRun } from "../replication/clone.ts";
 import { replaceKeeping } from "../takeover/base-file.ts";
@@ -28,7 +30,9 @@ export async function replaceSourceFiles(
   const baseFile = join(workDirectory, BASE_FILE);
   removeManagersFiles(workDirectory);
   replaceKeeping(join(workDirectory, AUTO_FILE), "");
-  replaceKeeping(baseFile, HEAD);
+  const { walSegmentBytes } = await controlOf({ binDirectory }, workDirectory);
+  const head = `${HEAD}${walSizesFor(walSegmentBytes / 2 ** 20)}`;
+  replaceKeeping(baseFile, head);
   const guest = {
     binDirectory,
     server: source,
@@ -54,7 +58,14 @@ export async function replaceSourceFiles(
     if (tried.ok) lines.push(`${name} = ${quoteSetting(value)}\n`);
     else log.warn("supervisor.clone.settings-not-copied", { names: name, why: tried.error.message });
   }
-  writeDataFile(baseFile, `${HEAD}${lines.join("")}`);
+  writeDataFile(baseFile, `${head}${lines.join("")}`);
+}
+
+/** With large segments PostgreSQL does not start on its built-in sizes. These are the ones that initdb writes. */
+function walSizesFor(segmentMb: number): string {
+  return segmentMb > SEGMENT_MB_MAX
+    ? `min_wal_size = ${5 * segmentMb}MB\nmax_wal_size = ${64 * segmentMb}MB\n`
+    : "";
 }
 
 /** Call it before a rewind. @returns what puts this member's files back after it. */
