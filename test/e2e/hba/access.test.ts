@@ -100,7 +100,8 @@ describeLife(
       const explain = ["hba", "explain", "--user", "app", "--address", "192.0.2.7"];
       expect((await life.ask(primary, ...explain)).stdout).toContain("the connection is refused");
       expect((await life.ask(primary, ...explain, "--ssl")).stdout).toContain("scram-sha-256 decides");
-      expect((await life.ask(primary, "status")).stdout).not.toContain("advice");
+      const { advice } = await life.seen("it is seen", () => true);
+      expect(advice).toMatchObject([{ text: expect.stringContaining("no backup") }]);
     });
 
     part("are set on every member, and apply to the primary and the standbys", async (life) => {
