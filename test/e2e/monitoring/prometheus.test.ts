@@ -3,9 +3,11 @@ import { afterAll, expect } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { makeOwned } from "../../support/backup/backup-tools.ts";
-import { type ClusterLife, describeLife, makeCluster, socketOf } from "../../support/cluster-life.ts";
+import { type ClusterLife, describeLife, socketOf } from "../../support/cluster-life.ts";
 import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
 import { Prometheus, prometheusRefusal } from "../../support/monitoring/prometheus.ts";
+import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
+import { makePooledCluster } from "../../support/pooler/pooled-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
 
 let prometheus: Prometheus;
@@ -29,7 +31,8 @@ const backupsOf = (life: ClusterLife, name: string) => join(life.cluster.root, `
 
 describeLife(
   "a cluster that Prometheus watches",
-  () => makeCluster(3),
+  // Two panels of the dashboard are about poolers.
+  () => makePooledCluster(3),
   (part) => {
     part("has metrics that promtool accepts, and no alert while it is healthy", async (life) => {
       const m2 = life.cluster.member("m2");
@@ -39,6 +42,7 @@ describeLife(
         writeFileSync(configPath, readFileSync(configPath, "utf8").replace("[postgres]\n", keys));
       }
       await life.bringUp("orders");
+      await life.command("pooler", "set", "--mode", "transaction", "--no-wait");
       await life.command("config", "set", "archive_mode=on", "archive_command=true", "--restart");
       await life.command("slot", "add", "barman");
       await life.command("backup", "create", "--member", "m2");
@@ -160,5 +164,5 @@ describeLife(
       expect(firing).toEqual([...new Set(firing)]);
     });
   },
-  prometheusRefusal() ?? mountRefusal(),
+  prometheusRefusal() ?? mountRefusal() ?? whyNoPgBouncer(),
 );
