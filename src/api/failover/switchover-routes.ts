@@ -73,14 +73,14 @@ export const switchoverRoutes = [
     query: {
       change: t.Optional(
         t.UnionEnum(ASKED_KINDS, {
-          description: "Absent: `switchover`. `stop` is also maintenance and removal",
+          description: "Absent: `switchover`. `stop` is also maintenance",
         }),
       ),
       members: t.Optional(
         t.String({
           maxLength: 4_100,
           description:
-            "The next primary, or those that stop or restart, with commas. Absent: the best standby, or all",
+            "The next primary, or those that stop, are removed or restart, with commas. Absent: the best standby, or all",
         }),
       ),
       strategy: t.Optional(t.UnionEnum(["auto", "in-place", "switchover"], { description: "Of a restart" })),

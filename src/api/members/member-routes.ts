@@ -128,7 +128,7 @@ export const memberRoutes = [
     params: MEMBER_PARAM,
     query: DRY_RUN,
     body: EmptyRequestSchema,
-    price: ({ state, params }) => ({ change: "stop", memberIds: [namedMember(state, params.name).id] }),
+    price: ({ state, params }) => ({ change: "remove", memberIds: [namedMember(state, params.name).id] }),
     repeatAs: ({ params }) => `remove ${params.name}`,
     change: ({ state, params }, operationId) => ({
       kind: "remove-member",

@@ -1,6 +1,7 @@
 import { resultOfOperation } from "../../api/history/operation-words.ts";
 import type { OperationDocument } from "../../api/http/operation-document.ts";
 import { clientCommand, openClient, printResult } from "../client/client-command.ts";
+import { CliError, EXIT } from "../client/exit-code.ts";
 import { finishOperation, followOperation } from "../client/follow-operation.ts";
 import type { CliPorts } from "../client/ports.ts";
 import { waitUntil, withWait } from "../client/wait.ts";
@@ -26,11 +27,13 @@ export function removeCommand(ports: CliPorts) {
     )
     .action(async (name, options) => {
       const client = await openClient(ports, options);
-      const { members } = await client.get("/v1/cluster");
+      const { members, freshness } = await client.get("/v1/cluster");
       const isThere = members.some((each) => each.name === name && each.state !== "unreachable");
+      const isAsked = freshness.answeredBy === name;
+      const ends = `${name} answers this command, and cannot report the end of its own removal.`;
       const begun = await sendPriced(ports, client, options, {
-        what: `This removes ${name} from the cluster and stops its PostgreSQL.`,
-        asked: { change: "stop", members: name },
+        what: `This removes ${name} from the cluster and stops its PostgreSQL.${isAsked ? ` ${ends} Another member can.` : ""}`,
+        asked: { change: "remove", members: name },
         send: (query) => client.delete("/v1/members/:name", { params: { name }, query }),
       });
       if (begun === null) return;
@@ -39,7 +42,11 @@ export function removeCommand(ports: CliPorts) {
         if (options.output === "table") ports.terminal.out(`\n${describeSecrets(begun)}`);
         return;
       }
-      const removed = await followOperation(ports, client, begun);
+      const removed = await followOperation(ports, client, begun).catch((error: unknown) => {
+        if (!isAsked || !(error instanceof CliError) || error.exitCode !== EXIT.unknown) throw error;
+        const hint = `${ends} On another member's host, 'guacamole operation show ${begun.id}' shows the result.`;
+        throw new CliError(EXIT.unknown, error.message, hint);
+      });
       // The removal is done, whether or not the asked member still answers.
       const read = () => client.get("/v1/operations/:id", { params: { id: begun.id } }).catch(() => removed);
       const ended = await waitUntil(ports, isThere ? ERASURE_MS_MAX : 0, read, (it) => it.isErased !== false);

@@ -23,6 +23,8 @@ export interface PlannedChange {
   readonly toId?: MemberId;
   /** The standbys that stop as well, one at a time. */
   readonly standbyIds?: readonly MemberId[];
+  /** Those standbys leave the cluster. */
+  readonly isRemoval?: true;
 }
 
 /** Every server starts as a standby, which empties unlogged tables. Only a restart in place starts one as primary. */
@@ -176,7 +178,9 @@ const UNKNOWN: Pause = { ms: null, basis: "unknown", replay: null };
 
 function pauseBy(view: ClusterView, change: PlannedChange): Pause {
   const { reign } = view.state;
-  const waitsFor = (id: MemberId) => explainLoss(view, new Set([id]), null).reason === "quorum-lost";
+  // A standby that is removed stops only once commits do without it, if need be by a smaller k (`releaseStep`).
+  const waitsFor = (id: MemberId) =>
+    explainLoss(view, new Set(change.isRemoval ? [] : [id]), null).reason === "quorum-lost";
   if (reign !== null && change.standbyIds?.some(waitsFor) === true) return UNKNOWN;
   if (change.kind === "standbys") return { ms: 0, basis: "none", replay: null };
   return change.kind === "switchover" && reign !== null ? switchoverPause(view, reign, change) : UNKNOWN;

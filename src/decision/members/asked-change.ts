@@ -9,11 +9,11 @@ import { canStayInPlace, lossesOfSwitchover } from "../failover/price-look.ts";
 import type { PlannedChange } from "../failover/price-of.ts";
 import { shrinks } from "./decide-restart.ts";
 
-export const ASKED_KINDS = ["switchover", "stop", "restart", "handover", "upgrade"] as const;
+export const ASKED_KINDS = ["switchover", "stop", "remove", "restart", "handover", "upgrade"] as const;
 
 export interface AskedChange {
   readonly change: (typeof ASKED_KINDS)[number];
-  /** The next primary, or those that stop or restart. Absent: the best standby, or all. */
+  /** The next primary, or those that stop, are removed or restart. Absent: the best standby, or all. */
   readonly memberIds?: readonly MemberId[] | undefined;
   readonly strategy?: RestartStrategy | undefined;
   readonly onlyIfPending?: boolean | undefined;
@@ -31,6 +31,7 @@ export function plannedBy(view: ClusterView, asked: AskedChange, facts: PriceFac
   // Right after a change of parameters nobody has reported it yet.
   const ids = asked.onlyIfPending === true && pending.length > 0 ? pending : named;
   const standbyIds = ids.filter((id) => id !== reign?.primaryId);
+  if (change === "remove") return { kind: "standbys", standbyIds, isRemoval: true };
   if (reign === null || standbyIds.length === ids.length) return { kind: "standbys", standbyIds };
   const [moves, stays] = [
     { kind: "switchover", standbyIds },

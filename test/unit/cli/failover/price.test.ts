@@ -165,6 +165,16 @@ test("the pause has its basis", async () => {
   expect((await price("change=upgrade")).pause).toMatchObject({ ms: null, basis: "unknown" });
 });
 
+test("the stop of a standby that commits need stops writes, and its removal does not", async () => {
+  const { state } = member.fake;
+  if (state?.reign == null) throw new Error("there is a primary");
+  member.fake.state = { ...state, reign: { ...state.reign, cohort: { standbyIds: [M2, M3], k: 2 } } };
+  expect((await price("change=stop&members=m3")).pause.basis).toBe("unknown");
+  const { out, err } = await member.guacamole(["member", "remove", "m3", "--no-wait", "--output", "json"]);
+  expect(err).toContain("No write has to wait.");
+  expect(JSON.parse(out).price.pause.basis).toBe("none");
+});
+
 test("a window, a return and a zone that leads to one tell today's price", async () => {
   const said = async (line: string) => (await member.guacamole(line.split(" "))).err;
   const window = ["maintenance", "window", "set", "--schedule", "0 3 * * sun", "--duration", "2h"];

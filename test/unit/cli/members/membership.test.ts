@@ -76,6 +76,21 @@ describe("member remove", () => {
     expect(err).toContain("m3 is removed");
   });
 
+  test("6: the member that answers cannot report its own end, and the hint leads to another host", async () => {
+    const { state } = member.fake;
+    if (state?.reign == null) throw new Error("there is a primary");
+    const reign = { ...state.reign, primaryId: M2, cohort: { standbyIds: [M1, M3], k: 1 } };
+    member.fake.state = { ...state, reign };
+    member.onSleep = () => {
+      member.onSleep = () => {};
+      void member.close();
+    };
+    const { code, err } = await member.guacamole(["member", "remove", "m1"]);
+    expect(code).toBe(6);
+    expect(err).toMatch(/^This removes m1 .* cannot report the end of its own removal/);
+    expect(err).toContain("On another member's host, 'guacamole operation show ");
+  });
+
   test("3: the primary cannot be removed, with what to do instead", async () => {
     const { code, err } = await member.guacamole(["member", "remove", "m1"]);
     expect(code).toBe(3);
