@@ -88,7 +88,12 @@ describeStory(
       const { first, second } = sites;
       const password = passfileOf(first.anyMember);
       for (const standby of await second.standbys()) {
-        await second.command("member", "remove", standby.name, "--yes");
+        // Either member may be the standby, and one that is removed cannot report the end of that.
+        const removed = await second.ask(await second.primary(), "member", "remove", standby.name, "--yes");
+        expect(removed).toMatchObject({
+          exitCode: 0,
+          stderr: expect.stringContaining("No write has to wait"),
+        });
         await second.cluster.killEverything(standby);
       }
       expect(passfileOf(second.anyMember)).toBe(password);
