@@ -201,6 +201,12 @@ export class ClusterLife extends ClusterStory {
         process.stdout.write(`\n'${part}' failed; the end of ${file}:\n${lines.join("\n")}\n`);
       }
     }
+    // The logs name the reason for a failover, and only the history has its evidence.
+    const primary = (await this.seenByAny())?.reign?.primary;
+    const asked = this.cluster.members.find(({ name }) => name === primary);
+    if (asked === undefined) return;
+    const { stdout, stderr } = await this.ask(asked, "history", "list", "--output", "json");
+    process.stdout.write(`\n'${part}' failed; the history:\n${stdout}${stderr}`);
   }
 }
 
