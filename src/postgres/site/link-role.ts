@@ -21,6 +21,8 @@ const ROLE_QUERY = `
       AND ${FUNCTIONS.map((signature) => `has_function_privilege(oid, '${signature}', 'execute')`).join(" AND ")} AS has_rights
   FROM pg_authid WHERE rolname = '${LINK_ROLE}'`;
 
+const OWNED_QUERY = `SELECT FROM pg_shdepend WHERE refobjid = '${LINK_ROLE}'::regrole AND deptype = 'o' LIMIT 1`;
+
 /** Each method rejects if it cannot be done. */
 export class LinkRole {
   readonly #options: SuperuserAccess;
@@ -49,14 +51,16 @@ export class LinkRole {
     });
   }
 
-  /** It is closed first, since an object in another database keeps it from being dropped. @returns whether it was there. */
+  /** It is closed first, since an object that it owns, or a grant in another database, keeps it from being dropped. @returns whether it was there. */
   drop(): Promise<boolean> {
     return this.#inSession(async (sql) => {
       if ((await sql.unsafe(`SELECT FROM pg_authid WHERE rolname = '${LINK_ROLE}'`)).length === 0)
         return false;
       await sql.unsafe(`ALTER ROLE ${LINK_ROLE} NOLOGIN NOREPLICATION PASSWORD NULL`);
       await sql.unsafe(END_SESSIONS);
-      await sql.unsafe(`DROP OWNED BY ${LINK_ROLE}; DROP ROLE ${LINK_ROLE}`);
+      // DROP OWNED is meant for its grants, and would drop its tables, too.
+      const isOwner = (await sql.unsafe(OWNED_QUERY)).length > 0;
+      await sql.unsafe(`${isOwner ? "" : `DROP OWNED BY ${LINK_ROLE}; `}DROP ROLE ${LINK_ROLE}`);
       return true;
     });
   }

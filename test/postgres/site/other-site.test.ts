@@ -107,6 +107,16 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await head.isStreaming();
     });
 
+    test("a role that owns a table is closed, and the table stays", async () => {
+      source.sql("CREATE TABLE of_link AS SELECT 1; ALTER TABLE of_link OWNER TO guacamole_link");
+      await expect(role.drop()).rejects.toThrow("some objects depend on it");
+      expect(source.sql("SELECT count(*) FROM of_link")).toBe("1");
+      expect(source.sql("SELECT rolcanlogin FROM pg_roles WHERE rolname = 'guacamole_link'")).toBe("f");
+      source.sql("DROP TABLE of_link");
+      await role.keep(VERIFIER);
+      await head.isStreaming();
+    });
+
     test("the role goes with its sessions", async () => {
       expect([await role.drop(), await role.drop()]).toEqual([true, false]);
       await untilTrue(
