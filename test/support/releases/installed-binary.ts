@@ -12,6 +12,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { guacamole, testedBinary } from "../tested-binary.ts";
 
+const HASH_BYTES = 4;
+
 export class InstalledBinary {
   readonly path: string;
   readonly #directory: string;
@@ -63,10 +65,36 @@ export async function writeAnotherBuild(file: string): Promise<string> {
   if (commit === undefined) throw new Error(`no commit is in '${release}'`);
   // As long as the former one, because the places of everything in the file stay.
   const other = commit.replace(/^./, (first) => (first === "0" ? "1" : "0"));
+  const otherRelease = release.replace(commit, other);
   const program = readFileSync(testedBinary());
-  let at = program.indexOf(commit);
-  if (at < 0) throw new Error(`${testedBinary()} does not contain its commit`);
-  for (; at >= 0; at = program.indexOf(commit, at + commit.length)) program.write(other, at, "latin1");
+  if (replaceAll(program, await inBytecode(release), await inBytecode(otherRelease)) === 0)
+    throw new Error(`the bytecode of ${testedBinary()} does not contain its release`);
+  replaceAll(program, Buffer.from(commit), Buffer.from(other));
   writeFileSync(file, program, { mode: 0o755 });
-  return release.replace(commit, other);
+  return otherRelease;
+}
+
+/** @returns how often it was there. */
+function replaceAll(program: Buffer, old: Buffer, fresh: Buffer): number {
+  let count = 0;
+  for (let at = program.indexOf(old); at >= 0; at = program.indexOf(old, at + old.length), count++)
+    fresh.copy(program, at);
+  return count;
+}
+
+/**
+ * A text as an executable's bytecode has it: after its hash. With the hash of another text it is unequal to the same text from a
+ * message, so that a member would take its own supervisor for one of another release.
+ */
+async function inBytecode(text: string): Promise<Buffer> {
+  const directory = mkdtempSync(join(tmpdir(), "guacamole-bytecode-"));
+  try {
+    writeFileSync(join(directory, "text.js"), `console.log(${JSON.stringify(text)});`);
+    await Bun.$`${process.execPath} build --compile --bytecode --format=esm text.js`.cwd(directory).quiet();
+    const program = readFileSync(join(directory, "text"));
+    const at = program.indexOf(text);
+    return Buffer.from(program.subarray(at - HASH_BYTES, at + text.length));
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
 }
