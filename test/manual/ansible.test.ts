@@ -95,8 +95,9 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
 
   part("the first run with a good one ends with a cluster that has the spec", async (story) => {
     await play(story);
-    const { name, isWritable, members } = await story.now();
+    const { name, isWritable, members, warnings } = await story.now();
     expect({ name, isWritable }).toEqual({ name: "orders", isWritable: true });
+    expect(warnings.map(({ code }) => code)).not.toContain("releases-differ");
     expect(members.map(({ state }) => state).toSorted()).toEqual(["running", "streaming", "streaming"]);
     const primary = await story.primary();
     const owner =
@@ -153,6 +154,8 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     expect(await play(story, "", FAILED)).not.toContain("key-of-the-archive");
     expect((await story.now()).generation).toBe(generation);
     admin.write(SPEC, good);
+    // The hosts got their copies before the cluster refused it. Later parts count what a run changes.
+    for (const host of story.hosts) host.write("/etc/guacamole/spec.yaml", good);
   });
 
   part("a secret that is missing is named before any host is changed", async (story) => {
@@ -208,14 +211,14 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     ]);
   });
 
-  part("refuses another secret, and another port for a PostgreSQL that runs", async (story) => {
+  part("refuses another secret, and a port of PostgreSQL that is not advertised", async (story) => {
     const before = await invocations(story);
     expect(await play(story, `--limit m2 -e guacamole_secret=${secret.slice(0, 40)}`, FAILED)).toContain(
       "is not the one",
     );
-    const moved = "GUACAMOLE_POSTGRES_LISTEN=0.0.0.0:5433";
-    expect((await story.host("m2").run("env", moved, "guacamole", "doctor")).stdout).toMatch(
-      /WRONG.*its server runs, but not on/,
+    const moved = ["GUACAMOLE_POSTGRES_LISTEN=0.0.0.0:5433", "GUACAMOLE_POSTGRES_ADVERTISE=10.0.0.2:5432"];
+    expect((await story.host("m2").run("env", ...moved, "guacamole", "doctor")).stdout).toMatch(
+      /WRONG.*listen has port 5433, and advertise still 5432/,
     );
     expect(await invocations(story)).toEqual(before);
   });
