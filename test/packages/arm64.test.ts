@@ -90,7 +90,10 @@ describeLife(
       });
       await life.untilWhole();
       await life.command("backup", "create");
-      expect(readdirSync(archiveOf(life)).filter((name) => /^[0-9A-F]{24}/.test(name))).not.toEqual([]);
+      // A backup streams its own WAL, so it may end before the archiver has stored a file.
+      await life.until("WAL is archived", async () =>
+        readdirSync(archiveOf(life)).some((name) => /^[0-9A-F]{24}/.test(name)),
+      );
       await life.command("backup", "rehearse");
     });
 
