@@ -129,7 +129,8 @@ describePrimary(
           await sql`SELECT`;
           return null;
         });
-        expect(primary.logIn("app", "pass")).toContain("reserved");
+        // Sessions that are still ending can hold the reserved connections, too.
+        expect(primary.logIn("app", "pass")).toMatch(/reserved|too many clients/);
       } finally {
         await Promise.all(sessions.map((sql) => sql.end()));
       }
