@@ -57,6 +57,10 @@ test.each<Theme>([
   if (ONE_SEED === undefined) expect(failovers).toBeGreaterThan(someSeeds.length / 2);
 });
 
+test("F6: stale reads are allowed while a lease lasts, and the next reign has a lease of its own", () => {
+  expect(liveWhole(545, "patient").failovers).toBeGreaterThan(1);
+});
+
 test(`F7 and F8 with little WAL kept: ${someSeeds.length} histories`, () => {
   let rebuilt = 0;
   for (const seed of someSeeds)

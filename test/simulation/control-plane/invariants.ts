@@ -10,6 +10,7 @@ import { epochOfTimeline } from "../../../src/cluster/failover/timelines.ts";
 import { CLAIMS_LEVEL, isRunning } from "../../../src/cluster/history/operations.ts";
 import { endsFor } from "../../../src/cluster/members/recover-group.ts";
 import type { MemberStatus, Observation } from "../../../src/cluster/observation.ts";
+import { refusesStaleReads } from "../../../src/cluster/spec/spec.ts";
 import { type ClusterState, isNamedByReign, type Reign, rulesOf } from "../../../src/cluster/state.ts";
 import { areEnoughPledged, isLeasedReign, needsLease } from "../../../src/decision/failover/quorum.ts";
 import { REASONS } from "../../../src/decision/reasons.ts";
@@ -475,11 +476,14 @@ export class Invariants {
    * clock that holds it to its lease.
    */
   #checkLeasesAreOver(epoch: Epoch): void {
-    const refusesReads = needsLease(this.#world.latest);
+    const { latest } = this.#world;
     for (const { name, postgres, supervisor, isUp } of this.#world.hosts) {
       const { lease, promises } = supervisor;
       const isAlone = postgres.effective?.synchronousStandbyNames == null;
-      const mayReign = postgres.kind === "primary" && (isAlone || refusesReads);
+      // That the ending reign may acknowledge alone says nothing about the primary of an earlier one.
+      const isBound =
+        lease?.epoch === latest.reign?.epoch ? needsLease(latest) : refusesStaleReads(latest.spec);
+      const mayReign = postgres.kind === "primary" && (isAlone || isBound);
       if (!isUp || !mayReign || lease === null || lease.epoch >= epoch) continue;
       if (lease.epoch <= promises.pledgedEpoch || lease.leftMs <= 0) continue;
       this.#world.broken(
