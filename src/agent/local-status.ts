@@ -141,6 +141,8 @@ export async function readLocalStatus(
   const end = await readEnd(local, seen);
   if (typeof end === "string") return unknown(end, local, watch);
   const { postgres, reach } = end;
+  const marked = isMarkLate(postgres, supervisor) ? await askSupervisor(local, { kind: "look" }) : supervisor;
+  if (typeof marked === "string") return unknown(marked, local, watch);
   options.unopened?.note(postgres, instanceOf(supervisor));
   const isStandby = postgres.kind === "standby" || (postgres.kind === "starting" && supervisor.work === null);
   const isDown = postgres.kind === "stopped" || (postgres.kind === "starting" && supervisor.work === null);
@@ -154,7 +156,7 @@ export async function readLocalStatus(
       : {}),
     postgres,
     replayingLsn: seen.replayingLsn,
-    timelineMark: "timeline" in postgres ? markOf(postgres.timeline, supervisor) : null,
+    timelineMark: "timeline" in postgres ? markOf(postgres.timeline, marked) : null,
     promises: supervisor.promises,
     work: supervisor.work,
     needsClone: supervisor.needsClone,
@@ -240,6 +242,17 @@ async function readEnd(
   if (typeof again === "string") return isInDoubt ? again : { postgres };
   const endLsn = (again.walEnd?.timeline === timeline ? again.walEnd.lsn : again.wholeLsn) ?? lsn;
   return { postgres: { ...postgres, receivedLsn: Math.max(endLsn, replayedLsn) as Lsn } };
+}
+
+/**
+ * A standby can reach a timeline, or its first record, after the supervisor has looked. If that timeline is not on record here, the data would
+ * count as another history without the mark.
+ */
+function isMarkLate(postgres: PostgresStatus, supervisor: SupervisorReport): boolean {
+  if (postgres.kind !== "standby" || postgres.timeline === 1) return false;
+  const { timeline } = postgres;
+  const isListed = supervisor.promises.timelines.some((listed) => listed.timeline === timeline);
+  return !isListed && markOf(timeline, supervisor) === null;
 }
 
 /** The supervisor may tell of another timeline than SQL does, where one has just come. */

@@ -133,3 +133,14 @@ test("readLocalStatus() reports the last whole record of a standby whose stream 
   // An older supervisor does not tell. Too much is safe, and too little is not.
   expect(await received(16_384, LOOK)).toBe(lsn(16_384));
 });
+
+test("readLocalStatus() reports the mark of a timeline that a standby reached during the look", async () => {
+  const left: SupervisorReport[] = [{ ...LOOK, timelineMark: "old" }];
+  const after: SupervisorReport = { ...LOOK, ancestorsOf: timeline(3), timelineMark: "new" };
+  const postgres = local(LOOK, standby({ timeline: timeline(3) }));
+  const supervisor = {
+    ...postgres.supervisor,
+    request: answering(async () => ({ ok: true, look: left.shift() ?? after })),
+  };
+  expect((await readLocalStatus({ ...postgres, supervisor }, never)).timelineMark).toBe("new");
+});
