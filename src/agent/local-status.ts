@@ -4,6 +4,7 @@ import { unreachable } from "../base/assert.ts";
 import { EPOCH_ZERO, type TimelineId } from "../base/ids.ts";
 import { type Lsn, mayBeInsideRecord } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
+import { listedEpoch } from "../cluster/failover/timelines.ts";
 import { givenAccess } from "../cluster/hba/hba-own.ts";
 import type {
   AccessStatus,
@@ -251,8 +252,9 @@ async function readEnd(
 function isMarkLate(postgres: PostgresStatus, supervisor: SupervisorReport): boolean {
   if (postgres.kind !== "standby" || postgres.timeline === 1) return false;
   const { timeline } = postgres;
-  const isListed = supervisor.promises.timelines.some((listed) => listed.timeline === timeline);
-  return !isListed && markOf(timeline, supervisor) === null;
+  return (
+    listedEpoch(supervisor.promises.timelines, timeline) === null && markOf(timeline, supervisor) === null
+  );
 }
 
 /** The supervisor may tell of another timeline than SQL does, where one has just come. */
@@ -414,12 +416,13 @@ async function complete(
   if (later === null)
     return { postgres: { kind: "starting", detail: "the promotion is under way" }, supervisor };
   const { synchronousStandbyNames, waitingCommits, ...seen } = look;
-  const { walFromLsn } = later;
+  const { walFromLsn, restartedAtLsn } = later;
   const ancestors = later.ancestors.filter((ancestor) => ancestor.timeline < look.timeline);
   const wal = walFromLsn === undefined ? {} : { walFromLsn };
   const timelineMark = markOf(look.timeline, later);
   const mark = timelineMark === null ? {} : { timelineMark };
-  return { postgres: { ...seen, ...watch(look), ...wal, ...mark, ancestors }, supervisor: later };
+  const restart = restartedAtLsn === undefined ? {} : { restartedAtLsn };
+  return { postgres: { ...seen, ...watch(look), ...wal, ...mark, ...restart, ancestors }, supervisor: later };
 }
 
 const STARTING = { kind: "look", isStarting: true } as const;

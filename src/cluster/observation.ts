@@ -499,6 +499,8 @@ export interface PrimaryStatus extends PauseSeen {
   readonly ancestors: readonly Ancestor[];
   /** Identifies the timeline, because another server may have one with the same number. Absent: unknown. */
   readonly timelineMark?: string;
+  /** The shutdown checkpoint from which it was last restarted in place. Absent: it was not in this epoch, or that is unknown. */
+  readonly restartedAtLsn?: Lsn;
   /** The timeline of the latest checkpoint in the control file. `pg_rewind` needs the present one there. */
   readonly checkpointTimeline: TimelineId;
   readonly synchronous: SynchronousStatus;

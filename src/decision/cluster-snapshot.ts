@@ -153,7 +153,7 @@ export function writability(snapshot: ClusterSnapshot): {
     return no(
       streaming < k
         ? `a commit needs ${k} ${k === 1 ? "standby" : "standbys"}, and ${streaming === 0 ? "none streams" : `only ${streaming} stream`} from ${name}`
-        : `${name} is primary, and waits for its standbys to receive its first WAL`,
+        : `${name} is primary, and waits for its standbys to receive its WAL`,
     );
   }
   const standbys = postgres.standbys.filter(({ stuckMs = 0 }) => stuckMs < MUTE_MS);

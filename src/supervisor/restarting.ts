@@ -1,3 +1,4 @@
+import type { Epoch } from "../base/ids.ts";
 import { formatLsn, type Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { MachineRequest } from "../cluster/machine-request.ts";
@@ -8,6 +9,7 @@ import { neededLimits } from "../postgres/parameters/standby-limits.ts";
 import { refusePledged, refuseStale } from "./failover/fencing-state.ts";
 import type { LeaseKeeper } from "./failover/lease-keeper.ts";
 import type { Parts } from "./parts.ts";
+import type { SupervisorReport } from "./socket/protocol.ts";
 import { notRunning, RequestRefused, refuseIf, unavailable } from "./socket/refused.ts";
 import { startCommand } from "./start-command.ts";
 import type { StartCommands, Starting } from "./starting.ts";
@@ -32,6 +34,7 @@ export interface RestartingParts extends Parts {
 export class Restarting {
   readonly #parts: RestartingParts;
   #isUnderWay = false;
+  #last: { readonly epoch: Epoch; readonly lsn: Lsn } | null = null;
 
   constructor(parts: RestartingParts) {
     this.#parts = parts;
@@ -40,6 +43,12 @@ export class Restarting {
   /** Between shutdown and start the configuration must not change. */
   get isUnderWay(): boolean {
     return this.#isUnderWay;
+  }
+
+  /** In a later epoch the WAL can be another one, and shorter. */
+  get report(): Pick<SupervisorReport, "restartedAtLsn"> {
+    const last = this.#last;
+    return last?.epoch === this.#parts.fencing.current.walEpoch ? { restartedAtLsn: last.lsn } : {};
   }
 
   /** @param stopCount as it was when the request arrived. */
@@ -63,7 +72,7 @@ export class Restarting {
       // Without the minimum that its data needs as a standby: a primary may start with less, and this is how a limit is lowered.
       const commandOf = () => startCommand(this.#parts, neededLimits());
       const command = await commandOf();
-      if (request.fromLsn === undefined) await this.#end(request);
+      this.#last = { epoch: request.epoch, lsn: request.fromLsn ?? (await this.#end(request)) };
       await this.#begin(request, { command, commandOf }, isSame);
     };
     await task.run(null, restart).finally(() => {
@@ -105,7 +114,8 @@ export class Restarting {
     return JSON.stringify(settings);
   }
 
-  async #end({ withinMs, whileAdvancing }: RestartRequest): Promise<void> {
+  /** @returns where the shutdown checkpoint begins. */
+  async #end({ withinMs, whileAdvancing }: RestartRequest): Promise<Lsn> {
     const { postmaster, data, paths, log } = this.#parts;
     // The stop does not wait for this look. Until it says otherwise, there may be some.
     let mayHaveUnlogged = true;
@@ -125,7 +135,7 @@ export class Restarting {
     if (!isGone) throw unavailable("processes of PostgreSQL do not end, even killed");
     data.forgetControl();
     const control = await data.readControl();
-    if (control?.state === "shut down") return;
+    if (control?.state === "shut down") return control.checkpointLsn;
     const why = whileAdvancing
       ? `it did not end cleanly (a shutdown may stand still for ${withinMs} ms)`
       : `it did not end cleanly within ${withinMs} ms`;

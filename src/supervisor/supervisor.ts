@@ -585,6 +585,7 @@ export class Supervisor {
     return {
       ...data,
       ...standby,
+      ...this.#restarting.report,
       ...(this.#replayStops.isWaiting ? { awaitsMoment: true } : {}),
       supervisor: { pid: process.pid, release, binDirectory, ...(startedWith && { startedWith }) },
       clonesFromBackups: true,

@@ -151,7 +151,15 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       expect(m1.sql("SELECT count(*) FROM u")).toBe("1");
     });
 
-    test("it waits for one that stands still only to keep unlogged tables", async () => {
+    test("a restart in place tells where the WAL ended", async () => {
+      expect((await m1.look()).restartedAtLsn).toBeUndefined();
+      await m1.ask({ kind: "restart-in-place", epoch: epoch(1), withinMs: WAIT_MS_MAX, needsLease: false });
+      await m1.probed("primary");
+      const checkpoint = m1.sql("SELECT checkpoint_lsn - '0/0' FROM pg_control_checkpoint()");
+      expect(Number((await m1.look()).restartedAtLsn)).toBe(Number(checkpoint));
+    });
+
+    test("a restart in place waits for a query that stands still only to keep unlogged tables", async () => {
       const { socketDirectory, port } = m1.settings();
       const psql = `${m1.binDirectory}/psql -X -h ${socketDirectory} -p ${port} -U postgres -d template1`;
       const title = /template1 \[local\] SELECT/;

@@ -48,10 +48,10 @@ export function isReigning(
 
 /**
  * Whether a member's PostgreSQL takes writes: it is the appointed primary of a reign that is not being ended, it is out
- * of recovery, and enough of its cohort has flushed something that this reign wrote.
+ * of recovery, and enough of its cohort has flushed all the WAL that the server began with.
  *
- * Before that, what it shows may be gone after the next failover: commits of earlier reigns that nobody was told of, which are on
- * this server alone. (Raft's rule for reads: an entry of the leader's own term first.)
+ * Before that, what it shows may be gone after the next failover: commits from before its promotion or restart that nobody was told of, which
+ * are on this server alone. (Raft's rule for reads: an entry of the leader's own term first.)
  *
  * `appointed` and `writable` are two facts; load balancers are told this one.
  */
@@ -84,9 +84,9 @@ export function cohortInForce(
     : cohort;
 }
 
-/** Where the WAL of a reign begins: where its primary's history left the timeline before. */
-function beginningOf({ lineage }: Reign, { ancestors }: PrimaryStatus): Lsn {
-  return (lineage?.ancestors ?? ancestors).at(-1)?.endLsn ?? LSN_ZERO;
+/** Where the primary was restarted in place, or else where its history left the timeline before. */
+function beginningOf({ lineage }: Reign, { ancestors, restartedAtLsn }: PrimaryStatus): Lsn {
+  return restartedAtLsn ?? (lineage?.ancestors ?? ancestors).at(-1)?.endLsn ?? LSN_ZERO;
 }
 
 /** The standbys of a cohort that stream from this primary now. */

@@ -161,6 +161,8 @@ export interface SupervisorReport {
   readonly ancestorsOf: TimelineId | null;
   /** Names the timeline `ancestorsOf`, unlike others of that number (`postgres/wal/timeline-mark.ts`). Absent: not known. */
   readonly timelineMark?: string;
+  /** As in `PrimaryStatus`. */
+  readonly restartedAtLsn?: Lsn;
   /** The last lines PostgreSQL wrote before it ended by itself, or null. */
   readonly lastExit: {
     readonly code: number | null;

@@ -166,6 +166,7 @@ export class ModelSupervisor {
   #lie: number | null = null;
   /** Between the end and the start of a primary that is started again in place. */
   #resuming: { readonly epoch: Epoch; readonly needsLease: boolean; readonly atMs: number } | null = null;
+  #restarted: { readonly epoch: Epoch; readonly lsn: Lsn } | null = null;
   #lastFollowed: { readonly settings: ManagedSettings; readonly epoch: Epoch } | null = null;
 
   constructor(postgres: ModelPostgres, world: SupervisorWorld) {
@@ -192,6 +193,7 @@ export class ModelSupervisor {
   end(): void {
     this.isRunning = false;
     this.#resuming = null;
+    this.#restarted = null;
     this.#breakOff("ended-with-it");
     this.onEnd();
   }
@@ -224,6 +226,7 @@ export class ModelSupervisor {
     this.#isReigning = false;
     this.#promoted = null;
     this.#resuming = null;
+    this.#restarted = null;
     this.isRunning = true;
     this.#breakOff("ended-with-it");
     this.onEnd();
@@ -363,6 +366,7 @@ export class ModelSupervisor {
       ancestors,
       ancestorsOf: newestHistory as TimelineId,
       ...(isOfNewest ? { timelineMark } : {}),
+      ...(this.#restarted?.epoch === this.promises.walEpoch ? { restartedAtLsn: this.#restarted.lsn } : {}),
       lastExit: fatal === null ? null : { code: 1, signal: null, logTail: fatal, fatal },
       hasAside: this.aside !== null,
       ...(this.isRestored ? { isRestored: true, foundRestore: FOUND } : {}),
@@ -609,6 +613,7 @@ export class ModelSupervisor {
     const { epoch, needsLease, atMs } = this.#resuming;
     if (this.#world.hostMs() < atMs) return false;
     this.#resuming = null;
+    this.#restarted = { epoch, lsn: (this.#postgres.wal.length - 1) as Lsn };
     const { settings } = this;
     return settings !== null && this.#mayGoOn(epoch, needsLease) && this.#postgres.resume(settings);
   }
