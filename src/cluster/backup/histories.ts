@@ -90,9 +90,10 @@ export function highestTimeline({ reign, replacedHistories = [] }: ClusterState)
   ) as TimelineId;
 }
 
-/** The part of the next reign, whose primary may never have heard of the timelines that others began. */
+/** The part of the next reign, whose primary may never have heard of the timelines that others began, here or at the source. */
 export function takenAtAppointment(state: ClusterState, at: Position | null): Pick<Reign, "takenTimeline"> {
-  const takenTimeline = mayLeaveGap(state) ? highestSeen(state) : highestTimeline(state);
+  const own = mayLeaveGap(state) ? highestSeen(state) : highestTimeline(state);
+  const takenTimeline = Math.max(own, state.following?.history.timeline ?? 0) as TimelineId;
   return state.featureLevel >= 7 && at !== null && takenTimeline > at.timeline ? { takenTimeline } : {};
 }
 
