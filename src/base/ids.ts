@@ -34,6 +34,9 @@ export function nextEpoch(epoch: Epoch): Epoch {
 /** Before the first primary. */
 export const EPOCH_ZERO = 0 as Epoch;
 
+/** The timeline after `initdb`, and again after `pg_upgrade`. */
+export const FIRST_TIMELINE = 1 as TimelineId;
+
 const MEMBER_NAME = /^[a-z][a-z0-9_-]{0,39}$/;
 
 /**

@@ -3,7 +3,7 @@
  * data. So the usual rules appoint its first primary, whichever of them are left.
  */
 
-import type { Generation, MemberId, TimelineId } from "../../base/ids.ts";
+import { FIRST_TIMELINE, type Generation, type MemberId } from "../../base/ids.ts";
 import type { Command } from "../command.ts";
 import { followingEpoch } from "../failover/following-epoch.ts";
 import { withTimeline } from "../failover/timelines.ts";
@@ -27,8 +27,6 @@ import { type ClusterState, memberById, type Reign } from "../state.ts";
 import { formerArchivesAfter } from "./former-archives.ts";
 import { KEEPS_REPLICATION_FROM, type MajorUpgrade, type WayBack } from "./major-upgrade.ts";
 
-/** `pg_upgrade` begins there again. */
-const FIRST_TIMELINE = 1 as TimelineId;
 const FORMER_SYSTEMS_MAX = 8;
 
 /** Null: the state lacks what it needs. */

@@ -1,6 +1,6 @@
 /** A cluster begins to follow a primary elsewhere, keeps track of it, and is promoted. */
 
-import { EPOCH_ZERO, type Epoch, type TimelineId } from "../../base/ids.ts";
+import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
 import { type Applied, accept, type ChangeOf, event, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import { followingEpoch } from "../failover/following-epoch.ts";
@@ -12,6 +12,7 @@ import { type ClusterState, memberById, memberName } from "../state.ts";
 import {
   type Ending,
   type Following,
+  isBeforeMarks,
   isSameHistory,
   MARKS_MAX,
   marksOf,
@@ -106,10 +107,16 @@ export function recordSource(
   }
   // Two sites that begin a timeline at the same place give it the same number. The other site knows where its own ones begin.
   const parted = following.address === null ? state.link?.theirs.tookFrom : null;
-  const shared = Math.min(
+  const alike = Math.min(
     sharedTimeline(following.history, history),
     parted ?? Number.POSITIVE_INFINITY,
   ) as TimelineId;
+  // That covers its last promotion only. Earlier ones show in the marks, and without them only the first timeline is surely shared.
+  const isUnproven =
+    state.featureLevel >= 7 &&
+    parted != null &&
+    [following.history, history].some((each) => isBeforeMarks(each, alike));
+  const shared = isUnproven && alike > FIRST_TIMELINE ? FIRST_TIMELINE : alike;
   const timelines =
     shared === 0 ? [] : withTimeline({ timelines: following.timelines, walEpoch: following.epoch }, shared);
   const known = marksOf(following.history).filter(({ timeline }) => timeline <= shared);

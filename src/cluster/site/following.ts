@@ -193,6 +193,12 @@ export function sharedTimeline(ours: SourceHistory, theirs: SourceHistory): Time
   return partedAt < 0 ? ours.timeline : (own[partedAt - 1]?.timeline ?? (0 as TimelineId));
 }
 
+/** Whether so many timelines came after this one that its mark is no longer kept. */
+export function isBeforeMarks(history: SourceHistory, timeline: TimelineId): boolean {
+  const marks = marksOf(history);
+  return marks.length >= MARKS_MAX && marks.every((each) => each.timeline > timeline);
+}
+
 function chainOf({ ancestors, timeline }: SourceHistory) {
   return [...ancestors.map((each) => each.timeline), timeline].map((each, index) => ({
     timeline: each,

@@ -6,7 +6,7 @@
  * only has the same *number* as one of the primary's but was written in another epoch, the member can neither follow nor be rewound:
  * PostgreSQL's own tools would believe the number.
  */
-import type { Epoch, TimelineId } from "../../base/ids.ts";
+import { type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { epochOfTimeline, listedEpoch } from "../../cluster/failover/timelines.ts";
 import type { FencingState, Recovery, StandbyStatus } from "../../cluster/observation.ts";
@@ -140,6 +140,3 @@ export function hasReignedBefore(
 export function beganWithRestored({ epoch, appointedAt, timelines }: Reign): boolean {
   return appointedAt !== null && listedEpoch(timelines, appointedAt.timeline) === epoch;
 }
-
-/** The timeline after initdb. */
-const FIRST_TIMELINE = 1;

@@ -2,7 +2,7 @@
 
 import { closeSync } from "node:fs";
 import { join } from "node:path";
-import type { TimelineId } from "../../base/ids.ts";
+import { FIRST_TIMELINE } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { HistoryFacts, StandbyData } from "../../cluster/takeover/existing-data.ts";
@@ -55,8 +55,6 @@ export async function readHistory(binDirectory: string, dataDirectory: string): 
   const starts = segmentsIn(join(dataDirectory, "pg_wal"), read.form).map(({ startLsn }) => startLsn);
   return { data, fromLsn: starts.sort((one, other) => one - other)[0] ?? newestLsn, newestLsn };
 }
-
-const FIRST_TIMELINE = 1 as TimelineId;
 
 /** Of the primary's configuration, what a clone would copy. */
 export const COPIED_FILES = ["postgresql.conf", "postgresql.auto.conf"] as const;

@@ -4,6 +4,7 @@ import type { ChangeOf } from "../../../../src/cluster/applied.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { afterFollowing } from "../../../../src/cluster/site/apply-following.ts";
 import { siteOf } from "../../../../src/cluster/site/exchange.ts";
+import { MARKS_MAX, withMarks } from "../../../../src/cluster/site/following.ts";
 import { openOffer } from "../../../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import {
@@ -127,6 +128,32 @@ test("a site that gives way does not take the other's timeline for its own of th
     return state.following?.timelines.at(-1)?.timeline;
   };
   expect([sharedWith("ours"), sharedWith("theirs")]).toEqual([timeline(3), HISTORY.timeline]);
+});
+
+test("a site that gives way trusts no timeline whose mark is no longer kept", () => {
+  const sharedAfter = (promotions: number, featureLevel = 7) => {
+    const ends = [50, 100, ...Array.from({ length: promotions }, (_, at) => 110 + at)];
+    const marks = ends.map((_, at) => ({ timeline: timeline(at + 2), mark: `ours ${at}` }));
+    const own = withMarks(history(ends), marks.slice(-MARKS_MAX));
+    const site = secondSite(null, { address: null, history: own });
+    const told = changed({ ...site, featureLevel }, hear({ tookAt: 3, tookFrom: timeline(4) }));
+    const theirs = history([50, 100, 105]);
+    const state = changed(told, {
+      kind: "record-source",
+      epoch: epoch(1),
+      address: "s1:5432",
+      history: theirs,
+    });
+    return state.following?.timelines.at(-1)?.timeline;
+  };
+  expect([sharedAfter(MARKS_MAX - 1), sharedAfter(MARKS_MAX)]).toEqual([timeline(3), timeline(1)]);
+  // Members of 0.4.0 apply the same entry.
+  expect(sharedAfter(MARKS_MAX, 6)).toBe(timeline(3));
+});
+
+test("a forced promotion of a member that lags takes none of the source's timeline numbers", () => {
+  const site = { ...secondSite(null, { history: history([50, 100, 120]) }), featureLevel: 7 };
+  expect(changed(site, FORCE, appointment(1)).reign?.takenTimeline).toBe(timeline(4));
 });
 
 describe("a promoted site tells which of its timelines are the other's", () => {
