@@ -1,6 +1,6 @@
 /** Creates the cluster's PostgreSQL, or takes over one that runs on a member's host. */
 import type { Member } from "../../cluster/member.ts";
-import { normalizeValue } from "../../cluster/parameters/parameter-value.ts";
+import { whyWalTooSmall } from "../../cluster/parameters/wal-sizes.ts";
 import type { ClusterState } from "../../cluster/state.ts";
 import { operation } from "../http/endpoint.ts";
 import { conflict, invalidInput } from "../http/problem.ts";
@@ -40,27 +40,16 @@ export const initializeRoutes = [
         ...(isExisting ? { isExisting } : {}),
         ...(formerSlots.length === 0 ? {} : { formerSlots }),
       };
-      if (isNew && !isExisting) requireTwoSegments(state, options.walSegmentMb);
+      const small = isNew && !isExisting ? whyWalTooSmall(state.spec, options.walSegmentMb) : null;
+      if (small !== null)
+        throw invalidInput(
+          `${small.cause}. No data was made.`,
+          `${small.wayOut}, or choose smaller segments.`,
+        );
       return { kind: "initialize", memberId: member.id, operationId, options };
     },
   }),
 ];
-
-const MEGABYTES = { type: "integer", unit: "MB", min: null, max: null, choices: null } as const;
-
-/** Parameters that were set before were tried without knowing the size, and PostgreSQL would not start. @throws {ApiProblem} 422 */
-function requireTwoSegments({ spec }: ClusterState, segmentMb: number): void {
-  const { members = {}, ...others } = spec.postgres?.parameters ?? {};
-  for (const layer of [...Object.values(others), ...Object.values(members)])
-    for (const name of ["min_wal_size", "max_wal_size"]) {
-      const size = normalizeValue(layer?.[name] ?? "", MEGABYTES);
-      if (size.ok && Number(size.value) < 2 * segmentMb)
-        throw invalidInput(
-          `${name} is ${size.value}MB, and PostgreSQL needs at least two WAL segments of ${segmentMb} MB. No data was made.`,
-          `Set ${name} to ${2 * segmentMb}MB or more, or choose smaller segments.`,
-        );
-    }
-}
 
 /** The member that got the request, or, if that is a witness, the first member with PostgreSQL. */
 export function firstPrimary(state: ClusterState, selfId: Member["id"]): Member {

@@ -2,6 +2,7 @@
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
 import { ownerOf, STANDBY_LIMITS } from "../parameters/parameter-rules.ts";
 import { desiredParameters, restoreCommandOf } from "../parameters/parameters.ts";
+import { whyWalTooSmall } from "../parameters/wal-sizes.ts";
 import { hasPoolers } from "../pooler/pooler-access.ts";
 import type { ClusterState } from "../state.ts";
 import type { Source, SourcePrimary } from "./following.ts";
@@ -37,7 +38,7 @@ export function judgeSource(
 function* objections(cluster: Cluster, source: Source, primary: SourcePrimary, facts: SourceFacts) {
   const { user, slot } = source;
   const { address, systemIdentifier } = primary;
-  const { major, catalog } = facts;
+  const { major, catalog, segmentMb } = facts;
   if (!facts.hasPrograms)
     yield `${address} runs PostgreSQL ${major}, and this host has no programs of that major. Install PostgreSQL ${major}, or set postgres.bin-dir to where it is.`;
   if (cluster.systemIdentifier !== null && cluster.systemIdentifier !== systemIdentifier)
@@ -48,6 +49,13 @@ function* objections(cluster: Cluster, source: Source, primary: SourcePrimary, f
     if (least < needed)
       yield `${name} is ${least} in this cluster and ${needed} on ${address}, and a standby needs at least as much. Run 'guacamole config set ${name}=${needed}'.`;
   }
+  // Once there is data, parameters are tried on it.
+  const small =
+    cluster.systemIdentifier === null && segmentMb !== undefined
+      ? whyWalTooSmall(cluster.spec, segmentMb)
+      : null;
+  if (small !== null)
+    yield `In this cluster ${small.cause}, the size that they have on ${address}. ${small.wayOut} with 'guacamole config set'.`;
   if (catalog?.hasReplicator === false)
     yield `The source has no role ${REPLICATION_ROLE} with LOGIN and REPLICATION, as which members stream from each other. It needs no password there. Run on ${address}, in the database postgres: ${CREATE_REPLICATOR}`;
   // A cluster that has begun to follow keeps its way to the source, and gets a warning.

@@ -48,6 +48,8 @@ export interface SourceFacts {
   /** The directories of its tablespaces that this host cannot write. */
   readonly unwritable: readonly string[];
   readonly limits: Readonly<Record<StandbyLimit, number>>;
+  /** The size of its WAL segments. Absent: the supervisor is of an older release. */
+  readonly segmentMb?: number;
   /** It has data checksums or `wal_log_hints`. */
   readonly logsHints: boolean;
   /** The login's physical slot exists. Null: it names none. */

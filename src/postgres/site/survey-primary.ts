@@ -2,6 +2,7 @@ import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { STANDBY_LIMITS } from "../../cluster/parameters/parameter-rules.ts";
+import { megabytesOf } from "../../cluster/parameters/wal-sizes.ts";
 import { REWIND_FUNCTIONS, type SourceFacts } from "../../cluster/site/source-facts.ts";
 import type { ReplicationConnection } from "../conninfo.ts";
 import { askAsStandby, askBySql } from "./guest-psql.ts";
@@ -24,7 +25,9 @@ export async function surveyPrimary(
 ): Promise<Result<Omit<SourceFacts, "hasPrograms" | "unwritable">, string>> {
   const guest = { binDirectory, server, signal: AbortSignal.timeout(SURVEY_MS_MAX) };
   const slot = server.outside?.slot;
-  const shown = ["data_checksums", "wal_log_hints", ...STANDBY_LIMITS].map((name) => `SHOW ${name}`);
+  const shown = ["data_checksums", "wal_log_hints", "wal_segment_size", ...STANDBY_LIMITS].map(
+    (name) => `SHOW ${name}`,
+  );
   const [asked, bySql] = await Promise.all([
     askAsStandby(guest, [...shown, ...(slot === undefined ? [] : [`READ_REPLICATION_SLOT "${slot}"`])]),
     askBySql(guest, CATALOG_SCRIPT),
@@ -34,13 +37,15 @@ export async function surveyPrimary(
     return err(
       `${server.host}:${server.port} cannot be asked: ${failed?.wasCancelled === true ? "no answer in time" : failed?.why}`,
     );
-  const [version, checksums, hints, ...rest] = asked.value.lines;
+  const [version, checksums, hints, segment = "", ...rest] = asked.value.lines;
+  const segmentMb = megabytesOf(segment);
   const [replicator, superuser, rewind, tablespaces = "[]", ...settings] = bySql.ok ? bySql.value.lines : [];
   return ok({
     major: Math.floor(Number(version) / 10_000),
     limits: Object.fromEntries(
       STANDBY_LIMITS.map((name, at) => [name, Number(rest[at])]),
     ) as SourceFacts["limits"],
+    ...(segmentMb === null ? {} : { segmentMb }),
     logsHints: checksums === "on" || hints === "on",
     hasSlot: slot === undefined ? null : rest.at(-1)?.startsWith("physical|") === true,
     catalog: bySql.ok
