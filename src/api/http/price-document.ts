@@ -53,6 +53,11 @@ export const PriceSchema = t.Object(
             { description: "The slowest replay that the next commit waits for. It is part of `ms`" },
           ),
         ),
+        endsWait: t.Optional(
+          t.Boolean({
+            description: "Of a removal while commits wait for standbys already: whether it ends that",
+          }),
+        ),
       },
       { description: "The estimated downtime for writes. `ms` null: not known" },
     ),

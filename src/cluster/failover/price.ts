@@ -50,6 +50,8 @@ export interface Pause {
   readonly basis: (typeof PAUSE_BASES)[number];
   /** The slowest replay that the next commit waits for. It is part of `ms`. */
   readonly replay: (ReplayForecast & { readonly member: string }) | null;
+  /** Of a removal while commits wait for standbys already: whether it ends that. */
+  readonly endsWait?: boolean;
 }
 
 /** The whole price, a sentence each. */
@@ -137,7 +139,11 @@ const BASES = {
   forecast: "by a forecast: no switchover was measured here, and the shutdown comes on top",
 } as const;
 
-function wordPause({ kind, pause: { ms, basis, replay } }: Price): string {
+function wordPause({ kind, pause: { ms, basis, replay, endsWait } }: Price): string {
+  if (endsWait !== undefined)
+    return endsWait
+      ? "Commits wait for standbys already. The removal lets them go on, with fewer copies of each."
+      : "Commits wait for standbys already, and the removal does not end that.";
   if (basis === "none") return "No write has to wait.";
   if (kind === "in-place")
     return "Writes stop while the primary restarts in place. For how long is not known.";

@@ -12,8 +12,9 @@ import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import { carriesSlots } from "../../cluster/site/carried-slots.ts";
 import { memberName, type Reign } from "../../cluster/state.ts";
+import { streamingOf } from "../../cluster/status/writable.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
-import { type ClusterView, dataMembers } from "../cluster-view.ts";
+import { type ClusterView, dataMembers, stayingDataMembers } from "../cluster-view.ts";
 import { chooseTarget, objectionTo, whyExcluded } from "./choose-target.ts";
 import { awaitedReplay, explainLoss, REPLAY_TOLD_MS, usualMs } from "./explain.ts";
 
@@ -174,16 +175,30 @@ function successorsOf(view: ClusterView, { toId }: PlannedChange): readonly Memb
 
 // ---- the pause --------------------------------------------------------------------------------------------------------
 
+const NONE: Pause = { ms: 0, basis: "none", replay: null };
 const UNKNOWN: Pause = { ms: null, basis: "unknown", replay: null };
 
 function pauseBy(view: ClusterView, change: PlannedChange): Pause {
   const { reign } = view.state;
-  // A standby that is removed stops only once commits do without it, if need be by a smaller k (`releaseStep`).
-  const waitsFor = (id: MemberId) =>
-    explainLoss(view, new Set(change.isRemoval ? [] : [id]), null).reason === "quorum-lost";
+  if (reign !== null && change.isRemoval) return removalPause(view, reign, change);
+  const waitsFor = (id: MemberId) => explainLoss(view, new Set([id]), null).reason === "quorum-lost";
   if (reign !== null && change.standbyIds?.some(waitsFor) === true) return UNKNOWN;
-  if (change.kind === "standbys") return { ms: 0, basis: "none", replay: null };
+  if (change.kind === "standbys") return NONE;
   return change.kind === "switchover" && reign !== null ? switchoverPause(view, reign, change) : UNKNOWN;
+}
+
+/** A standby that is removed stops only once commits do without it. k is reduced only if too few standbys remain at all (`releaseStep`). */
+function removalPause(view: ClusterView, reign: Reign, { standbyIds = [] }: PlannedChange): Pause {
+  const { reason, isMajorityLeft } = explainLoss(view, new Set(), null);
+  if (standbyIds.length === 0 || reason !== "quorum-lost") return NONE;
+  const primary = view.observations.get(reign.primaryId)?.status.postgres;
+  if (primary?.kind !== "primary") return UNKNOWN;
+  const left = stayingDataMembers(view.state)
+    .map(({ id }) => id)
+    .filter((id) => id !== reign.primaryId && !standbyIds.includes(id));
+  const streaming = streamingOf(view.state, { ...reign.cohort, standbyIds: left }, primary);
+  const endsWait = isMajorityLeft && left.length < reign.cohort.k && streaming.length === left.length;
+  return { ...(endsWait ? NONE : UNKNOWN), endsWait };
 }
 
 function switchoverPause(view: ClusterView, reign: Reign, { toId }: PlannedChange): Pause {

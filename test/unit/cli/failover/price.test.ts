@@ -175,6 +175,24 @@ test("the stop of a standby that commits need stops writes, and its removal does
   expect(JSON.parse(out).price.pause.basis).toBe("none");
 });
 
+test("a removal while commits wait already says whether it frees them", async () => {
+  const { state } = member.fake;
+  if (state?.reign == null) throw new Error("there is a primary");
+  report({ postgres: { ...PRIMARY, standbys: [] } });
+  const stays = await price("change=remove&members=m2");
+  expect(stays.pause).toMatchObject({ basis: "unknown", endsWait: false });
+  expect(stays.sentences.at(-1)).toContain("the removal does not end that");
+
+  const members = state.members.map((each) =>
+    each.id === M3 ? { ...each, kind: "witness" as const } : each,
+  );
+  member.fake.state = { ...state, members, reign: { ...state.reign, cohort: { standbyIds: [M2], k: 1 } } };
+  const frees = await price("change=remove&members=m2");
+  expect(frees.pause).toMatchObject({ basis: "none", endsWait: true });
+  expect(frees.sentences.at(-1)).toContain("The removal lets them go on");
+  expect((await price("change=remove&members=m3")).pause.endsWait).toBe(false);
+});
+
 test("a window, a return and a zone that leads to one tell today's price", async () => {
   const said = async (line: string) => (await member.guacamole(line.split(" "))).err;
   const window = ["maintenance", "window", "set", "--schedule", "0 3 * * sun", "--duration", "2h"];
