@@ -14,7 +14,10 @@ export interface AccessFacts {
 
 export interface FoundRole {
   readonly name: string;
-  /** It replicates and is in `pg_checkpoint`, without limit or the rights of a superuser, and has a password only if it reads files: as guacamole makes its own. */
+  /**
+   * It replicates and is in `pg_checkpoint`, without limit or the rights of a superuser, and has a password only if it reads files: as guacamole
+   * makes its own. The link's role is not in `pg_checkpoint`, but has a password and owns nothing.
+   */
   readonly isAsOurs: boolean;
 }
 

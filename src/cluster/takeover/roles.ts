@@ -2,6 +2,7 @@
 
 import { shortened } from "../../base/shortened.ts";
 import { REPLICATION_ROLE } from "../hba/hba-own.ts";
+import { hasPoolers, POOLER_ROLE } from "../pooler/pooler-access.ts";
 import { BREAK_GLASS_PREFIX } from "../roles/break-glass.ts";
 import type { DeclaredSpec } from "../roles/declared.ts";
 import { LINK_ROLE } from "../site/link.ts";
@@ -12,9 +13,11 @@ import type { PlanPart } from "./part.ts";
 export function planRoles({ primary, state }: Takeover): PlanPart {
   const { roles = [], connectionLimit = -1 } = primary.facts.access ?? {};
   const taken = roles.filter(({ name, isAsOurs }) =>
-    name === REPLICATION_ROLE ? !isAsOurs : name.startsWith(BREAK_GLASS_PREFIX),
+    name === REPLICATION_ROLE || name === LINK_ROLE ? !isAsOurs : name.startsWith(BREAK_GLASS_PREFIX),
   );
   const isNew = !roles.some(({ name }) => name === REPLICATION_ROLE);
+  // A server that was released while it was linked still has it. A cluster without data has no link.
+  const hasOldLink = roles.some(({ name, isAsOurs }) => name === LINK_ROLE && isAsOurs);
   const made = {
     member: null,
     subject: `role ${REPLICATION_ROLE}`,
@@ -36,6 +39,27 @@ export function planRoles({ primary, state }: Takeover): PlanPart {
         after: "before all others: rejected over TCP until a second site is linked",
         why: "a second site logs in with it",
       },
+      ...(hasOldLink
+        ? [
+            {
+              member: null,
+              subject: `role ${LINK_ROLE}`,
+              before: "lets a second site stream",
+              after: "dropped, and its sessions end",
+              why: "it is of an earlier link, and this cluster has none",
+            },
+          ]
+        : []),
+      ...(hasPoolers(state)
+        ? [
+            {
+              ...made,
+              subject: `rules for ${POOLER_ROLE}`,
+              after: "before all others: poolers get in, and nobody else",
+              why: "poolers look up passwords with it",
+            },
+          ]
+        : []),
     ],
     warnings: ofDeclared(state.spec.declared),
     obstacles: [

@@ -1,6 +1,7 @@
 /** Asks a PostgreSQL that guacamole did not start for its slots, and for where its rules are. Changes nothing. */
 import { parseJson } from "../../base/nesting.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { LINK_ROLE } from "../../cluster/site/link.ts";
 import type { AccessFacts } from "../../cluster/takeover/access-facts.ts";
 import { SLOT_SETTINGS, type SlotFacts } from "../../cluster/takeover/slot-facts.ts";
 import { ask, type ExistingSocket } from "./existing-server.ts";
@@ -60,7 +61,9 @@ const QUERY = `
         SELECT coalesce(jsonb_agg(jsonb_build_object('name', rolname, 'isAsOurs',
           rolreplication AND NOT rolsuper AND rolconnlimit = -1
           AND (rolpassword IS NULL OR has_function_privilege(oid, 'pg_read_binary_file(text)', 'execute'))
-          AND pg_has_role(oid, 'pg_checkpoint', 'usage')) ORDER BY rolname), '[]')
+          AND CASE rolname WHEN '${LINK_ROLE}'
+            THEN rolpassword IS NOT NULL AND NOT EXISTS (SELECT FROM pg_shdepend WHERE refobjid = pg_authid.oid AND deptype = 'o')
+            ELSE pg_has_role(oid, 'pg_checkpoint', 'usage') END) ORDER BY rolname), '[]')
         FROM pg_authid WHERE starts_with(rolname, 'guacamole_'))),
     'hba', ${ruleFile("hba_file", "pg_hba_file_rules", "type")},
     'ident', ${ruleFile("ident_file", "pg_ident_file_mappings", "map_name")},

@@ -6,6 +6,7 @@ import type { SourceLogin } from "../../../src/cluster/site/following.ts";
 import { LINK_ROLE } from "../../../src/cluster/site/link.ts";
 import { memberVerifierOf } from "../../../src/postgres/member-password.ts";
 import { LinkRole } from "../../../src/postgres/site/link-role.ts";
+import { readSlotsAndAccess } from "../../../src/postgres/takeover/slots-and-access.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
@@ -59,6 +60,42 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       expect([await role.keep(VERIFIER), await role.keep(VERIFIER)]).toEqual([true, false]);
       source.sql(`ALTER ROLE ${LINK_ROLE} SUPERUSER`);
       expect([await role.keep(VERIFIER), await role.keep(VERIFIER)]).toEqual([true, false]);
+    });
+
+    test("a takeover tells the role from somebody else's, and from one that cannot be dropped", async () => {
+      const isAsOurs = async () => {
+        const read = await readSlotsAndAccess(source.binDirectory, {
+          directory: source.socketDirectory,
+          port: source.port,
+        });
+        return read.ok
+          ? read.value.access.roles.find(({ name }) => name === LINK_ROLE)?.isAsOurs
+          : read.error;
+      };
+      expect(await isAsOurs()).toBe(true);
+      source.sql(`CREATE SCHEMA of_link AUTHORIZATION ${LINK_ROLE}`);
+      expect(await isAsOurs()).toBe(false);
+      source.sql("DROP SCHEMA of_link");
+      await role.drop();
+      source.sql(`CREATE ROLE ${LINK_ROLE} LOGIN REPLICATION PASSWORD 'theirs'`);
+      expect(await isAsOurs()).toBe(false);
+      await role.keep(VERIFIER);
+    });
+
+    test("the source's facts have the size of its WAL segments", async () => {
+      const { sourceFacts } = await head.answer({
+        kind: "look-at-source",
+        hosts: [upstream()],
+        wantsFacts: true,
+      });
+      const [bytes, connections] = source
+        .sql("SELECT pg_size_bytes(current_setting('wal_segment_size')), current_setting('max_connections')")
+        .split("|")
+        .map(Number);
+      expect(sourceFacts).toMatchObject({
+        segmentMb: Number(bytes) / 2 ** 20,
+        limits: { max_connections: connections },
+      });
     });
 
     test("a look has the mark and the history that the server's own supervisor reads", async () => {
