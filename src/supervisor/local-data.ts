@@ -130,6 +130,8 @@ export class LocalData {
 
   /** The data is complete again, and other data than before. */
   trust(): void {
+    // Other data can have a timeline with the same number and beginning.
+    this.#mark = null;
     this.#needsClone = null;
     this.other = null;
     this.forgetNoted();
@@ -320,7 +322,7 @@ export class LocalData {
     return this.#listed.newest;
   }
 
-  /** As in `SupervisorLook`, for the timeline of this history. It never changes, so it is read once. */
+  /** As in `SupervisorLook`, for the timeline of this history. It is read once for this data. */
   async timelineMark({
     ancestors,
     ancestorsOf,
