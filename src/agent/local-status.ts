@@ -1,10 +1,9 @@
 /** Looking at the local PostgreSQL: what the supervisor and SQL say becomes one `PostgresStatus`. */
 
 import { unreachable } from "../base/assert.ts";
-import { EPOCH_ZERO, type TimelineId } from "../base/ids.ts";
+import { EPOCH_ZERO, type Epoch, type TimelineId } from "../base/ids.ts";
 import { type Lsn, mayBeInsideRecord } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
-import { listedEpoch } from "../cluster/failover/timelines.ts";
 import { givenAccess } from "../cluster/hba/hba-own.ts";
 import type {
   AccessStatus,
@@ -105,6 +104,8 @@ export interface ReadOptions {
   readonly witnesses?: Witnesses;
   /** Absent: a standby that gives no session is starting, or unresponsive. */
   readonly unopened?: UnopenedStandby;
+  /** The epoch whose WAL standbys receive. */
+  readonly epoch?: Epoch | undefined;
   /** Also the `headway` of this work. */
   readonly watches?: WatchedWork | null;
 }
@@ -142,7 +143,9 @@ export async function readLocalStatus(
   const end = await readEnd(local, seen);
   if (typeof end === "string") return unknown(end, local, watch);
   const { postgres, reach } = end;
-  const marked = isMarkLate(postgres, supervisor) ? await askSupervisor(local, { kind: "look" }) : supervisor;
+  const marked = isMarkLate(postgres, supervisor, options.epoch)
+    ? await askSupervisor(local, { kind: "look" })
+    : supervisor;
   if (typeof marked === "string") return unknown(marked, local, watch);
   options.unopened?.note(postgres, instanceOf(supervisor));
   const isStandby = postgres.kind === "standby" || (postgres.kind === "starting" && supervisor.work === null);
@@ -246,15 +249,12 @@ async function readEnd(
 }
 
 /**
- * A standby can reach a timeline, or its first record, after the supervisor has looked. If that timeline is not on record here, the data would
+ * A standby can reach a timeline, or its first record, after the supervisor has looked. Until it is configured for that epoch, its data would
  * count as another history without the mark.
  */
-function isMarkLate(postgres: PostgresStatus, supervisor: SupervisorReport): boolean {
-  if (postgres.kind !== "standby" || postgres.timeline === 1) return false;
-  const { timeline } = postgres;
-  return (
-    listedEpoch(supervisor.promises.timelines, timeline) === null && markOf(timeline, supervisor) === null
-  );
+function isMarkLate(postgres: PostgresStatus, supervisor: SupervisorReport, epoch = EPOCH_ZERO): boolean {
+  if (postgres.kind !== "standby" || markOf(postgres.timeline, supervisor) !== null) return false;
+  return supervisor.promises.walEpoch < epoch || (supervisor.ancestorsOf ?? 0) < postgres.timeline;
 }
 
 /** The supervisor may tell of another timeline than SQL does, where one has just come. */

@@ -291,6 +291,7 @@ export class MemberLoop {
       wantsLimits: consensus.state.following != null,
       witnesses: () => witnessesOf(consensus.state, consensus.observations, selfId),
       unopened: this.#unopened,
+      epoch: (consensus.state.following ?? consensus.state.reign)?.epoch,
       watches: workToWatch(this.#status, this.#running && this.#acting, beganAtMs - this.#awaited.sinceMs),
     };
     const seen = local === null ? WITNESS : await readLocalStatus(local, watch, wanted);

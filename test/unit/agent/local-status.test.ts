@@ -144,3 +144,19 @@ test("readLocalStatus() reports the mark of a timeline that a standby reached du
   };
   expect((await readLocalStatus({ ...postgres, supervisor }, never)).timelineMark).toBe("new");
 });
+
+test("readLocalStatus() asks again for a missing mark only while the standby is not in the epoch", async () => {
+  const looksIn = async (number: number) => {
+    let looks = 0;
+    const look = { ...LOOK, ancestorsOf: timeline(3), promises: { ...LOOK.promises, walEpoch: epoch(4) } };
+    const postgres = local(look, standby({ timeline: timeline(3) }));
+    const request = answering(async () => {
+      looks += 1;
+      return { ok: true, look };
+    });
+    const supervisor = { ...postgres.supervisor, request };
+    await readLocalStatus({ ...postgres, supervisor }, never, { epoch: epoch(number) });
+    return looks;
+  };
+  expect([await looksIn(4), await looksIn(5)]).toEqual([1, 2]);
+});
