@@ -12,6 +12,7 @@ test.each(postgresMajors().slice(-1))(
       const [theirs, own] = [await one.look(), await other.look()];
       expect(own.ancestors).toEqual(theirs.ancestors);
       expect(own.timelineMark).not.toBe(theirs.timelineMark);
+      one.sql("CREATE ROLE guacamole_replicator LOGIN REPLICATION");
       const reign = { epoch: epoch(2), timelines: [] };
       await other.ask({ kind: "stop", mode: "fast", deadlineMs: 60_000 });
       await other.ask({
