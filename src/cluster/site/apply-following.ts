@@ -213,7 +213,7 @@ export function afterFollowing(
   change: ChangeOf<"appoint">,
 ): ClusterState {
   const { following, link } = state;
-  const linked = link == null ? state : { ...state, link: linkAfter(link, following ?? null, change) };
+  const linked = link == null ? state : { ...state, link: linkAfter(state, link, change) };
   if (following?.ending == null) return linked;
   const appointed = line("switchover.appointed", { member: memberName(state, change.memberId) });
   const logged = logOperation(linked, command, following.ending.operationId, "promoting", appointed);
@@ -221,15 +221,24 @@ export function afterFollowing(
 }
 
 /** A failover with a loss may go back behind the takeover, and number its timelines from there. */
-function linkAfter(link: Link, following: Following | null, change: ChangeOf<"appoint">): Link {
+function linkAfter(
+  { following = null, featureLevel }: ClusterState,
+  link: Link,
+  change: ChangeOf<"appoint">,
+): Link {
   const start = change.position?.timeline ?? null;
   const shared = following === null ? start : lastOfSource(link, following, change);
   const before = following === null ? link.own.tookFrom : shared;
   const tookFrom = before === null || shared === null ? before : (Math.min(before, shared) as TimelineId);
   const known = following === null ? (link.marks ?? []) : marksOf(following.history);
   // Until the source is recorded, the history is this site's own.
-  const markedUpTo = following?.address === null ? start : shared;
-  const marks = known.filter(({ timeline }) => timeline <= (markedUpTo ?? 0));
+  const markedUpTo = (following?.address === null ? start : shared) ?? 0;
+  // The member's later timelines are those that this site had given up.
+  const givenUp = featureLevel >= 7 ? (link.marks ?? []) : [];
+  const marks = [
+    ...known.filter(({ timeline }) => timeline <= markedUpTo),
+    ...givenUp.filter(({ timeline }) => timeline > markedUpTo && timeline <= (start ?? 0)),
+  ];
   return { ...link, marks, own: { ...link.own, tookFrom } };
 }
 

@@ -168,6 +168,20 @@ describe("a promoted site tells which of its timelines are the other's", () => {
     expect(state.link?.own.tookFrom).toBe(timeline(1));
   });
 
+  test("it keeps the marks of those that it had given up", () => {
+    const own = { timeline: timeline(2), mark: "ours" };
+    const site = secondSite();
+    const timelines = [
+      { timeline: timeline(1), epoch: epoch(1) },
+      { timeline: timeline(2), epoch: epoch(0) },
+    ];
+    const marksAt = (featureLevel: number) => {
+      const state = { ...site, featureLevel, link: { ...site.link, marks: [own] } } as ClusterState;
+      return changed(state, FORCE, { ...appointment(1), timelines } as Change).link?.marks;
+    };
+    expect([marksAt(6), marksAt(7)]).toEqual([[], [own]]);
+  });
+
   test("fewer, after a failover that goes back behind the takeover", () => {
     const promoted = changed(secondSite(), FORCE, appointment(1));
     expect(promoted.link?.own.tookFrom).toBe(timeline(2));
