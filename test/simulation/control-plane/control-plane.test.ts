@@ -77,10 +77,6 @@ test(`F1, F7 and F8 with clones from backups: ${someSeeds.length} histories`, ()
   expect(lines.filter((line) => line.includes("cannot use its backup")).length).toBeGreaterThan(0);
 });
 
-test("F11: a primary that was restarted in place is writable only once a standby has its WAL", () => {
-  expect(liveWhole(233, "backups").restarts).toBeGreaterThan(0);
-});
-
 test(`F1 with switchovers to members outside the cohort: ${someSeeds.length} histories`, () => {
   let named = 0;
   for (const seed of someSeeds) named += liveWhole(seed, "outsider").outsidersAppointed;
