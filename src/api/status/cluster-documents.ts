@@ -147,8 +147,8 @@ export type ClusterDocument = Static<typeof ClusterSchema>;
 export const WAL_SEGMENT_SIZES_MB = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024] as const;
 
 /**
- * A quarter of PostgreSQL's default. A failover copies one WAL file and sends it again. Renaming four times as many spare ones costs about
- * as much only with 8 GB of them (`docs/benchmarks.md`).
+ * A quarter of PostgreSQL's default. A failover copies one WAL file and sends it again. Renaming four times as many spare ones costs less,
+ * even with 8 GB of them (`docs/benchmarks.md`).
  */
 export const DEFAULT_WAL_SEGMENT_MB = 4;
 
