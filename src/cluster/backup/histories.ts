@@ -92,8 +92,10 @@ export function highestTimeline({ reign, replacedHistories = [] }: ClusterState)
 
 /** The part of the next reign, whose primary may never have heard of the timelines that others began, here or at the source. */
 export function takenAtAppointment(state: ClusterState, at: Position | null): Pick<Reign, "takenTimeline"> {
-  const own = mayLeaveGap(state) ? highestSeen(state) : highestTimeline(state);
-  const takenTimeline = Math.max(own, state.following?.history.timeline ?? 0) as TimelineId;
+  const followed = state.following?.history.timeline ?? 0;
+  const takenTimeline = mayLeaveGap(state)
+    ? highestSeen(state)
+    : (Math.max(highestTimeline(state), followed) as TimelineId);
   return state.featureLevel >= 7 && at !== null && takenTimeline > at.timeline ? { takenTimeline } : {};
 }
 

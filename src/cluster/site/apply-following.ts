@@ -111,11 +111,8 @@ export function recordSource(
     sharedTimeline(following.history, history),
     parted ?? Number.POSITIVE_INFINITY,
   ) as TimelineId;
-  // That covers its last promotion only. Earlier ones show in the marks, and without them only the first timeline is surely shared.
-  const isUnproven =
-    state.featureLevel >= 7 &&
-    parted != null &&
-    [following.history, history].some((each) => isBeforeMarks(each, alike));
+  // That covers its last promotion only. Earlier ones show in this site's marks, and without them only the first timeline is surely shared.
+  const isUnproven = state.featureLevel >= 7 && parted != null && isBeforeMarks(following.history, alike);
   const shared = isUnproven && alike > FIRST_TIMELINE ? FIRST_TIMELINE : alike;
   const timelines =
     shared === 0 ? [] : withTimeline({ timelines: following.timelines, walEpoch: following.epoch }, shared);

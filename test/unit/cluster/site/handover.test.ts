@@ -151,9 +151,30 @@ test("a site that gives way trusts no timeline whose mark is no longer kept", ()
   expect(sharedAfter(MARKS_MAX, 6)).toBe(timeline(3));
 });
 
+test("a site that returns after many switchovers of the other one is rewound", () => {
+  const ends = [50, 100, ...Array.from({ length: MARKS_MAX }, (_, at) => 110 + at)];
+  const theirs = withMarks(
+    history(ends),
+    ends.map((_, at) => ({ timeline: timeline(at + 2), mark: `theirs ${at}` })),
+  );
+  const site = { ...secondSite(null, { address: null }), featureLevel: 7 };
+  const told = changed(site, hear({ tookAt: 3, tookFrom: timeline(2) }));
+  const state = changed(told, {
+    kind: "record-source",
+    epoch: epoch(1),
+    address: "s1:5432",
+    history: theirs,
+  });
+  expect(state.following?.timelines.at(-1)?.timeline).toBe(timeline(2));
+});
+
 test("a forced promotion of a member that lags takes none of the source's timeline numbers", () => {
   const site = { ...secondSite(null, { history: history([50, 100, 120]) }), featureLevel: 7 };
   expect(changed(site, FORCE, appointment(1)).reign?.takenTimeline).toBe(timeline(4));
+  // No placeholder could be archived there, and a gap in the numbers would end a restore early.
+  const postgres = { parameters: { cluster: { archive_mode: "always" } } };
+  const archiving = { ...site, spec: { ...site.spec, postgres } } as ClusterState;
+  expect(changed(archiving, FORCE, appointment(1)).reign?.takenTimeline).toBeUndefined();
 });
 
 describe("a promoted site tells which of its timelines are the other's", () => {
