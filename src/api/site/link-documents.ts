@@ -119,6 +119,7 @@ const report = t.Object({
   tookAt: count,
   wasOffered: t.Boolean(),
   tookFrom: orNull(count),
+  tookMarks: t.Optional(t.Array(t.Object({ timeline: count, mark: line(200) }), { maxItems: 100 })),
   refused: count,
   offer: orNull(
     t.Object({

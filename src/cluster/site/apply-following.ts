@@ -107,11 +107,13 @@ export function recordSource(
   }
   // Two sites that begin a timeline at the same place give it the same number. The other site knows where its own ones begin.
   const parted = following.address === null ? state.link?.theirs.tookFrom : null;
+  const earlierMarks = parted == null ? [] : (state.link?.theirs.tookMarks ?? []);
   const alike = Math.min(
     sharedTimeline(following.history, history),
+    sharedTimeline(following.history, { ...history, earlierMarks }),
     parted ?? Number.POSITIVE_INFINITY,
   ) as TimelineId;
-  // That covers its last promotion only. Earlier ones show in this site's marks, and without them only the first timeline is surely shared.
+  // That covers its last promotion only. Earlier ones show in the marks, and without this site's only the first timeline is surely shared.
   const isUnproven = state.featureLevel >= 7 && parted != null && isBeforeMarks(following.history, alike);
   const shared = isUnproven && alike > FIRST_TIMELINE ? FIRST_TIMELINE : alike;
   const timelines =
@@ -236,7 +238,10 @@ function linkAfter(
     ...known.filter(({ timeline }) => timeline <= markedUpTo),
     ...givenUp.filter(({ timeline }) => timeline > markedUpTo && timeline <= (start ?? 0)),
   ];
-  return { ...link, marks, own: { ...link.own, tookFrom } };
+  // A site of release 0.4.0 refuses a report with marks.
+  const isTold = featureLevel >= 7 && link.other?.sharesPassword === true && tookFrom !== link.own.tookFrom;
+  const told = isTold ? { tookMarks: marks.filter(({ timeline }) => timeline <= (tookFrom ?? 0)) } : {};
+  return { ...link, marks, own: { ...link.own, tookFrom, ...told } };
 }
 
 /** The newest timeline of the appointed member that the other site has too. It may still have a history that this site had given up. */

@@ -53,6 +53,8 @@ export interface Standing {
   readonly wasOffered: boolean;
   /** Its later timelines are not the other site's, whatever their numbers. Null: it has not appointed a primary in that term, or began with the data. */
   readonly tookFrom: TimelineId | null;
+  /** Of its last timelines up to `tookFrom`, whose WAL may be gone when the other site compares. Absent: a site is below level 7. */
+  readonly tookMarks?: readonly TimelineMark[];
   /** It will never take an offer up to this term. */
   readonly refused: number;
   readonly offer: Offer | null;
@@ -167,13 +169,14 @@ export function withReport(known: SiteReport, heard: SiteReport): SiteReport {
   // Within a term it is told once, and then only falls.
   const isLower = heard.tookFrom !== null && heard.tookFrom < (known.tookFrom ?? Number.POSITIVE_INFINITY);
   const isNewer = heard.tookAt > known.tookAt || (heard.tookAt === known.tookAt && isLower);
-  const { tookAt, wasOffered, tookFrom } = isNewer ? heard : known;
+  const { tookAt, wasOffered, tookFrom, tookMarks } = isNewer ? heard : known;
   const { data } = (heard.data?.step ?? -1) > (known.data?.step ?? -1) ? heard : known;
   return {
     ...(data === undefined ? {} : { data }),
     tookAt,
     wasOffered,
     tookFrom,
+    ...(tookMarks === undefined ? {} : { tookMarks }),
     refused: Math.max(known.refused, heard.refused),
     offer: (heard.offer?.term ?? 0) > (known.offer?.term ?? 0) ? heard.offer : known.offer,
     servedAt: Math.max(known.servedAt, heard.servedAt),

@@ -57,6 +57,7 @@ export class Site {
       apiAddresses: members.map(({ apiAddress }) => apiAddress),
       postgresAddresses: members.map(({ postgresAddress }) => postgresAddress),
       trustedPem: "",
+      sharesPassword: true as const,
     };
   }
 

@@ -151,6 +151,33 @@ test("a site that gives way trusts no timeline whose mark is no longer kept", ()
   expect(sharedAfter(MARKS_MAX, 6)).toBe(timeline(3));
 });
 
+test("a promoted site tells the marks that its WAL may no longer show", () => {
+  const promotedWith = (featureLevel: number, sharesPassword?: true) => {
+    const site = secondSite();
+    const link = { ...site.link, other: { ...site.link?.other, sharesPassword } };
+    return changed({ ...site, link, featureLevel } as ClusterState, FORCE, appointment(1)).link?.own
+      .tookMarks;
+  };
+  const two = (mark: string) => [{ timeline: timeline(2), mark }];
+  expect([promotedWith(7, true), promotedWith(7), promotedWith(6, true)]).toEqual([
+    two("two"),
+    undefined,
+    undefined,
+  ]);
+  const sharedWith = (mark: string) => {
+    const site = { ...secondSite(null, { address: null }), featureLevel: 7 };
+    const told = changed(site, hear({ tookAt: 3, tookFrom: timeline(2), tookMarks: two(mark) }));
+    const state = changed(told, {
+      kind: "record-source",
+      epoch: epoch(1),
+      address: "s1:5432",
+      history: history([50, 100]),
+    });
+    return state.following?.timelines.at(-1)?.timeline;
+  };
+  expect([sharedWith("two"), sharedWith("another")]).toEqual([timeline(2), timeline(1)]);
+});
+
 test("a site that returns after many switchovers of the other one is rewound", () => {
   const ends = [50, 100, ...Array.from({ length: MARKS_MAX }, (_, at) => 110 + at)];
   const theirs = withMarks(
