@@ -19,7 +19,7 @@ import {
   sharedTimeline,
   withMarks,
 } from "./following.ts";
-import { type Link, NO_STANDING, nextTerm, openOffer } from "./link.ts";
+import { type Link, NO_STANDING, nextTerm, openOffer, takenFrom } from "./link.ts";
 import { withSpent } from "./shared-secret.ts";
 import { otherData } from "./site-major.ts";
 
@@ -107,14 +107,21 @@ export function recordSource(
   }
   // Two sites that begin a timeline at the same place give it the same number. The other site knows where its own ones begin.
   const parted = following.address === null ? state.link?.theirs.tookFrom : null;
-  const earlierMarks = parted == null ? [] : (state.link?.theirs.tookMarks ?? []);
+  const reported = {
+    ...history,
+    mark: null,
+    earlierMarks: parted == null ? [] : (state.link?.theirs.tookMarks ?? []),
+  };
   const alike = Math.min(
     sharedTimeline(following.history, history),
-    sharedTimeline(following.history, { ...history, earlierMarks }),
+    sharedTimeline(following.history, reported),
     parted ?? Number.POSITIVE_INFINITY,
   ) as TimelineId;
-  // That covers its last promotion only. Earlier ones show in the marks, and without this site's only the first timeline is surely shared.
-  const isUnproven = state.featureLevel >= 7 && parted != null && isBeforeMarks(following.history, alike);
+  // That covers its last promotion only. Earlier ones show in the marks, and where those were dropped only the first timeline is surely shared.
+  const isUnproven =
+    state.featureLevel >= 7 &&
+    parted != null &&
+    [following.history, reported].some((each) => isBeforeMarks(each, alike));
   const shared = isUnproven && alike > FIRST_TIMELINE ? FIRST_TIMELINE : alike;
   const timelines =
     shared === 0 ? [] : withTimeline({ timelines: following.timelines, walEpoch: following.epoch }, shared);
@@ -238,10 +245,8 @@ function linkAfter(
     ...known.filter(({ timeline }) => timeline <= markedUpTo),
     ...givenUp.filter(({ timeline }) => timeline > markedUpTo && timeline <= (start ?? 0)),
   ];
-  // A site of release 0.4.0 refuses a report with marks.
-  const isTold = featureLevel >= 7 && link.other?.sharesPassword === true && tookFrom !== link.own.tookFrom;
-  const told = isTold ? { tookMarks: marks.filter(({ timeline }) => timeline <= (tookFrom ?? 0)) } : {};
-  return { ...link, marks, own: { ...link.own, tookFrom, ...told } };
+  const taken = tookFrom === link.own.tookFrom ? {} : takenFrom({ ...link, marks }, tookFrom, featureLevel);
+  return { ...link, marks, own: { ...link.own, ...taken } };
 }
 
 /** The newest timeline of the appointed member that the other site has too. It may still have a history that this site had given up. */

@@ -16,7 +16,7 @@ import { refusesStaleReads } from "../spec/spec.ts";
 import { type ClusterState, memberName, type Reign, rulesOf } from "../state.ts";
 import { endFollowing, withoutSource } from "./apply-following.ts";
 import { type Following, withMarks } from "./following.ts";
-import { isOutranked, type Link, NO_STANDING, nextTerm, openOffer, withReport } from "./link.ts";
+import { isOutranked, type Link, NO_STANDING, nextTerm, openOffer, takenFrom, withReport } from "./link.ts";
 import { isSpent, withSpent } from "./shared-secret.ts";
 import { otherData, withoutWayBack } from "./site-major.ts";
 import { withoutLink, withoutSuperseded } from "./unlinked.ts";
@@ -278,7 +278,7 @@ export function reclaim(
     ...link.own,
     tookAt: nextTerm(link),
     wasOffered: false,
-    tookFrom: link.own.offer.history.timeline,
+    ...takenFrom(link, link.own.offer.history.timeline, state.featureLevel),
   };
   const ended = withdrawn(state, command, { ...link, own }, line("member.otherwise", { by: command.by }));
   const begun = admit(ended, command, {

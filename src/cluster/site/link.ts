@@ -164,6 +164,16 @@ export function openOffer({ own, theirs }: Link): Offer | null {
   return offer !== null && offer.term > Math.max(own.tookAt, own.refused, theirs.tookAt) ? offer : null;
 }
 
+/** The part of a standing that says where this site's own timelines begin. A site of release 0.4.0 refuses a report with marks. */
+export function takenFrom(
+  { other, marks = [] }: Link,
+  tookFrom: TimelineId | null,
+  featureLevel: number,
+): Pick<Standing, "tookFrom" | "tookMarks"> {
+  if (featureLevel < 7 || other?.sharesPassword !== true) return { tookFrom };
+  return { tookFrom, tookMarks: marks.filter(({ timeline }) => timeline <= (tookFrom ?? 0)) };
+}
+
 /** What is known after another report, which may be older than the last. */
 export function withReport(known: SiteReport, heard: SiteReport): SiteReport {
   // Within a term it is told once, and then only falls.

@@ -178,6 +178,29 @@ test("a promoted site tells the marks that its WAL may no longer show", () => {
   expect([sharedWith("two"), sharedWith("another")]).toEqual([timeline(2), timeline(1)]);
 });
 
+test("a site that reclaims reports its marks, and the other one trusts no timeline before them", () => {
+  const marks = Array.from({ length: MARKS_MAX }, (_, at) => ({
+    timeline: timeline(at + 3),
+    mark: `theirs ${at}`,
+  }));
+  const ceded = cededSite();
+  const own = [{ timeline: timeline(2), mark: "two" }];
+  const link = { ...ceded.link, marks: own, other: { ...ceded.link?.other, sharesPassword: true } };
+  expect(changed({ ...ceded, link, featureLevel: 7 } as ClusterState, RECLAIM).link?.own.tookMarks).toEqual(
+    own,
+  );
+  const site = { ...secondSite(null, { address: null }), featureLevel: 7 };
+  const told = changed(site, hear({ tookAt: 3, tookFrom: timeline(10), tookMarks: marks }));
+  const theirs = history([50, ...marks.map((_, at) => 100 + at), 200]);
+  const state = changed(told, {
+    kind: "record-source",
+    epoch: epoch(1),
+    address: "s1:5432",
+    history: theirs,
+  });
+  expect(state.following?.timelines.at(-1)?.timeline).toBe(timeline(1));
+});
+
 test("a site that returns after many switchovers of the other one is rewound", () => {
   const ends = [50, 100, ...Array.from({ length: MARKS_MAX }, (_, at) => 110 + at)];
   const theirs = withMarks(
