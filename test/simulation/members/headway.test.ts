@@ -19,7 +19,10 @@ function cluster(seed: number) {
   };
   for (const { supervisor } of world.hosts) supervisor.tellsHeadway = true;
   simulation.heal();
-  until(() => simulation.isWhole() && world.nowMs > 5_000);
+  // A standby that has only just begun to stream is refused as a switchover's target.
+  const isSettled = () =>
+    world.latest.members.every(({ data }) => data === "ready") && world.latest.reign?.pendingCohort === null;
+  until(() => simulation.isWhole() && isSettled() && world.nowMs > 5_000);
   const { primaryId, epoch } = defined(world.latest.reign, "there is a reign");
   const hostOf = (isPrimary: boolean) =>
     defined(
