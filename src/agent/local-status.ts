@@ -1,7 +1,7 @@
 /** Looking at the local PostgreSQL: what the supervisor and SQL say becomes one `PostgresStatus`. */
 
 import { unreachable } from "../base/assert.ts";
-import { EPOCH_ZERO, type Epoch, type TimelineId } from "../base/ids.ts";
+import { EPOCH_ZERO, type Epoch, FIRST_TIMELINE, type TimelineId } from "../base/ids.ts";
 import { type Lsn, mayBeInsideRecord } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import { givenAccess } from "../cluster/hba/hba-own.ts";
@@ -253,7 +253,9 @@ async function readEnd(
  * count as another history without the mark.
  */
 function isMarkLate(postgres: PostgresStatus, supervisor: SupervisorReport, epoch = EPOCH_ZERO): boolean {
-  if (postgres.kind !== "standby" || markOf(postgres.timeline, supervisor) !== null) return false;
+  // The first timeline has no mark.
+  if (postgres.kind !== "standby" || postgres.timeline === FIRST_TIMELINE) return false;
+  if (markOf(postgres.timeline, supervisor) !== null) return false;
   return supervisor.promises.walEpoch < epoch || (supervisor.ancestorsOf ?? 0) < postgres.timeline;
 }
 
