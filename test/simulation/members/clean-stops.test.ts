@@ -95,8 +95,9 @@ test(`F22: in ${seeds.length} histories a primary that has ended cleanly ${Objec
   if (ONE_SEED === undefined) expect(resumed).toBeGreaterThan(0);
 });
 
+/** The history must give a standby more WAL than the snapshot has. */
 test("F22 notices a leader that lets a snapshot write on", () => {
-  const life = new Simulation(2, 3, "resume-from-any-end", "clean-stops");
+  const life = new Simulation(3, 3, "resume-from-any-end", "clean-stops");
   settle(life);
   expect(() => endings["is not followed into a snapshot of that end"](life)).toThrow(/F22.*has more WAL/);
 });
