@@ -15,10 +15,11 @@ import type { ClusterState } from "./state.ts";
  *    everything is written as release 0.2.0 writes it (`release-0-2-0`).
  * 6: release 0.4.0, and all that is new in it. Below it everything is written and answered as release 0.3.0 does it.
  * 7: release 0.5.0, and all that is new in it. Below it everything is written and answered as release 0.4.0 does it.
+ * 8: release 0.6.0, and all that is new in it. Below it everything is written and answered as release 0.5.0 does it.
  *
  * A cluster may skip levels, so rules ask whether it has at least a level, never whether it has exactly that one.
  */
-export const FEATURE_LEVEL = 7;
+export const FEATURE_LEVEL = 8;
 
 interface Addition {
   readonly kind: Change["kind"];
