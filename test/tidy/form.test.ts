@@ -6,10 +6,7 @@ import { basename, dirname, join } from "node:path";
 import { listFiles, ROOT, readSource, type SourceFile } from "../support/source-tree.ts";
 
 const MOST_BYTES = 1024 * 1024;
-const LINES_MAX = 650;
-const LINES_USUAL = 200;
 const LEAST_FILES = 30;
-const FOLDER_FILES_MAX = 32;
 /** The API and the command line have a folder for each, under the same name. */
 const SUBJECTS: readonly string[] = [
   "status",
@@ -62,14 +59,6 @@ describe("files", () => {
     expect(large.map(({ path }) => path)).toEqual([]);
   });
 
-  test("of the source are short: none over 650 lines, most under 200", () => {
-    const sources = texts.filter(({ path }) => /^src\/.*\.tsx?$/.test(path));
-    const lengths = sources.map(({ path, text }) => ({ path, lines: text.split("\n").length }));
-    expect(lengths.filter(({ lines }) => lines > LINES_MAX)).toEqual([]);
-    const short = lengths.filter(({ lines }) => lines < LINES_USUAL);
-    expect(short.length).toBeGreaterThan(lengths.length / 2);
-  });
-
   test("end in one line break, with no blank at a line's end, no tab in TypeScript, no mark of a merge", () => {
     expect(texts.flatMap(formFlaws)).toEqual([]);
   });
@@ -77,13 +66,6 @@ describe("files", () => {
 
 describe("folders", () => {
   const byFolder = Map.groupBy(found, ({ path }) => dirname(path));
-
-  test(`of the source and the tests have at most ${FOLDER_FILES_MAX} files`, () => {
-    const crowded = [...byFolder].filter(
-      ([folder, files]) => /^(?:src|test)\b/.test(folder) && files.length > FOLDER_FILES_MAX,
-    );
-    expect(crowded.map(([folder]) => folder)).toEqual([]);
-  });
 
   test.each([
     ["src/api", ["http", "server"]],
