@@ -46,6 +46,7 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
     case "end-sessions":
       return postgres.probe.endClients(action.whose, SECOND_MS);
     case "checkpoint":
+      if (action.isInNewSegment === true) await postgres.probe.switchWal(10 * SECOND_MS);
       return checkpoint(action, postgres);
     default: {
       const ask = (what: SupervisorAction) => postgres.supervisor.request(requestOf(what, postgres));

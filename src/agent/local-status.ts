@@ -22,7 +22,8 @@ import type {
 import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
 import { whyNoCopies } from "../cluster/replication/logical-slots.ts";
-import type { ClusterState } from "../cluster/state.ts";
+import type { LastingObstacle } from "../cluster/replication/replay-obstacle.ts";
+import type { ClusterState, Lineage } from "../cluster/state.ts";
 import type { Headway, WatchedWork } from "../cluster/status/headway.ts";
 import { keepsAllOut, type Refusal } from "../cluster/status/refusal.ts";
 import type { MemberView } from "../decision/member-view.ts";
@@ -30,6 +31,7 @@ import { waitsFromItsStart } from "../postgres/failover/synchronous-from-start.t
 import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
+import type { StandstillWatch } from "./replication/standstill-watch.ts";
 import { primaryFromOutside, type Witnesses } from "./status/outside-view.ts";
 import type { UnopenedStandby } from "./status/unopened-standby.ts";
 
@@ -70,7 +72,7 @@ export interface LocalStatus {
     | "besideClone"
   >;
   /** As in `MemberView`. */
-  readonly told?: Pick<MemberView, "tellsHeadway" | "hasRule">;
+  readonly told?: Pick<MemberView, "tellsHeadway" | "hasRule" | "obstacle" | "vanishedWal">;
   /** As in `SupervisorReport`. */
   readonly startProblem?: string | undefined;
   /** Why PostgreSQL has ended by itself, while it does not run again. Absent: it has not, or did not say. */
@@ -104,6 +106,10 @@ export interface ReadOptions {
   readonly witnesses?: Witnesses;
   /** Absent: a standby that gives no session is starting, or unresponsive. */
   readonly unopened?: UnopenedStandby;
+  /** Absent: the cause of a replay that stands still is not looked for. */
+  readonly standstill?: StandstillWatch;
+  /** Of the epoch in which this member is the primary, as it was recorded before this look began. Absent or null: it is none, or was not. */
+  readonly lineage?: Lineage | null;
   /** The epoch whose WAL standbys receive. */
   readonly epoch?: Epoch | undefined;
   /** Also the `headway` of this work. */
@@ -140,7 +146,8 @@ export async function readLocalStatus(
   if (typeof first === "string") return unknown(first, local, watch);
   const seen = await readPostgres(local, first, watch, options);
   const { supervisor } = seen;
-  const end = await readEnd(local, seen);
+  const obstacle = await readObstacle(local, seen, options.standstill);
+  const end = await readEnd(local, seen, obstacle);
   if (typeof end === "string") return unknown(end, local, watch);
   const { postgres, reach } = end;
   const marked = isMarkLate(postgres, supervisor, options.epoch)
@@ -181,6 +188,8 @@ export async function readLocalStatus(
     told: {
       tellsHeadway: supervisor.tellsHeadway === true,
       hasRule: supervisor.hasRule === true && supervisor.settingsHash !== null,
+      obstacle,
+      vanishedWal: supervisor.vanishedWal ?? null,
     },
     data: {
       ...(headway === undefined ? {} : { headway }),
@@ -219,6 +228,25 @@ async function headwayOf(
   return typeof again === "string" ? headway : (again.headway ?? headway);
 }
 
+/** Only SQL says at which record replay stands. A delayed standby stands still on purpose, and the files of one that is promoted change. */
+async function readObstacle(
+  local: LocalPostgres,
+  { postgres, supervisor, isByFiles }: Seen,
+  standstill: StandstillWatch | undefined,
+): Promise<LastingObstacle | null> {
+  if (standstill === undefined || postgres.kind !== "standby") return null;
+  const { timeline, replayedLsn, receivedLsn, late, isReplayingOwnWal, isPromoting } = postgres;
+  if (isByFiles || isReplayingOwnWal || isPromoting || late !== undefined) return null;
+  const { pledgedEpoch, walEpoch } = supervisor.promises;
+  return standstill.note(postgres, instanceOf(supervisor), pledgedEpoch >= walEpoch, async () => {
+    const report = await askSupervisor(local, {
+      kind: "look",
+      standsAt: { timeline, replayedLsn, receivedLsn },
+    });
+    return typeof report === "string" ? undefined : (report.obstacle ?? null);
+  });
+}
+
 /**
  * A pledged standby's position is read from its WAL files, whether it admits sessions or not: SQL only says where to begin, and leaves nothing
  * to read if all that was flushed is replayed. A supervisor before 0.5.0 reads only the last whole record of a stream that ended with a page.
@@ -228,7 +256,10 @@ async function headwayOf(
 async function readEnd(
   local: LocalPostgres,
   { postgres, supervisor, isByFiles }: Seen,
+  obstacle: LastingObstacle | null,
 ): Promise<{ readonly postgres: PostgresStatus; readonly reach?: Reach | undefined } | string> {
+  if (postgres.kind === "standby" && obstacle?.kind === "damaged-wal")
+    return { postgres: { ...postgres, hasDamagedWal: true } };
   if (postgres.kind === "stopped" || isPrimaryStopping(supervisor))
     return { postgres, reach: supervisor.reach };
   if (postgres.kind === "starting" || (postgres.kind === "standby" && postgres.isReplayingOwnWal === true)) {
@@ -345,13 +376,14 @@ async function readPostgres(
   const asked = await (isStandby && options.unopened !== undefined
     ? options.unopened.look(local.probe, deadlineMs, instance, options.isAtRest)
     : local.probe.look(deadlineMs, instance, options.isAtRest));
-  if (asked.kind === "standby" || asked.kind === "primary") return complete(asked, local, supervisor, watch);
+  if (asked.kind === "standby" || asked.kind === "primary")
+    return complete(asked, local, supervisor, watch, options.lineage);
   const refusal = asked.kind === "closed" ? asked.refusal : undefined;
   if (asked.kind === "closed" && asked.outside?.isStandby === false && options.witnesses !== undefined) {
     const again = await askSupervisor(local, STARTING);
     if (typeof again !== "string") {
       const look = primaryFromOutside(asked.outside, again, options.witnesses);
-      return { ...(await complete(look, local, supervisor, watch)), refusal };
+      return { ...(await complete(look, local, supervisor, watch, options.lineage)), refusal };
     }
   }
   if (isStandby) return { ...(await readUnopened(asked, local, supervisor, watch, options)), refusal };
@@ -406,6 +438,7 @@ async function complete(
   local: LocalPostgres,
   supervisor: SupervisorReport,
   watch: WatchPrimary,
+  lineage?: Lineage | null,
 ): Promise<Seen> {
   if (look.kind === "standby" && supervisor.postmaster?.isPromoted === true)
     return { postgres: { ...look, isPromoting: true }, supervisor };
@@ -414,12 +447,14 @@ async function complete(
   if (look.kind === "standby" && supervisor.walFromLsn !== undefined)
     return { postgres: { ...look, walFromLsn: supervisor.walFromLsn }, supervisor };
   if (look.kind !== "primary") return { postgres: look, supervisor };
-  const later = await afterPromotion(look.timeline, supervisor, local);
+  // Once the promotion is recorded, a server that answers as a primary is one, whatever has become of its history file.
+  const recorded = lineage?.timeline === look.timeline ? lineage : null;
+  const later = recorded === null ? await afterPromotion(look.timeline, supervisor, local) : supervisor;
   if (later === null)
     return { postgres: { kind: "starting", detail: "the promotion is under way" }, supervisor };
   const { synchronousStandbyNames, waitingCommits, ...seen } = look;
   const { walFromLsn, restartedAtLsn } = later;
-  const ancestors = later.ancestors.filter((ancestor) => ancestor.timeline < look.timeline);
+  const ancestors = (recorded ?? later).ancestors.filter((ancestor) => ancestor.timeline < look.timeline);
   const wal = walFromLsn === undefined ? {} : { walFromLsn };
   const timelineMark = markOf(look.timeline, later);
   const mark = timelineMark === null ? {} : { timelineMark };

@@ -54,6 +54,7 @@ import { BackupCloneWatch } from "./replication/backup-clone-watch.ts";
 import { CopyWatch } from "./replication/copy-watch.ts";
 import { ReplayWatch } from "./replication/replay-watch.ts";
 import { SlotWatch } from "./replication/slot-watch.ts";
+import { StandstillWatch } from "./replication/standstill-watch.ts";
 import { StreamKeeper } from "./replication/stream-keeper.ts";
 import { StreamingMonitor } from "./replication/streaming-monitor.ts";
 import { UpstreamWatch } from "./replication/upstream-watch.ts";
@@ -124,6 +125,7 @@ export class MemberLoop {
   readonly #remedies = new TriedRemedies();
   readonly #backupClone = new BackupCloneWatch(() => this.#options.clock.nowMs());
   readonly #copies: CopyWatch;
+  readonly #standstill: StandstillWatch;
   #isOutOfSpace = false;
   /** How often WAL was fetched from the archive since this member streamed last. */
   #fetches = 0;
@@ -163,6 +165,7 @@ export class MemberLoop {
     this.#checks = local === null ? null : new HealthChecks(local.probe, clock, wake, loginLocks(options));
     this.#streams = local === null ? null : new StreamKeeper(local, clock, options.log);
     this.#copies = new CopyWatch(local, clock, options.log);
+    this.#standstill = new StandstillWatch(clock);
     this.#loop = new WakeableLoop(options.clock, async () => {
       const delayMs = await this.#turn();
       const nowMs = clock.nowMs();
@@ -291,6 +294,8 @@ export class MemberLoop {
       wantsLimits: consensus.state.following != null,
       witnesses: () => witnessesOf(consensus.state, consensus.observations, selfId),
       unopened: this.#unopened,
+      standstill: this.#standstill,
+      lineage: consensus.state.reign?.primaryId === selfId ? consensus.state.reign.lineage : null,
       epoch: (consensus.state.following ?? consensus.state.reign)?.epoch,
       watches: workToWatch(this.#status, this.#running && this.#acting, beganAtMs - this.#awaited.sinceMs),
     };

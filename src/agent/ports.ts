@@ -45,6 +45,8 @@ export interface ProbePort {
   provision(deadlineMs: number): Promise<void>;
   /** @param moreMs asked at each deadline for how much longer it may take. */
   checkpoint(deadlineMs: number, isBeforeStop?: boolean, moreMs?: () => Promise<number>): Promise<void>;
+  /** Has a primary begin a new WAL segment. */
+  switchWal(deadlineMs: number): Promise<void>;
   /** Ends what holds up a standby's replay, if anything does. `onEnded` is told each session; null stands for a pause. */
   freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void>;
   /** Ends the sessions of clients, as `Action` says it. */

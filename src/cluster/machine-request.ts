@@ -158,7 +158,8 @@ export const MACHINE_MESSAGES = {
    * primary is to acknowledge alone from now on: refused (`no-lease`) unless a lease of this epoch stands.
    *
    * `reloads` and `promotes` are the requests that come next, which saves a failover their ways. The answer has `wentOn` if they are done, too:
-   * releases before 0.5.0 ignore them.
+   * releases before 0.5.0 ignore them. `fork` is where this epoch's history leaves the standby's timeline: a torn record there is ended
+   * before the standby follows. Releases before 0.6.0 ignore it.
    */
   configure: message({
     request: {
@@ -168,6 +169,7 @@ export const MACHINE_MESSAGES = {
       needsLease: mayBeTrue,
       reloads: flag,
       promotes: optional(object(PROMOTION)),
+      fork: optional(position),
     },
     answer: trusted<{ readonly wentOn?: true }>,
     deadlineMs: 10_000,
@@ -200,6 +202,8 @@ export const MACHINE_MESSAGES = {
    * the upstream's key and address away, reloads, ends the WAL receiver.
    */
   pledge: message({ request: { epoch }, deadlineMs: 10_000 }),
+  /** Writes the history files of this epoch's primary that are missing. Releases before 0.6.0 never report that any is. */
+  "write-history": message({ request: { epoch, timeline: timelineId, ancestors }, deadlineMs: 10_000 }),
   /** The new data directory streams: what was kept aside may go. */
   "discard-aside": message({ deadlineMs: 10_000, lane: "queue" }),
 };

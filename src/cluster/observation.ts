@@ -448,6 +448,11 @@ export interface StandbyStatus extends PauseSeen {
    * `receivedLsn` is the progress of the replay, not the end of its WAL. Absent: it has.
    */
   readonly isReplayingOwnWal?: true;
+  /**
+   * It has confirmed WAL up to `receivedLsn`, but a promotion would keep only what it has replayed: the next record is damaged. Absent: it
+   * is not known to be, or a release before 0.6.0.
+   */
+  readonly hasDamagedWal?: true;
   /** The replay is blocked by a query (`max_standby_streaming_delay`). Absent: it is not. */
   readonly isHeldUp?: true;
   /** Somebody paused its replay (`pg_wal_replay_pause`), or PostgreSQL did (`recovery_target_action`). Absent: it replays. */

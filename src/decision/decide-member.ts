@@ -13,7 +13,9 @@ import { patienceOf } from "../cluster/failover/patience.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import { isToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
-import { isNamedByReign, memberById, type Reign } from "../cluster/state.ts";
+import { memberById, type Reign } from "../cluster/state.ts";
+import { decideClone, isPrimaryReady } from "./decide-clone.ts";
+import { decideFollow, decideLack, decideReplay, follow, isFollowing } from "./decide-follow.ts";
 import { decidePrimary, holdsLease, isConfigured } from "./decide-primary.ts";
 import {
   delayInForce,
@@ -21,17 +23,10 @@ import {
   primarySettings,
   reignOf,
   standbySettings,
-  upstreamOf,
 } from "./desired-settings.ts";
-import { awaitOperator, forkToKeep, keepData, ownDoubt } from "./failover/data-gate.ts";
+import { awaitOperator, keepData, ownDoubt } from "./failover/data-gate.ts";
 import { commitsRestOn, decideSickStandby } from "./failover/decide-sick.ts";
-import {
-  hasReignedBefore,
-  mayHaveFollowedAlone,
-  type Relation,
-  relate,
-  relateRecovery,
-} from "./failover/lineage.ts";
+import { hasReignedBefore, relateRecovery } from "./failover/lineage.ts";
 import { isLeasedReign, needsLease } from "./failover/quorum.ts";
 import { isRestartFirst } from "./failover/restart-first.ts";
 import { isAwaitedAfterUpgrade } from "./major/awaited-primary.ts";
@@ -52,26 +47,13 @@ import {
 import { decideOwnResume } from "./members/resume.ts";
 import { unlessSpent } from "./members/spent-remedy.ts";
 import { type Action, act, type Plan, wait } from "./plan.ts";
-import { REASONS, type Reason } from "./reasons.ts";
-import { chooseUpstream } from "./replication/choose-upstream.ts";
-import { decideGivingUp, planClone } from "./replication/clone-from-backup.ts";
+import type { Reason } from "./reasons.ts";
+import { decideGivingUp } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
-import { chooseCloneSource } from "./replication/clone-source.ts";
-import { decideDelayed } from "./replication/decide-delayed.ts";
-import { describeFailure, spentCopy } from "./replication/failed-copies.ts";
 import { decideHeldReplay, isReplayHeld } from "./replication/held-replay.ts";
-import { fetchOf, type Lack, whatIsGone } from "./replication/missing-wal.ts";
+import { whatIsGone } from "./replication/missing-wal.ts";
 import { decideCopied, decideRenewingHead } from "./site/decide-renewal.ts";
-import {
-  asFollower,
-  decideFollower,
-  inHandover,
-  mayCopyFeeder,
-  seenSource,
-  whyOtherTimeline,
-  withWhyStarved,
-} from "./site/follow-source.ts";
-import { forkCare } from "./site/keep-followed-data.ts";
+import { asFollower, decideFollower, inHandover, withWhyStarved } from "./site/follow-source.ts";
 import { decideOldSlots } from "./site/left-by-reign.ts";
 import { decideForeign, decideTakeover, isTakingOver } from "./takeover/decide-existing.ts";
 
@@ -278,50 +260,6 @@ function decideAbsent(view: MemberView): Plan {
   return decideClone(view, null);
 }
 
-/** Clones from the primary, or waits until it is ready. */
-function decideClone(view: MemberView, why: string | null): Plan {
-  const { reign } = view.state;
-  if (reign === null || reign.fence !== null) return wait("waiting-for-initialization");
-  const kept = why === null ? null : keepData(view, reign, why);
-  if (kept !== null) return kept;
-  if (view.isDiskFull) return wait("disk-full", "there is not enough space for a clone");
-  if (!isPrimaryReady(view, reign) || !mayCopyFeeder(view)) return wait("waiting-for-primary");
-  // A power cut may have undone the last steps of this member's state, such as that it has data, whose volume is only late.
-  if (view.isUnproven === true) return wait("meeting-others", null, "soon");
-  const source = chooseCloneSource(view, reign);
-  if ("actions" in source) return source;
-  // The supervisor expects one line, but the message of PostgreSQL's programs may have several.
-  const replace = why === null ? null : why.trim().replace(/\s*[\n\r\0]+\s*/g, "; ");
-  const { cloneRateMax: rateMax } = view.state.spec.replication ?? {};
-  const fork = forkToKeep(view, reign);
-  const formerDataId = memberById(view.state, view.selfId)?.noted?.dataId;
-  const clone: Action = {
-    kind: "clone",
-    clusterId: view.state.clusterId,
-    ...reignOf(reign),
-    source,
-    replace,
-    ...(rateMax === undefined ? {} : { rateMax }),
-    ...(replace === null || isNamedByReign(view.state, view.selfId) ? {} : { mayRemoveFirst: true }),
-    ...(fork === null ? {} : { fork, ...forkCare(view, reign) }),
-    ...(formerDataId === undefined ? {} : { formerDataId }),
-  };
-  return planClone(view, reign, clone);
-}
-
-/**
- * The primary runs, and has everything that a clone or a rewind needs: the roles, and a checkpoint on its own
- * timeline.
- */
-function isPrimaryReady(view: MemberView, reign: Reign): boolean {
-  if (view.state.following != null) return seenSource(view)?.hasCheckpointed === true;
-  const primary = view.primary?.status.postgres;
-  if (primary?.kind !== "primary" || reign.lineage === null) return false;
-  const isOfThisReign = view.primary?.status.promises.walEpoch === reign.epoch;
-  const hasCheckpointed = primary.checkpointTimeline === reign.lineage.timeline;
-  return isOfThisReign && primary.isProvisioned && hasCheckpointed;
-}
-
 const FAILED_STARTS_MAX = 10;
 
 function decideStart(view: MemberView): Plan {
@@ -384,7 +322,7 @@ function decideStarting(view: MemberView, { detail, recovery }: StartingStatus):
     if (walEpoch !== reign.epoch && pledgedEpoch < walEpoch)
       return act("pledging", { kind: "pledge", epoch: walEpoch });
     const settings = followingSettings(view, reign.primaryId);
-    if (!isFollowing(view, reign, settings)) return followAsConfigured(reign, settings);
+    if (!isFollowing(view, reign, settings)) return follow(view, reign, settings, recovery.newestTimeline);
     // The archive has what a delayed standby needs, although the primary has not.
     if (delayInForce(view) !== null && (view.startingMs ?? 0) < INCONSISTENT_MS_MAX) return starting;
     const lack = whatIsGone(view, reign);
@@ -463,14 +401,6 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
   return (isSetUp ? decideHeldReplay(view, reign, postgres) : null) ?? plan;
 }
 
-/** The failover waits until this replay has finished, and the replay may be held up. */
-function decideReplay(postgres: StandbyStatus): Plan {
-  const { replayedLsn } = postgres;
-  return isReplayHeld(postgres)
-    ? act("replaying-own-wal", { kind: "free-replay", replayedLsn })
-    : wait("replaying-own-wal", `replayed up to ${formatLsn(replayedLsn)}`, "urgent");
-}
-
 /** After this time the promotion is requested again, because the signal may have been lost. */
 const PROMOTE_AGAIN_MS = 1_000;
 
@@ -522,124 +452,4 @@ function restartWith(reign: Reign, settings: ManagedSettings): Plan {
     { kind: "configure", ...reignOf(reign), settings },
     { kind: "start", epoch: reign.epoch },
   );
-}
-
-const BEHIND: Relation = { kind: "behind" };
-
-/** Two timelines can have the same number. Their first records show whether this one is the primary's. */
-function isOnPrimarysTimeline(
-  { state, timelineMark, primary }: MemberView,
-  reign: Reign,
-  own: StandbyStatus,
-): boolean {
-  // It has changed to the timeline, and has no record of it yet.
-  if (timelineMark == null && own.receivedLsn === reign.lineage?.ancestors.at(-1)?.endLsn) return true;
-  if (state.following != null) return timelineMark != null && timelineMark === state.following.history.mark;
-  const theirs = primary?.status.postgres;
-  if (timelineMark == null || theirs?.kind !== "primary") return false;
-  const isOfThisReign = primary?.status.promises.walEpoch === reign.epoch;
-  return isOfThisReign && theirs.timeline === own.timeline && theirs.timelineMark === timelineMark;
-}
-
-/** The ways back to streaming, the cheapest first: follow the primary as it is, rewind, clone. */
-function decideFollow(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan {
-  const other = whyOtherTimeline(view, postgres.timeline);
-  if (other !== null) return decideClone(view, other);
-  const own = { timeline: postgres.timeline, replayedLsn: postgres.replayedLsn, promises: view.promises };
-  const byBooks = relate(own, reign);
-  const isOpen = byBooks.kind === "alien" && mayHaveFollowedAlone(own, reign);
-  const relation = isOpen && isOnPrimarysTimeline(view, reign, postgres) ? BEHIND : byBooks;
-  // Without a mark, only the end of its WAL tells.
-  const isEndUnknown = postgres.isReplayingOwnWal === true && postgres.late === undefined;
-  if (isOpen && view.timelineMark == null && isEndUnknown) return decideReplay(postgres);
-  switch (relation.kind) {
-    case "unknown":
-      return wait("waiting-for-lineage");
-    case "alien":
-      return decideClone(view, relation.detail);
-    case "forked": {
-      const kept = keepData(view, reign, `its WAL left the primary's at ${formatLsn(relation.atLsn)}`);
-      if (kept !== null) return kept;
-      if (!isPrimaryReady(view, reign)) return wait("waiting-for-primary", REASONS.rewinding);
-      const cutOff = cutOffFirst(view, reign, postgres);
-      if (cutOff !== null) return cutOff;
-      const source = upstreamOf(view.state, reign.primaryId);
-      const spent = spentCopy(view, "rewind", source);
-      if (spent !== null) return decideClone(view, `${CLONE_REASONS.notRewound}: ${describeFailure(spent)}`);
-      const settings = followingSettings(view, reign.primaryId);
-      const fork = { forkTimeline: relation.timeline, forkLsn: relation.atLsn, ...forkCare(view, reign) };
-      return act(
-        "rewinding",
-        { kind: "stop", mode: "fast" },
-        { kind: "rewind", ...reignOf(reign), source, ...fork },
-        { kind: "configure", ...reignOf(reign), settings },
-        { kind: "start", epoch: reign.epoch },
-      );
-    }
-    case "behind":
-      return decideStream(view, reign, postgres);
-    default:
-      return unreachable(relation);
-  }
-}
-
-/**
- * The decision to follow or rewind was made for the present end of the WAL, so that must not change. A standby that
- * has not pledged may still receive from an earlier primary, on a timeline with the same number as the present one.
- * That WAL would later be taken for the present primary's.
- */
-function cutOffFirst(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan | null {
-  if (view.promises.walEpoch === reign.epoch) return null;
-  const settings = standbySettings(view, null);
-  const isPledged = view.promises.pledgedEpoch >= view.promises.walEpoch;
-  if (!isPledged && !isConfigured(view, settings)) return followAsConfigured(reign, settings);
-  // A delayed standby never has replayed all its WAL, and receives none.
-  const isHeldBack = postgres.late !== undefined && postgres.isReplayingOwnWal === true;
-  if (postgres.walReceiver === null || isHeldBack) return null;
-  // It may have connected once more between the reload and its end.
-  if (!isPledged && postgres.walReceiver.status === "waiting") return act("configuring", { kind: "reload" });
-  return postgres.isReplayingOwnWal === true
-    ? wait("configuring", `it replays its own WAL first, now at ${formatLsn(postgres.replayedLsn)}`, "urgent")
-    : wait("configuring", "the old WAL receiver is still ending", "urgent");
-}
-
-function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan {
-  const cutOff = cutOffFirst(view, reign, postgres);
-  if (cutOff !== null) return cutOff;
-  const upstreamId = chooseUpstream(view, reign);
-  const settings = followingSettings(view, upstreamId);
-  const late = decideDelayed(postgres, delayInForce(view));
-  if (late === "restart") return restartStandby(view, reign);
-  if (!isFollowing(view, reign, settings)) return followAsConfigured(reign, settings);
-  if (late !== null) return late;
-  if (postgres.walReceiver?.status !== "streaming") {
-    // If another member does not feed it, the primary comes next.
-    if (upstreamId !== reign.primaryId) return wait("connecting", null, "soon");
-    // Each stream ends at once then, as if the primary refused it.
-    if (view.lacksWalRoom === true)
-      return wait("disk-full", "the disk with its WAL has no space for another segment", "soon");
-    const lack = whatIsGone(view, reign);
-    // Nobody waits for this member's word before the promotion is through, and that is an event.
-    const pace = reign.lineage === null ? "calm" : "soon";
-    return lack === null ? wait("connecting", null, pace) : decideLack(view, reign, lack);
-  }
-  const isSettled = memberById(view.state, view.selfId)?.data === "ready";
-  return view.hasAside && isSettled ? act("cleaning-up", { kind: "discard-aside" }) : wait("streaming");
-}
-
-/**
- * WAL that the primary has removed comes from the archive. Otherwise the standby's data is replaced, but only after a complete copy of the
- * primary's is beside it, which contains every commit that this standby has acknowledged in the epoch.
- */
-function decideLack(view: MemberView, reign: Reign, lack: Lack): Plan {
-  const fetch = fetchOf(view, reign, lack);
-  return fetch === null ? decideClone(view, lack.why) : { ...act("fetching-wal", fetch), detail: lack.why };
-}
-
-function isFollowing(view: MemberView, reign: Reign, settings: ManagedSettings): boolean {
-  return isConfigured(view, settings) && view.promises.walEpoch === reign.epoch;
-}
-
-function followAsConfigured(reign: Reign, settings: ManagedSettings): Plan {
-  return act("configuring", { kind: "configure", ...reignOf(reign), settings }, { kind: "reload" });
 }

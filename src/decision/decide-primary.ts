@@ -14,13 +14,16 @@ import { type Action, act, type Plan, wait } from "./plan.ts";
 export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
   const { reign } = view.state;
   if (reign === null) return wait("waiting-for-primary");
-  const handOver = decideHandOver(view, reign);
+  const repair = repairVanishedWal(view, reign, postgres);
+  // A server that is stopped without its WAL does not start again.
+  const handOver = repair === null ? decideHandOver(view, reign) : null;
   if (handOver !== null) return handOver;
   const writable = primarySettings(view);
   const settings = settingsIfCutOff(view, writable);
   const isInEffect = postgres.synchronous.names === desiredSynchronousStandbyNames(view.state);
   if (!isConfigured(view, settings) || !isInEffect) return configurePrimary(view, reign, settings, postgres);
   if (settings !== writable) return letClientsGo(view, postgres);
+  if (repair !== null) return repair;
   if (view.lease !== null && view.lease !== undefined && !needsLease(view.state)) {
     return act("configuring", { kind: "release-lease", epoch: reign.epoch });
   }
@@ -33,6 +36,24 @@ export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
   if (view.hasAside) return act("cleaning-up", { kind: "discard-aside" });
   // Until the synchronous standbys are settled, the epoch also depends on earlier ones, so the next look comes soon.
   return isSettled(reign) ? wait("serving") : wait("serving", null, "soon");
+}
+
+/**
+ * The running server has every row, and may be the only one that does. After a checkpoint in a new segment no recovery needs what has
+ * vanished. A checkpoint alone would be written into the segment that PostgreSQL has made anew with zeros.
+ */
+function repairVanishedWal(
+  view: MemberView,
+  { epoch, lineage }: Reign,
+  postgres: PrimaryStatus,
+): Plan | null {
+  if (view.vanishedWal === "segments")
+    return act("wal-vanished", { kind: "checkpoint", isInNewSegment: true });
+  if (view.vanishedWal !== "history" || lineage?.timeline !== postgres.timeline) return null;
+  const { timeline, ancestors } = lineage;
+  return ancestors.length === 0
+    ? null
+    : act("wal-vanished", { kind: "write-history", epoch, timeline, ancestors });
 }
 
 /** How long the first checkpoint of an epoch waits for the first commits. */

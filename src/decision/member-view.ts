@@ -1,11 +1,13 @@
 import type { Epoch, MemberId } from "../base/ids.ts";
 import type { Lsn } from "../base/lsn.ts";
 import type { HeldData } from "../cluster/failover/known-data.ts";
+import type { VanishedWal } from "../cluster/failover/vanished-wal.ts";
 import type { UpgradeReport } from "../cluster/major/major-upgrade.ts";
 import type { ManagedSettings } from "../cluster/managed-settings.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { BackupAttempt, SeenBackups } from "../cluster/replication/backup-clone.ts";
 import type { FailedCopy } from "../cluster/replication/copies.ts";
+import type { LastingObstacle } from "../cluster/replication/replay-obstacle.ts";
 import type { ClusterState } from "../cluster/state.ts";
 import type { LastingRefusal } from "../cluster/status/refusal.ts";
 import type { TriedRemedy } from "./members/spent-remedy.ts";
@@ -62,6 +64,10 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly avoidsSlot?: boolean;
   /** How far a standby that receives nothing can replay its own WAL. Absent or null: unknown. */
   readonly walReach?: WalReach | null;
+  /** Why this standby will not replay any further by itself. Absent or null: no cause is known. */
+  readonly obstacle?: LastingObstacle | null;
+  /** Of a running primary. Absent or null: nothing is known to have vanished. */
+  readonly vanishedWal?: VanishedWal | null;
   /** The archive does not have WAL that this member needs, or gives it too slowly. Absent: that is not known. */
   readonly isArchiveOfNoHelp?: boolean;
   /** The backups that this host sees. Absent or null: they were not listed lately. */

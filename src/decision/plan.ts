@@ -74,7 +74,13 @@ export type Action =
       readonly isQuiet?: true;
     }
   /** SQL `CHECKPOINT`. With `attemptMs` the plan goes on without it if it fails, or takes longer; with `whileAdvancing`, stands still for longer. */
-  | { readonly kind: "checkpoint"; readonly attemptMs?: number; readonly whileAdvancing?: true };
+  | {
+      readonly kind: "checkpoint";
+      readonly attemptMs?: number;
+      readonly whileAdvancing?: true;
+      /** The checkpoint begins in a new WAL segment, so that no recovery needs an earlier one. */
+      readonly isInNewSegment?: true;
+    };
 
 /** Does nothing until something changes, and says what it waits for. */
 export function wait(reason: Reason, detail: string | null = null, pace: Pace = "calm"): Plan {

@@ -122,6 +122,8 @@ export const REASONS = {
   "restored-data-missing":
     "No member that answers has the restored data, and the data from before the restore was given up.",
   "waiting-for-pledges": "Too few standbys have confirmed that they stopped receiving from the old primary.",
+  "confirmed-wal-damaged":
+    "A standby has confirmed WAL that it cannot replay, and no member that answers has it: acknowledged commits may be in it.",
   "standbys-not-eligible":
     "Too few standbys have confirmed that they stopped receiving from the old primary, and those are excluded from failover.",
   "most-advanced-not-eligible": "The only standby with every acknowledged commit is excluded from failover.",
@@ -208,6 +210,12 @@ export const REASONS = {
   pledging: "The old primary is being replaced: this standby stops receiving from it.",
   "replaying-own-wal":
     "PostgreSQL replays the WAL that it had at its start; the failover waits until its end is known.",
+  "restarting-stuck":
+    "The standby waits for WAL that the new primary will never send, so PostgreSQL is restarted.",
+  "wal-damaged":
+    "The standby has received WAL that it cannot replay. It is cloned again unless a second transfer mends that.",
+  "wal-vanished":
+    "Files have vanished from the primary's pg_wal. It stays primary, and is made safe against a crash again.",
   "freeing-replay": "Commits need this standby, so the pause or the query that holds up its replay is ended.",
   "replaying-first":
     "Commits need this standby. It connects to the primary when it has replayed the WAL that it has.",

@@ -102,6 +102,20 @@ export function latestCheckpoint(dataDirectory: string): Lsn {
   return Number(lsn) as Lsn;
 }
 
+/** The copy of the checkpoint follows its position, and begins with the redo point and the timeline. */
+const REDO_AT = 40;
+const REDO_TIMELINE_AT = 48;
+
+/** Where a crash recovery would begin at this moment, without a run of `pg_controldata`. */
+export function latestRedo(dataDirectory: string): Position {
+  const file = readFileSync(join(dataDirectory, "global", "pg_control"));
+  const [view, isLittle] = [new DataView(file.buffer, file.byteOffset, file.length), endianness() === "LE"];
+  return {
+    timeline: view.getUint32(REDO_TIMELINE_AT, isLittle) as TimelineId,
+    lsn: Number(view.getBigUint64(REDO_AT, isLittle)) as Lsn,
+  };
+}
+
 const OF_BUILD = /version number$|block size$|^(?:Maximum|Blocks per|Size of|Float8) /;
 
 /** Reads the output of `pg_controldata` (with `LC_ALL=C`). */

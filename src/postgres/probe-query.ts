@@ -29,7 +29,11 @@ const IS_HELD_UP = `backend_type = 'startup'
  */
 const lookQuery = (walNames: string): string => `
   WITH receiver AS MATERIALIZED (
-    SELECT status, sender_host, sender_port, received_tli,
+    -- A receiver calls itself streaming, and names a timeline, as soon as it has asked. One that has asked for the rest of a record may be
+    -- left waiting for ever.
+    SELECT CASE WHEN status = 'streaming' AND flushed_lsn = receive_start_lsn AND pg_last_wal_replay_lsn() < flushed_lsn
+        THEN 'starting' ELSE status END AS status,
+      sender_host, sender_port, received_tli, flushed_lsn > receive_start_lsn AS has_received,
       extract(epoch FROM clock_timestamp() - last_msg_receipt_time)::float8 * 1000 AS quiet_ms
     FROM pg_stat_wal_receiver
   ), control AS MATERIALIZED (
@@ -51,7 +55,7 @@ const lookQuery = (walNames: string): string => `
     CASE
       WHEN NOT is_standby THEN
         ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::int
-      WHEN EXISTS (SELECT FROM receiver) THEN (SELECT received_tli FROM receiver)
+      WHEN (SELECT has_received FROM receiver) THEN (SELECT received_tli FROM receiver)
       ELSE greatest(
         (SELECT timeline_id FROM control),
         (SELECT min_recovery_end_timeline FROM pg_control_recovery()),

@@ -230,6 +230,14 @@ export class Probe {
     await this.#work(deadlineMs, false, write, moreMs);
   }
 
+  /** Begins a new WAL segment. The write comes first, because PostgreSQL does not leave an empty one. Rejects if it took too long. */
+  async switchWal(deadlineMs: number): Promise<void> {
+    await this.#alone(deadlineMs, async (sql) => {
+      await writeLittle(sql);
+      await sql.unsafe("SELECT pg_switch_wal()");
+    });
+  }
+
   /** Ends a pause of replay, or the sessions that it waits for, one after the other. Rejects if that took too long. */
   async freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void> {
     await this.#work(deadlineMs, true, (sql) => freeReplay(sql, this.#options.clock, onEnded));

@@ -27,6 +27,7 @@ import {
 import { LeaseKeeper } from "./failover/lease-keeper.ts";
 import { PromotionMark } from "./failover/promotion-mark.ts";
 import { SpareWal } from "./failover/spare-wal.ts";
+import { VanishedWalWatch } from "./failover/vanished-wal.ts";
 import type { DiskFacts } from "./front/thread-protocol.ts";
 import { AccessRules } from "./hba/access-rules.ts";
 import { HostJobs } from "./host-jobs.ts";
@@ -98,6 +99,7 @@ export class Supervisor {
   readonly #walReach: WalReach;
   readonly #standby: StandbyFiles;
   readonly #spare: SpareWal;
+  readonly #vanished: VanishedWalWatch;
   #guardLookedAtMs = Number.NEGATIVE_INFINITY;
   readonly #kept = new KeptReport();
   readonly #logs: LogRotation;
@@ -222,6 +224,7 @@ export class Supervisor {
     const { dataDirectory } = paths;
     this.#walReach = new WalReach({ dataDirectory, data: this.#data, nowMs: () => clock.nowMs() });
     this.#standby = new StandbyFiles(parts);
+    this.#vanished = new VanishedWalWatch(parts);
     this.#spare = new SpareWal({ ...parts, isCutOff: () => this.#isCutOff });
     // Only the jobs that exist by now are recovered.
     this.#jobs.recover();
@@ -426,8 +429,10 @@ export class Supervisor {
 
   async #configure(request: SupervisorRequest<"configure">, isCurrentMember: () => boolean): Promise<void> {
     // Replay of the next epoch changes the timeline. A former primary has not pledged while it ran as a standby.
-    if (receivesWal(request.settings) && request.epoch > this.#fencing.current.walEpoch)
+    if (receivesWal(request.settings) && request.epoch > this.#fencing.current.walEpoch) {
       await this.#spare.putAside();
+      if (request.fork !== undefined && this.#isCutOff) await this.#standby.endTornRecord(request.fork);
+    }
     if (this.#restarting.isUnderWay)
       throw unavailable("PostgreSQL is just being restarted with its present data");
     const { running } = this.#postmaster;
@@ -501,6 +506,7 @@ export class Supervisor {
     this.#configuration.apply();
     const needed = neededLimits((await this.#data.readControl())?.limits);
     await this.#data.completeWal();
+    if (!this.#data.isRunning) await this.#standby.endTornRecord();
     const commandOf = async () => [...(await startCommand(this.#answering, needed)), ...stop];
     this.#task.begin("start", "starting");
     await this.#task.run(null, async () => {
@@ -570,7 +576,7 @@ export class Supervisor {
     const isRunning = () => this.#postmaster.running !== null;
     const data = await reportData({ ...parts, isRunning, disks: this.#options.front.disks() }, asked);
     const isRecovering = lent === null && isStandby(this.#paths.dataDirectory);
-    const standby = isRecovering ? await this.#standby.look(asked) : {};
+    const ofRole = isRecovering ? await this.#standby.look(asked) : await this.#vanished.look();
     this.#configuration.tellTolerated();
     if (stampMs - this.#guardLookedAtMs >= (isCalm ? GUARD_CALM_MS : GUARD_LOOK_MS)) {
       this.#guardLookedAtMs = stampMs;
@@ -584,7 +590,7 @@ export class Supervisor {
     const [{ release, startedWith }, { binDirectory }] = [this.#options, this.#installation];
     return {
       ...data,
-      ...standby,
+      ...ofRole,
       ...this.#restarting.report,
       ...(this.#replayStops.isWaiting ? { awaitsMoment: true } : {}),
       supervisor: { pid: process.pid, release, binDirectory, ...(startedWith && { startedWith }) },

@@ -12,6 +12,7 @@ import {
   statusOf,
   writability,
 } from "../../decision/cluster-snapshot.ts";
+import { unguardedLoss } from "../../decision/failover/choose-successor.ts";
 import { type ExplainedLoss, explain, REPLAY_TOLD_MS } from "../../decision/failover/explain.ts";
 import { REASONS } from "../../decision/reasons.ts";
 import { wayOutOf } from "../../decision/ways-out.ts";
@@ -94,12 +95,8 @@ function explainOf(snapshot: ClusterSnapshot, lostIds: readonly MemberId[]): Exp
 
 /** The rules for a failover know nothing of commits that wait for no standby. */
 function withUnguarded(snapshot: ClusterSnapshot, explained: ExplainedLoss): ExplainedLoss {
-  const { unguarded = [] } = seenPrimary(snapshot) ?? {};
-  if (explained.outcome !== "failover" || explained.loss !== null || unguarded.length === 0) return explained;
-  return {
-    ...explained,
-    loss: `commits of ${unguarded.join(", ")} may be lost: synchronous_commit is lowered there`,
-  };
+  if (explained.outcome !== "failover" || explained.loss !== null) return explained;
+  return { ...explained, loss: unguardedLoss(seenPrimary(snapshot)) };
 }
 
 /** Why a primary that is down is not replaced, whatever the standbys have. */

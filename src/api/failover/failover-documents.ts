@@ -54,7 +54,10 @@ export const FailoverSchema = t.Object(
     ),
     passedOver: t.Array(t.Object({ member: t.String(), reason: t.String() })),
     loss: orNull(
-      t.String({ description: "The possible data loss: which acknowledged commits may be lost. Null: none" }),
+      t.String({
+        description:
+          "The possible data loss: which acknowledged commits may be lost. Null: none, or no successor is chosen yet",
+      }),
     ),
     lost: t.Optional(
       t.Object(

@@ -1,4 +1,5 @@
 /** Warnings about standbys whose replay stands still, or is far behind. */
+import { formatLsn } from "../../base/lsn.ts";
 import { forecastReplay, wordForecast } from "../../cluster/failover/replay-forecast.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { MemberStatus, StandbyStatus } from "../../cluster/observation.ts";
@@ -19,6 +20,18 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
     // An operator wants it so.
     if (status === null || postgres?.kind !== "standby" || postgres.late?.untilMs != null) return [];
     if (postgres.isPaused === true) return [describePause(name, postgres, lowerLimit(status, primary))];
+    if (postgres.hasDamagedWal === true)
+      return [
+        {
+          code: "replay-stuck",
+          member: name,
+          text: `${name} has received damaged WAL, and cannot replay beyond ${formatLsn(postgres.replayedLsn)}. Commits after that point are safe only on other members.`,
+          hint:
+            snapshot.state.following == null
+              ? `Keep the primary running. guacamole clones such standbys again, one at a time.`
+              : `'guacamole member reinit ${name}' clones it again.`,
+        },
+      ];
     if (status.checks?.isReplayStuck === true)
       return [
         {

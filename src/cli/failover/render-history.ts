@@ -35,11 +35,18 @@ export function renderFailovers(
     { head: "all back in", text: (row) => renderMs(sinceFirstSign(row, "rejoined")), leftOut: 5 },
     {
       head: "loss",
-      text: (row) => kindsOfLoss(row).join(", ") || (renderLost(row).length === 0 ? "none" : "no commit"),
+      text: lossInBrief,
       ...(hasLoss ? {} : { leftOut: 4 }),
     },
   ];
   return renderFitting(columns, failovers, widthMax, "'guacamole history show NO', or --output json");
+}
+
+function lossInBrief(failover: FailoverDocument): string {
+  const kinds = kindsOfLoss(failover);
+  if (kinds.length > 0) return kinds.join(", ");
+  if (failover.to === null) return "not known";
+  return renderLost(failover).length === 0 ? "none" : "no commit";
 }
 
 /** With the longest label, and a duration of a day behind the bar, a line has 80 columns. */
@@ -79,6 +86,7 @@ export function renderFailover(failover: FailoverDocument): string {
 function losses(failover: FailoverDocument): readonly string[] {
   const besides = renderLost(failover);
   if (failover.loss !== null) return [`Possible loss: ${failover.loss}.`, ...besides];
+  if (failover.to === null) return ["Whether a commit is lost is not known until a successor is chosen."];
   return besides.length === 0
     ? ["No acknowledged commit was lost."]
     : [...besides, "No acknowledged commit to a logged table was lost."];

@@ -17,7 +17,7 @@ import { takeoverAtAppointment, takeoverAtPromotion } from "../site/takeover-poi
 import type { ClusterState, Cohort, Reign } from "../state.ts";
 import { memberById, memberName, newestCohort, rulesOf } from "../state.ts";
 import { endSwitchover } from "./apply-switchover.ts";
-import { beginFailover, recordOf, tellAppointment, tellPhase } from "./failover-history.ts";
+import { beginFailover, recordOf, tellAppointment, tellPhase, tellShortReplay } from "./failover-history.ts";
 import { followingEpoch } from "./following-epoch.ts";
 
 /** From here on the epoch is ending, and standbys acknowledge nothing more in it. */
@@ -150,7 +150,10 @@ export function recordLineage(
   const told = tellPhase(withOwnMark(state, change), command, { epoch, phase: "promoted", sinceFenceMs });
   const lineage = { timeline: change.timeline, ancestors: change.ancestors };
   return accept(
-    { ...told, reign: { ...reign, lineage, ...takeoverAtPromotion(reign, lineage) } },
+    {
+      ...tellShortReplay(told, reign, lineage),
+      reign: { ...reign, lineage, ...takeoverAtPromotion(reign, lineage) },
+    },
     event(command, "primary.promoted", {
       epoch: change.epoch,
       member: memberName(state, reign.primaryId),

@@ -1,10 +1,12 @@
 /** The history of all changes of the primary: each record starts with the fence, and each phase adds to it. */
+import { formatLsn, mayBeInsideRecord } from "../../base/lsn.ts";
 import { type Applied, accept, type ChangeOf, refuse } from "../applied.ts";
 import type { Command } from "../command.ts";
 import {
   type ClusterState,
   type FailoverPhase,
   type FailoverRecord,
+  type Lineage,
   memberName,
   type Reign,
 } from "../state.ts";
@@ -82,6 +84,21 @@ export function tellPhase(
   if (record === undefined || hasPhase(record, told.phase)) return state;
   const afterMs = told.sinceFenceMs ?? command.atMs - record.atMs;
   return withRecord(state, { ...record, phases: [...record.phases, { phase: told.phase, afterMs }] });
+}
+
+/**
+ * A successor is chosen by the WAL that it has received, but its promotion keeps only what it can replay. If the new timeline begins
+ * earlier, the record says so. A position at the end of a page may only have been inside a torn record.
+ */
+export function tellShortReplay(state: ClusterState, reign: Reign, lineage: Lineage): ClusterState {
+  const [record, { appointedAt }] = [recordOf(state, reign.epoch), reign];
+  const beganAt = lineage.ancestors.at(-1)?.endLsn;
+  if (state.featureLevel < 8 || record?.loss !== null || appointedAt === null || beganAt === undefined)
+    return state;
+  const isShort = lineage.timeline > appointedAt.timeline && beganAt < appointedAt.lsn;
+  if (!isShort || mayBeInsideRecord(appointedAt.lsn)) return state;
+  const loss = `${record.to} had received WAL up to ${formatLsn(appointedAt.lsn)}, but could replay it only up to ${formatLsn(beganAt)}`;
+  return withRecord(state, { ...record, loss });
 }
 
 /** The first look counts, because it is the nearest to the change. */

@@ -9,6 +9,8 @@ import { type ClusterView, dataMembers, heardStandby, isHeard } from "../cluster
 export interface Candidate extends Preference {
   readonly memberId: MemberId;
   readonly position: EpochPosition;
+  /** How far it has confirmed WAL, if that is further than it can replay. Null: `position` has all that it has confirmed. */
+  readonly confirmed: EpochPosition | null;
   readonly timelines: readonly TimelineEpoch[];
   readonly replayLeftBytes: number;
   readonly isEligible: boolean;

@@ -22,6 +22,7 @@ import {
   withTimeline,
 } from "../../cluster/failover/timelines.ts";
 import { shouldRun } from "../../cluster/member.ts";
+import type { PostgresStatus } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import { hasTakeoverPoint, isRecoveredWith } from "../../cluster/site/takeover-point.ts";
 import {
@@ -54,6 +55,8 @@ export type Succession =
   | { readonly kind: "undoing"; readonly untilMs: number; readonly offer: LossOffer }
   /** All that have pledged have the data that a restore replaced. */
   | { readonly kind: "unrestored"; readonly offer: LossOffer | null }
+  /** This standby has confirmed WAL that it cannot replay, and nobody who has pledged can. */
+  | { readonly kind: "damaged"; readonly byId: MemberId; readonly offer: LossOffer | null }
   /** As `waiting`, and of those that have pledged nobody may be promoted, not even with a loss. */
   | { readonly kind: "excluded"; readonly byId: MemberId; readonly missing: readonly MemberId[] }
   /** The only member with every commit may not be promoted. */
@@ -126,8 +129,15 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
     ) || hasSuccessorWithEnd;
   const hasInherited = ({ memberId, position }: Candidate) =>
     hasTakeoverPoint(reign, position) || isRecoveredWith(view.state, memberId);
+  // Under a lease alone no commit was promised to survive. Every other rule must be kept.
+  const isPromised = rulesOf(reign).some((rule) => rule.isLeased !== true);
+  const damaged = inside.find(
+    ({ confirmed, position }) =>
+      isPromised && confirmed !== null && compareWal(confirmed, furthest?.position ?? position) > 0,
+  );
   const isDiscovered =
     furthest !== undefined &&
+    damaged === undefined &&
     ranked.some(hasInherited) &&
     (isShownByStandbys || pledged.has(reign.primaryId));
   if (!isDiscovered) {
@@ -139,6 +149,7 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
     const offer = offerOf(offered);
     if (reign.tookOverAt?.isRestored === true && offered.length > 0 && !offered.some(hasInherited))
       return { kind: "unrestored", offer };
+    if (damaged !== undefined) return { kind: "damaged", byId: damaged.memberId, offer };
     const [excluded] = offered.filter(({ isEligible }) => !isEligible);
     if (offer === null && excluded !== undefined)
       return { kind: "excluded", byId: excluded.memberId, missing };
@@ -153,8 +164,6 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   if (patience !== null && taken === undefined) return patience;
 
   const holdsEverything = ({ position }: Candidate) => compareWal(position, furthest.position) === 0;
-  // Under a lease alone no commit was promised to survive. Every other rule must be kept.
-  const isPromised = rulesOf(reign).some((rule) => rule.isLeased !== true);
   const able = ranked.filter(
     (each) =>
       each.isEligible &&
@@ -182,8 +191,9 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const endsAsPrimary = inside.some(
     ({ memberId, position }) => memberId === reign.primaryId && compareWal(position, chosen.position) === 0,
   );
-  if (!mayLackCommits(reign) || endsAsPrimary || hasEnd(chosen))
-    return choose(view, reign, chosen, candidates, null);
+  if (endsAsPrimary || hasEnd(chosen)) return choose(view, reign, chosen, candidates, null);
+  const lastSeen = view.primariesSeen?.find(({ epoch }) => epoch === reign.epoch)?.status.postgres;
+  if (!mayLackCommits(reign)) return choose(view, reign, chosen, candidates, unguardedLoss(lastSeen));
   const lacksBytes = lackOf(view, reign, chosen);
   if (lacksBytes > lackAllowed(view) && chosen !== taken)
     return {
@@ -409,6 +419,14 @@ function lackAllowed({ state: { spec } }: ClusterView): number {
   return spec.durability.mode === "async" ? spec.durability.maxLagBytes : Number.POSITIVE_INFINITY;
 }
 
+/** The pledges show nothing of commits that waited for no standby. Null: the primary was not seen to have settings for such commits. */
+export function unguardedLoss(primary: PostgresStatus | null | undefined): string | null {
+  const { unguarded = [] } = primary?.kind === "primary" ? primary : {};
+  return unguarded.length === 0
+    ? null
+    : `commits of ${unguarded.join(", ")} may be lost: synchronous_commit is lowered there`;
+}
+
 function leaseLoss(lacksBytes: number): string {
   return lacksBytes === 0
     ? "async durability: commits may be lost that the old primary acknowledged since it was seen last"
@@ -532,18 +550,18 @@ function pledgedMembers(
     // after the pledge.
     if (postgres.kind !== "standby" || postgres.walReceiver !== null || postgres.isReplayingOwnWal) return [];
     if (postgres.systemIdentifier !== view.state.systemIdentifier) return [];
-    const replayLeftBytes = postgres.receivedLsn - postgres.replayedLsn;
+    const { timeline, receivedLsn, replayedLsn, hasDamagedWal } = postgres;
+    const received = { epoch: epochOfTimeline(promises, timeline), timeline, lsn: receivedLsn };
+    const position = hasDamagedWal === true ? { ...received, lsn: replayedLsn } : received;
+    const replayLeftBytes = position.lsn - replayedLsn;
     const preference = preferenceOf(view, member);
     return [
       {
         ...preference,
         isInPreferredZone: preference.isInPreferredZone && replayLeftBytes <= ZONE_REPLAY_BYTES_MAX,
         memberId,
-        position: {
-          epoch: epochOfTimeline(promises, postgres.timeline),
-          timeline: postgres.timeline,
-          lsn: postgres.receivedLsn,
-        },
+        position,
+        confirmed: hasDamagedWal === true ? received : null,
         timelines: withTimeline(promises, postgres.timeline),
         replayLeftBytes,
         isEligible:

@@ -27,6 +27,8 @@ export function awaitSuccessor(
       return hold("waiting-for-pledges", `missing: ${succession.missing.map(nameOf).join(", ")}`);
     case "unrestored":
       return hold("restored-data-missing", `${nameOf(reign.primaryId)} has it`);
+    case "damaged":
+      return hold("confirmed-wal-damaged", nameOf(succession.byId));
     case "lease":
       return hold("waiting-for-lease-end", nameOf(reign.primaryId), succession.untilMs);
     case "patience":

@@ -7,7 +7,7 @@
  * PostgreSQL's own tools would believe the number.
  */
 import { type Epoch, FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
-import type { Lsn } from "../../base/lsn.ts";
+import type { Lsn, Position } from "../../base/lsn.ts";
 import { epochOfTimeline, listedEpoch } from "../../cluster/failover/timelines.ts";
 import type { FencingState, Recovery, StandbyStatus } from "../../cluster/observation.ts";
 import type { Lineage, Reign } from "../../cluster/state.ts";
@@ -58,6 +58,13 @@ export function relateRecovery(
   const own = { promises, replayedLsn: consistentAt.lsn };
   const files = relate({ ...own, timeline: consistentAt.timeline }, reign);
   return files.kind === "behind" ? relate({ ...own, timeline: newestTimeline }, reign) : files;
+}
+
+/** Where the epoch's history leaves a timeline, or is about to with the promotion. Null: it does not leave that one. */
+export function forkOf({ lineage, appointedAt }: Reign, timeline: TimelineId): Position | null {
+  if (lineage === null) return appointedAt?.timeline === timeline ? appointedAt : null;
+  const left = lineage.ancestors.find((each) => each.timeline === timeline);
+  return left === undefined ? null : { timeline, lsn: left.endLsn };
 }
 
 function relateToAncestors(own: OwnWal, lineage: Lineage): Relation {

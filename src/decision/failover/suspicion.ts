@@ -62,7 +62,9 @@ export function judgePrimary(view: ClusterView, reign: Reign): Judgement {
           `${nameOf(view, reign.primaryId)} got no new lease for ${leaseMsOf(view.state)} ms, so its supervisor stopped PostgreSQL`,
         ]);
       return lost("postmaster-died", view.nowMs - observation.statusAtMs, [
-        `the supervisor of ${nameOf(view, reign.primaryId)} reports that its PostgreSQL is ${status.postgres.kind}`,
+        status.postgres.kind === "starting"
+          ? `the PostgreSQL of ${nameOf(view, reign.primaryId)} has ended its sessions, and admits no new ones: ${status.postgres.detail}`
+          : `the supervisor of ${nameOf(view, reign.primaryId)} reports that its PostgreSQL is ${status.postgres.kind}`,
       ]);
   }
 }

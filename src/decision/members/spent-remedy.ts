@@ -14,7 +14,12 @@ export interface TriedRemedy {
   readonly agoMs: number;
 }
 
-const RESTARTS: readonly Reason[] = ["not-answering", "restarting-sick", "freeing-replay"];
+const RESTARTS: readonly Reason[] = [
+  "not-answering",
+  "restarting-sick",
+  "restarting-stuck",
+  "freeing-replay",
+];
 const TRIES = 2;
 const FIRST_PAUSE_MS = 60_000;
 const PAUSE_MS_MAX = 3_600_000;

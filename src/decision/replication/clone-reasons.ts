@@ -5,5 +5,6 @@ export const CLONE_REASONS = {
   failedStarts: "PostgreSQL ended",
   timelineGone: "it needs WAL up to",
   notRewound: "it cannot be rewound",
+  walDamaged: "it has confirmed WAL that it cannot replay, from",
   walGone: "it needs WAL from",
 } as const;

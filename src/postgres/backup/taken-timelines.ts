@@ -5,8 +5,10 @@
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
+import { formatLsn } from "../../base/lsn.ts";
 import { historyFileName, timelineOfWal } from "../../cluster/backup/archive.ts";
 import { touchDataFile, writeDataFile } from "../data-files.ts";
+import type { History } from "../wal/recovery-pages.ts";
 import { isPlaceholder, newestHistory, PLACEHOLDER, parseTimelineHistory } from "../wal/timeline-history.ts";
 
 /** A restore may leave numbers out, and PostgreSQL's own search ends at the first of them. */
@@ -73,6 +75,16 @@ export function completeHistories(dataDirectory: string): void {
     // PostgreSQL puts a line break between its parent's file and its own line, so these are the bytes that the archive has.
     else writeDataFile(file, (write) => write(Buffer.from(lines.slice(0, at).join("\n"), "latin1")));
   }
+}
+
+/** Writes the history of a timeline again that has vanished, in the words of PostgreSQL's promotion, and then the earlier ones. */
+export function writeHistories(dataDirectory: string, { timeline, ancestors }: History): void {
+  const file = historyPath(dataDirectory, timeline);
+  const lines = ancestors.map(
+    (each) => `${each.timeline}\t${formatLsn(each.endLsn)}\tno recovery target specified\n`,
+  );
+  if (!existsSync(file)) writeDataFile(file, lines.join("\n"));
+  completeHistories(dataDirectory);
 }
 
 function historyPath(dataDirectory: string, timeline: number): string {

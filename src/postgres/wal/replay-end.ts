@@ -133,7 +133,8 @@ function isSound(header: Buffer, ofData: number, before: WalRecord | null): bool
   return isLinked && crc32c(view, 0, CHECKSUM_AT, ofData) === view.getUint32(CHECKSUM_AT, IS_LITTLE);
 }
 
-function continues(page: DataView, leftBytes: number): boolean {
+/** Whether this page continues a record of which `leftBytes` are still to come. */
+export function continues(page: DataView, leftBytes: number): boolean {
   return (flagsOf(page) & CONTINUES) !== 0 && page.getUint32(CONTINUED_BYTES_AT, IS_LITTLE) === leftBytes;
 }
 

@@ -3,7 +3,8 @@
 import { readdir, readlink } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
-import type { Lsn, Position } from "../../base/lsn.ts";
+import { formatLsn, formatPosition, type Lsn, type Position } from "../../base/lsn.ts";
+import { messageOf } from "../../base/message-of.ts";
 import { DeadlineExceeded, within } from "../../base/within.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
 import { type ManagedSettings, receivesWal } from "../../cluster/managed-settings.ts";
@@ -11,7 +12,8 @@ import { processStat } from "../../outside/own-processes.ts";
 import { type ControlData, formOf } from "../../postgres/control-data.ts";
 import { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
 import { endOfReplay } from "../../postgres/wal/replay-end.ts";
-import { ancestorsIn } from "../../postgres/wal/timeline-history.ts";
+import { ancestorsIn, newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
+import { endTornRecord } from "../../postgres/wal/torn-record.ts";
 import { parseWalSegment } from "../../postgres/wal/wal-segments.ts";
 import type { Parts } from "../parts.ts";
 import type { RunningPostmaster } from "../postmaster.ts";
@@ -19,6 +21,7 @@ import { WORKER_TITLES } from "../process/headway-watch.ts";
 import { processTitle } from "../process/process-table.ts";
 import type { Replay, SupervisorReport } from "../socket/protocol.ts";
 import { exists } from "../status/disk-probe.ts";
+import { findObstacle } from "./find-obstacle.ts";
 import type { Look } from "./wal-reach.ts";
 
 /** Less than a member waits for a look. Reading that takes longer goes on, and the next look begins where it has ended. */
@@ -34,21 +37,56 @@ export class StandbyFiles {
   }
 
   /** What a look tells of a running standby. */
-  async look({ isStarting, endFrom }: Look): Promise<Pick<SupervisorReport, "replay" | "walEnd">> {
+  async look(asked: Look): Promise<Pick<SupervisorReport, "replay" | "walEnd" | "obstacle">> {
+    const { isStarting, endFrom, standsAt } = asked;
     const { data, postmaster, paths } = this.#parts;
     const server = postmaster.running;
-    if (server === null || (isStarting !== true && endFrom === undefined) || data.needsClone !== null)
-      return {};
+    const isAsked = isStarting === true || endFrom !== undefined || standsAt !== undefined;
+    if (server === null || !isAsked || data.needsClone !== null) return {};
     // PostgreSQL removes the label once the control file has its content.
     if (await exists(join(paths.dataDirectory, "backup_label"))) return {};
     const control = await data.readControl();
     if (control === null) return {};
+    if (standsAt !== undefined) {
+      const standby = { ...standsAt, dataDirectory: paths.dataDirectory, startedAtMs: server.startedAtMs };
+      // If the standby has changed its timeline since it was asked, its positions are of other files.
+      const obstacle = await this.#withPages(control, async (pages, timeline) =>
+        timeline === standsAt.timeline ? findObstacle(standby, pages) : null,
+      );
+      return obstacle === null ? {} : { obstacle };
+    }
     if (endFrom === undefined) {
       const replay = await this.#replay(server, control);
       return replay === null ? {} : { replay };
     }
     const walEnd = await this.#end(server, control, endFrom, isStarting === true);
     return walEnd === null ? {} : { walEnd };
+  }
+
+  /**
+   * Call it before the standby starts, or follows a new primary (`postgres/wal/torn-record.ts`). It never rejects: most standbys get on
+   * without it, and one that does not is restarted.
+   *
+   * @param fork absent: those of the newest history here that replay has not passed.
+   */
+  async endTornRecord(fork?: Position): Promise<void> {
+    const { data, postmaster, paths, log } = this.#parts;
+    const directory = join(paths.dataDirectory, "pg_wal");
+    try {
+      const control = await data.readControl();
+      if (control === null) return;
+      for (const each of fork === undefined ? forksFrom(paths.dataDirectory, control.timeline) : [fork]) {
+        const mayWrite = () => postmaster.walReceiverStatus() === null;
+        const pageLsn = await endTornRecord(directory, each, formOf(control), mayWrite);
+        if (pageLsn !== null)
+          log.info("supervisor.wal.torn-record-ended", {
+            at: formatPosition(each),
+            page: formatLsn(pageLsn),
+          });
+      }
+    } catch (error) {
+      log.warn("supervisor.wal.torn-record-left", { why: messageOf(error) });
+    }
   }
 
   /** Null: the server has ended meanwhile. */
@@ -134,6 +172,13 @@ export class StandbyFiles {
       await pages.close();
     }
   }
+}
+
+/** Where the newest history leaves `first` and each later timeline. */
+function forksFrom(dataDirectory: string, first: TimelineId): readonly Position[] {
+  return readAncestors(dataDirectory, newestHistory(dataDirectory) ?? first)
+    .filter(({ timeline }) => timeline >= first)
+    .map(({ timeline, endLsn }) => ({ timeline, lsn: endLsn }));
 }
 
 /** Where the WAL segment begins that a process has open. Null: it has none. */

@@ -3,6 +3,7 @@
 import { join } from "node:path";
 import { toolIn } from "../../cluster/backup/backup-tool.ts";
 import { NONE_ENDED } from "../../cluster/pooler/renewal.ts";
+import { writeHistories } from "../../postgres/backup/taken-timelines.ts";
 import { formOf } from "../../postgres/control-data.ts";
 import { listForks } from "../../postgres/failover/forks.ts";
 import { tryOwnTls } from "../../postgres/hba/access-trial.ts";
@@ -104,6 +105,10 @@ export const HANDLERS = {
   "release-lease": ({ fencing, leases }, { epoch }) => {
     refuseIf(refusePledged(fencing.current, epoch));
     return leases.release(epoch);
+  },
+  "write-history": ({ fencing, paths }, { epoch, timeline, ancestors }) => {
+    refuseIf(refusePledged(fencing.current, epoch));
+    writeHistories(paths.dataDirectory, { timeline, ancestors });
   },
   "hang-up": ({ task, postmaster, configuration }, { what }) =>
     what === "copy" ? task.endCopy() : postmaster.endWalReceiver(configuration.effective?.memberName ?? ""),

@@ -2,6 +2,7 @@ import type { ClusterId, Epoch, TimelineId } from "../../base/ids.ts";
 import type { Lsn, Position } from "../../base/lsn.ts";
 import type { FoundRestore } from "../../cluster/backup/restore.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
 import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
 import type { ServerPlace } from "../../cluster/managed-settings.ts";
@@ -17,6 +18,7 @@ import type {
   WalReceiver,
   WorkProgress,
 } from "../../cluster/observation.ts";
+import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 import type { GuardedStatus } from "../../cluster/roles/break-glass.ts";
 import type { Headway } from "../../cluster/status/headway.ts";
 import type { HealthNotice } from "../../cluster/status/health-notice.ts";
@@ -115,6 +117,10 @@ export interface SupervisorReport {
   readonly awaitsMoment?: true;
   /** Where a running standby's recovery would end, by its WAL files. Absent: not asked for, not known yet, or such a release. */
   readonly walEnd?: Position;
+  /** Absent: not asked for, the files show none, or a release before 0.6.0. */
+  readonly obstacle?: ReplayObstacle;
+  /** Of a running primary. Absent: nothing has vanished, or a release before 0.6.0. */
+  readonly vanishedWal?: VanishedWal;
   /** Of a standby: the disk with its WAL has no room for another segment. Absent: it has, or that is not known. */
   readonly lacksWalRoom?: true;
   /** The data directory holds a `standby.signal`: its server starts, or runs, as a standby. */

@@ -346,6 +346,11 @@ export class ModelProbePort implements ProbePort {
     });
   }
 
+  /** The model's WAL has no segments. */
+  async switchWal(deadlineMs: number): Promise<void> {
+    await this.#work(deadlineMs, () => {});
+  }
+
   /** Nobody reads from a model. */
   async freeReplay(deadlineMs: number): Promise<void> {
     await this.#work(deadlineMs, () => {});

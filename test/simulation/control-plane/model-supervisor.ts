@@ -520,6 +520,8 @@ export class ModelSupervisor {
         if (refusePledged(this.promises, action.epoch) !== null) return false;
         if (this.#lease !== null && this.#lease.epoch <= action.epoch) this.#drop();
         return true;
+      case "write-history":
+        return refusePledged(this.promises, action.epoch) === null;
       case "discard-aside":
         this.aside = null;
         return true;

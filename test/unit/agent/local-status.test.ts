@@ -46,6 +46,7 @@ function local(report: SupervisorReport | Error, probe: ProbedStatus = standby()
       freeReplay: async () => {},
       endClients: async () => {},
       checkpoint: async () => {},
+      switchWal: async () => {},
       check: async () => ({ connection: "works", write: "unknown", detail: null }),
     },
     settings: { listenAddresses: "", port: 1, socketDirectory: "" },

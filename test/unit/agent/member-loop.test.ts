@@ -119,6 +119,7 @@ class Member {
         provision: async () => {},
         freeReplay: async () => {},
         endClients: async () => {},
+        switchWal: async () => {},
         checkpoint: () => {
           const checkpoint = Promise.withResolvers<void>();
           this.checkpoints.push(checkpoint);

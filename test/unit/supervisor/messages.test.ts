@@ -54,6 +54,12 @@ const SAMPLES: readonly SupervisorRequest[] = [
   ...RECORDED,
   HANG_UP,
   { kind: "erase-secrets" },
+  {
+    kind: "write-history",
+    epoch: 2,
+    timeline: 3,
+    ancestors: [{ timeline: 1, endLsn: 4_096 }],
+  } as SupervisorRequest,
   { kind: "end-host", begin: { withinMs: 180_000, drainMs: 60_000, isFinal: true } },
   { kind: "cancel-end" },
   { kind: "follow-end", word: { step: "handing-over", awaited: "the switchover" } },

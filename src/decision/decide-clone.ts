@@ -1,0 +1,53 @@
+import { isNamedByReign, memberById, type Reign } from "../cluster/state.ts";
+import { reignOf } from "./desired-settings.ts";
+import { forkToKeep, keepData } from "./failover/data-gate.ts";
+import type { MemberView } from "./member-view.ts";
+import { type Action, type Plan, wait } from "./plan.ts";
+import { planClone } from "./replication/clone-from-backup.ts";
+import { chooseCloneSource } from "./replication/clone-source.ts";
+import { mayCopyFeeder, seenSource } from "./site/follow-source.ts";
+import { forkCare } from "./site/keep-followed-data.ts";
+
+/** Clones from the primary, or waits until it is ready. */
+export function decideClone(view: MemberView, why: string | null): Plan {
+  const { reign } = view.state;
+  if (reign === null || reign.fence !== null) return wait("waiting-for-initialization");
+  const kept = why === null ? null : keepData(view, reign, why);
+  if (kept !== null) return kept;
+  if (view.isDiskFull) return wait("disk-full", "there is not enough space for a clone");
+  if (!isPrimaryReady(view, reign) || !mayCopyFeeder(view)) return wait("waiting-for-primary");
+  // A power cut may have undone the last steps of this member's state, such as that it has data, whose volume is only late.
+  if (view.isUnproven === true) return wait("meeting-others", null, "soon");
+  const source = chooseCloneSource(view, reign);
+  if ("actions" in source) return source;
+  // The supervisor expects one line, but the message of PostgreSQL's programs may have several.
+  const replace = why === null ? null : why.trim().replace(/\s*[\n\r\0]+\s*/g, "; ");
+  const { cloneRateMax: rateMax } = view.state.spec.replication ?? {};
+  const fork = forkToKeep(view, reign);
+  const formerDataId = memberById(view.state, view.selfId)?.noted?.dataId;
+  const clone: Action = {
+    kind: "clone",
+    clusterId: view.state.clusterId,
+    ...reignOf(reign),
+    source,
+    replace,
+    ...(rateMax === undefined ? {} : { rateMax }),
+    ...(replace === null || isNamedByReign(view.state, view.selfId) ? {} : { mayRemoveFirst: true }),
+    ...(fork === null ? {} : { fork, ...forkCare(view, reign) }),
+    ...(formerDataId === undefined ? {} : { formerDataId }),
+  };
+  return planClone(view, reign, clone);
+}
+
+/**
+ * The primary runs, and has everything that a clone or a rewind needs: the roles, and a checkpoint on its own
+ * timeline.
+ */
+export function isPrimaryReady(view: MemberView, reign: Reign): boolean {
+  if (view.state.following != null) return seenSource(view)?.hasCheckpointed === true;
+  const primary = view.primary?.status.postgres;
+  if (primary?.kind !== "primary" || reign.lineage === null) return false;
+  const isOfThisReign = view.primary?.status.promises.walEpoch === reign.epoch;
+  const hasCheckpointed = primary.checkpointTimeline === reign.lineage.timeline;
+  return isOfThisReign && primary.isProvisioned && hasCheckpointed;
+}

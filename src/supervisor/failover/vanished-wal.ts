@@ -1,0 +1,123 @@
+/**
+ * Notices files that have vanished from the `pg_wal` of a running primary, as when somebody deletes them to free the disk. PostgreSQL runs on
+ * with all its rows, but could not recover from a crash, and silently makes a deleted segment anew, with zeros in place of its WAL.
+ */
+import { closeSync, readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { FIRST_TIMELINE, type TimelineId } from "../../base/ids.ts";
+import type { Position } from "../../base/lsn.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { historyFileName } from "../../cluster/backup/archive.ts";
+import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
+import { stampOf } from "../../disk/file-stamp.ts";
+import { formOf, latestRedo } from "../../postgres/control-data.ts";
+import { isStandby } from "../../postgres/data-directory.ts";
+import { ancestorsIn } from "../../postgres/wal/timeline-history.ts";
+import { hasPageAt, openIfThere, segmentName, type WalForm } from "../../postgres/wal/wal-segments.ts";
+import type { Parts } from "../parts.ts";
+import type { SupervisorReport } from "../socket/protocol.ts";
+
+/** A busy primary changes the directory all the time. */
+const LIST_EVERY_MS = 500;
+
+/** What the last listing has shown of one server. */
+interface Listing {
+  readonly pid: number;
+  readonly atMs: number;
+  readonly stamp: string;
+  /** The segments from that of the redo point on, which PostgreSQL neither removes nor renames. Each name has the identity of its file. */
+  readonly segments: ReadonlyMap<string, string>;
+  /** The segment of the redo point at the time when one of them vanished. A checkpoint in a later segment needs none of them. */
+  readonly vanishedAt: string | null;
+  readonly vanished: VanishedWal | null;
+}
+
+/** It lists the directory only after that or the control file has changed. */
+export class VanishedWalWatch {
+  readonly #parts: Parts;
+  readonly #walDirectory: string;
+  #last: Listing | null = null;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.#walDirectory = join(parts.paths.dataDirectory, "pg_wal");
+  }
+
+  /** What a look tells of a running primary. It never rejects: a directory that cannot be read is no evidence. */
+  async look(): Promise<Pick<SupervisorReport, "vanishedWal">> {
+    try {
+      const vanishedWal = await this.#look();
+      return vanishedWal === null ? {} : { vanishedWal };
+    } catch (error) {
+      this.#parts.log.warn("supervisor.wal.not-watched", { why: messageOf(error) });
+      return {};
+    }
+  }
+
+  async #look(): Promise<VanishedWal | null> {
+    const { postmaster, paths, data, clock, log } = this.#parts;
+    const pid = postmaster.running?.pid;
+    const control = pid === undefined || isStandby(paths.dataDirectory) ? null : await data.readControl();
+    if (pid === undefined || control === null) return null;
+    const last = this.#last?.pid === pid ? this.#last : null;
+    const isSound = last !== null && last.vanished === null;
+    if (isSound && clock.nowMs() - last.atMs < LIST_EVERY_MS) return null;
+    const stamp = stampOf([this.#walDirectory, join(paths.dataDirectory, "global", "pg_control")]);
+    if (last?.stamp === stamp) return last.vanished;
+    this.#last = { pid, atMs: clock.nowMs(), stamp, ...this.#list(last, formOf(control)) };
+    const { vanished } = this.#last;
+    if (vanished !== null && vanished !== last?.vanished) log.warn("supervisor.wal.vanished", { vanished });
+    return vanished;
+  }
+
+  #list(last: Listing | null, form: WalForm): Pick<Listing, "segments" | "vanishedAt" | "vanished"> {
+    const { paths, data } = this.#parts;
+    const undecided = { segments: last?.segments ?? new Map(), vanishedAt: null, vanished: null };
+    const redo = latestRedo(paths.dataDirectory);
+    // After a promotion PostgreSQL removes files of the old timeline, on which the redo point stays until the first checkpoint.
+    if ((data.history(redo.timeline).ancestorsOf ?? 0) > redo.timeline) return undecided;
+    const redoName = segmentName(redo.timeline, redo.lsn, form.segmentBytes);
+    const names = readdirSync(this.#walDirectory);
+    const segments = new Map(
+      names.filter((name) => isSegmentFrom(name, redoName)).map((name) => [name, this.#identityOf(name)]),
+    );
+    const isAnyGone =
+      last?.vanishedAt === redoName ||
+      !this.#hasWalAt(redo, form) ||
+      [...(last?.segments ?? [])].some(([name, file]) => name >= redoName && segments.get(name) !== file);
+    // A checkpoint that has ended meanwhile removes the files before its own redo point.
+    if (latestRedo(paths.dataDirectory).lsn !== redo.lsn) return undecided;
+    if (isAnyGone) return { segments, vanishedAt: redoName, vanished: "segments" };
+    const lacksHistory = this.#lacksHistory(redo.timeline, new Set(names));
+    return { segments, vanishedAt: null, vanished: lacksHistory ? "history" : null };
+  }
+
+  /** A file system may give a new file the inode of a deleted one. */
+  #identityOf(name: string): string {
+    const stat = statSync(join(this.#walDirectory, name), { throwIfNoEntry: false });
+    return `${stat?.ino} ${stat?.birthtimeMs}`;
+  }
+
+  /** This test needs no earlier listing, so it also finds what vanished while no supervisor ran. */
+  #hasWalAt({ timeline, lsn }: Position, form: WalForm): boolean {
+    const file = openIfThere(join(this.#walDirectory, segmentName(timeline, lsn, form.segmentBytes)));
+    if (file === null) return false;
+    try {
+      return hasPageAt(file, 0, lsn - (lsn % form.segmentBytes));
+    } finally {
+      closeSync(file);
+    }
+  }
+
+  /** A standby asks for the history of each timeline after its own. The oldest ancestor needs none. */
+  #lacksHistory(timeline: TimelineId, names: ReadonlySet<string>): boolean {
+    if (timeline === FIRST_TIMELINE) return false;
+    const ancestors = ancestorsIn(this.#walDirectory, timeline).slice(1);
+    return [{ timeline }, ...ancestors].some((each) => !names.has(historyFileName(each.timeline)));
+  }
+}
+
+/** The names of one timeline's segments sort as their positions do. */
+function isSegmentFrom(name: string, firstName: string): boolean {
+  return name.length === firstName.length && name.startsWith(firstName.slice(0, 8)) && name >= firstName;
+}
