@@ -58,7 +58,7 @@ const SAMPLES: readonly SupervisorRequest[] = [
     kind: "write-history",
     epoch: 2,
     timeline: 3,
-    ancestors: [{ timeline: 1, endLsn: 4_096 }],
+    ancestors: [],
   } as SupervisorRequest,
   { kind: "end-host", begin: { withinMs: 180_000, drainMs: 60_000, isFinal: true } },
   { kind: "cancel-end" },
