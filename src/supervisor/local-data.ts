@@ -353,7 +353,7 @@ export class LocalData {
     const control = await this.readControl();
     if (control === null) return;
     const isStopped = this.#options.postmaster.running === null;
-    const completed = completeBegunSegments(
+    const completed = await completeBegunSegments(
       join(this.#paths.dataDirectory, "pg_wal"),
       formOf(control),
       isStopped,

@@ -1,8 +1,13 @@
 /** WAL files from the archive: which ones a standby needs, and whether a file is one of them. */
 import { closeSync, readSync, statSync } from "node:fs";
+import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import { readHead } from "../../disk/read-part.ts";
+import { RecoveryPages } from "../wal/recovery-pages.ts";
+import { firstRecordFrom, readChain } from "../wal/replay-end.ts";
+import { isUnwritten } from "../wal/wal-pages.ts";
 import { endsWithSwitch } from "../wal/wal-records.ts";
 import { hasPageAt, openIfThere, segmentName, type WalForm, type WalSegment } from "../wal/wal-segments.ts";
 
@@ -84,4 +89,26 @@ function isContinued(present: number, fetched: number, startLsn: Lsn, form: WalF
     if (!one.equals(other)) return false;
   }
   return true;
+}
+
+/** Whether a segment's file in `directory` has every whole record of the file in `ownDirectory` that it is about to replace. */
+export async function hasAllRecordsOf(
+  directory: string,
+  ownDirectory: string,
+  segment: WalSegment,
+  form: WalForm,
+): Promise<boolean> {
+  const { name, timeline, startLsn } = segment;
+  if (isUnwritten(ownDirectory, segment, form)) return true;
+  const pages = new RecoveryPages(ownDirectory, { timeline, ancestors: [] }, form);
+  try {
+    const nextLsn = startLsn + form.segmentBytes;
+    const first = await firstRecordFrom(pages, startLsn);
+    const endLsn = first === null ? null : await readChain(pages, first, ({ end }) => end < nextLsn);
+    if (endLsn === null) return true;
+    const headIn = (each: string) => readHead(join(each, name), Math.min(endLsn, nextLsn) - startLsn);
+    return Bun.deepEquals(await headIn(directory), await headIn(ownDirectory));
+  } finally {
+    await pages.close();
+  }
 }

@@ -12,6 +12,8 @@ import { closeSync, fsyncSync, readdirSync, readFileSync, readSync, writeSync } 
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import { LSN_ZERO, type Lsn } from "../../base/lsn.ts";
+import { type History, RecoveryPages } from "../wal/recovery-pages.ts";
+import { firstRecordFrom, readChain, recordBefore } from "../wal/replay-end.ts";
 import { parseTimelineHistory } from "../wal/timeline-history.ts";
 import { hasPageAt, openIfThere, segmentName, type WalForm } from "../wal/wal-segments.ts";
 
@@ -22,11 +24,11 @@ import { hasPageAt, openIfThere, segmentName, type WalForm } from "../wal/wal-se
  *   end is enough, because WAL arrives in order.
  * @returns the names of completed segments: usually none.
  */
-export function completeBegunSegments(
+export async function completeBegunSegments(
   walDirectory: string,
   form: WalForm,
   isStopped: boolean,
-): readonly string[] {
+): Promise<readonly string[]> {
   const names = new Set(readdirSync(walDirectory));
   const completed: string[] = [];
   // History files are never removed, and there is one per failover. Only timelines with a segment here matter.
@@ -39,58 +41,89 @@ export function completeBegunSegments(
     const beganAt = ancestors.at(-1)?.endLsn ?? LSN_ZERO;
     const startLsn = (beganAt - (beganAt % form.segmentBytes)) as Lsn;
     const nameOf = (timeline: TimelineId) => segmentName(timeline, startLsn, form.segmentBytes);
-    const own = nameOf(Number.parseInt(digits, 16) as TimelineId);
+    const own = { timeline: Number.parseInt(digits, 16) as TimelineId, ancestors };
     // If nothing was written on a timeline, a server that skipped it has no file of it.
-    const parent = ancestors.findLast(
+    const left = ancestors.findLast(
       ({ timeline, endLsn }) => endLsn > startLsn && endLsn <= beganAt && names.has(nameOf(timeline)),
     );
-    if (parent === undefined || !names.has(own)) continue;
-    const paths = { own: join(walDirectory, own), parent: join(walDirectory, nameOf(parent.timeline)) };
-    if (complete(paths, startLsn, parent.endLsn, form, isStopped)) completed.push(own);
+    if (left === undefined || !names.has(nameOf(own.timeline))) continue;
+    const parent = { timeline: left.timeline, ancestors: ancestors.slice(0, ancestors.indexOf(left)) };
+    const segment = { walDirectory, form, startLsn, forkLsn: left.endLsn, own, parent };
+    if (await complete(segment, isStopped)) completed.push(nameOf(own.timeline));
   }
   return completed;
 }
 
 const SEGMENT = /^([0-9A-F]{8})[0-9A-F]{16}$/;
 
-interface Paths {
-  readonly own: string;
-  readonly parent: string;
+interface BegunSegment {
+  readonly walDirectory: string;
+  readonly form: WalForm;
+  readonly startLsn: Lsn;
+  /** Up to here the two files should be the same. */
+  readonly forkLsn: Lsn;
+  readonly own: History;
+  readonly parent: History;
 }
 
-function complete(paths: Paths, startLsn: Lsn, endLsn: Lsn, form: WalForm, isStopped: boolean): boolean {
-  const length = endLsn - startLsn;
-  const lastPageAt = length - 1 - ((length - 1) % form.pageBytes);
-  const own = openIfThere(paths.own, "r+");
-  const parent = openIfThere(paths.parent);
+/**
+ * Either file may be the shorter one: the new one can come whole from the archive, while the parent's ends early, in zeros or in what a
+ * recycled file held. So only the parent's whole records are copied, and only to where the new file's whole records have ended.
+ */
+async function complete(segment: BegunSegment, isStopped: boolean): Promise<boolean> {
+  const { walDirectory, form, startLsn, forkLsn } = segment;
+  const pathOf = ({ timeline }: History) =>
+    join(walDirectory, segmentName(timeline, startLsn, form.segmentBytes));
+  const pageOf = (at: number) => at - (at % form.pageBytes);
+  const length = forkLsn - startLsn;
+  const lastPageAt = pageOf(length - 1);
+  const own = openIfThere(pathOf(segment.own), "r+");
+  const parent = openIfThere(pathOf(segment.parent));
   try {
     if (own === null || parent === null) return false;
-    if (isSame(own, parent, isStopped ? 0 : lastPageAt, length)) return false;
+    if (!isStopped && firstDifference(own, parent, lastPageAt, length) === null) return false;
+    const differsAt = firstDifference(own, parent, 0, length);
+    if (differsAt === null) return false;
     for (let at = 0; at < length; at += form.pageBytes) if (!hasPageAt(parent, at, startLsn)) return false;
-    if (endsEarlier(readPart(parent, lastPageAt, length), readPart(own, lastPageAt, length))) return false;
+    const from = await endOfRecords(segment, segment.own, pageOf(differsAt));
+    const to = await endOfRecords(segment, segment.parent, lastPageAt);
+    if (from >= to) return false;
     // The end is written last, so that an interrupted copy is noticed and repeated.
-    copy(parent, own, 0, lastPageAt);
-    copy(parent, own, lastPageAt, length);
+    copy(parent, own, from, Math.min(lastPageAt, to));
+    copy(parent, own, Math.max(from, lastPageAt), to);
     return true;
   } finally {
     for (const file of [own, parent]) if (file !== null) closeSync(file);
   }
 }
 
-/** The parent's file may be the last one of a base backup: it ends with zeros, in the page that the other file has whole. */
-function endsEarlier(parent: Buffer, own: Buffer): boolean {
-  const end = parent.findLastIndex((byte) => byte !== 0) + 1;
-  return own.subarray(0, end).equals(parent.subarray(0, end)) && !own.equals(parent);
+/** How far a timeline's file has whole records, judged from the page at `pageAt` on. The offset lies between that page and the fork. */
+async function endOfRecords(segment: BegunSegment, history: History, pageAt: number): Promise<number> {
+  const { walDirectory, form, startLsn, forkLsn } = segment;
+  const pages = new RecoveryPages(walDirectory, history, form);
+  try {
+    const pageLsn = startLsn + pageAt;
+    const first = (await recordBefore(pages, pageLsn)) ?? (await firstRecordFrom(pages, pageLsn));
+    if (first === null) return pageAt;
+    const endLsn = (await readChain(pages, first, ({ end }) => end < forkLsn)) ?? first;
+    return Math.max(pageLsn, Math.min(endLsn, forkLsn)) - startLsn;
+  } finally {
+    await pages.close();
+  }
 }
 
 const CHUNK_BYTES = 2 ** 20;
 
-function isSame(a: number, b: number, from: number, to: number): boolean {
+/** The offset of the first byte in which two files differ. Null: they are the same. */
+function firstDifference(a: number, b: number, from: number, to: number): number | null {
   for (let at = from; at < to; at += CHUNK_BYTES) {
     const end = Math.min(at + CHUNK_BYTES, to);
-    if (!readPart(a, at, end).equals(readPart(b, at, end))) return false;
+    const [one, other] = [readPart(a, at, end), readPart(b, at, end)];
+    if (one.equals(other)) continue;
+    const index = one.findIndex((byte, each) => byte !== other[each]);
+    return at + (index === -1 ? one.length : index);
   }
-  return true;
+  return null;
 }
 
 /** Durably. */

@@ -53,6 +53,18 @@ export async function firstRecordFrom(pages: RecoveryPages, fromLsn: number): Pr
   }
 }
 
+/** Where the first record begins on the last page before `pageLsn` on which one begins. Null: the files do not reach back so far. */
+export async function recordBefore(pages: RecoveryPages, pageLsn: number): Promise<Lsn | null> {
+  const { pageBytes } = pages.form;
+  for (let earlierLsn = pageLsn - pageBytes; earlierLsn >= 0; earlierLsn -= pageBytes) {
+    const page = await pages.at(earlierLsn);
+    if (page === null) return null;
+    const start = afterContinued(page, earlierLsn, pages);
+    if (start < earlierLsn + pageBytes) return start as Lsn;
+  }
+  return null;
+}
+
 /** Beyond the page, if a record of an earlier one fills it. */
 function afterContinued(page: DataView, pageLsn: number, { form }: RecoveryPages): number {
   const continued = flagsOf(page) & CONTINUES ? page.getUint32(CONTINUED_BYTES_AT, IS_LITTLE) : 0;

@@ -13,10 +13,10 @@ import { syncDirectory, syncPath } from "../../disk/durable-file.ts";
 import { bytesIn, freeBytesIn } from "../../disk/room.ts";
 import type { JobProgram } from "../../outside/program.ts";
 import { setArchiveMark } from "../../postgres/backup/archive-status.ts";
-import { segmentsBetween, whyNotSegment } from "../../postgres/backup/archived-wal.ts";
+import { hasAllRecordsOf, segmentsBetween, whyNotSegment } from "../../postgres/backup/archived-wal.ts";
 import { fetchFromArchive } from "../../postgres/backup/fetch-from-archive.ts";
-import type { ControlData } from "../../postgres/control-data.ts";
-import { parseWalSegment, type WalSegment } from "../../postgres/wal/wal-segments.ts";
+import { type ControlData, formOf } from "../../postgres/control-data.ts";
+import { parseWalSegment, type WalForm, type WalSegment } from "../../postgres/wal/wal-segments.ts";
 import { refusePledged } from "../failover/fencing-state.ts";
 import type { Parts } from "../parts.ts";
 import { RequestRefused, refuseIf, unavailable } from "../socket/refused.ts";
@@ -59,8 +59,9 @@ export class Fetching {
       }
       syncDirectory(this.#place);
       await endStandby();
-      data.requireStopped();
+      for (const segment of segments) await this.#requireNothingLost(segment, formOf(control));
       // From here on nothing comes in between.
+      data.requireStopped();
       refuseIf(refusePledged(fencing.current, request.epoch));
       for (const { name } of segments) {
         setArchiveMark(this.#walDirectory, name, "done");
@@ -103,7 +104,7 @@ export class Fetching {
       isSequential: true,
     });
     if (signal.aborted) throw new RequestRefused("pledged", "it was cancelled");
-    const form = { segmentBytes: control.walSegmentBytes, pageBytes: control.walPageBytes };
+    const form = formOf(control);
     const own = this.#ownOf(startLsn, form.segmentBytes);
     const why =
       isFetched && existsSync(file)
@@ -111,6 +112,12 @@ export class Fetching {
         : "the archive does not give it";
     if (why !== null) throw new RequestRefused("program-failed", `${wal}: ${why}`);
     await syncPath(file);
+  }
+
+  /** The standby has stopped, so its last page is final. @throws {RequestRefused} if the fetched file would replace records that it lacks. */
+  async #requireNothingLost(segment: WalSegment, form: WalForm): Promise<void> {
+    if (await hasAllRecordsOf(this.#place, this.#walDirectory, segment, form)) return;
+    throw new RequestRefused("program-failed", `${segment.name}: it lacks records that this member has`);
   }
 
   /** The newest file here with the same part of the WAL. */

@@ -1,10 +1,15 @@
 /** WAL files from the archive: their names, and what tells another file from the wanted one. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { segmentsBetween, whyNotSegment } from "../../../src/postgres/backup/archived-wal.ts";
+import { basename, join } from "node:path";
+import {
+  hasAllRecordsOf,
+  segmentsBetween,
+  whyNotSegment,
+} from "../../../src/postgres/backup/archived-wal.ts";
 import { lsn, SYSTEM, timeline } from "../../support/situation.ts";
+import { WalStream } from "../../support/wal-stream.ts";
 
 const FORM = { segmentBytes: 4 * 8192, pageBytes: 8192 };
 const SEGMENT = FORM.segmentBytes;
@@ -78,5 +83,23 @@ describe("a file from the archive", () => {
     expect(why({}, { pages: 3, fill: 8 })).toContain("other WAL than this member has");
     writeFileSync(join(directory, "short"), "");
     expect(whyNotSegment(join(directory, "short"), segment, SYSTEM, null, FORM)).toContain("bytes");
+  });
+
+  test("replaces this member's file only if it has all of its records, also those of the last page", async () => {
+    const [ours, theirs] = [new WalStream(FORM, 2), new WalStream(FORM, 2)];
+    const sharedLsn = ours.growTo(10_000);
+    const ownLsn = ours.growTo(10_500);
+    theirs.growTo(sharedLsn);
+    theirs.growTo(SEGMENT, 104, 0xbb);
+    const fetched = join(directory, "fetched");
+    mkdirSync(fetched);
+    const name = basename(theirs.writeSegment(fetched, 1, 0, SEGMENT));
+    const mayReplace = () =>
+      hasAllRecordsOf(fetched, directory, { name, timeline: timeline(1), startLsn: lsn(0) }, FORM);
+    expect(await mayReplace()).toBe(true);
+    ours.writeSegment(directory, 1, 0, sharedLsn);
+    expect(await mayReplace()).toBe(true);
+    ours.writeSegment(directory, 1, 0, ownLsn);
+    expect(await mayReplace()).toBe(false);
   });
 });
