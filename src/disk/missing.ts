@@ -1,4 +1,10 @@
 /** Files that may be gone at any moment: to ask first whether one exists would prove nothing. */
+import { statSync } from "node:fs";
+
+/** Unlike `existsSync`, it does not take a file that cannot be looked at for a missing one. @throws errors of the file system. */
+export function isPresent(path: string): boolean {
+  return unlessMissingSync(() => statSync(path)) !== null;
+}
 
 /** Whether the error says that there is no such file. */
 export function isMissing(error: unknown): boolean {

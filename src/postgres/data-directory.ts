@@ -4,6 +4,7 @@ import { type ClusterId, parseClusterId } from "../base/ids.ts";
 import { parseJson } from "../base/nesting.ts";
 import type { Marker } from "../cluster/failover/noted-data.ts";
 import { removeDurably } from "../disk/durable-file.ts";
+import { unlessMissingSync } from "../disk/missing.ts";
 import { isMountPoint } from "../disk/mount-point.ts";
 import { type DirectoryId, directoryId } from "../outside/own-processes.ts";
 import { MARKER } from "./data-conventions.ts";
@@ -125,11 +126,20 @@ function readIfAllowed(read: () => string): string | null {
   }
 }
 
-/** Null: there is none. */
+/** Null: there is none, or it cannot be read. The caller reports that, and nothing touches the directory. */
 export function readMarker(dataDirectory: string): Marker | null {
+  return parseMarker(readIfAllowed(() => readFileSync(join(dataDirectory, MARKER), "utf8")));
+}
+
+/** For a verdict on the data, which must not rest on a file that cannot be read. Null: there is none. @throws errors of the file system. */
+export function readMarkerOrThrow(dataDirectory: string): Marker | null {
+  return parseMarker(unlessMissingSync(() => readFileSync(join(dataDirectory, MARKER), "utf8")));
+}
+
+function parseMarker(text: string | null): Marker | null {
+  if (text === null) return null;
   try {
-    const marker = parseJson(readFileSync(join(dataDirectory, MARKER), "utf8"));
-    const { clusterId, dataId, foundBy } = marker as Readonly<Record<string, unknown>>;
+    const { clusterId, dataId, foundBy } = parseJson(text) as Readonly<Record<string, unknown>>;
     const parsed = typeof clusterId === "string" ? parseClusterId(clusterId) : null;
     if (parsed?.ok !== true) return null;
     return {
@@ -138,7 +148,7 @@ export function readMarker(dataDirectory: string): Marker | null {
       ...(typeof foundBy === "string" ? { foundBy } : {}),
     };
   } catch {
-    // An unreadable marker counts as a missing one: the caller reports it, and nothing touches the directory.
+    // A damaged marker counts as a missing one.
     return null;
   }
 }

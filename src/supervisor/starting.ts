@@ -1,6 +1,10 @@
 import type { Result } from "../base/result.ts";
+import type { JobProgram } from "../outside/program.ts";
+import { ensureStandbySignal, removeStandbySignal } from "../postgres/data-directory.ts";
+import { runScratch } from "../postgres/scratch-server.ts";
 import type { Parts } from "./parts.ts";
 import type { StartFailure } from "./postmaster.ts";
+import { RequestRefused } from "./socket/refused.ts";
 
 export interface StartCommands {
   readonly command: readonly string[];
@@ -29,6 +33,26 @@ export class Starting {
   /** A server has ended. Its start says nothing about the next one. */
   forget(): void {
     this.#problem = null;
+  }
+
+  /**
+   * `pg_resetwal` leaves `wal_level = minimal` in the control file, with which no standby starts. A single-user server writes the configured
+   * level there, so that an operator can read the data, and adopt it.
+   *
+   * @throws {RequestRefused} if that server fails.
+   */
+  async openAfterReset(program: JobProgram): Promise<void> {
+    const { data, configuration, installation, paths } = this.#parts;
+    const control = await data.readControl();
+    if (control?.isMinimal !== true || control.state !== "shut down" || data.isRunning) return;
+    const { dataDirectory } = paths;
+    const { binDirectory } = installation;
+    const scratch = { binDirectory, dataDirectory, commandLine: configuration.commandLine(), settings: {} };
+    removeStandbySignal(dataDirectory);
+    const run = await runScratch({ ...scratch, ...program }, "SELECT");
+    ensureStandbySignal(dataDirectory);
+    data.forgetControl();
+    if (!run.ok) throw new RequestRefused("program-failed", run.error.message);
   }
 
   async start(

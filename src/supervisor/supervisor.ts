@@ -211,6 +211,7 @@ export class Supervisor {
       ...parts,
       isChanging: () => this.#task.work !== null || this.#upgrading.lent !== null,
       isFollowing: () => this.#isFollowing,
+      isAlone: () => this.#configuration.effective?.memberIds?.length === 1,
       hasStranger: () => this.#postmaster.strangerPid !== null,
       isRunning: () => this.#postmaster.running !== null,
       remainsStandby: () => {
@@ -509,8 +510,10 @@ export class Supervisor {
     if (!this.#data.isRunning) await this.#standby.endTornRecord();
     const commandOf = async () => [...(await startCommand(this.#answering, needed)), ...stop];
     this.#task.begin("start", "starting");
-    await this.#task.run(null, async () => {
+    await this.#task.run(null, async (program) => {
       const isWanted = () => this.#task.stopCount === stopCountWhenAsked;
+      // Data that counts in a failover must not start after a reset: it would seem to have the most WAL.
+      if (this.#restoring.isUnadopted) await this.#starting.openAfterReset(program);
       this.#postmaster.adopt();
       const wasRunning = this.#postmaster.running !== null;
       const started = await this.#starting.start(
@@ -557,7 +560,7 @@ export class Supervisor {
     this.#options.onEvent({ kind: "postmaster-exited", code, signal, ...phase });
     this.#options.log.info("supervisor.postmaster.exited", { code, signal, wasStopped });
     // A failover waits for the member's next look, which needs both.
-    void Promise.allSettled([this.#data.readControl(), this.#watch.look()]);
+    void Promise.allSettled([this.#data.readControl(), this.#watch.lookAfterEnd()]);
   }
 
   #lookSince(since: number): Promise<Answered<"look">> {

@@ -25,6 +25,8 @@ interface DataTrace {
   readonly newestTimeline: TimelineId;
   /** Its server is a primary, or ended as one. */
   readonly isPrimary: boolean;
+  /** The id and the start time in `postmaster.pid`, which a crash leaves behind. Absent: there is no such file. */
+  readonly server?: string;
 }
 
 /** A page of the WAL, and what it holds. Once the next page is written it never changes. */
@@ -48,6 +50,8 @@ export interface NotedData extends DataTrace {
   readonly tail?: WalTail;
   /** A recovery has written into its tablespaces while it was away. */
   readonly isOverwritten?: true;
+  /** The data had the file that `pg_resetwal` removes. Absent: no other member has data to protect, or an older release has noted it. */
+  readonly hasSentinel?: true;
 }
 
 export interface FoundData extends DataTrace {
@@ -64,6 +68,8 @@ export interface FoundData extends DataTrace {
   readonly pages: readonly WalPage[];
   /** The same for the tail. Absent: none was noted. */
   readonly tails?: readonly WalPage[];
+  /** The file that `pg_resetwal` removes was noted, and is gone. Absent: it is there, or was not noted. */
+  readonly lacksSentinel?: true;
 }
 
 export interface OtherData {
@@ -89,6 +95,7 @@ export function whyOther(noted: NotedData | null, found: FoundData, dataId?: str
     const { checkpoint, page, tail } = noted;
     if (!contains(found, noted))
       return lasting(`it lacks WAL up to ${formatPosition(checkpoint)}, which this member had`);
+    if (isReset(noted, found)) return lasting("its WAL was reset or replaced, as by pg_resetwal");
     const isSamePrimary = noted.isPrimary && found.newestTimeline === noted.newestTimeline;
     // The control file of a backup is that of the server it was made from.
     if (found.isPrimary && !found.isBackup && !isSamePrimary)
@@ -110,12 +117,25 @@ export function whyOther(noted: NotedData | null, found: FoundData, dataId?: str
   return isAnother && !isNewerCopy ? lasting("it is another directory than this member had") : null;
 }
 
+/**
+ * The missing sentinel alone proves nothing: people delete files in `pg_wal`, and a base backup has none. A reset also removes all WAL and
+ * moves the checkpoint ahead on its timeline, and `pg_resetwal` refuses to run while the noted server's `postmaster.pid` is there.
+ */
+function isReset(noted: NotedData, found: FoundData): boolean {
+  if (found.lacksSentinel !== true || found.isBackup || found.pages.length > 0) return false;
+  const isSameServer = found.server !== undefined && found.server === noted.server;
+  const isAhead = found.checkpoint.lsn > noted.checkpoint.lsn && found.newestTimeline <= noted.newestTimeline;
+  return isAhead && !isSameServer;
+}
+
 function contains(
   { checkpoint, beganAt, ancestors }: FoundData,
   { checkpoint: { timeline, lsn }, beganAt: notedAt }: NotedData,
 ): boolean {
   if (checkpoint.timeline === timeline)
     return checkpoint.lsn >= lsn && (beganAt === null || notedAt === null || beganAt === notedAt);
+  // Somebody may have deleted the history file. Without it only the positions can be compared.
+  if (checkpoint.timeline > timeline && ancestors.length === 0) return checkpoint.lsn >= lsn;
   const left = ancestors.find((ancestor) => ancestor.timeline === timeline);
   return left !== undefined && left.endLsn >= lsn;
 }

@@ -350,7 +350,7 @@ export const STATUS_WARNINGS = {
     "Archive with `guacamole backup set --archive-dir`. Or set `wal-dir` under `[backup]` of `guacamole.toml` on each host, and restart guacamole there.",
   ),
   "restored-by-hand": warning(
-    "A member's data directory was replaced manually with other data. Its PostgreSQL stays stopped.",
+    "A member's data directory was replaced manually, or its WAL was reset. PostgreSQL runs read-only on that data, if it can.",
     "`guacamole member reinit NAME` discards that data. `guacamole restore adopt NAME` switches the cluster to it, which loses everything written since.",
   ),
   "delayed-data-kept": warning(

@@ -2,12 +2,14 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TimelineId } from "../../base/ids.ts";
 import type { FoundData, NotedData, WalPage } from "../../cluster/failover/noted-data.ts";
+import { isPresent, unlessMissingSync } from "../../disk/missing.ts";
 import { formOf } from "../control-data.ts";
 import { readOwnControl } from "../control-file.ts";
-import { isToRecover, readMarker } from "../data-directory.ts";
+import { isToRecover, readMarkerOrThrow } from "../data-directory.ts";
 import { newestHistory, readAncestors } from "../wal/timeline-history.ts";
 import { newestWalPage, nextWalFiles, walPagesAt } from "../wal/wal-pages.ts";
 import type { WalForm } from "../wal/wal-segments.ts";
+import { hasResetSentinel } from "./reset-sentinel.ts";
 
 /** Of a server that accepts writes, or ended while it did. A crashed one that starts as a standby has another state soon. */
 const PRIMARY_STATES: ReadonlySet<string> = new Set(["in production", "shutting down", "shut down"]);
@@ -19,6 +21,8 @@ export interface ReadTrace {
   /** Nothing is added to the WAL without a change of one of these. */
   readonly growing: readonly string[];
   readonly form: WalForm;
+  /** As in `ControlData`. */
+  readonly isMinimal: boolean;
 }
 
 /**
@@ -38,11 +42,12 @@ export function checkpointKey(dataDirectory: string): string {
  * Otherwise a clone that starts could show its source's checkpoint, from which it goes back, without the label that says so.
  *
  * @param noted whose WAL is looked for. Null: nothing was noted.
+ * @throws errors of the file system: what cannot be read is no evidence.
  */
 export async function readDataTrace(
   binDirectory: string,
   dataDirectory: string,
-  noted: Pick<NotedData, "page" | "tail"> | null = null,
+  noted: Pick<NotedData, "page" | "tail" | "hasSentinel"> | null = null,
 ): Promise<ReadTrace | null> {
   const before = controlBytes(dataDirectory);
   const control = await readOwnControl(binDirectory, dataDirectory);
@@ -52,7 +57,9 @@ export async function readDataTrace(
   const form = formOf(control.value);
   const ancestors = readAncestors(dataDirectory, checkpointTimeline);
   const { page = null, tail } = noted ?? {};
-  const found = {
+  const server = serverOf(dataDirectory);
+  const lacksSentinel = noted?.hasSentinel === true && !hasResetSentinel(dataDirectory);
+  const found: FoundData = {
     systemIdentifier,
     checkpoint: { timeline: checkpointTimeline, lsn: checkpointLsn },
     beganAt: ancestors.at(-1)?.endLsn ?? null,
@@ -60,17 +67,26 @@ export async function readDataTrace(
     redoLsn,
     newestTimeline: Math.max(timeline, newestHistory(dataDirectory) ?? 0) as TimelineId,
     isPrimary: PRIMARY_STATES.has(state),
-    isBackup: existsSync(join(dataDirectory, "backup_label")),
+    isBackup: isPresent(join(dataDirectory, "backup_label")),
     isToRecover: isToRecover(dataDirectory),
-    marker: readMarker(dataDirectory),
+    marker: readMarkerOrThrow(dataDirectory),
     pages: page === null ? [] : walPagesAt(walDirectory, page.lsn, form),
     ...(tail && { tails: walPagesAt(walDirectory, tail.lsn, form, tail.bytes) }),
+    ...(server !== null && { server }),
+    ...(lacksSentinel && { lacksSentinel }),
   };
   const newest = newestWalPage(walDirectory, form, checkpointLsn);
   const growing = [walDirectory, ...nextWalFiles(walDirectory, form, checkpointLsn)];
   return controlBytes(dataDirectory).equals(before)
-    ? { found, newest, growing, form }
+    ? { found, newest, growing, form, isMinimal: control.value.isMinimal === true }
     : readDataTrace(binDirectory, dataDirectory, noted);
+}
+
+/** As `server` in `FoundData`. */
+function serverOf(dataDirectory: string): string | null {
+  const text = unlessMissingSync(() => readFileSync(join(dataDirectory, "postmaster.pid"), "latin1"));
+  const [pid, , startedAt] = text?.split("\n") ?? [];
+  return startedAt === undefined ? null : `${pid} ${startedAt}`;
 }
 
 /** Empty: there is no control file. */

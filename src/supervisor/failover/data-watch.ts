@@ -15,6 +15,7 @@ import { stampOf } from "../../disk/file-stamp.ts";
 import { MARKER } from "../../postgres/data-conventions.ts";
 import { majorOfData, markDataDirectory } from "../../postgres/data-directory.ts";
 import { checkpointKey, type ReadTrace, readDataTrace } from "../../postgres/failover/data-trace.ts";
+import { hasResetSentinel, placeResetSentinel } from "../../postgres/failover/reset-sentinel.ts";
 import type { Installation } from "../../postgres/versions.ts";
 import { walTailAfter } from "../../postgres/wal/wal-tail.ts";
 import type { LocalData } from "../local-data.ts";
@@ -36,6 +37,8 @@ export interface DataWatchOptions {
   readonly remainsStandby: () => boolean;
   /** Its settings let it receive WAL. */
   readonly isFollowing: () => boolean;
+  /** No other member has data. Then a reset of the WAL overwrites nobody's commits, and is the operator's own decision. */
+  readonly isAlone: () => boolean;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -59,6 +62,8 @@ export class DataWatch {
   #checking: Promise<void> | null = null;
   #checked = NEVER;
   #isNoting = false;
+  /** The running server was seen with the sentinel. `pg_resetwal` cannot run before that server ends, whatever files are deleted. */
+  #isServerCleared = false;
   #readAtMs = Number.NEGATIVE_INFINITY;
   /** The last note of the running server, all of which is on disk, and the signs from before it was read. */
   #last: { readonly read: ReadTrace; readonly tail: WalTail | undefined; readonly signs: string } | null =
@@ -76,6 +81,13 @@ export class DataWatch {
     } catch (error) {
       this.#options.log.warn("supervisor.data.not-watched", { why: messageOf(error) });
     }
+  }
+
+  /** In place of `look`, when a server has ended. */
+  lookAfterEnd(): Promise<void> {
+    if (this.#isServerCleared && this.#options.data.other === null) this.#placeSentinel();
+    this.#isServerCleared = false;
+    return this.look();
   }
 
   /** In place of `look`, while the same server runs on a directory that is known to be unchanged. */
@@ -103,13 +115,36 @@ export class DataWatch {
     const isSame = file.inode === this.#checked.inode;
     const everyMs = fencing.current.dataId === undefined ? WITHOUT_ID_EVERY_MS : EVERY_MS;
     const isDue = clock.nowMs() - this.#readAtMs >= everyMs;
-    const isUnchanged = isSame && (isRunning() || file.writtenAtMs === this.#checked.writtenAtMs);
+    const isUnchanged =
+      isSame && (isRunning() ? !this.#hasLostSentinel() : file.writtenAtMs === this.#checked.writtenAtMs);
     if (isUnchanged && !isDue) return;
     if (isUnchanged && data.other === null) return isRunning() ? this.#noteInTurn() : undefined;
     this.#checking ??= this.#check(file).finally(() => {
       this.#checking = null;
     });
     return this.#checking;
+  }
+
+  /** Somebody may have reset the WAL and started a server by hand since the last look. */
+  #hasLostSentinel(): boolean {
+    const { data, paths } = this.#options;
+    if (data.other !== null || data.noted?.hasSentinel !== true) return false;
+    this.#isServerCleared ||= hasResetSentinel(paths.dataDirectory);
+    return !this.#isServerCleared;
+  }
+
+  /** @returns whether the data has the sentinel. A full disk must not keep the rest from being noted. */
+  #placeSentinel(): boolean {
+    const { paths, isAlone, isRunning, log } = this.#options;
+    if (isAlone()) return false;
+    try {
+      placeResetSentinel(paths.dataDirectory);
+      this.#isServerCleared = isRunning();
+      return true;
+    } catch (error) {
+      log.info("supervisor.data.no-sentinel", { why: messageOf(error) });
+      return false;
+    }
   }
 
   async #check(file: ControlFile): Promise<void> {
@@ -194,9 +229,9 @@ export class DataWatch {
     return `${checkpointKey(dataDirectory)} ${files} ${JSON.stringify(known)}`;
   }
 
-  #note({ found, newest }: ReadTrace, tail: WalTail | undefined): void {
+  #note({ found, newest, isMinimal }: ReadTrace, tail: WalTail | undefined): void {
     const { data, fencing, paths, remainsStandby } = this.#options;
-    const { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary, marker } = found;
+    const { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary, server, marker } = found;
     const { walEpoch } = fencing.current;
     if (marker === null) return;
     const { clusterId } = marker;
@@ -208,8 +243,18 @@ export class DataWatch {
     }
     // With its first start a server goes back to where the backup began, and with its promotion it becomes another.
     if (found.isBackup || !(isPrimary || remainsStandby())) return;
+    // `pg_resetwal` may still be at work: it writes the control file first, and removes the sentinel later.
+    if (isMinimal) return;
     const trace = { systemIdentifier, checkpoint, beganAt, newestTimeline, isPrimary };
-    data.note({ ...trace, clusterId, walEpoch, page: newest?.page ?? null, ...(tail && { tail }) });
+    data.note({
+      ...trace,
+      clusterId,
+      walEpoch,
+      page: newest?.page ?? null,
+      ...(tail && { tail }),
+      ...(server !== undefined && { server }),
+      ...(this.#placeSentinel() && { hasSentinel: true }),
+    });
   }
 
   /** Null: there is no data, or none that these programs can read. */

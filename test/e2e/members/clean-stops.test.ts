@@ -1,7 +1,8 @@
 /** Hosts are shut down and started again. A primary that ended cleanly, and that nobody replaced, has its unlogged rows afterwards. */
 import { expect } from "bun:test";
-import { renameSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
+import type { NotedData } from "../../../src/cluster/failover/noted-data.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { runAs } from "../../support/takeover/old-servers.ts";
@@ -102,6 +103,15 @@ describeLife(
         await expectKept();
       },
     );
+
+    part("starts after pg_resetwal, since no standby knows more", async (life) => {
+      const only = await life.primary();
+      await untilNoted(life, only);
+      await crashAndReset(life, [only]);
+      await life.cluster.start(only);
+      await life.untilWhole();
+      expect(await life.sql(only, "CREATE TABLE after_reset ()")).toBe("");
+    });
 
     part("keeps them if PostgreSQL is stopped beside it", async (life) => {
       const only = await life.primary();
@@ -229,22 +239,61 @@ describeLife(
   },
 );
 
+/** Cuts the power of all hosts, and runs `pg_resetwal` on these members. */
+async function crashAndReset(life: ClusterLife, members: readonly LocalMember[]): Promise<void> {
+  await Promise.all(life.cluster.members.map((each) => life.cluster.killEverything(each)));
+  for (const { dataDirectory } of members) {
+    rmSync(join(dataDirectory, "postmaster.pid"));
+    runAs(life, "pg_resetwal", "--force", dataDirectory);
+  }
+}
+
+/** A supervisor notes its data within a few seconds of a promotion or a clone. */
+async function untilNoted(life: ClusterLife, primary: LocalMember): Promise<void> {
+  const isNoted = (member: LocalMember) => {
+    const file = `${member.dataDirectory}.guacamole/noted-data.json`;
+    if (!existsSync(file)) return false;
+    return (JSON.parse(readFileSync(file, "utf8")) as NotedData).isPrimary === (member === primary);
+  };
+  await life.until("each member's data is noted", async () => life.cluster.members.every(isNoted));
+}
+
+async function untilKept(life: ClusterLife, { name }: LocalMember): Promise<void> {
+  await life.until(`the data of ${name} waits for a decision`, async () => {
+    const warnings = (await life.seenByAny())?.warnings ?? [];
+    return warnings.some(({ code, text }) => code === "restored-by-hand" && text.includes(name));
+  });
+}
+
 describeLife(
   "three members that have crashed",
   () => makeCluster(3),
   (part) => {
-    part("do not take pg_resetwal on the primary for a clean stop", async (life) => {
+    part("keep their commits after pg_resetwal and a trial start on the primary", async (life) => {
       await life.bringUp();
-      const primary = await life.primary();
+      const [primary, standbys] = [await life.primary(), await life.standbys()];
+      await untilNoted(life, primary);
       expect(await life.sql(primary, "CREATE TABLE orders AS SELECT 1 AS id")).toBe("");
-      await Promise.all(life.cluster.members.map((each) => life.cluster.killEverything(each)));
-      rmSync(join(primary.dataDirectory, "postmaster.pid"));
-      runAs(life, "pg_resetwal", "--force", primary.dataDirectory);
+      await crashAndReset(life, [primary]);
+      runAs(life, "postgres", "--single", "-D", primary.dataDirectory, "postgres");
       await life.cluster.start(primary);
-      await Promise.all(
-        life.cluster.members.filter((each) => each !== primary).map((each) => life.cluster.start(each)),
-      );
+      await Promise.all(standbys.map((each) => life.cluster.start(each)));
       expect(await life.sql(await life.successorOf(primary), "SELECT id FROM orders")).toBe("1");
+      await untilKept(life, primary);
+      await life.command("member", "reinit", primary.name, "--yes");
+      await life.untilWhole();
+    });
+
+    part("wait for an operator after pg_resetwal on all, who can adopt the data of one", async (life) => {
+      const primary = await life.primary();
+      await untilNoted(life, primary);
+      expect(await life.sql(primary, "CHECKPOINT")).toBe("");
+      await crashAndReset(life, life.cluster.members);
+      await Promise.all(life.cluster.members.map((each) => life.cluster.start(each)));
+      for (const each of life.cluster.members) await untilKept(life, each);
+      await life.command("restore", "adopt", primary.name, "--yes");
+      await life.untilWhole();
+      expect(await life.sql(primary, "INSERT INTO orders VALUES (2); SELECT sum(id) FROM orders")).toBe("3");
     });
   },
 );

@@ -52,6 +52,7 @@ function watch(data: Notes): DataWatch {
     remainsStandby: () => false,
     hasStranger: () => false,
     isFollowing: () => false,
+    isAlone: () => false,
     clock: realClock,
     log: stderrLog,
   });

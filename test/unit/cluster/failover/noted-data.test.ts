@@ -34,6 +34,14 @@ const LATER: FoundData = {
   newestTimeline: timeline(4),
   ancestors: [parent, { timeline: timeline(3), endLsn: lsn(120) }],
 };
+const GUARDED: NotedData = { ...NOTED, hasSentinel: true, server: "70 1700000000" };
+const RESET: FoundData = {
+  ...SAME,
+  checkpoint: { timeline: timeline(3), lsn: lsn(130) },
+  redoLsn: lsn(130),
+  pages: [],
+  lacksSentinel: true,
+};
 const ANOTHER = { marker: { clusterId: CLUSTER_ID, dataId: "another" } };
 const at = (number: number, position: number): Partial<FoundData> => ({
   checkpoint: { timeline: timeline(number), lsn: lsn(position) },
@@ -59,6 +67,15 @@ describe("a server's own data", () => {
     ["with its last commit", WITH_TAIL, { ...SAME, tails: [{ lsn: lsn(112), hash: "our last" }] }],
     ["whose last commit is in no file any more", WITH_TAIL, { ...SAME, ...at(3, 130), tails: [] }],
     ["of which nothing is noted", null, SAME],
+    ["whose history file was deleted", STANDBY, { ...LATER, isPrimary: false, ancestors: [], beganAt: null }],
+    ["whose sentinel was deleted, but not the noted WAL", GUARDED, { ...RESET, pages: SAME.pages }],
+    [
+      "whose older files were deleted after its stop",
+      GUARDED,
+      { ...RESET, ...at(3, 100), redoLsn: lsn(108) },
+    ],
+    ["whose files were deleted while it ran", GUARDED, { ...RESET, server: "70 1700000000" }],
+    ["a newer base backup, which has no sentinel", GUARDED, { ...RESET, ...ANOTHER, isBackup: true }],
     [
       "which has removed the WAL that was noted",
       NOTED,
@@ -94,6 +111,14 @@ describe("other data", () => {
       { ...SAME, ...at(3, 130), tails: [{ lsn: lsn(112), hash: "theirs" }] },
       "its WAL at 0/70 is other than this member had",
     ],
+    ["after pg_resetwal", GUARDED, RESET, "pg_resetwal"],
+    [
+      "after pg_resetwal and a trial that crashed",
+      GUARDED,
+      { ...RESET, server: "70 1700000900" },
+      "pg_resetwal",
+    ],
+    ["a standby's, after pg_resetwal", { ...GUARDED, isPrimary: false }, RESET, "pg_resetwal"],
     ["a little older", NOTED, { ...SAME, pages: [] }, "it lacks WAL at 0/68"],
     ["a standby's, promoted by hand", STANDBY, SAME, "promoted without guacamole, on timeline 3"],
     ["another member's, however similar", NOTED, { ...SAME, ...ANOTHER }, "another directory"],
