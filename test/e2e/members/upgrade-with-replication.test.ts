@@ -15,10 +15,11 @@ import { describeStory, LOGIN } from "../../support/cluster-story.ts";
 import { InstalledBinary } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
 import {
-  FIRST_RELEASE,
   nameOf,
-  RELEASES,
+  RELEASE_0_3_0,
+  RELEASE_0_5_0,
   type Release,
+  releasesFrom,
   whyNoHistory,
 } from "../../support/releases/releases.ts";
 import { commandOf, finishUpgrade, moveMembers } from "../../support/releases/upgrade-steps.ts";
@@ -73,7 +74,7 @@ async function untilRowsFlow(life: ClusterLife): Promise<void> {
   });
 }
 
-for (const release of RELEASES.filter((each) => each !== FIRST_RELEASE))
+for (const release of releasesFrom(RELEASE_0_3_0))
   describeStory(
     `an upgrade from release ${release.version} with slots, a subscription, a delayed standby and a backup`,
     () => new LifeWithDelay(makeOldCluster(release)),
@@ -124,7 +125,10 @@ for (const release of RELEASES.filter((each) => each !== FIRST_RELEASE))
         await life.bringUp();
         const archive = join(life.cluster.root, "archive");
         const commands = [`archive_command=cp %p ${archive}/%f`, `restore_command=cp ${archive}/%f %p`];
-        await old(life, "config", "set", "wal_level=logical", "archive_mode=on", ...commands, "--restart");
+        const hasOwnArchiver = release.featureLevel >= RELEASE_0_5_0.featureLevel;
+        const settings = ["wal_level=logical", "archive_mode=on", ...(hasOwnArchiver ? [] : commands)];
+        await old(life, "config", "set", ...settings, "--restart");
+        if (hasOwnArchiver) await old(life, "backup", "set", "--archive-dir", archive);
         await life.untilWhole();
         await life.startWriting();
         const primary = await life.primary();

@@ -1,4 +1,5 @@
 /** The releases that are out there and cannot be changed any more. Tests of what every later release owes them go through this list. */
+import { defined } from "../../../src/base/assert.ts";
 import { ROOT } from "../source-tree.ts";
 
 export interface Release {
@@ -14,6 +15,14 @@ export const RELEASE_0_5_0: Release = { version: "0.5.0", commit: "eea61d36ce0c"
 
 /** The oldest first. */
 export const RELEASES: readonly Release[] = [FIRST_RELEASE, RELEASE_0_3_0, RELEASE_0_4_0, RELEASE_0_5_0];
+
+/** `make test` tries this one, and leaves the earlier ones to the part `releases`. */
+export const LAST_RELEASE = defined(RELEASES.at(-1), "there are releases");
+
+/** This release and all later ones. */
+export function releasesFrom(first: Release): readonly Release[] {
+  return RELEASES.slice(RELEASES.indexOf(first));
+}
 
 /** The name by which members and supervisors of that release call it. */
 export function nameOf({ version, commit }: Release): string {

@@ -3,7 +3,7 @@
  * hold; test/tidy/parts.test.ts, that none is forgotten.
  */
 
-import { FIRST_RELEASE, RELEASES } from "../releases/releases.ts";
+import { FIRST_RELEASE, LAST_RELEASE } from "../releases/releases.ts";
 import { listFiles, readTypeScript } from "../source-tree.ts";
 
 /** One run of `bun test`. */
@@ -40,7 +40,7 @@ const MANUAL = "test/manual";
 const REAL_FOLDERS: readonly string[] = ["test/postgres", "test/e2e", "test/faults", "test/soak", MANUAL];
 const ONE_OF_EACH_KIND = "by itself: (one of each kind|power cuts)";
 const UPGRADE = "test/e2e/members/upgrade.test.ts";
-const EARLIER_RELEASES = `release (?!${RELEASES.at(-1)?.version})`;
+const EARLIER_RELEASES = `release (?!${LAST_RELEASE.version})`;
 /** `make test` upgrades the last release and goes back, and the first under a lease, since its supervisor cannot hand over. */
 const OTHER_UPGRADES = `${EARLIER_RELEASES}.*quorum|release (?!${FIRST_RELEASE.version}).*under a lease`;
 /** Each kind of job bears these in the same way. `make test` tries a backup, and the part `majors` all of them. */
@@ -128,7 +128,7 @@ export const TEST: Lanes = [
   [
     {
       path: "test/postgres",
-      only: allBut(`${MORE_JOB_TROUBLES}|${BEFORE_DROPS}|${EACH_SHAPE}`),
+      only: allBut(`${MORE_JOB_TROUBLES}|${BEFORE_DROPS}|${EACH_SHAPE}|after ${EARLIER_RELEASES}`),
       environment: { ...NEWEST, MANY_ROLES: "200" },
     },
     ...TELLING_LIVES.map((run) => ({ ...run, environment: NEWEST })),
@@ -211,11 +211,13 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   releases: [
     [
       ...paths(...HEAVY_UNITS.map(({ path }) => path)),
-      ...e2e("upgrade-with-sites", "hand-made-stanza"),
+      ...e2e("hand-made-stanza"),
+      { path: "test/postgres/released-supervisor.test.ts", only: EARLIER_RELEASES },
       { path: SURFACE, only: EARLIER_RELEASES },
     ],
-    [...e2e("upgrade-with-replication"), { path: UPGRADE, only: OTHER_UPGRADES }],
+    [{ path: UPGRADE, only: OTHER_UPGRADES }],
   ],
+  "releases-in-use": lives("upgrade-with-sites", "upgrade-with-replication"),
   access: lives(
     ...["break-glass", "declared-roles", "own-certificates", "authority", "certificates"],
     ...["role-certificates", "access", "existing-certificates", "swagger-browser", "fuzzed-api"],
