@@ -1,12 +1,11 @@
 /**
- * A supervisor of this build reads the record files of release 0.4.0 with the same meaning, and its answers and records have all that that
- * release reads in them. It may add fields. `make record TESTS=test/postgres/released-supervisor.test.ts` asks that release's binary anew.
+ * A supervisor of this build reads the record files of earlier releases with the same meaning, and its answers and records have all that
+ * they read in them. It may add fields. `make record TESTS=test/postgres/released-supervisor.test.ts` asks their binaries anew.
  */
 import { beforeAll, describe, expect, test } from "bun:test";
 import { basename, join } from "node:path";
 import { whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
-import { IS_RECORDING } from "../support/release-0-4-0/fixtures.ts";
-import { at, fieldsOf } from "../support/release-0-4-0/plain-json.ts";
+import { at, fieldsOf } from "../support/released-supervisor/plain-json.ts";
 import {
   listenTo,
   type Recording,
@@ -14,14 +13,16 @@ import {
   WHY_NO_MAJORS,
   withBuild,
   writeRecording,
-} from "../support/release-0-4-0/recording.ts";
-import { meaningOf, type Scene } from "../support/release-0-4-0/scenes.ts";
+} from "../support/released-supervisor/recording.ts";
+import { meaningOf, type Scene } from "../support/released-supervisor/scenes.ts";
+import { IS_RECORDING, RECORDED_RELEASES } from "../support/releases/fixtures.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
 import { loadRelease } from "../support/releases/released-source.ts";
-import { RELEASE_0_4_0 } from "../support/releases/releases.ts";
+import type { Release } from "../support/releases/releases.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
-const refusal = WHY_NO_MAJORS ?? whyNoPgBouncer();
+const refusal =
+  WHY_NO_MAJORS ?? whyNoPgBouncer() ?? (Bun.which("pgbackrest") === null ? "pgBackRest is missing" : null);
 
 function meaningsTo(binary: string, scenes: readonly Scene[]): Promise<readonly object[]> {
   return withBuild(binary, async (root, programs) => {
@@ -32,17 +33,17 @@ function meaningsTo(binary: string, scenes: readonly Scene[]): Promise<readonly 
   });
 }
 
-async function record(): Promise<void> {
-  const binary = releasedBinary(RELEASE_0_4_0);
-  const { exchanges, events, scenes } = await listenTo(binary);
+async function record(release: Release): Promise<void> {
+  const binary = releasedBinary(release);
+  const { exchanges, events, scenes } = await listenTo(binary, release);
   const meanings = await meaningsTo(binary, scenes);
   await withBuild(binary, async (root) => {
     const { parseEnvelope } = await loadRelease<{ parseEnvelope(line: string): object }>(
-      RELEASE_0_4_0,
+      release,
       join(root, "release"),
       ["supervisor/socket/parse-request"],
     );
-    writeRecording({
+    writeRecording(release, {
       exchanges: exchanges.map((each) => ({ ...each, read: parseEnvelope(each.asked) })),
       events,
       scenes: scenes.map((scene, number) => ({ ...scene, meaning: meanings[number] ?? {} })),
@@ -58,7 +59,8 @@ function withoutPrograms(meaning: object): object {
 }
 
 /** Whether these are there depends on the moment of the answer. */
-const FLEETING = /\.(?:work|progress|running|pools|pendingMs|lastSyncMs)\b|^event\.progress/;
+const FLEETING =
+  /\.(?:work|progress|running|pools|pendingMs|lastSyncMs|segmentLsn)\b|^event\.(?:progress|sent-all)/;
 
 /** Of the answers to each kind of request, of the look that all of them have, of each kind of event, and of each record file. */
 function fieldsIn({ exchanges, events, scenes }: Recording): ReadonlySet<string> {
@@ -82,18 +84,24 @@ function fieldsIn({ exchanges, events, scenes }: Recording): ReadonlySet<string>
   return new Set([...ofAnswers, ...ofEvents, ...ofRecords].filter((field) => !FLEETING.test(field)));
 }
 
-describe.skipIf(refusal !== null)(`after release 0.4.0${refusal === null ? "" : ` (${refusal})`}`, () => {
-  if (IS_RECORDING) beforeAll(record);
+describe.skipIf(refusal !== null).each([...RECORDED_RELEASES])(
+  `after release $version${refusal === null ? "" : ` (${refusal})`}`,
+  (release) => {
+    if (IS_RECORDING) beforeAll(() => record(release));
 
-  test("its record files have the same meaning", async () => {
-    const { scenes } = readRecording();
-    const meanings = await meaningsTo(testedBinary(), scenes);
-    for (const [number, { name, meaning }] of scenes.entries())
-      expect({ name, meaning: meanings[number] }).toMatchObject({ name, meaning: withoutPrograms(meaning) });
-  });
+    test("its record files have the same meaning", async () => {
+      const { scenes } = readRecording(release);
+      const meanings = await meaningsTo(testedBinary(), scenes);
+      for (const [number, { name, meaning }] of scenes.entries())
+        expect({ name, meaning: meanings[number] }).toMatchObject({
+          name,
+          meaning: withoutPrograms(meaning),
+        });
+    });
 
-  test("its requests are carried out, and no field of an answer, an event or a record is gone", async () => {
-    const present = fieldsIn(await listenTo(testedBinary()));
-    expect([...fieldsIn(readRecording())].filter((field) => !present.has(field))).toEqual([]);
-  });
-});
+    test("its requests are carried out, and no field of an answer, an event or a record is gone", async () => {
+      const present = fieldsIn(await listenTo(testedBinary(), release));
+      expect([...fieldsIn(readRecording(release))].filter((field) => !present.has(field))).toEqual([]);
+    });
+  },
+);

@@ -17,9 +17,9 @@ import {
   OPERATIONS,
   SERVING,
   stateAfter,
-} from "./release-0-4-0/operation-pairs.ts";
+} from "./operation-steps.ts";
 
-interface Course {
+export interface Course {
   /** What must have happened, so that it can begin. */
   readonly before?: (about: number) => readonly Change[];
   readonly begin: Begin;

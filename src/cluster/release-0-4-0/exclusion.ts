@@ -1,6 +1,6 @@
 /**
  * Which operations exclude each other up to feature level 6, pair by pair. Members of releases 0.2.0 to 0.4.0 answer so, and members end
- * whoever answers otherwise than the majority. So these rules may never change; `level-6.test.ts` holds them.
+ * whoever answers otherwise than the majority. So these rules may never change; `released-logs.test.ts` holds them.
  */
 import type { MemberId } from "../../base/ids.ts";
 import type { OperationKind } from "../history/operation-kind.ts";

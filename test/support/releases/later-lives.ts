@@ -55,9 +55,12 @@ export function livesOfLevel6(): Readonly<Record<string, Life>> {
 }
 
 const SOURCE = { hosts: ["10.1.0.1:5432"], user: "reader", password: "never shown", tls: "require" } as const;
-const FOUND = { address: "10.1.0.1:5432", history: { timeline: timeline(1), ancestors: [], mark: null } };
-const LINK = { id: "link-1", secret: "never shown" };
-const WEST = {
+export const FOUND = {
+  address: "10.1.0.1:5432",
+  history: { timeline: timeline(1), ancestors: [], mark: null },
+};
+export const LINK = { id: "link-1", secret: "never shown" };
+export const WEST = {
   clusterId: "44444444-4444-4444-8444-444444444444" as ClusterId,
   name: "west",
   apiAddresses: ["10.1.0.1:8008"],
@@ -72,7 +75,7 @@ function follows(from: ChangeOf<"follow">["from"]): Life {
     .ann({ kind: "follow", ...begun, ...FOUND, from });
 }
 
-function heard(report: Partial<SiteReport>): Change {
+export function heard(report: Partial<SiteReport>): Change {
   return { kind: "hear-site", linkId: LINK.id, report: { ...NO_STANDING, servedAt: 0, ...report } };
 }
 

@@ -9,106 +9,25 @@ import { EVENT_SENTENCES } from "../../../src/api/history/event-sentences.ts";
 import { LINE_SENTENCES, lineText } from "../../../src/api/http/line-sentences.ts";
 import { REFUSAL_SENTENCES, refusalText } from "../../../src/api/http/refusal-sentences.ts";
 import { defined } from "../../../src/base/assert.ts";
-import type { ClusterId, Epoch, LogIndex, Term } from "../../../src/base/ids.ts";
-import type { Lsn } from "../../../src/base/lsn.ts";
+import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change, ClusterEvent, Command, Outcome } from "../../../src/cluster/command.ts";
 import { encodeCommand } from "../../../src/cluster/command-codec.ts";
 import type { OperationLine } from "../../../src/cluster/history/operation-lines.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import { formed, id, joined, type Life, member } from "../../support/first-release/life.ts";
+import { formed, type Life } from "../../support/first-release/life.ts";
 import { livesOfFirstRelease } from "../../support/first-release/lives.ts";
 import { Witness } from "../../support/first-release/recorded-log.ts";
-import { COURSES, RAISED } from "../../support/operation-matrix.ts";
-import { SERVING } from "../../support/release-0-4-0/operation-pairs.ts";
 import { livesOfLevel5, livesOfLevel6, requestsAt } from "../../support/releases/later-lives.ts";
-import { HISTORY, link, report } from "../../support/site/site-situation.ts";
+import { livesOfLevel7, stepToLevel7 } from "../../support/releases/level-7-lives.ts";
 import { command, inMemory, joinIn, openStore } from "./sample.ts";
 
 const LEVEL = 5;
 const RAISE: Change = { kind: "raise-feature-level", level: LEVEL };
 
-/** What members of a cluster propose that was formed at level 5. */
-function commandsOf(life: Life): readonly Command[] {
-  return requestsAt(LEVEL, life).flatMap((request) => (request.kind === "command" ? [request.command] : []));
-}
-
-function confirmedRecovery(): readonly Command[] {
-  const form = formed(7);
-  if (form.kind !== "form") throw new Error("a life begins with forming");
-  const request = {
-    clusterId: crypto.randomUUID() as ClusterId,
-    memberId: form.member.id,
-    makePrimary: false,
-  };
-  return [
-    command("a", form),
-    command("b", { kind: "recover-group", ...request, former: {} }),
-    command("c", { kind: "confirm-recovery" }),
-  ];
-}
-
-function lostCommits(): readonly Command[] {
-  const form = formed(7);
-  if (form.kind !== "form") throw new Error("a life begins with forming");
-  const failure = { role: "app", statement: "pdo_stmt_00000001", sinceMs: 0, untilMs: 1_000 };
-  return [
-    command("a", form),
-    command("b", { kind: "note-deallocate", memberId: form.member.id, failure, moves: true }),
-  ];
-}
-
-function erasedMember(): readonly Command[] {
-  const memberId = id(2);
-  const changes: readonly Change[] = [
-    formed(7),
-    ...joined(member(2)),
-    { kind: "remove-member", memberId, operationId: "removal" },
-    { kind: "forget-member", memberId },
-    { kind: "note-erased", memberId },
-  ];
-  return changes.map((change, at) => command(`c${at}`, change));
-}
-
-function resumedPrimary(): readonly Command[] {
-  const epoch = 1 as Epoch;
-  const changes: readonly Change[] = [
-    ...SERVING,
-    RAISED,
-    { kind: "allow-resume", epoch, fromLsn: 1_000 as Lsn, bootId: "boot" },
-    { kind: "record-resumed", epoch },
-  ];
-  return changes.map((change, at) => command(`c${at}`, change));
-}
-
-function renewedSite(): readonly Command[] {
-  const found = { address: "s1:5432", history: HISTORY };
-  const data = { step: 1, systemIdentifier: "18", major: 18 };
-  const { id: linkId, secret, other } = link();
-  const changes: readonly Change[] = [
-    formed(7),
-    {
-      kind: "follow",
-      operationId: "follow",
-      headId: id(1),
-      systemIdentifier: "17",
-      ...found,
-      from: { link: { id: linkId, secret, other: defined(other, "it is used"), theirs: report({ data }) } },
-    },
-    { kind: "begin-renewal", epoch: 1 as Epoch, renewal: { ...data, ...found } },
-    { kind: "renew-site", epoch: 2 as Epoch, memberId: id(1) },
-  ];
-  return changes.map((change, at) => command(`c${at}`, change));
-}
-
-/** At level 6 fifty operations push a running one off the list, and the next level lists it again. */
-function listedAgain(): readonly Command[] {
-  const newer = Array.from({ length: 50 }, (_, at): readonly Change[] => [
-    COURSES["restore-forget"].begin(`op-${at}`, 3, 1),
-    { kind: "finish-operation", operationId: `op-${at}`, status: "succeeded", message: "done" },
-  ]);
-  const changes = [...SERVING, COURSES["authority-change"].begin("op-ca", 1, 1), ...newer.flat(), RAISED];
-  return changes.map((change, at) => command(`c${at}`, change));
+/** What members of a cluster propose that was formed at this level. */
+function commandsOf(life: Life, level = LEVEL): readonly Command[] {
+  return requestsAt(level, life).flatMap((request) => (request.kind === "command" ? [request.command] : []));
 }
 
 const lives = Object.entries(livesOfFirstRelease()).map(([name, life]) => [name, commandsOf(life)] as const);
@@ -221,13 +140,8 @@ describe("from feature level 5 on", () => {
     const all = [
       ...lives.map(([, commands]) => commands),
       [command("a", formed(4)), command("b", RAISE)],
-      confirmedRecovery(),
-      lostCommits(),
-      erasedMember(),
-      listedAgain(),
-      renewedSite(),
-      resumedPrimary(),
-      ...Object.values({ ...livesOfLevel5(), ...livesOfLevel6() }).map(commandsOf),
+      ...Object.values({ ...livesOfLevel5(), ...livesOfLevel6() }).map((life) => commandsOf(life)),
+      ...[...Object.values(livesOfLevel7()), stepToLevel7()].map((life) => commandsOf(life, 6)),
     ].map(agreedIn);
     const events = all.flatMap((agreed) => agreed.events).filter(({ audit }) => audit === undefined);
     const codes = new Set(all.flatMap(({ lines }) => lines.map(({ code }) => code)));

@@ -12,9 +12,8 @@ import type { Change } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL, isUnderstoodByAll } from "../../../src/cluster/feature-level.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import type { EntryRequest, Life } from "../../support/first-release/life.ts";
-import { livesOfFirstRelease } from "../../support/first-release/lives.ts";
 import type { RecordedLog } from "../../support/first-release/recorded-log.ts";
-import { livesOfLevel5, livesOfLevel6, requestsAt } from "../../support/releases/later-lives.ts";
+import { requestsAt } from "../../support/releases/later-lives.ts";
 import {
   entriesOf,
   firstDifference,
@@ -23,16 +22,16 @@ import {
   type StoreCode,
   THIS_STORE,
 } from "../../support/releases/lived-log.ts";
-import { FIRST_RELEASE, RELEASES, whyNoHistory } from "../../support/releases/releases.ts";
+import { livesUpTo } from "../../support/releases/lives-by-level.ts";
+import {
+  FIRST_RELEASE,
+  RELEASE_0_3_0,
+  RELEASES,
+  releasesFrom,
+  whyNoHistory,
+} from "../../support/releases/releases.ts";
 import { ROOT } from "../../support/source-tree.ts";
 import { command, inMemory } from "./sample.ts";
-
-/** Of all that a release with this level knows. */
-const livesUpTo = (level: number): Readonly<Record<string, Life>> => ({
-  ...livesOfFirstRelease(),
-  ...livesOfLevel5(),
-  ...(level >= 6 ? livesOfLevel6() : {}),
-});
 
 const commandsOf = (requests: readonly EntryRequest[]) =>
   requests.flatMap((request) => (request.kind === "command" ? [request.command] : []));
@@ -50,7 +49,7 @@ const kindsIn = (directory: string): readonly string[] =>
     .map((path) => readFileSync(join(directory, "src/cluster", path), "utf8"))
     .flatMap((code) => [...code.matchAll(/readonly kind: "([a-z-]+)"/g)].map(([, kind = ""]) => kind));
 
-for (const release of RELEASES.filter((each) => each !== FIRST_RELEASE))
+for (const release of releasesFrom(RELEASE_0_3_0))
   describe.skipIf(whyNoHistory(release) !== null)(`beside release ${release.version}`, () => {
     const root = mkdtempSync(join(tmpdir(), "guacamole-released-"));
     const levels = RELEASES.map(({ featureLevel }) => featureLevel).filter(

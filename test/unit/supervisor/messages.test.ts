@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock } from "../../../src/base/clock.ts";
-import type { Epoch } from "../../../src/base/ids.ts";
+import type { Epoch, TimelineId } from "../../../src/base/ids.ts";
 import type { Result } from "../../../src/base/result.ts";
 import { TRY_UPSTREAM_MS_MAX } from "../../../src/postgres/replication/try-upstream.ts";
 import { ask } from "../../../src/supervisor/socket/ask.ts";
@@ -17,65 +17,38 @@ import {
 import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
 import { RequestRefused } from "../../../src/supervisor/socket/refused.ts";
 import { patientClock } from "../../support/postgres/postgres-clock.ts";
-import { readRecording } from "../../support/release-0-4-0/recording.ts";
+import { readRecording } from "../../support/released-supervisor/recording.ts";
+import { RECORDED_RELEASES } from "../../support/releases/fixtures.ts";
 import { loadRelease } from "../../support/releases/released-source.ts";
-import { RELEASE_0_4_0, RELEASES, whyNoHistory } from "../../support/releases/releases.ts";
+import { LAST_RELEASE, RELEASES, type Release, whyNoHistory } from "../../support/releases/releases.ts";
 
 type Parse = (line: string) => Result<Envelope, MalformedRequest>;
 
 const KINDS = Object.keys(MESSAGES);
 const HANG_UP = { kind: "hang-up", what: "receiver" } as const;
-const FIRST_LOOK = { kind: "look", isPatient: true, wantsKinds: true } as const;
-const KEPT_WAL = [{ kind: "describe-wal-room" }, { kind: "keep-wal", megabytes: 1_024 }] as const;
-const OFFER = {
-  kind: "offer-wal",
-  wal: "00000002.history",
-  archiveCommand: "true",
-  restoreCommand: "true",
+/** No release knows this kind. */
+const UNRELEASED = {
+  kind: "write-history",
+  epoch: 2 as Epoch,
+  timeline: 3 as TimelineId,
   ancestors: [],
-  probes: ["000000020000000000000003"],
 } as const;
-const TRY_TOOL = {
-  kind: "try-backup-tool",
-  tool: { kind: "pgbackrest", program: "pgbackrest", stanza: "s", configFile: null, repository: null },
-} as const;
-const STANZA = [
-  { kind: "describe-stanza", tool: TRY_TOOL.tool },
-  { kind: "find-former-data", directories: ["/backup/wal"], stanzas: [TRY_TOOL.tool] },
-  { kind: "change-stanza", tool: TRY_TOOL.tool, step: "stanza-create", system: "7001" },
-] as const;
-const RECORDED = readRecording().exchanges.flatMap(({ asked }) => {
-  const envelope = parseEnvelope(asked);
-  return envelope.ok ? [envelope.value.request] : [];
-});
-const TRY_ARCHIVE = { kind: "try-archive", directory: "/backup/wal" } as const;
+const FIRST_LOOK = { kind: "look", isPatient: true, wantsKinds: true } as const;
+
+function requestsOf(release: Release): readonly SupervisorRequest[] {
+  return readRecording(release).exchanges.flatMap(({ asked }) => {
+    const envelope = parseEnvelope(asked);
+    return envelope.ok ? [envelope.value.request] : [];
+  });
+}
+
 /** A new kind of message needs a request here. */
 const SAMPLES: readonly SupervisorRequest[] = [
-  ...RECORDED,
-  HANG_UP,
-  { kind: "erase-secrets" },
-  {
-    kind: "write-history",
-    epoch: 2,
-    timeline: 3,
-    ancestors: [],
-  } as SupervisorRequest,
+  ...requestsOf(LAST_RELEASE),
+  UNRELEASED,
   { kind: "end-host", begin: { withinMs: 180_000, drainMs: 60_000, isFinal: true } },
-  { kind: "cancel-end" },
   { kind: "follow-end", word: { step: "handing-over", awaited: "the switchover" } },
-  { kind: "withdraw-pooler", isOver: true },
-  { kind: "finish-pooler", withinMs: 60_000 },
-  { kind: "check-major", major: 18, parameters: { work_mem: "8MB" } },
   { kind: "hand-over", dropsWatchdog: true },
-  FIRST_LOOK,
-  TRY_ARCHIVE,
-  OFFER,
-  TRY_TOOL,
-  ...STANZA,
-  { kind: "try-storage", step: "write", ids: ["a"], nonce: "n", archiveCommand: "", tool: null },
-  ...KEPT_WAL,
-  { kind: "reconnect-pooler", database: "orders" },
-  { kind: "end-pooled-clients", roles: ["app"] },
 ];
 
 describe("the declarations", () => {
@@ -164,15 +137,15 @@ describe("a member's client", () => {
     test.skipIf(whyNoHistory(release) !== null)(
       `is understood by release ${release.version}, or hears "unsupported"`,
       async () => {
-        const isLatest = release === RELEASE_0_4_0;
-        const module = isLatest ? "supervisor/socket/parse-request" : "supervisor/parse-request";
+        const isRecorded = RECORDED_RELEASES.includes(release);
+        const module = isRecorded ? "supervisor/socket/parse-request" : "supervisor/parse-request";
         const released = await loadRelease<{ parseEnvelope: Parse }>(release, join(scratch(), "release"), [
           module,
         ]);
         const { client } = await connect(released.parseEnvelope, {});
-        for (const request of [FIRST_LOOK, ...(isLatest ? RECORDED : [])])
+        for (const request of [FIRST_LOOK, ...(isRecorded ? requestsOf(release) : [])])
           expect({ request, ...(await client.request(request)) }).toMatchObject({ request, ok: true });
-        expect(await client.request(HANG_UP)).toMatchObject({ ok: false, code: "unsupported" });
+        expect(await client.request(UNRELEASED)).toMatchObject({ ok: false, code: "unsupported" });
       },
     );
 

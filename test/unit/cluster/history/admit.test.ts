@@ -28,7 +28,7 @@ import {
   LATER_PHASES,
   SERVING,
   stateAfter,
-} from "../../../support/release-0-4-0/operation-pairs.ts";
+} from "../../../support/operation-steps.ts";
 
 const MATRIX = join(import.meta.dir, "operation-matrix.txt");
 const PHASES = new Map(KINDS.map((kind) => [kind, phasesOf(kind)]));

@@ -14,14 +14,14 @@ import { at } from "./plain-json.ts";
 import { filesOf, renamed, withRecord } from "./scenes.ts";
 import { runAsOwner, type SpokenHost } from "./spoken-host.ts";
 
-const LOOK = { kind: "look" };
+export const LOOK = { kind: "look" };
 /** Of the first reign, which begins with a promotion. */
-const timeline = 2;
+export const timeline = 2;
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 const DATA_ID = "22222222-2222-4222-8222-222222222222";
 /** Of new data, before it is in place. */
 const MARKER = `${JSON.stringify({ clusterId })}\n`;
-const IS_PRIMARY = "SELECT NOT pg_is_in_recovery()";
+export const IS_PRIMARY = "SELECT NOT pg_is_in_recovery()";
 const ACCESS = { revision: 1, hba: ["host all app 127.0.0.1/32 scram-sha-256"], identMaps: [] };
 /** A copy that takes until it is ended. */
 const ENDLESS = { kind: "command", value: "sleep 3600" };
@@ -104,13 +104,13 @@ async function aboutAccess(talk: Conversation, m1: SpokenHost): Promise<void> {
   talk.scene("rules for connections, a grant that has ended, and local access", files);
 }
 
-async function aboutPooler(talk: Conversation, m1: SpokenHost): Promise<void> {
+export async function poolerSettingsOf(talk: Conversation, m1: SpokenHost) {
   const server = { ...m1.upstream, member: m1.name };
   const rules = [
     { type: "host", databases: null, users: null, address: "127.0.0.1/32", method: "scram-sha-256" },
   ];
   const listen = { host: "127.0.0.1", port: freePort() };
-  const settings = {
+  return {
     host: { program: pgBouncerProgram(), listen, advertise: `${listen.host}:${listen.port}` },
     spec: { mode: "transaction", poolSize: 5, maxClients: 50, pauseTimeoutMs: 5_000 },
     primary: server,
@@ -125,10 +125,14 @@ async function aboutPooler(talk: Conversation, m1: SpokenHost): Promise<void> {
       standbyRules: rules,
     },
   };
+}
+
+async function aboutPooler(talk: Conversation, m1: SpokenHost): Promise<void> {
+  const settings = await poolerSettingsOf(talk, m1);
   await m1.ask({ kind: "keep-pooler", settingsId: "1", settings, pause: null });
   await m1.askUntil({ kind: "describe-pooler" }, (response) => at(response, "pooler.state") !== "starting");
   await m1.ask({ kind: "keep-pooler", settingsId: "1", pause: { id: "p1", ms: 5_000, isPlanned: true } });
-  await m1.ask({ kind: "drain-pooler", server, withinMs: 1_000, pauseId: "p1" });
+  await m1.ask({ kind: "drain-pooler", server: settings.primary, withinMs: 1_000, pauseId: "p1" });
   await m1.ask({ kind: "end-pooler" });
 }
 

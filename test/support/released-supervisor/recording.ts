@@ -2,10 +2,12 @@
 import { chownSync, mkdtempSync, rmSync } from "node:fs";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
+import { readFixture, writeFixture } from "../releases/fixtures.ts";
 import { InstalledBinary } from "../releases/installed-binary.ts";
+import { RELEASE_0_5_0, type Release } from "../releases/releases.ts";
 import { converse } from "./chapters.ts";
 import { Conversation } from "./conversation.ts";
-import { readFixture, writeFixture } from "./fixtures.ts";
+import { converseAsOf050 } from "./later-chapters.ts";
 import type { Scene } from "./scenes.ts";
 import type { Exchange, Programs } from "./spoken-host.ts";
 
@@ -24,10 +26,14 @@ export interface ReleasedRecording extends Recording {
 
 const FIXTURE = "supervisor.json.zst";
 
-export const readRecording = (): ReleasedRecording => JSON.parse(readFixture(FIXTURE));
+export function readRecording(release: Release): ReleasedRecording {
+  return JSON.parse(readFixture(release, FIXTURE));
+}
 
-export function writeRecording(recording: ReleasedRecording): void {
-  writeFixture(FIXTURE, `${JSON.stringify(recording, null, 1)}\n`);
+export function writeRecording(release: Release, recording: ReleasedRecording): void {
+  // The paths of programs would tell where the recording clone was.
+  const text = JSON.stringify(recording, null, 1).replaceAll(/(?:\/[\w.-]+)+\/\.tools\//g, "/tools/");
+  writeFixture(release, FIXTURE, `${text}\n`);
 }
 
 /** The scenes have control files of these two. */
@@ -59,11 +65,13 @@ function shortened(line: string): string {
     .replace(/(?<="(?:piece|data)":"[\w+/]{16})[\w+/=]+/g, "");
 }
 
-export function listenTo(binary: string): Promise<Recording> {
+/** The binary is asked all that a member of this release asks. */
+export function listenTo(binary: string, { featureLevel }: Release): Promise<Recording> {
   return withBuild(binary, async (root, programs) => {
     const talk = new Conversation(root, programs);
     try {
       await converse(talk);
+      if (featureLevel >= RELEASE_0_5_0.featureLevel) await converseAsOf050(talk);
     } finally {
       await talk.end();
     }

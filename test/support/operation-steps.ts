@@ -1,9 +1,9 @@
-/** Which operation may begin during which phase of another, at feature level 6. */
-import { defined } from "../../../src/base/assert.ts";
-import type { apply } from "../../../src/cluster/apply.ts";
-import type { Change, Command } from "../../../src/cluster/command.ts";
-import type { UpgradeAdvance } from "../../../src/cluster/major/upgrade-changes.ts";
-import type { ClusterState } from "../../../src/cluster/state.ts";
+/** The changes that begin each operation of feature level 6, and take it through its phases. */
+import { defined } from "../../src/base/assert.ts";
+import type { apply } from "../../src/cluster/apply.ts";
+import type { Change, Command } from "../../src/cluster/command.ts";
+import type { UpgradeAdvance } from "../../src/cluster/major/upgrade-changes.ts";
+import type { ClusterState } from "../../src/cluster/state.ts";
 import {
   ASKED,
   appointed,
@@ -17,7 +17,7 @@ import {
   position,
   promoted,
   START_MS,
-} from "../first-release/life.ts";
+} from "./first-release/life.ts";
 
 type Apply = typeof apply;
 
@@ -145,39 +145,4 @@ export function stateAfter(rules: Apply, changes: readonly Change[]): ClusterSta
     return state;
   }, null);
   return defined(last, "the cluster was formed");
-}
-
-/** One line for each member that the second operation is about. */
-function linesOf(rules: Apply, changes: readonly Change[]): readonly string[] {
-  const state = stateAfter(rules, changes);
-  return [2, 3, 1].map((about) => {
-    const tried = Object.entries(OPERATIONS).map(([name, begin]) => {
-      const second = begin("op-second", about, state.reign?.epoch ?? 1);
-      const { state: after, outcome, events } = rules(state, commandOf(second, changes.length));
-      return { name, outcome, events, after };
-    });
-    const hash = Bun.SHA256.hash(JSON.stringify(tried), "hex").slice(0, 12);
-    const byAnswer = Map.groupBy(tried, ({ outcome }) => (outcome.ok ? "accepted" : outcome.code));
-    const answers = [...byAnswer].map(([code, all]) => `${code}: ${all.map(({ name }) => name).join(" ")}`);
-    return `  m${about} ${hash}  ${answers.toSorted().join("; ")}`;
-  });
-}
-
-/** What these rules answer to each pair, as text. */
-export function operationPairs(rules: Apply): string {
-  const lines = [
-    "m1 is the primary, and the first operation is about m2. Below each of its phases: the member that a second operation is about,",
-    "a hash of the states and events that follow, and the answers.",
-    "",
-    "no operation",
-    ...linesOf(rules, SERVING),
-  ];
-  for (const [name, begin] of Object.entries(OPERATIONS)) {
-    const changes = [...SERVING];
-    for (const [phase, more] of Object.entries({ begun: [begin(FIRST, 2, 1)], ...LATER_PHASES[name] })) {
-      changes.push(...more);
-      lines.push(`${name}, ${phase}`, ...linesOf(rules, changes));
-    }
-  }
-  return `${lines.join("\n")}\n`;
 }

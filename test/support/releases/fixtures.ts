@@ -1,0 +1,26 @@
+/** `test/fixtures/release-VERSION`. Only that release's own code writes it, when its tests run under `make record`. */
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { ROOT } from "../source-tree.ts";
+import { RELEASE_0_4_0, type Release, releasesFrom } from "./releases.ts";
+
+export const IS_RECORDING = process.env["RECORD"] === "1";
+
+/** The releases that have these fixtures. The logs of release 0.2.0 are in `first-release`. */
+export const RECORDED_RELEASES = releasesFrom(RELEASE_0_4_0);
+
+function pathOf({ version }: Release, name: string): string {
+  return join(ROOT, `test/fixtures/release-${version}`, name);
+}
+
+/** A file that ends in `.zst` is packed: `zstdcat` shows it. */
+export function readFixture(release: Release, name: string): string {
+  const bytes = readFileSync(pathOf(release, name));
+  return new TextDecoder().decode(name.endsWith(".zst") ? Bun.zstdDecompressSync(bytes) : bytes);
+}
+
+export function writeFixture(release: Release, name: string, text: string): void {
+  const path = pathOf(release, name);
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, name.endsWith(".zst") ? Bun.zstdCompressSync(text, { level: 19 }) : text);
+}

@@ -1,0 +1,20 @@
+/** The lives that a release can live through. */
+import type { Life } from "../first-release/life.ts";
+import { livesOfFirstRelease } from "../first-release/lives.ts";
+import { livesOfLevel5, livesOfLevel6 } from "./later-lives.ts";
+import { livesOfLevel7 } from "./level-7-lives.ts";
+
+/** The name of a life is also the path of its recorded log. */
+function inFolder(folder: string, lives: Readonly<Record<string, Life>>): Readonly<Record<string, Life>> {
+  return Object.fromEntries(Object.entries(lives).map(([name, life]) => [`${folder}/${name}`, life]));
+}
+
+/** Together they have each kind of change that a release with this feature level knows. */
+export function livesUpTo(level: number): Readonly<Record<string, Life>> {
+  return {
+    ...livesOfFirstRelease(),
+    ...livesOfLevel5(),
+    ...(level >= 6 ? livesOfLevel6() : {}),
+    ...(level >= 7 ? inFolder("level-7", livesOfLevel7()) : {}),
+  };
+}
