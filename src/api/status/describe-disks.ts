@@ -132,13 +132,18 @@ function remedyFor({ by, path }: Taken, disk: LowDisk, status: MemberStatus): st
   }
 }
 
-function whyWalIsKept({ archiveFailure, idleSlots = [], slots }: MemberStatus): string {
+function whyWalIsKept({ archiveFailure, idleSlots = [], slots, keptWal }: MemberStatus): string {
   const [slot] = [...idleSlots, ...(slots?.slots ?? [])]
     .filter(({ keptBytes }) => keptBytes >= SLOT_BYTES_TOLD)
     .sort((one, other) => other.keptBytes - one.keptBytes);
   const reasons = [
     ...(archiveFailure === undefined ? [] : ["WAL is kept until the archive accepts it again"]),
     ...(slot === undefined ? [] : [`the replication slot ${slot.name} keeps ${renderBytes(slot.keptBytes)}`]),
+    ...(keptWal?.raisedBytes === undefined
+      ? []
+      : [
+          `guacamole has raised wal_keep_size to ${renderBytes(keptWal.raisedBytes)} for members that are behind, and gives that room back before the disk is full`,
+        ]),
   ];
   return reasons.length > 0
     ? reasons.join(", and ")

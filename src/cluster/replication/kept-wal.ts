@@ -21,6 +21,8 @@ export interface WalRoom extends Pick<Room, "freeBytes" | "usedBytes"> {
   readonly walBytes: number;
   /** The data directory is on the same one. */
   readonly isShared: boolean;
+  /** The supervisor removes old WAL on request. Absent: it is of release 0.5.0, and only a checkpoint does. */
+  readonly canTrim?: true;
 }
 
 /** A member that is far behind this server. */
@@ -31,12 +33,14 @@ export interface FarMember {
   readonly isGone?: true;
 }
 
-/** What a member reports while another one is far behind it. */
+/** What a member reports while another one is far behind it, or its `wal_keep_size` is raised. */
 export interface KeptWal {
   /** The most that this server can keep now. */
   readonly limitBytes: number;
   readonly limitedBy: "disk" | "configuration" | "supervisor";
   readonly members: readonly FarMember[];
+  /** The raised `wal_keep_size`. Absent: it is as configured, or release 0.5.0. */
+  readonly raisedBytes?: number;
 }
 
 /** Part of `MemberStatus`. */

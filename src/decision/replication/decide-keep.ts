@@ -1,57 +1,52 @@
 /**
- * How far a server raises its `wal_keep_size` for other members. PostgreSQL removes the oldest WAL first, so at the limit the member that is
- * furthest behind is given up, and the others are not.
+ * How far a server raises its `wal_keep_size` for other members, and when it gives the room back. The oldest WAL is removed first, so at the
+ * limit the member that is furthest behind is given up, and the others are not.
  */
 import type { KeepSettings, WalRoom } from "../../cluster/replication/kept-wal.ts";
-import { lackOf, reserveOf } from "../../cluster/status/disk-room.ts";
-import { type Distance, RECENT_MS } from "./wal-needs.ts";
+import { type Room, reserveOf } from "../../cluster/status/disk-room.ts";
+import { type Distance, TREND_MS } from "./wal-needs.ts";
 
 const MB = 2 ** 20;
 /** A checkpoint that is behind its schedule reads no new settings, so the value at its start has to last until its end. */
 const AHEAD_MS = 80_000;
-/** A burst and a checkpoint can both come before the next look. Less than the default, which therefore stays at rest. */
+/** A member that receives nothing lacks all of a burst, and a checkpoint can follow that before the next look. This is less than the default. */
 const UNSEEN_BYTES = 384 * MB;
-/** Less than this is the ordinary lag of a quiet cluster. */
-export const NOTICED_BYTES = 4 * MB;
+/** A streaming member that lacks no more than this is level. */
+export const LEVEL_BYTES = 4 * MB;
 /** Bursts come in rows, and each change is a reload. */
-export const LOWER_AFTER_MS = 120_000;
+export const LOWER_AFTER_MS = 10_000;
 /** Free space changes all the time. The value stays this far below the budget, and is changed only when it has left that margin. */
-const MARGIN = 0.9;
+const MARGIN = 0.95;
+/** A fast server writes this much WAL in a few looks. */
+const LAST_ROOM_BYTES = 512 * MB;
+/** A standby that reconnects asks again for the beginning of its last record. */
+const RESENT_BYTES = 16 * MB;
 
-/** The `wal_keep_size` that is safe for these members. */
-export function neededBytes(distances: readonly Distance[], recentBytes: number): number {
-  const aheadBytes = recentBytes * (AHEAD_MS / RECENT_MS);
-  const each = distances.map(({ bytes, isGone }) =>
-    isGone ? 0 : bytes + Math.max(bytes, aheadBytes, UNSEEN_BYTES),
-  );
+/**
+ * The `wal_keep_size` that is safe for these members: what they lack, and what they will lack at the end of a checkpoint if they go on falling
+ * behind. A level member needs none, because a checkpoint keeps all WAL that was written since it began.
+ */
+export function neededBytes(distances: readonly Distance[]): number {
+  const each = distances.map(({ bytes, grownBytes, isStreaming, isGone }) => {
+    if (isGone || (isStreaming && bytes <= LEVEL_BYTES)) return 0;
+    return bytes + Math.max(bytes, grownBytes * (AHEAD_MS / TREND_MS), isStreaming ? 0 : UNSEEN_BYTES);
+  });
   return Math.max(0, ...each);
 }
 
-/** Next to nothing is written, and every member that counts streams and has caught up. */
-export function isQuiet(distances: readonly Distance[], recentBytes: number): boolean {
-  const isNear = ({ bytes, isStreaming, isGone }: Distance) =>
-    isGone || (isStreaming && bytes <= NOTICED_BYTES);
-  return distances.length === 0 || (recentBytes <= NOTICED_BYTES / 8 && distances.every(isNear));
-}
-
-/** Between two checkpoints PostgreSQL adds up to `max_wal_size`. On a shared disk half of the room is left to the tables, which grow with the WAL. */
-function budgetOf({ freeBytes, usedBytes, walBytes, isShared }: WalRoom, maxWalBytes: number): number {
-  // On a full disk no other value can be written.
-  if (freeBytes < MB) return 0;
-  const roomBytes = walBytes + freeBytes - reserveOf(freeBytes + usedBytes) - maxWalBytes;
-  return Math.max(0, isShared ? roomBytes / 2 : roomBytes);
+/** With less free space than this a disk is about to fill. */
+export function lastRoomOf({ freeBytes, usedBytes }: Pick<Room, "freeBytes" | "usedBytes">): number {
+  return Math.min(reserveOf(freeBytes + usedBytes), LAST_ROOM_BYTES);
 }
 
 export interface KeepView {
   readonly settings: KeepSettings;
   readonly room: WalRoom;
-  readonly neededBytes: number;
+  readonly distances: readonly Distance[];
   /** From the oldest WAL of this server to the newest. */
   readonly heldBytes: number;
-  /** As the decision before returned it. */
-  readonly hasSurplus: boolean;
-  /** When the raised value was last needed, as the decision before returned it. */
-  readonly neededAtMs: number;
+  /** Until when a raised value stays without a need, as the decision before returned it. */
+  readonly keepUntilMs: number;
 }
 
 export interface KeepDecision {
@@ -59,38 +54,60 @@ export interface KeepDecision {
   readonly raisedBytes: number | null;
   readonly reason: "as-configured" | "needed" | "needed-lately" | "limited-by-disk";
   readonly limitBytes: number;
-  /** Only a checkpoint removes WAL, and whatever fills the disk may write none. */
-  readonly needsCheckpoint: boolean;
-  /** WAL that a lower value has given up is still there. It stays until the disk is low: the room may come back first. */
-  readonly hasSurplus: boolean;
-  readonly neededAtMs: number;
+  /** The disk is tight, so all but this much of the newest WAL is removed without waiting for a checkpoint. Null: nothing is. */
+  readonly trimToBytes: number | null;
+  readonly keepUntilMs: number;
 }
 
 export function decideKeep(view: KeepView, nowMs: number): KeepDecision {
-  const { ownBytes, raisedBytes, maxWalBytes } = view.settings;
-  const isLow = lackOf({ ...view.room, freeInodes: 0, totalInodes: 0 }, true) !== null;
-  const budgetBytes = budgetOf(view.room, maxWalBytes);
-  const mostBytes = Math.floor((MARGIN * budgetBytes) / MB) * MB;
+  const { ownBytes, raisedBytes } = view.settings;
   const presentBytes = raisedBytes ?? 0;
-  const isNeeded = view.neededBytes > ownBytes;
-  const stepBytes = isNeeded ? 2 ** Math.ceil(Math.log2(view.neededBytes)) : 0;
-  const neededAtMs = stepBytes >= presentBytes ? nowMs : view.neededAtMs;
-  const isHeld = stepBytes < presentBytes && nowMs - neededAtMs < LOWER_AFTER_MS;
+  const stepOf = (bytes: number) => (bytes > ownBytes ? 2 ** Math.ceil(Math.log2(bytes)) : 0);
+  const stepBytes = stepOf(neededBytes(view.distances));
+  const keepUntilMs = stepBytes >= presentBytes ? nowMs + LOWER_AFTER_MS : view.keepUntilMs;
+  const isHeld = stepBytes < presentBytes && nowMs < keepUntilMs;
   const wantedBytes = isHeld ? presentBytes : stepBytes;
-  const decided = (bytes: number, reason: KeepDecision["reason"]): KeepDecision => {
-    const hasSurplus =
-      (view.hasSurplus || bytes < presentBytes) && view.heldBytes > Math.max(bytes, ownBytes);
-    return {
-      ...(bytes > ownBytes
-        ? { raisedBytes: bytes, reason }
-        : { raisedBytes: null, reason: isNeeded ? reason : "as-configured" }),
-      limitBytes: Math.max(ownBytes, mostBytes, bytes),
-      needsCheckpoint: hasSurplus && isLow,
-      hasSurplus: hasSurplus && !isLow,
-      neededAtMs,
-    };
+  const awaited = view.distances.filter(({ isAwaited }) => isAwaited);
+  const { half, all } = budgetsOf(view);
+  const within = (budgetBytes: number, bytes: number) => {
+    const mostBytes = Math.floor((MARGIN * budgetBytes) / MB) * MB;
+    const isInMargin = presentBytes >= MARGIN * mostBytes && presentBytes <= budgetBytes;
+    return Math.min(bytes, isInMargin && bytes > mostBytes ? presentBytes : mostBytes);
   };
-  if (wantedBytes <= mostBytes) return decided(wantedBytes, isHeld ? "needed-lately" : "needed");
-  const isInMargin = presentBytes >= MARGIN * mostBytes && presentBytes <= budgetBytes;
-  return decided(isInMargin ? Math.min(presentBytes, wantedBytes) : mostBytes, "limited-by-disk");
+  const forAnyBytes = Math.max(ownBytes, within(half, wantedBytes));
+  const bytes = Math.max(forAnyBytes, within(all, stepOf(neededBytes(awaited))));
+  // Beyond half of the room, only the WAL that an awaited standby really lacks is safe from removal.
+  const lackedBytes = Math.max(0, ...awaited.map((each) => each.bytes + RESENT_BYTES));
+  const safeBytes = Math.max(forAnyBytes, Math.min(all, lackedBytes));
+  const whyRaised = isHeld ? "needed-lately" : "needed";
+  return {
+    raisedBytes: bytes > ownBytes ? bytes : null,
+    reason: bytes < wantedBytes ? "limited-by-disk" : bytes > ownBytes ? whyRaised : "as-configured",
+    limitBytes: Math.max(bytes, within(bytes > forAnyBytes ? all : half, Infinity)),
+    trimToBytes: isTight(view, view.heldBytes - safeBytes) ? safeBytes : null,
+    keepUntilMs,
+  };
+}
+
+/**
+ * The highest values that the disk allows. `half` is for any member: with the `max_wal_size` that is written between two checkpoints, `pg_wal` takes
+ * half of the room. The other half is for the tables, for a checkpoint that is late, and for a rewind, which copies its source's whole `pg_wal` beside
+ * the files that are here. `all` is for the standbys that commits wait for.
+ */
+function budgetsOf({ room, settings, heldBytes }: KeepView): { readonly half: number; readonly all: number } {
+  const { freeBytes, usedBytes, walBytes, isShared, canTrim } = room;
+  // On a full disk no other value can be written until WAL is removed.
+  if (freeBytes < MB && canTrim !== true) return { half: 0, all: 0 };
+  const leftBytes = Math.max((walBytes + freeBytes) / 2, reserveOf(freeBytes + usedBytes));
+  const half = walBytes + freeBytes - leftBytes - settings.maxWalBytes;
+  // Recycled files are room for WAL, but not for tables.
+  const roomBytes = (isShared ? Math.min(walBytes, heldBytes) : walBytes) + freeBytes;
+  const all = roomBytes - lastRoomOf(room) - (canTrim === true ? 0 : settings.maxWalBytes);
+  return { half: Math.max(0, half), all: Math.max(0, all) };
+}
+
+/** WAL takes more room than the disk has to spare, and the surplus is more than a timely checkpoint leaves, or more than that spare room. */
+function isTight({ room, settings }: KeepView, surplusBytes: number): boolean {
+  const spareBytes = Math.max(0, room.freeBytes - reserveOf(room.freeBytes + room.usedBytes));
+  return room.walBytes > spareBytes && surplusBytes > Math.min(settings.maxWalBytes, spareBytes);
 }

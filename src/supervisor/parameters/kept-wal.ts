@@ -26,6 +26,7 @@ export async function walRoomOf(dataDirectory: string): Promise<WalRoom> {
     usedBytes: Number((blocks - bfree) * bsize),
     walBytes: segments.length * segmentBytes,
     isShared: (await stat(directory)).dev === (await stat(dataDirectory)).dev,
+    canTrim: true,
   };
 }
 

@@ -15,6 +15,7 @@ import { refuseIf, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { dropCopiedLogs, putLogsAside, putLogsBack } from "./own-logs.ts";
 import { separateWalOf } from "./separate-wal.ts";
+import { trimForRewind } from "./trim-wal.ts";
 
 /** Makes a data directory that forked off a copy of another again, and keeps what it forked. */
 export class Rewinding {
@@ -52,10 +53,9 @@ export class Rewinding {
     try {
       const control = await data.requireControl();
       await data.completeWal();
-      const kept = await data.keepFork(
-        { timeline: request.forkTimeline, lsn: request.forkLsn },
-        request.forkCare,
-      );
+      const fork = { timeline: request.forkTimeline, lsn: request.forkLsn };
+      const kept = await data.keepFork(fork, request.forkCare);
+      await trimForRewind(this.#parts, control, fork);
       data.requireStopped();
       const keptDirectory = this.#keepCommon(request, control.walSegmentBytes);
       log.info("supervisor.rewind.started", { epoch: request.epoch, kept });

@@ -30,6 +30,7 @@ import type { PoolerKeeper } from "../pooler/pooler-keeper.ts";
 import type { MemberGuard } from "../process/member-guard.ts";
 import type { Cloning } from "../replication/cloning.ts";
 import type { Rewinding } from "../replication/rewinding.ts";
+import { trimWal } from "../replication/trim-wal.ts";
 import type { Restarting } from "../restarting.ts";
 import type { BreakGlassAccess } from "../roles/break-glass-access.ts";
 import { moveTold, readTrace } from "../roles/local-trace.ts";
@@ -130,6 +131,7 @@ export const HANDLERS = {
 
   "describe-wal-room": async ({ paths }) => ({ walRoom: await walRoomOf(paths.dataDirectory) }),
   "keep-wal": (parts, { megabytes }) => keepWal(parts, megabytes),
+  "trim-wal": trimWal,
 
   "list-forks": async ({ paths, installation }) => ({
     forks: await listForks(paths.forkedDirectory, installation.binDirectory),

@@ -309,6 +309,11 @@ export const MESSAGES = {
   "describe-wal-room": message({ answer: trusted<{ readonly walRoom: WalRoom }>, deadlineMs: 5_000 }),
   /** Raises `wal_keep_size` for other members, by a reload. Null: it is as configured again. */
   "keep-wal": message({ request: { megabytes: nullable(whole) }, deadlineMs: 10_000 }),
+  /**
+   * Removes up to `mostBytes` of the oldest WAL before `beforeLsn`, as far as PostgreSQL does not need it. Null: before what the `wal_keep_size` in
+   * the files keeps. Releases before 0.6.0 refuse it.
+   */
+  "trim-wal": message({ request: { beforeLsn: nullable(lsn), mostBytes: whole }, deadlineMs: 60_000 }),
 
   /** How far the archive has all WAL. Null: there is no archive. */
   "note-archive": message({ request: { archive: nullable(notedArchive) }, deadlineMs: 2_000 }),

@@ -116,6 +116,8 @@ export class ModelPostgres {
   walFrom = 0;
   /** `wal_keep_size` in records, while its member raises it. */
   raisedRecords: number | null = null;
+  /** Its checkpoints stall, and remove no WAL, since it had this many records. Null: they do not. */
+  stalledAt: number | null = null;
   timeline = 1;
   ancestors: readonly Ancestor[] = [];
   system = "";
@@ -381,6 +383,7 @@ export class ModelPostgres {
   }
 
   #forgetWal(): void {
+    if (this.stalledAt !== null) return;
     const wanted = [...this.slots.values()].map(({ restart }) => restart ?? Number.POSITIVE_INFINITY);
     const from = Math.min(this.wal.length - (this.raisedRecords ?? this.#world.recordsKept()), ...wanted);
     this.walFrom = Math.max(this.walFrom, from);

@@ -1,4 +1,4 @@
-/** A host's disk for WAL, the supervisor's part in raising `wal_keep_size`, and the horizons of its server's slots. */
+/** A host's disk for WAL, the supervisor's part in raising `wal_keep_size` and removing WAL, and the horizons of its server's slots. */
 import type { SupervisorRequest, SupervisorResponse } from "../../../src/supervisor/socket/protocol.ts";
 import type { Host } from "../control-plane/host.ts";
 
@@ -21,11 +21,15 @@ export class ModelKeeping {
 
   /** False: the request is about something else. */
   answer(asked: SupervisorRequest, respond: (response: SupervisorResponse) => void): boolean {
-    if (asked.kind !== "keep-wal" && asked.kind !== "describe-wal-room") return false;
-    if (asked.kind === "keep-wal") this.#host.postgres.raisedRecords = asked.megabytes;
+    const { postgres } = this.#host;
+    if (asked.kind === "keep-wal") postgres.raisedRecords = asked.megabytes;
+    else if (asked.kind === "trim-wal") {
+      const before = Math.floor((asked.beforeLsn ?? 0) / RECORD_BYTES);
+      postgres.walFrom = Math.max(postgres.walFrom, Math.min(before, postgres.stalledAt ?? postgres.redo));
+    } else if (asked.kind !== "describe-wal-room") return false;
     const walBytes = this.heldRecords * RECORD_BYTES;
     const freeBytes = Math.max(0, this.diskRecords * RECORD_BYTES - walBytes);
-    const walRoom = { freeBytes, usedBytes: walBytes, walBytes, isShared: false };
+    const walRoom = { freeBytes, usedBytes: walBytes, walBytes, isShared: false, canTrim: true } as const;
     respond({ ok: true, walRoom, look: this.#host.supervisor.look() });
     return true;
   }

@@ -232,7 +232,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   recovery: lives(
     ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],
     ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
-    "former-members",
+    ...["former-members", "small-wal-disks"],
   ),
   backups: lives(
     ...["week-of-backups", "unscheduled-backups", "retention", "backup-types"],

@@ -51,6 +51,15 @@ test("a disk that is nearly full is a warning, with what takes the room and why 
   expect(warningsOf({})).toEqual([]);
 });
 
+test("a low WAL disk says that guacamole has raised wal_keep_size", () => {
+  const lowDisks = [{ ...LOW, takers: [{ by: "wal", path: "/srv/pg/pg_wal", amount: 60 * GB }] as const }];
+  const keptWal = { limitBytes: 64 * GB, limitedBy: "disk", members: [], raisedBytes: 64 * GB } as const;
+  expect(warningsOf({ lowDisks, keptWal })[0]?.hint).toContain(
+    "guacamole has raised wal_keep_size to 64.0 GB",
+  );
+  expect(warningsOf({ lowDisks })[0]?.hint).not.toContain("raised");
+});
+
 test("a disk without inodes is full, whatever bytes it has", () => {
   const [warning] = warningsOf({ lowDisks: [{ ...LOW, lacks: "inodes", totalInodes: 1_000 }] });
   expect(warning?.code).toBe("disk-full");

@@ -6,6 +6,7 @@ import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideKeep, LOWER_AFTER_MS, neededBytes } from "../../../../src/decision/replication/decide-keep.ts";
 import {
   ABSENT_MS_MAX,
+  type Distance,
   distancesOf,
   seeNeeds,
   type WalNeeds,
@@ -24,7 +25,6 @@ import {
 } from "../../../support/situation.ts";
 
 const MB = 2 ** 20;
-const GB = 2 ** 30;
 const CLONE = { kind: "clone", phase: "copying", doneBytes: 0, totalBytes: 1 } as const;
 const STOPPED = { stopped: { by: "ann", atMs: 0 } };
 
@@ -39,13 +39,25 @@ interface Look {
   readonly afterMs?: number;
 }
 
+/** A cascading standby, which only its own status shows. */
 const at = (megabytes: number) => ({
-  postgres: standby({ receivedLsn: lsn(megabytes * MB), replayedLsn: lsn(0) }),
+  postgres: standby({
+    receivedLsn: lsn(megabytes * MB),
+    replayedLsn: lsn(0),
+    walReceiver: { upstream: "elsewhere:5432", status: "streaming" },
+  }),
 });
+
+const awaiting = (names: readonly string[], k: number) => reign({ cohort: { standbyIds: names.map(id), k } });
 
 /** What the primary m1 knows of m2 after these looks. */
 function seen(looks: readonly Look[], m2: Partial<Member> = {}, extra: Partial<ClusterState> = {}) {
-  const state = clusterState({ featureLevel: 7, members: [member("m1"), member("m2", m2)], ...extra });
+  const state = clusterState({
+    featureLevel: 7,
+    members: [member("m1"), member("m2", m2)],
+    reign: awaiting([], 0),
+    ...extra,
+  });
   let needs: WalNeeds | null = null;
   let nowMs = 0;
   for (const { end, from = 0, m2: said, senders = {}, system, afterMs = 60_000 } of looks) {
@@ -73,27 +85,52 @@ function seen(looks: readonly Look[], m2: Partial<Member> = {}, extra: Partial<C
       nowMs,
     );
   }
-  const distances = needs === null ? [] : distancesOf(state, needs);
+  const distances = needs === null ? [] : distancesOf(state, id("m1"), needs);
   const [distance] = distances;
   return {
     behind: distance === undefined ? null : distance.isGone ? "gone" : distance.bytes / MB,
-    needed: neededBytes(distances, needs?.recentBytes ?? 0) / MB,
+    needed: Math.round(neededBytes(distances) / MB),
   };
 }
 
 describe("a member needs WAL", () => {
   test("from what it has received, not from what it has replayed", () => {
-    expect(seen([{ end: 900, m2: at(600) }])).toEqual({ behind: 300, needed: 684 });
+    expect(seen([{ end: 900, m2: at(600) }])).toEqual({ behind: 300, needed: 600 });
   });
 
   test("while its PostgreSQL streams without its guacamole", () => {
     expect(seen([{ end: 900, senders: { "guacamole:m2": 800 } }]).behind).toBe(100);
   });
 
-  test("by the rate alone, before it lags", () => {
-    const burst = [100, 200].map((end) => ({ end, m2: at(end), afterMs: 500 }));
-    expect(seen(burst)).toEqual({ behind: 0, needed: 800 });
-    expect(seen([...burst, { end: 200, m2: at(200), afterMs: 120_000 }]).needed).toBe(384);
+  test("not while it is level, however fast WAL comes, also if its position is a look old", () => {
+    const ends = [100, 300, 500, 700];
+    const sent = ends.map((end) => ({ end, senders: { "guacamole:m2": end - 2 }, afterMs: 1_000 }));
+    const said = ends.map((end) => ({ end, m2: at(Math.max(100, end - 200)), afterMs: 1_000 }));
+    expect([seen(sent).needed, seen(said).needed]).toEqual([0, 0]);
+  });
+
+  test("far ahead while it falls behind, and twice its lag once that is steady", () => {
+    const behind = (end: number, by: number, afterMs: number) => ({
+      end,
+      senders: { "guacamole:m2": end - by },
+      afterMs,
+    });
+    const falling = [behind(100, 0, 0), behind(200, 100, 500)];
+    expect(seen(falling).needed).toBeWithin(800, 900);
+    expect(seen([...falling, behind(9_000, 100, 120_000)]).needed).toBe(200);
+  });
+
+  test("in advance if it is a former primary, whose last status is older than its last WAL", () => {
+    const dead = { postgres: { ...primary(1, []), writtenLsn: lsn(50 * MB) } };
+    expect(seen([{ end: 164, from: 100, m2: dead }])).toEqual({ behind: 64, needed: 448 });
+  });
+
+  test("however long it is silent, if commits wait for it", () => {
+    const silent = [
+      { end: 10, m2: at(10) },
+      { end: 50, afterMs: 9 * ABSENT_MS_MAX },
+    ];
+    expect(seen(silent, {}, { reign: awaiting(["m2"], 1) }).behind).toBe(40);
   });
 
   test("for ten minutes of silence, and for ever if it is stopped on purpose", () => {
@@ -152,79 +189,124 @@ describe("a member needs WAL", () => {
   });
 });
 
+test("commits wait for the nearest synchronous standbys that stream, or for any of them while too few do", () => {
+  const awaited = (k: number, streaming: readonly string[], selfId = id("m1")) => {
+    const lacks = Object.entries({ m2: 300, m3: 100, m4: 200, m5: 0 }).map(([name, bytes]) => {
+      const position = { from: null, isExact: false, isSecondHand: false, aliveAtMs: 0, isGone: false };
+      return [
+        id(name),
+        { ...position, bytes, usualBytes: bytes, isStreaming: streaming.includes(name) },
+      ] as const;
+    });
+    const wal = { fromLsn: lsn(0), endLsn: lsn(300), freshBytes: 0 };
+    const needs = { atMs: 0, systemIdentifier: "1", instance: "a", ...wal, members: new Map(lacks) };
+    const distances = distancesOf(clusterState({ reign: awaiting(["m2", "m3", "m4"], k) }), selfId, needs);
+    return distances.flatMap((each) => (each.isAwaited ? `m${each.id.at(-1)}` : [])).join();
+  };
+  const all = ["m2", "m3", "m4", "m5"];
+  expect([0, 1, 2].map((k) => awaited(k, all))).toEqual(["", "m3", "m3,m4"]);
+  expect([awaited(1, ["m2"]), awaited(1, ["m5"])]).toEqual(["m2", "m2,m3,m4"]);
+  expect(awaited(1, all, id("m9"))).toBe("");
+});
+
 describe("wal_keep_size", () => {
-  const decide = (
-    needed: number,
-    settings: Partial<KeepSettings> = {},
-    room: Partial<WalRoom> = {},
-    nowMs = 0,
-    hasSurplus = false,
-  ) =>
-    decideKeep(
-      {
-        settings: {
-          ownBytes: 512 * MB,
-          raisedBytes: null,
-          isRaisedInFiles: false,
-          maxWalBytes: GB,
-          ...settings,
-        },
-        room: { freeBytes: 900 * GB, usedBytes: 100 * GB, walBytes: GB, isShared: false, ...room },
-        neededBytes: needed,
-        heldBytes: room.walBytes ?? GB,
-        hasSurplus,
-        neededAtMs: 0,
-      },
-      nowMs,
-    );
+  /** Sizes are in megabytes. The disk holds nothing but `wal` and `other`. */
+  interface Given {
+    readonly lacks?: number;
+    readonly isAwaited?: boolean;
+    readonly own?: number;
+    readonly raised?: number;
+    readonly disk?: number;
+    readonly wal?: number;
+    readonly other?: number;
+    readonly room?: Partial<WalRoom>;
+    readonly isOldSupervisor?: boolean;
+    readonly nowMs?: number;
+  }
+
+  function decide(given: Given) {
+    const { lacks = 0, own = 512, raised, disk = 1_000_000, wal = 600, other = 0, nowMs = 0 } = given;
+    const settings: KeepSettings = {
+      ownBytes: own * MB,
+      raisedBytes: raised === undefined ? null : raised * MB,
+      isRaisedInFiles: raised !== undefined,
+      maxWalBytes: 100 * MB,
+    };
+    const room: WalRoom = {
+      freeBytes: (disk - wal - other) * MB,
+      usedBytes: (wal + other) * MB,
+      walBytes: wal * MB,
+      isShared: false,
+      ...(given.isOldSupervisor === true ? {} : { canTrim: true }),
+      ...given.room,
+    };
+    const distance: Distance = {
+      id: id("m2"),
+      bytes: lacks * MB,
+      grownBytes: 0,
+      isStreaming: true,
+      isAwaited: given.isAwaited === true,
+      isGone: false,
+    };
+    const view = { settings, room, distances: [distance], heldBytes: wal * MB, keepUntilMs: LOWER_AFTER_MS };
+    const { raisedBytes, trimToBytes } = decideKeep(view, nowMs);
+    return { raised: raisedBytes && raisedBytes / MB, trimTo: trimToBytes && trimToBytes / MB };
+  }
+
+  test("stays as configured for a level member, however low that is", () => {
+    for (const own of [0, 64, 512]) expect(decide({ own, lacks: 4, isAwaited: true }).raised).toBeNull();
+  });
 
   test("is raised in steps, also beyond the limit of slots", () => {
-    const raised = [512 * MB, 513 * MB, GB, 5 * GB, 7 * GB].map((bytes) => decide(bytes).raisedBytes);
-    expect(raised).toEqual([null, GB, GB, 8 * GB, 8 * GB]);
+    const raised = [256, 257, 512, 2_500, 3_500].map((lacks) => decide({ lacks }).raised);
+    expect(raised).toEqual([null, 1_024, 1_024, 8_192, 8_192]);
   });
 
   test("is lowered only after a while, and never below the configured value", () => {
-    expect(decide(0, { raisedBytes: 4 * GB }, {}, LOWER_AFTER_MS - 1).raisedBytes).toBe(4 * GB);
-    expect(decide(GB, { raisedBytes: 4 * GB }, {}, LOWER_AFTER_MS).raisedBytes).toBe(GB);
-    expect(decide(0, { raisedBytes: 4 * GB }, {}, LOWER_AFTER_MS).raisedBytes).toBeNull();
-    expect(decide(3 * GB, { raisedBytes: 4 * GB, ownBytes: 5 * GB }).raisedBytes).toBeNull();
+    expect(decide({ raised: 4_096, nowMs: LOWER_AFTER_MS - 1 }).raised).toBe(4_096);
+    expect(decide({ raised: 4_096, lacks: 500, nowMs: LOWER_AFTER_MS }).raised).toBe(1_024);
+    expect(decide({ raised: 4_096, nowMs: LOWER_AFTER_MS }).raised).toBeNull();
+    expect(decide({ raised: 4_096, lacks: 1_500, own: 5_000 }).raised).toBeNull();
   });
 
-  test("leaves the reserve and max_wal_size free, and half of a shared disk", () => {
-    const room = { freeBytes: 22.5 * GB, usedBytes: 77.5 * GB };
-    expect(decide(50 * GB, {}, room)).toMatchObject({ raisedBytes: 9 * GB, reason: "limited-by-disk" });
-    expect(decide(50 * GB, {}, { ...room, isShared: true }).raisedBytes).toBe(4.5 * GB);
+  test("leaves half of the room with max_wal_size on top, so that a rewind fits on an equal disk", () => {
+    for (const disk of [2_000, 10_000, 100_000]) {
+      const raised = decide({ lacks: disk, disk }).raised ?? 0;
+      expect(raised + 100).toBeWithin(0.45 * disk, 0.5 * disk);
+    }
+  });
+
+  test("is cut at once if release 0.5.0 has left more than that", () => {
+    expect(decide({ raised: 748, disk: 1_024, wal: 800 })).toEqual({ raised: null, trimTo: 512 });
   });
 
   test("follows a disk that fills at once, but not each change of free space", () => {
-    const withFree = (free: number) =>
-      decide(50 * GB, { raisedBytes: 9 * GB }, { freeBytes: free * GB, usedBytes: (100 - free) * GB })
-        .raisedBytes;
-    expect([23, 22, 17.5, 12].map(withFree)).toEqual([9 * GB, 9 * GB, 4.5 * GB, null]);
-    expect(
-      decide(50 * GB, { raisedBytes: 9 * GB }, { freeBytes: 0, walBytes: 90 * GB }).raisedBytes,
-    ).toBeNull();
+    const beside = (other: number) => decide({ lacks: 9_000, raised: 3_700, disk: 10_000, other }).raised;
+    expect([1_900, 2_100, 4_000, 8_500].map(beside)).toEqual([3_700, 3_700, 2_755, null]);
   });
 
-  test("is the default at least while another member counts", () => {
-    const { needed } = seen([{ end: 9, m2: at(9) }]);
-    expect([0, 512 * MB].map((ownBytes) => decide(needed * MB, { ownBytes }).raisedBytes)).toEqual([
-      512 * MB,
-      null,
-    ]);
+  test("keeps no WAL at the cost of a checkpoint that is late", () => {
+    const holding = (wal: number) => decide({ lacks: 9_000, raised: 4_655, disk: 10_000, wal }).trimTo;
+    expect([4_700, 5_000, 9_000].map(holding)).toEqual([null, 4_655, 4_655]);
+    expect(decide({ wal: 9_000 }).trimTo).toBeNull();
   });
 
-  test("is followed by one checkpoint when the disk gets low, also if it was cut before that", () => {
-    const room = (free: number) => ({
-      freeBytes: free * GB,
-      usedBytes: (1_000 - free) * GB,
-      walBytes: 800 * GB,
-    });
-    const cut = decide(2_000 * GB, { raisedBytes: 800 * GB }, room(25.5));
-    expect(cut).toMatchObject({ needsCheckpoint: false, hasSurplus: true });
-    const { raisedBytes } = cut;
-    const later = (hasSurplus: boolean) => decide(2_000 * GB, { raisedBytes }, room(20), 0, hasSurplus);
-    expect(later(true)).toMatchObject({ raisedBytes, needsCheckpoint: true, hasSurplus: false });
-    expect(later(false).needsCheckpoint).toBe(false);
+  test("goes beyond half for a standby that commits wait for, until the disk is about to fill", () => {
+    const lacking = (lacks: number) => decide({ lacks, isAwaited: true, disk: 10_000, wal: lacks + 400 });
+    expect(lacking(7_000)).toEqual({ raised: 9_013, trimTo: 7_016 });
+    expect(lacking(9_500).trimTo).toBe(9_488);
+  });
+
+  test("keeps that standby's WAL on a large disk that is low, and leaves a checkpoint's room to a supervisor of 0.5.0", () => {
+    const low = { lacks: 2_000, wal: 2_000, disk: 100_000, other: 95_000, room: { isShared: true } };
+    expect(decide(low)).toEqual({ raised: null, trimTo: 512 });
+    expect(decide({ ...low, isAwaited: true })).toEqual({ raised: 4_096, trimTo: null });
+    const far = { ...low, lacks: 3_000, isAwaited: true };
+    expect([decide(far).raised, decide({ ...far, isOldSupervisor: true }).raised]).toEqual([4_263, 4_168]);
+  });
+
+  test("is taken out on a full disk, where a supervisor of 0.5.0 could write no other value", () => {
+    const full = { lacks: 9_000, raised: 4_096, disk: 10_000, wal: 10_000 };
+    expect(decide({ ...full, isOldSupervisor: true }).raised).toBeNull();
   });
 });
