@@ -95,7 +95,7 @@ export function whyOther(noted: NotedData | null, found: FoundData, dataId?: str
     const { checkpoint, page, tail } = noted;
     if (!contains(found, noted))
       return lasting(`it lacks WAL up to ${formatPosition(checkpoint)}, which this member had`);
-    if (isReset(noted, found)) return lasting("its WAL was reset or replaced, as by pg_resetwal");
+    if (isReset(noted, found)) return lasting("the WAL that this member had is gone, as after pg_resetwal");
     const isSamePrimary = noted.isPrimary && found.newestTimeline === noted.newestTimeline;
     // The control file of a backup is that of the server it was made from.
     if (found.isPrimary && !found.isBackup && !isSamePrimary)
