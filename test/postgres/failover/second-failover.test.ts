@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
-import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
+import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
 
@@ -24,7 +24,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
     try {
       const m1 = await farm.addPrimary("m1");
       await m1.probe.provision(WAIT_MS_MAX);
-      const [m2, m3, m4] = await Promise.all(["m2", "m3", "m4"].map((name) => follower(farm, name, m1)));
+      const [m2, m3, m4] = await Promise.all(["m2", "m3", "m4"].map((name) => farm.addStandby(name, m1)));
       if (m2 === undefined || m3 === undefined || m4 === undefined) throw new Error("no standbys");
       m1.sql("CREATE TABLE told (x int)");
       m1.sql("SELECT pg_switch_wal()");
@@ -68,17 +68,6 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
     }
   },
 );
-
-async function follower(farm: PostgresFarm, name: string, source: TestServer): Promise<TestServer> {
-  const server = await farm.add(name);
-  await farm.installCertificates(server);
-  const request = { clusterId: CLUSTER_ID, epoch: epoch(1), timelines: [], source: source.upstream };
-  await server.ask({ kind: "clone", ...request, replace: null });
-  await server.follow(source, epoch(1));
-  await server.ask({ kind: "start", epoch: epoch(1) });
-  await server.isStreaming();
-  return server;
-}
 
 async function reign(server: TestServer, at: number): Promise<void> {
   const settings = server.settings();

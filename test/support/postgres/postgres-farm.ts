@@ -124,6 +124,18 @@ export class PostgresFarm {
     return server;
   }
 
+  /** A clone of `source` that streams from it in the first epoch. */
+  async addStandby(name: string, source: TestServer): Promise<TestServer> {
+    const server = await this.add(name);
+    await this.installCertificates(server);
+    const request = { clusterId: CLUSTER_ID, epoch: epoch(1), timelines: [], source: source.upstream };
+    await server.ask({ kind: "clone", ...request, replace: null });
+    await server.follow(source, epoch(1));
+    await server.ask({ kind: "start", epoch: epoch(1) });
+    await server.isStreaming();
+    return server;
+  }
+
   async installCertificates(server: TestServer): Promise<void> {
     const memberId = crypto.randomUUID() as MemberId;
     const { privateKeyPem, csrPem } = await createKeyAndRequest(commonNameOf(memberId));

@@ -291,6 +291,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     [{ path: FAULTS, only: allBut(ONE_OF_EACH_KIND) }, ...paths("test/faults/break-glass.test.ts")],
     e2e(
       "locked-catalogs",
+      "torn-records",
+      "vanished-wal",
       "crowded-primary",
       "remedies",
       "sick-servers",

@@ -86,6 +86,15 @@ test("readLocalStatus() trusts nothing in a directory that is being rewound", as
   expect(postgres).toEqual({ kind: "starting", detail: "rewind: copying" });
 });
 
+test("readLocalStatus() calls a primary one whose history file has vanished", async () => {
+  const { synchronous, ancestors, ...seen } = primary(1, []);
+  const probe = { ...seen, standbys: [], synchronousStandbyNames: synchronous.names, waitingCommits: [] };
+  const without: SupervisorReport = { ...LOOK, ancestorsOf: timeline(1), ancestors: [] };
+  const lineage = { timeline: seen.timeline, ancestors };
+  const { postgres } = await readLocalStatus(local(without, probe), never, { lineage });
+  expect(postgres).toMatchObject({ kind: "primary", ancestors });
+});
+
 test("readLocalStatus() never reports the old timeline's history for the new one", async () => {
   const { synchronous, ancestors: _, ...seen } = primary(1, [], { timeline: timeline(3) });
   const probe: ProbedStatus = {

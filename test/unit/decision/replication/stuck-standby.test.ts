@@ -1,0 +1,243 @@
+/** Standbys that will not replay any further by themselves, and a primary whose WAL files have vanished. */
+import { describe, expect, test } from "bun:test";
+import { StandstillWatch } from "../../../../src/agent/replication/standstill-watch.ts";
+import { tellShortReplay } from "../../../../src/cluster/failover/failover-history.ts";
+import type { MemberStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import type { ReplayObstacle } from "../../../../src/cluster/replication/replay-obstacle.ts";
+import type { FailoverRecord, Reign } from "../../../../src/cluster/state.ts";
+import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
+import { decideMember } from "../../../../src/decision/decide-member.ts";
+import { chooseSuccessor, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
+import type { MemberView } from "../../../../src/decision/member-view.ts";
+import { realClock } from "../../../support/postgres/postgres-clock.ts";
+import {
+  clusterState,
+  clusterView,
+  epoch,
+  id,
+  lsn,
+  memberView,
+  NOW_MS,
+  pledgedStandby,
+  primary,
+  promises,
+  reign,
+  type Seen,
+  standby,
+  status,
+  timeline,
+} from "../../../support/situation.ts";
+
+const DAMAGED = { walReceiver: null, receivedLsn: lsn(180), hasDamagedWal: true } as const;
+const SERVING: Seen = { postgres: primary(1, ["m2", "m3"]) };
+
+/** The settings in force are always the wanted ones, unless `settingsHash` says otherwise. */
+function viewOf(name: string, extra: Partial<MemberView>, others: Record<string, Seen> = {}): MemberView {
+  const { state, observations } = clusterView(clusterState(), { m1: SERVING, ...others });
+  const settings = { settingsHash: "same", hashSettings: () => "same" };
+  const primary = observations.get(id("m1")) ?? null;
+  return memberView({ state, selfId: id(name), ...settings, observations, primary, ...extra });
+}
+
+function say(view: MemberView): string {
+  const { reason, actions } = decideMember(view);
+  return actions.length === 0 ? reason : actions.map(({ kind }) => kind).join();
+}
+
+describe("a standby that enters an epoch", () => {
+  const forkIn = (extra: Partial<Reign>, walEpoch = 1) => {
+    const state = clusterState({ reign: reign({ epoch: epoch(2), ...extra }) });
+    const postgres = standby({
+      timeline: timeline(1),
+      receivedLsn: lsn(50),
+      replayedLsn: lsn(50),
+      walReceiver: null,
+    });
+    const own = promises({ walEpoch: epoch(walEpoch), pledgedEpoch: epoch(1) });
+    const [action] = decideMember(memberView({ state, postgres, promises: own })).actions;
+    return action?.kind === "configure" ? action.fork : "no settings";
+  };
+
+  test("tells its supervisor where its timeline ends, before and after the promotion", () => {
+    const fork = { timeline: timeline(1), lsn: lsn(50) };
+    expect(forkIn({})).toEqual(fork);
+    expect(forkIn({ lineage: null })).toEqual(fork);
+  });
+
+  test("does so only once", () => expect(forkIn({}, 2)).toBeUndefined());
+});
+
+describe.each(["lost-timeline", "torn-record"] as const)("a standby that is stuck (%s)", (kind) => {
+  const stuck = (forMs: number, own: Partial<StandbyStatus> = {}) =>
+    viewOf("m2", { obstacle: { kind, forMs }, postgres: standby({ walReceiver: null, ...own }) });
+
+  test("is restarted once that has lasted", () => {
+    expect(say(stuck(100))).toBe("connecting");
+    expect(decideMember(stuck(1_000))).toMatchObject({
+      reason: "restarting-stuck",
+      actions: [{ kind: "stop" }],
+    });
+  });
+
+  test("keeps a pause of its replay", () => expect(say(stuck(9_000, { isPaused: true }))).toBe("connecting"));
+
+  test("is not restarted again and again", () => {
+    const triedRemedy = { name: "a restart (restarting-stuck)", count: 2, agoMs: 0 };
+    expect(say({ ...stuck(1_000), triedRemedy })).toBe("remedy-failed");
+  });
+});
+
+describe("a standby that has confirmed WAL which it cannot replay", () => {
+  const damaged = (name: string, forMs: number, others: Record<string, Seen> = {}) =>
+    viewOf(name, { obstacle: { kind: "damaged-wal", forMs }, postgres: standby(DAMAGED) }, others);
+  const other = (more: Partial<MemberStatus>): Seen => ({ postgres: standby(DAMAGED), more });
+
+  test("first gets the time to fetch it again, although the primary lacks that WAL", () => {
+    const walReach = { untilLsn: lsn(0), primaryFromLsn: lsn(200), epoch: epoch(1) };
+    expect(say({ ...damaged("m2", 500), walReach })).toBe("wal-damaged");
+  });
+
+  test("is disconnected, and then cloned", () => {
+    const [action] = decideMember({ ...damaged("m2", 3_000), settingsHash: "following" }).actions;
+    expect(action).toMatchObject({ kind: "configure", settings: { upstream: null } });
+    expect(say(damaged("m2", 3_000))).toBe("clone");
+  });
+
+  test("waits for an earlier member, and for any clone", () => {
+    const work = { kind: "clone", phase: "copying", doneBytes: null, totalBytes: null } as const;
+    expect(say(damaged("m3", 3_000, { m2: other({ reason: "wal-damaged" }) }))).toBe("wal-damaged");
+    expect(say(damaged("m2", 3_000, { m3: other({ reason: "wal-damaged" }) }))).toBe("clone");
+    expect(say(damaged("m2", 3_000, { m3: other({ work }) }))).toBe("wal-damaged");
+  });
+
+  test("does not wait for one that cannot be cloned, or is away", () => {
+    expect(say(damaged("m3", 3_000, { m2: other({ reason: "disk-full" }) }))).toBe("clone");
+    const away = { ...other({ reason: "wal-damaged" }), isConnected: false };
+    expect(say(damaged("m3", 3_000, { m2: away }))).toBe("clone");
+  });
+
+  test("is no reason to replace the primary, nor its successor while that runs", () => {
+    const decide = (own: Partial<StandbyStatus>, more: Partial<MemberStatus> = {}) => {
+      const postgres = primary(1, ["m2", "m3"], { standbys: [], commitWaitMs: 60_000 });
+      const seen = { postgres: standby({ walReceiver: null, ...own }) };
+      const decision = decideCluster(
+        clusterView(clusterState(), { m1: { postgres, more }, m2: seen, m3: seen }),
+      );
+      return decision.kind === "propose" && decision.change.kind === "fence";
+    };
+    const checks = {
+      connectionFailingMs: 60_000,
+      writeFailingMs: null,
+      postmasterStoppedMs: null,
+      detail: null,
+    };
+    expect([decide({}), decide(DAMAGED), decide(DAMAGED, { checks })]).toEqual([true, false, false]);
+  });
+});
+
+describe("a failover with such a standby", () => {
+  const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
+  const pledged = (postgres: StandbyStatus): Seen => ({ postgres, promises: { pledgedEpoch: epoch(1) } });
+  const succession = (seen: Record<string, StandbyStatus>, ended = reign({ fence }), extra = {}) => {
+    const all = Object.fromEntries(Object.entries(seen).map(([name, each]) => [name, pledged(each)]));
+    const view = clusterView(clusterState({ reign: ended }), all, {
+      fenceSinceMs: NOW_MS - 120_000,
+      ...extra,
+    });
+    return chooseSuccessor(view, ended);
+  };
+
+  test("waits if nobody has what it confirmed, and offers the loss at what can be replayed", () => {
+    expect(succession({ m2: standby(DAMAGED), m3: pledgedStandby(90) })).toMatchObject({
+      kind: "damaged",
+      byId: id("m2"),
+      offer: { memberId: id("m2"), position: { lsn: 100 } },
+    });
+  });
+
+  test("loses nothing if another standby has it, or the old primary", () => {
+    const [m2, whole] = [standby(DAMAGED), pledgedStandby(180)];
+    expect(succession({ m2, m3: whole })).toMatchObject({ kind: "chosen", memberId: id("m3"), loss: null });
+    expect(succession({ m1: whole, m2, m3: m2 })).toMatchObject({ memberId: id("m1"), loss: null });
+  });
+
+  test("goes on under a lease, with a loss", () => {
+    const chosen = succession({ m2: standby(DAMAGED) }, reign({ fence, cohort: LEASED_COHORT }));
+    expect(chosen).toMatchObject({ kind: "chosen", position: { lsn: 100 }, loss: expect.any(String) });
+  });
+
+  test("has a possible loss if some commits waited for no standby", () => {
+    const postgres = primary(1, ["m2", "m3"], { unguarded: ["role etl"] });
+    const primariesSeen = [{ epoch: epoch(1), status: status("m1", { postgres }) }];
+    const chosen = succession({ m2: pledgedStandby(), m3: pledgedStandby() }, undefined, { primariesSeen });
+    expect(chosen).toMatchObject({ kind: "chosen", loss: expect.stringContaining("role etl") });
+  });
+});
+
+test("a promotion that ends before the position of its appointment is a possible loss, from level 8 on", () => {
+  const lossAfter = (beganAt: number, appointedAt: number, featureLevel = 8) => {
+    const record = { number: 1, nextEpoch: epoch(1), to: "m1", loss: null } as FailoverRecord;
+    const appointed = reign({ appointedAt: { timeline: timeline(1), lsn: lsn(appointedAt) } });
+    const lineage = { timeline: timeline(2), ancestors: [{ timeline: timeline(1), endLsn: lsn(beganAt) }] };
+    const state = clusterState({ featureLevel, failovers: [record] });
+    return tellShortReplay(state, appointed, lineage).failovers?.[0]?.loss;
+  };
+  expect(lossAfter(40, 80)).toContain("0/28");
+  expect([lossAfter(80, 80), lossAfter(40, 8_192), lossAfter(40, 80, 7)]).toEqual([null, null, null]);
+});
+
+describe("a primary whose files have vanished", () => {
+  const actionsOf = (extra: Partial<MemberView>) =>
+    decideMember(viewOf("m1", { postgres: SERVING.postgres, hasStandbySignal: false, ...extra })).actions;
+
+  test("writes a checkpoint in a new segment, also before a switchover stops it", () => {
+    const switchover = { epoch: epoch(1), targetId: id("m2"), operationId: "op" };
+    for (const state of [clusterState(), clusterState({ switchover })])
+      expect(actionsOf({ vanishedWal: "segments", state })).toEqual([
+        { kind: "checkpoint", isInNewSegment: true },
+      ]);
+  });
+
+  test("gets its history from the cluster state", () => {
+    expect(actionsOf({ vanishedWal: "history" })).toMatchObject([
+      { kind: "write-history", ...reign().lineage },
+    ]);
+  });
+});
+
+describe("the watch", () => {
+  function watching(answer: ReplayObstacle | null | undefined) {
+    const seen = { nowMs: 0, readings: 0, answer };
+    const watch = new StandstillWatch({ ...realClock, nowMs: () => seen.nowMs });
+    const note = (atMs: number, own: Partial<StandbyStatus>, isPledged = false) => {
+      seen.nowMs = atMs;
+      return watch.note(standby(own), "server", isPledged, async () => {
+        seen.readings += 1;
+        return seen.answer;
+      });
+    };
+    return { seen, note };
+  }
+
+  test("reads no file of a standby that is idle or replays", async () => {
+    const { seen, note } = watching("damaged-wal");
+    for (const second of [0, 1, 2]) await note(second * 1_000, {});
+    for (const second of [3, 4, 5]) await note(second * 1_000, { replayedLsn: lsn(second) });
+    expect(seen.readings).toBe(0);
+  });
+
+  test("keeps an obstacle while the supervisor is silent, and drops it when replay moves", async () => {
+    const { seen, note } = watching("damaged-wal");
+    expect(await note(0, DAMAGED)).toBeNull();
+    expect(await note(500, DAMAGED)).toEqual({ kind: "damaged-wal", forMs: 0 });
+    seen.answer = undefined;
+    expect(await note(2_000, DAMAGED)).toEqual({ kind: "damaged-wal", forMs: 1_500 });
+    expect(await note(2_100, { ...DAMAGED, replayedLsn: lsn(120) })).toBeNull();
+  });
+
+  test("reads the files of a pledged standby at once, and once", async () => {
+    const { seen, note } = watching("damaged-wal");
+    for (const atMs of [0, 4, 5_000]) expect((await note(atMs, DAMAGED, true))?.kind).toBe("damaged-wal");
+    expect(seen.readings).toBe(1);
+  });
+});
