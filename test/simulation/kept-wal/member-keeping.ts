@@ -18,10 +18,11 @@ const YOUNG = { database: "postgres", age: 1 };
 export function keepingLoops(
   world: World,
   host: Host,
-  { horizons }: ModelKeeping,
+  keeping: ModelKeeping,
   process: MemberProcess,
   parts: OwnMember & { readonly supervisor: SupervisorPort },
 ): readonly SideLoop[] {
+  const { horizons } = keeping;
   const port = new ModelSlotsPort(world, host, process);
   const { recordsKept } = world.surroundings(() => {});
   const consensus = {
@@ -56,7 +57,11 @@ export function keepingLoops(
     }));
   const releaseHorizon = (slot: string) => port.ask(() => void horizons.delete(slot));
   // The model removes WAL with each record, and needs no checkpoint for that.
-  const server = { keepSettings, checkpoint: () => port.ask(() => undefined) };
+  const checkpoint = () =>
+    port.ask(() => {
+      keeping.checkpoints += 1;
+    });
+  const server = { keepSettings, checkpoint };
   const status = () => {
     const own = parts.status();
     return own && statusInBytes(own);
