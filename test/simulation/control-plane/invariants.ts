@@ -354,7 +354,7 @@ export class Invariants {
   #isOfNoUse({ postgres, supervisor }: Host, { epoch, timelines }: Cloning): boolean {
     const { promises, needsClone, failedStarts } = supervisor;
     const isDamaged = failedStarts >= FAILED_STARTS && postgres.fatal?.includes("does not exist") !== true;
-    if (needsClone !== null || isDamaged) return true;
+    if (needsClone !== null || isDamaged || postgres.readable < postgres.wal.length) return true;
     const primaryId = this.#appointments.find((each) => each.epoch === epoch)?.memberId;
     const primary = this.#world.hosts.find(({ id }) => id === primaryId)?.postgres;
     if (primary === undefined || postgres.wal.length < primary.walFrom) return true;
@@ -466,7 +466,7 @@ export class Invariants {
   #checkPosition({ memberId, position }: Extract<Change, { kind: "appoint" }>): void {
     const host = this.#world.hosts.find(({ id }) => id === memberId);
     if (position === null || host?.postgres.kind !== "standby") return;
-    const end = host.postgres.flushed;
+    const end = Math.min(host.postgres.flushed, host.postgres.readable);
     if (position.lsn < end)
       this.#world.broken("F12", `${host.name} is taken to end at ${position.lsn}, and has WAL up to ${end}`);
   }

@@ -143,6 +143,7 @@ export class ModelSupervisorPort implements SupervisorPort {
           ...this.#wal(asked),
           ...this.#files(asked),
           ...this.#headway(asked),
+          ...this.#troubles(asked),
         },
       });
       return;
@@ -253,6 +254,16 @@ export class ModelSupervisorPort implements SupervisorPort {
     return { walEnd: { timeline: postgres.timeline as TimelineId, lsn: end as Lsn } };
   }
 
+  /** As `supervisor/replication/find-obstacle.ts` and `supervisor/failover/vanished-wal.ts` read the files. */
+  #troubles({ standsAt }: SupervisorRequest<"look">): Partial<SupervisorReport> {
+    const { kind, vanished, stuckServer, server, readable } = this.#host.postgres;
+    if (kind === "primary") return vanished === "no" ? {} : { vanishedWal: "segments" };
+    if (kind !== "standby" || standsAt === undefined) return {};
+    if (stuckServer === server) return { obstacle: "lost-timeline" };
+    const isDamaged = standsAt.replayedLsn === readable && standsAt.receivedLsn > readable;
+    return isDamaged ? { obstacle: "damaged-wal" } : {};
+  }
+
   #headway({ watches }: SupervisorRequest<"look">): Partial<SupervisorReport> {
     const { supervisor, postgres } = this.#host;
     if (this.#hasSentAll && postgres.kind === "primary") return { headway: { hasSentAll: true } };
@@ -346,9 +357,11 @@ export class ModelProbePort implements ProbePort {
     });
   }
 
-  /** The model's WAL has no segments. */
   async switchWal(deadlineMs: number): Promise<void> {
-    await this.#work(deadlineMs, () => {});
+    const { postgres } = this.#host;
+    await this.#work(deadlineMs, () => {
+      if (postgres.vanished === "segments") postgres.vanished = "switched";
+    });
   }
 
   /** Nobody reads from a model. */
@@ -387,6 +400,7 @@ export class ModelProbePort implements ProbePort {
     }
     await this.#work(deadlineMs, () => {
       if (postgres.kind === "primary") postgres.checkpointTimeline = postgres.timeline;
+      if (postgres.vanished === "switched") postgres.vanished = "no";
     });
   }
 

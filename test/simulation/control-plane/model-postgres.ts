@@ -157,6 +157,12 @@ export class ModelPostgres {
   consistentAt: { readonly timeline: number; readonly lsn: number; readonly record: WalRecord } | null = null;
   /** Of all timelines that its directory has the history of. */
   newestHistory = 1;
+  /** This copy of the WAL cannot be read from `at` on, although it is received and acknowledged. Other data has no such damage. */
+  damage: { readonly of: readonly WalRecord[]; readonly at: number } | null = null;
+  /** This start of the server aims at a lost timeline, and receives nothing. */
+  stuckServer = 0;
+  /** Of a primary whose WAL files have vanished: what its repair has got to. */
+  vanished: "no" | "segments" | "switched" = "no";
   /** Its promotion takes a number above this one. */
   #takenTimeline = 0;
   /** Read when it thaws. */
@@ -187,6 +193,11 @@ export class ModelPostgres {
 
   get isRunning(): boolean {
     return this.kind === "standby" || this.kind === "primary";
+  }
+
+  /** Replay cannot get beyond this many records. */
+  get readable(): number {
+    return this.damage?.of === this.wal ? this.damage.at : this.wal.length;
   }
 
   /** It takes connections. */
@@ -256,11 +267,17 @@ export class ModelPostgres {
     // A standby is not started with less than its WAL says.
     this.maxConnections.running = Math.max(this.maxConnections.wanted, this.maxConnections.inWal);
     const { records, pace } = this.#world.replayAgain();
+    this.#endAtDamage();
     this.replay.begin(this.wal.length, this.isFinal ? 0 : records, pace);
     // Before anything else a server syncs its directory.
     this.flushed = this.wal.length;
     this.isFinal = false;
     return true;
+  }
+
+  /** A start and a promotion take the first damaged record for the end of the WAL. */
+  #endAtDamage(): void {
+    if (this.readable < this.wal.length) this.wal = this.wal.slice(0, this.readable);
   }
 
   /** Goes on as the primary that it ended as. */
@@ -346,6 +363,7 @@ export class ModelPostgres {
     if (this.isFrozen || this.isDiskStuck || this.kind !== "standby" || this.consistentAt !== null) return;
     // A promotion keeps all that there is.
     this.#disconnect();
+    this.#endAtDamage();
     this.replay.run(this.wal.length);
     if (this.replay.at < this.wal.length) return;
     if (this.promotion === "told") {
@@ -554,7 +572,7 @@ export class ModelPostgres {
   replayFurther(): void {
     if (this.kind !== "standby" || this.isFrozen) return;
     // While it streams it waits for the sync. Otherwise it reads its files, and in these is all that was written.
-    this.replay.run(this.isReceiving ? this.flushed : this.wal.length);
+    this.replay.run(Math.min(this.readable, this.isReceiving ? this.flushed : this.wal.length));
     this.#becomeConsistent();
     if (this.isOpen) this.#openedServer = this.server;
   }
@@ -562,7 +580,7 @@ export class ModelPostgres {
   /** The walreceiver connects, receives up to `countMax` records, or finds that it cannot. */
   receive(countMax: number): void {
     if (this.kind !== "standby" || this.isFrozen || this.promotion !== "none") return;
-    if (this.replay.isReplayingOwnWal) return;
+    if (this.replay.isReplayingOwnWal || this.stuckServer === this.server) return;
     if (this.#isReceiverEnding) this.#disconnect();
     if (this.#isReceiverEnding) return;
     const host = this.effective?.upstream?.host;

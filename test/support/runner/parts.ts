@@ -147,6 +147,7 @@ export const TEST: Lanes = [
       "test/simulation/control-plane/preferred-zone.test.ts",
       "test/simulation/control-plane/poolers.test.ts",
       "test/simulation/control-plane/side-loops.test.ts",
+      "test/simulation/control-plane/damaged-wal.test.ts",
       "test/simulation/kept-wal/kept-wal.test.ts",
     ),
     { path: RAFT_BUGS, environment: { SEEDS: "20" } },

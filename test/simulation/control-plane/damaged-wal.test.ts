@@ -1,0 +1,83 @@
+/** Standbys that acknowledge WAL which they cannot replay. The simulation holds each step to F1 to F10. */
+import { expect, test } from "bun:test";
+import type { Host } from "./host.ts";
+import { Simulation } from "./simulation.ts";
+
+const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
+const STEPS_MAX = 60_000;
+
+function runUntil(simulation: Simulation, isReached: () => boolean, afterStep = () => {}): boolean {
+  for (let step = 0; step < STEPS_MAX && !isReached(); step += 1) {
+    simulation.step(false);
+    afterStep();
+  }
+  return isReached();
+}
+
+/** A whole cluster whose standbys are all synchronous, and that has acknowledged commits. */
+function settled(seed: number): { simulation: Simulation; primary: Host; standbys: readonly Host[] } {
+  const simulation = new Simulation(seed, seed % 4 === 0 ? 5 : 3, "none", "patient");
+  const { world } = simulation;
+  const isSettled = () => simulation.isWhole() && simulation.acknowledgedCount > 100;
+  expect(runUntil(simulation, isSettled)).toBe(true);
+  const primary = world.hosts.find(({ id }) => id === world.latest.reign?.primaryId) ?? expect.unreachable();
+  return { simulation, primary, standbys: world.hosts.filter((host) => host !== primary) };
+}
+
+/** From now on the standbys get zeros. */
+function damage(standbys: readonly Host[]): void {
+  for (const { postgres } of standbys) postgres.damage = { of: postgres.wal, at: postgres.wal.length };
+}
+
+const isDamaged = ({ postgres }: Host) => postgres.damage?.of === postgres.wal;
+
+test.each(SEEDS)("the primary stays, and standbys are cloned one at a time (seed %d)", (seed) => {
+  const { simulation, primary, standbys } = settled(seed);
+  const { epoch } = simulation.world.latest.reign ?? {};
+  primary.postgres.vanished = "segments";
+  damage(standbys);
+  let mostAtOnce = 0;
+  const countClones = () => {
+    const cloning = standbys.filter(({ supervisor }) => supervisor.look().work?.kind === "clone");
+    mostAtOnce = Math.max(mostAtOnce, cloning.length);
+  };
+  expect(runUntil(simulation, () => !standbys.some(isDamaged) && simulation.isWhole(), countClones)).toBe(
+    true,
+  );
+  expect(mostAtOnce).toBeLessThanOrEqual(1);
+  expect(simulation.world.latest.reign?.epoch).toBe(epoch);
+  expect(primary.postgres.vanished as string).toBe("no");
+});
+
+test.each(SEEDS)("a crash of the primary meanwhile loses no commit (seed %d)", (seed) => {
+  const { simulation, primary, standbys } = settled(seed);
+  damage(standbys);
+  const acknowledged = simulation.acknowledgedCount + 10 * seed;
+  runUntil(simulation, () => simulation.acknowledgedCount >= acknowledged);
+  const { failovers } = simulation;
+  primary.postgres.crash();
+  // Its disk keeps it from starting for longer than any failover would wait for it.
+  const backAtMs = simulation.world.nowMs + 20_000;
+  primary.postgres.isDiskStuck = true;
+  runUntil(simulation, () => simulation.world.nowMs >= backAtMs);
+  primary.postgres.isDiskStuck = false;
+  const isHealed = () =>
+    simulation.failovers > failovers && !standbys.some(isDamaged) && simulation.isWhole();
+  expect(runUntil(simulation, isHealed)).toBe(true);
+});
+
+test.each(SEEDS)(
+  "standbys that aim at a lost timeline are restarted, and keep their data (seed %d)",
+  (seed) => {
+    const { simulation, standbys } = settled(seed);
+    const { failovers } = simulation;
+    const data = standbys.map(({ postgres }) => postgres.wal);
+    for (const { postgres } of standbys) {
+      postgres.stuckServer = postgres.server;
+      postgres.endReceiver();
+    }
+    expect(runUntil(simulation, () => simulation.isWhole())).toBe(true);
+    expect(standbys.every(({ postgres }, at) => postgres.wal === data[at])).toBe(true);
+    expect(simulation.failovers).toBe(failovers);
+  },
+);
