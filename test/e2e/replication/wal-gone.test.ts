@@ -49,10 +49,14 @@ describeLife(
       };
       await life.command("config", "reset", "wal_keep_size");
       await alter("set wal_keep_size = '3MB'");
-      await life.sql(primary, "select pg_switch_wal()");
+      const [away] = await life.standbys();
+      if (away === undefined) throw new Error("there is no standby");
+      await life.command("member", "stop", away.name);
       await untilKeeps(life, primary, (size) => size !== "3MB");
       await alter("set work_mem = '5MB'");
       expect(await life.command("config", "show", "wal_keep_size")).toMatch(/3MB +alter-system/);
+      await life.command("member", "start", away.name);
+      await life.untilWhole();
       await life.command("topology", "set", "--member-slots", "no");
       await untilKeeps(life, primary, (size) => size === "3MB");
       await alter("reset wal_keep_size");
