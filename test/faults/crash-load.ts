@@ -18,7 +18,7 @@ const KINDS_AT_ONCE = 2;
 const HOLD_MS = 3_000;
 
 /** The clusters have PostgreSQL's default parameters and the default rules, so no kind is drawn that needs others. */
-export function startCrashLoad({ load }: Fault, cluster: FaultCluster, random: SeededRandom): CrashLoad {
+export function startCrashLoad(load: Fault["load"], cluster: FaultCluster, random: SeededRandom): CrashLoad {
   const fitting = KINDS.filter(
     ({ needs, hinders }) => needs === undefined && (hinders !== true || load === "any"),
   );
@@ -37,7 +37,7 @@ export function startCrashLoad({ load }: Fault, cluster: FaultCluster, random: S
       names.push([kind.name, ...Object.values(chosen)].join(" "));
       return runLoad(kind, chosen, {
         database: LOGIN.database,
-        servers: () => cluster.servers,
+        servers: () => cluster.servers.filter(({ name }) => cluster.recorder.isOffered(name)),
         poolers: () => null,
         hasLogicalWal: false,
         random: random.fork(),

@@ -1,13 +1,11 @@
 /** Disks are full, or stand still. */
 
-import { chmodSync, chownSync, cpSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync } from "node:fs";
-import { join } from "node:path";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
-import { FreezableDisk, fillDisk, freeDisk, TinyDisk } from "../support/hosts/small-disk.ts";
+import { FreezableDisk, fillDisk, freeDisk } from "../support/hosts/small-disk.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import type { Fault, Injected, Scene } from "./fault.ts";
-import { ownDirectoryOf, placeOf } from "./setups.ts";
+import { moveWal, ownDirectoryOf, placeOf } from "./setups.ts";
 
 const WAL_MEGABYTES = 200;
 /** However long what is frozen stays so: a disk that is frozen for minutes stops whoever touches it. */
@@ -59,9 +57,8 @@ async function makeRoom({ cluster }: Scene, victim: LocalMember, place: string):
 async function fillWal(scene: Scene): Promise<Injected> {
   const { cluster } = scene;
   const victim = standby(scene);
-  const wal = join(victim.directory, "wal");
   await cluster.killAllOf(victim);
-  moveWal(victim, wal);
+  const wal = moveWal(victim, WAL_MEGABYTES);
   await cluster.boot(victim);
   await cluster.untilWhole();
   await cluster.members[0]?.api.post("/v1/switchover", { to: victim.name });
@@ -77,24 +74,6 @@ async function fillWal(scene: Scene): Promise<Injected> {
     lastsMs: FULL_MS,
     mend: () => makeRoom(scene, victim, wal),
   };
-}
-
-function moveWal({ dataDirectory }: LocalMember, wal: string): void {
-  const inside = join(dataDirectory, "pg_wal");
-  const { uid, gid } = statSync(inside);
-  mkdirSync(wal, { recursive: true });
-  if (readdirSync(wal).length === 0) {
-    rmSync(wal, { recursive: true });
-    TinyDisk.mount(wal, WAL_MEGABYTES);
-  }
-  const target = join(wal, `pg_wal-${Math.round(performance.now())}`);
-  cpSync(inside, target, { recursive: true, verbatimSymlinks: true });
-  const done = Bun.spawnSync(["chown", "-R", `${uid}:${gid}`, wal]);
-  if (!done.success) throw new Error(`${wal} cannot be given to PostgreSQL's user`);
-  chownSync(wal, uid, gid);
-  chmodSync(target, 0o700);
-  rmSync(inside, { recursive: true });
-  symlinkSync(target, inside);
 }
 
 export function stall(

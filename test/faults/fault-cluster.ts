@@ -23,6 +23,7 @@ import { nextPort } from "../support/ports-in-turn.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { remember, removed } from "../support/runner/left-behind.ts";
 import { bareEnvironment, testedBinary } from "../support/tested-binary.ts";
+import { checkPrimary, type Health } from "./health-check.ts";
 import { type Part, processesOf, signalPart } from "./host-processes.ts";
 import { type Acknowledgement, findBroken, keyOf, lost } from "./judge.ts";
 import { type Login, type RecordedServer, Recorder } from "./recorder.ts";
@@ -42,13 +43,16 @@ export interface FaultClusterOptions {
   readonly belongings?: readonly string[];
   /** Before anything runs. */
   readonly prepare?: (member: LocalMember) => void;
+  /** PostgreSQL's parameters. Those that need a restart need `whileOff`, too. */
+  readonly parameters?: Readonly<Record<string, string>>;
+  /** All hosts are switched off once for it, when they have their data. */
+  readonly whileOff?: (member: LocalMember) => void;
 }
 
 export const DIRECTORY_BEGIN = "guacamole-faults-";
 const DIRECTORY_OWNER = /^guacamole-faults-(\d+)-/;
 export const LOGIN: Login = { username: "ledger", password: "kept-nowhere-but-here", database: "ledger" };
 const STAYS_WHOLE_MS = 500;
-const HEALTH_MS_MAX = 1_000;
 const EVENTS_SHOWN = 50;
 const LOG_LINES_SHOWN = 40;
 
@@ -83,8 +87,10 @@ export class FaultCluster {
       return { name, host: host.address, port: postgresPort };
     });
     this.servers = servers;
-    this.recorder = new Recorder(servers, LOGIN);
-    this.setReaders = new SetReaders(this.recorder, servers, LOGIN, (name) => this.#takesWrites(name));
+    this.recorder = new Recorder(servers, LOGIN, (name) => this.health(this.local.member(name)));
+    this.setReaders = new SetReaders(this.recorder, servers, LOGIN, async (name) => {
+      return (await this.health(this.local.member(name))) === "writable";
+    });
   }
 
   /** From nothing to a cluster that is whole and written to. */
@@ -97,6 +103,13 @@ export class FaultCluster {
       await local.form("faults");
       await local.initialize();
       await made.untilWhole();
+      if (options.parameters !== undefined) await made.#setParameters(options.parameters);
+      if (options.whileOff !== undefined) {
+        await made.cutPower(local.members);
+        for (const member of local.members) options.whileOff(member);
+        await Promise.all(local.members.map((member) => made.boot(member)));
+        await made.untilWhole();
+      }
       const primary = await made.primary();
       const { socketDirectory, postgresPort: port } = primary;
       await createLedgerDatabase({ ...LOGIN, socketDirectory, port });
@@ -148,6 +161,11 @@ export class FaultCluster {
     );
     // Whoever leads sees everybody; a follower may not have heard of a member for a while.
     return sorted.find(({ raft, freshness }) => raft.leader === freshness.answeredBy) ?? sorted[0] ?? null;
+  }
+
+  /** What a load balancer goes by. */
+  health(member: LocalMember): Promise<Health> {
+    return checkPrimary(join(member.directory, "member", "api.sock"));
   }
 
   async primary(): Promise<LocalMember> {
@@ -243,9 +261,9 @@ export class FaultCluster {
   }
 
   /** SQL as the superuser over a member's Unix socket; output and errors as text. */
-  async sql(member: LocalMember, text: string): Promise<string> {
+  async sql(member: LocalMember, text: string, database = LOGIN.database): Promise<string> {
     const { socketDirectory, postgresPort } = member;
-    const place = `host=${socketDirectory} port=${postgresPort} user=postgres dbname=ledger connect_timeout=2`;
+    const place = `host=${socketDirectory} port=${postgresPort} user=postgres dbname=${database} connect_timeout=2`;
     const run = Bun.spawn([join(this.local.binDirectory, "psql"), "-XAtqc", text, place], {
       env: bareEnvironment(),
       stdout: "pipe",
@@ -330,15 +348,15 @@ export class FaultCluster {
     return ["(nobody answers)"];
   }
 
-  /** What a load balancer goes by. */
-  async #takesWrites(name: string): Promise<boolean> {
-    try {
-      await this.local.member(name).api.get("/primary", HEALTH_MS_MAX);
-      return true;
-    } catch (error) {
-      if (error instanceof Error && error.name === "CliError") return false;
-      throw error;
-    }
+  /** Returns when every server has them in its files. */
+  async #setParameters(cluster: Readonly<Record<string, string>>): Promise<void> {
+    await (await this.primary()).api.patch("/v1/parameters", { cluster });
+    const pairs = Object.entries(cluster).map(([name, value]) => `('${name}', '${value}')`);
+    const query = `select count(distinct name) from pg_file_settings where (name, setting) in (${pairs.join()})`;
+    for (const member of this.members)
+      await this.until(`${member.name} has the parameters`, WAIT_MS_MAX, async () => {
+        return (await this.sql(member, query, "postgres")) === String(pairs.length);
+      });
   }
 
   async #views(): Promise<readonly ClusterDocument[]> {

@@ -12,6 +12,7 @@ export type Setup =
   | "three, patient"
   | "three, patient, async"
   | "three, small disks"
+  | "three, small WAL disks"
   | "three, disks that stall"
   | "three, clocks of their own";
 
@@ -64,5 +65,9 @@ export interface Fault {
   readonly endsPrimary?: boolean;
   /** Applications work beside the writers. `unhindering`: none keeps others out, since the fault needs SQL for its preparation. */
   readonly load?: "any" | "unhindering";
+  /** No client works while it happens. Absent: the seed decides. */
+  readonly isQuiet?: true;
+  /** Its preparation waits for acknowledged rows, so a quiet phase begins only after it. */
+  readonly needsWriters?: true;
   inject(scene: Scene): Promise<Injected> | Injected;
 }

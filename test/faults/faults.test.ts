@@ -11,6 +11,7 @@ const TELLING: Readonly<Record<string, readonly string[]>> = {
     "host of the primary dies",
     "host of the leader frozen",
     "host of the primary cut off",
+    "WAL record torn at a segment's end",
   ],
   "processes, partial cuts and double faults": [
     "postmaster of the primary killed",
@@ -25,6 +26,18 @@ const TELLING: Readonly<Record<string, readonly string[]>> = {
   "power cuts": [
     "power cut of the primary and a standby, which comes back alone",
     "power cut of all hosts, which come back in turn",
+  ],
+  "torn records": [
+    "WAL record torn inside a segment",
+    "WAL record torn at its first page's end",
+    "WAL record torn beyond a segment's end",
+    "WAL record torn beyond several segments' ends",
+    "WAL record torn by a power cut of all hosts",
+  ],
+  "small WAL disks": [
+    "WAL record torn at any point",
+    "checkpoints stall while much WAL is written",
+    "host of the primary dies after much WAL",
   ],
   async: ["member of the primary frozen (async)", "host of the primary cut off (async)"],
 };

@@ -10,6 +10,7 @@ import { PHASE_FAULTS } from "./phase-faults.ts";
 import { POWER_FAULTS } from "./power-faults.ts";
 import { PROCESS_FAULTS } from "./process-faults.ts";
 import { SILENCE_FAULTS } from "./silence-faults.ts";
+import { WAL_FAULTS } from "./wal-faults.ts";
 
 export const FAULTS: readonly Fault[] = [
   ...PROCESS_FAULTS,
@@ -17,6 +18,7 @@ export const FAULTS: readonly Fault[] = [
   ...PHASE_FAULTS,
   ...DOUBLE_FAULTS,
   ...POWER_FAULTS,
+  ...WAL_FAULTS,
   ...DISK_FAULTS,
   ...CLOCK_FAULTS,
   ...ASYNC_FAULTS,

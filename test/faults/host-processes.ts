@@ -12,6 +12,7 @@ export type Part =
   | "postgres"
   | "startup"
   | "walreceiver"
+  | "checkpointer"
   | "backend"
   | "archive-command"
   | "pgbackrest"
@@ -81,6 +82,7 @@ function isOf(part: Part, found: Found, all: readonly Found[]): boolean {
       return program === "postgres";
     case "startup":
     case "walreceiver":
+    case "checkpointer":
       // PostgreSQL's processes say there what they are: `postgres: m2: walreceiver streaming 0/5000148`.
       return program === "postgres" && argv[0]?.includes(`: ${part}`) === true;
     case "postmaster":

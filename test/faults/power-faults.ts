@@ -150,6 +150,7 @@ export const POWER_FAULTS: readonly Fault[] = [
     expects: "failover",
     endsPrimary: true,
     load: "unhindering",
+    needsWriters: true,
     inject: cutPower({ hosts: ({ primary }) => [primary] }),
   },
   {
@@ -157,6 +158,7 @@ export const POWER_FAULTS: readonly Fault[] = [
     expects: "failover",
     endsPrimary: true,
     load: "unhindering",
+    needsWriters: true,
     inject: cutPower({ hosts: ({ primary, ahead }) => [primary, ahead], comeBack: bootSlowly }),
   },
   {
@@ -164,6 +166,7 @@ export const POWER_FAULTS: readonly Fault[] = [
     expects: "failover",
     endsPrimary: true,
     load: "unhindering",
+    needsWriters: true,
     inject: cutPower({
       hosts: everybody,
       comeBack: (wreck) => Promise.all([wreck.cluster.boot(wreck.behind), bootSlowly(wreck)]),
@@ -174,6 +177,7 @@ export const POWER_FAULTS: readonly Fault[] = [
     expects: "nothing",
     endsPrimary: true,
     load: "unhindering",
+    needsWriters: true,
     inject: cutPower({
       hosts: everybody,
       mend: (wreck) => {
@@ -187,6 +191,7 @@ export const POWER_FAULTS: readonly Fault[] = [
     expects: "nothing",
     endsPrimary: true,
     load: "unhindering",
+    needsWriters: true,
     inject: cutPower({
       hosts: everybody,
       mend: async (wreck) => {

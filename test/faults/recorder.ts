@@ -1,12 +1,14 @@
 /**
  * Writers and a reader that keep books of everything they are told. Two of four writers go wherever the newest reign is,
  * as a good client does; the others stay with whoever says that it is primary for as long as it says so, as the worst
- * clients do: an old primary that still acknowledged would acknowledge to them.
+ * clients do: an old primary that still acknowledged would acknowledge to them. Behind a load balancer all of them write only
+ * where `/primary` has let them in.
  */
 
 import postgres from "postgres";
 import { DeadlineExceeded, within } from "../../src/base/within.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
+import type { Health } from "./health-check.ts";
 import type { Acknowledgement, Reading, RowName, StoredRow } from "./judge.ts";
 
 type Sql = postgres.Sql;
@@ -40,6 +42,7 @@ const STUBBORN_FROM = 2;
 const WRITE_PAUSE_MS = 8;
 const LOOK_PAUSE_MS = 15;
 const READ_EVERY_MS = 100;
+const CHECK_EVERY_MS = 100;
 const ANSWER_MS_MAX = 1_000;
 /** For the books themselves: a busy machine is no reason to lose them. */
 const PATIENT_CONNECT_SECONDS = 30;
@@ -56,14 +59,21 @@ export class Recorder {
   readonly sent: Sent[] = [];
   /** Inserts whose fate nobody told. */
   unknownCount = 0;
+  /** No writer opens a session on a server whose member refuses `/primary`, and no reader reads the ledger there. */
+  isBalanced = false;
+  /** Nobody writes, and nobody reads a table: a read can write WAL too, by hint bits and pruning. */
+  isQuiet = false;
+  readonly #health: (server: string) => Promise<Health>;
   readonly #servers: readonly RecordedServer[];
   readonly #login: Login;
   readonly #sightings: Sighting[];
+  readonly #offered = new Set<string>();
   readonly #abort = new AbortController();
   readonly #thrownAway = new Set<Sql>();
   #running: Promise<unknown> = Promise.resolve();
 
-  constructor(servers: readonly RecordedServer[], login: Login) {
+  constructor(servers: readonly RecordedServer[], login: Login, health: (server: string) => Promise<Health>) {
+    this.#health = health;
     this.#servers = servers;
     this.#login = login;
     this.#sightings = servers.map(() => SILENT);
@@ -94,6 +104,11 @@ export class Recorder {
     await Promise.all([...this.#thrownAway].map((sql) => sql.end({ timeout: 0 })));
   }
 
+  /** Whether other clients may open a session there. Behind a load balancer they go by what the reader last saw. */
+  isOffered(server: string): boolean {
+    return !this.isBalanced || this.#offered.has(server);
+  }
+
   /** Every row that a server holds. */
   async storedOn(server: string): Promise<readonly StoredRow[]> {
     const sql = this.#connectPatiently(server);
@@ -114,14 +129,18 @@ export class Recorder {
     let place = -1;
     let sql: Sql | null = null;
     while (!this.#isOver) {
+      if (this.isQuiet) {
+        await this.#sleep(LOOK_PAUSE_MS);
+        continue;
+      }
       const wanted = this.#choose(place, isStubborn);
       if (wanted !== place || sql === null) {
         if (sql !== null) this.#throwAway(sql);
-        sql = wanted < 0 ? null : this.#connect(wanted);
+        sql = wanted < 0 || (await this.#isTurnedAway(wanted)) ? null : this.#connect(wanted);
         place = wanted;
       }
       if (sql === null) {
-        await this.#sleep(LOOK_PAUSE_MS);
+        await this.#sleep(wanted < 0 ? LOOK_PAUSE_MS : CHECK_EVERY_MS);
         continue;
       }
       count += 1;
@@ -172,6 +191,10 @@ export class Recorder {
     await realClock.sleep(1);
   }
 
+  async #isTurnedAway(index: number): Promise<boolean> {
+    return this.isBalanced && (await this.#health(this.#servers[index]?.name ?? "")) === "refusing";
+  }
+
   /** Where a writer should be now; -1: nowhere. */
   #choose(present: number, isStubborn: boolean): number {
     if (isStubborn && present >= 0 && this.#sightings[present]?.role === "primary") return present;
@@ -192,9 +215,12 @@ export class Recorder {
       try {
         const timeline = await this.#roleOf(sql);
         this.#sightings[index] = { role: timeline === null ? "standby" : "primary", timeline: timeline ?? 0 };
-        if (performance.now() >= nextReadMs) {
+        if (!this.isQuiet && performance.now() >= nextReadMs) {
           nextReadMs = performance.now() + READ_EVERY_MS;
-          const reading = await this.#read(sql, server);
+          const isClosed = timeline !== null && (await this.#isTurnedAway(index));
+          if (isClosed) this.#offered.delete(server);
+          else this.#offered.add(server);
+          const reading = isClosed ? null : await this.#read(sql, server);
           if (reading !== null) this.readings.push(reading);
         }
       } catch {

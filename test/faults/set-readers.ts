@@ -103,7 +103,7 @@ export class SetReaders {
       if (server === undefined) throw new Error("a cluster has servers");
       const reads = this.#reads;
       const floors = this.#floors;
-      const isWritable = await this.#takesWrites(server.name);
+      const isWritable = !this.#recorder.isQuiet && (await this.#takesWrites(server.name));
       if (isWritable) sql ??= connect(server, this.#login);
       const calledAt = performance.now();
       const shown = isWritable && sql !== null ? await this.#ask(sql, floors) : null;

@@ -3,10 +3,13 @@
 import {
   chmodSync,
   chownSync,
+  cpSync,
   existsSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   rmdirSync,
+  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
@@ -22,6 +25,7 @@ import { DIRECTORY_BEGIN, FaultCluster } from "./fault-cluster.ts";
 const DATA_MEGABYTES = 700;
 /** In memory, and with room for the WAL that is kept (512 MB) on those that are not filled. */
 const SMALL_MEGABYTES = 1_500;
+export const SMALL_WAL_MEGABYTES = 640;
 const OWN_MEGABYTES = 48;
 /** The next member must be up within it, beside other tests on two cores too; what is frozen stays so for longer. */
 const ASYNC_LEASE_MS = 6_000;
@@ -58,6 +62,8 @@ export function bringUp(setup: Setup): Promise<FaultCluster> {
           TinyDisk.mount(ownDirectoryOf(member), OWN_MEGABYTES);
         },
       });
+    case "three, small WAL disks":
+      return withSmallWalDisks();
     case "three, disks that stall":
       return FaultCluster.bringUp({ size: 3, prepare: mountFreezable });
     case "three, patient":
@@ -72,6 +78,36 @@ export function bringUp(setup: Setup): Promise<FaultCluster> {
     case "three, clocks of their own":
       return withClocks();
   }
+}
+
+/** PostgreSQL's own limits fit these disks several times, so only WAL that guacamole keeps can fill one. */
+function withSmallWalDisks(): Promise<FaultCluster> {
+  return FaultCluster.bringUp({
+    size: 3,
+    parameters: { max_wal_size: "64MB", wal_keep_size: "64MB", max_prepared_transactions: "10" },
+    whileOff: (member) => moveWal(member, SMALL_WAL_MEGABYTES),
+  });
+}
+
+/** Gives a member that does not run a WAL disk. @returns where that is mounted. */
+export function moveWal({ directory, dataDirectory }: LocalMember, megabytes: number): string {
+  const wal = join(directory, "wal");
+  const inside = join(dataDirectory, "pg_wal");
+  const { uid, gid } = statSync(inside);
+  mkdirSync(wal, { recursive: true });
+  if (readdirSync(wal).length === 0) {
+    rmSync(wal, { recursive: true });
+    TinyDisk.mount(wal, megabytes);
+  }
+  const target = join(wal, `pg_wal-${Math.round(performance.now())}`);
+  cpSync(inside, target, { recursive: true, verbatimSymlinks: true });
+  const done = Bun.spawnSync(["chown", "-R", `${uid}:${gid}`, wal]);
+  if (!done.success) throw new Error(`${wal} cannot be given to PostgreSQL's user`);
+  chownSync(wal, uid, gid);
+  chmodSync(target, 0o700);
+  rmSync(inside, { recursive: true });
+  symlinkSync(target, inside);
+  return wal;
 }
 
 function mountFreezable(member: LocalMember): void {

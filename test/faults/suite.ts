@@ -13,6 +13,7 @@ import type { Fault, Injected, Scene, Setup } from "./fault.ts";
 import type { FaultCluster } from "./fault-cluster.ts";
 import { findUntoldLoss } from "./history-judge.ts";
 import { type Acknowledgement, longestSilenceMs } from "./judge.ts";
+import { TIMELINE } from "./recorder.ts";
 import { checkSet, describeFindings } from "./set-checker.ts";
 import { nameOf } from "./set-readers.ts";
 import { bringUp } from "./setups.ts";
@@ -65,6 +66,8 @@ const NOTHING_SEEN: Omit<Outcome, "fault" | "setup" | "seed" | "broken"> = {
 };
 /** Between two faults, so that one does not hide behind the other. */
 const CALM_MS = 500;
+const QUIET_PERCENT = 25;
+const BALANCED_PERCENT = 50;
 
 export class Suite {
   readonly outcomes: Outcome[] = [];
@@ -137,18 +140,21 @@ interface Circumstances {
 async function suffer(fault: Fault, cluster: FaultCluster, circumstances: Circumstances): Promise<Outcome> {
   const { seed, random, freezeMs, rollingMs } = circumstances;
   await cluster.untilWhole();
-  const load = startCrashLoad(fault, cluster, random.fork());
+  const { recorder } = cluster;
+  const isQuiet = fault.isQuiet ?? random.chance(QUIET_PERCENT);
+  recorder.isBalanced = isQuiet || random.chance(BALANCED_PERCENT);
+  recorder.isQuiet = isQuiet && fault.needsWriters !== true;
+  const load = startCrashLoad(isQuiet ? undefined : fault.load, cluster, random.fork());
   await realClock.sleep(CALM_MS + random.integer(0, CALM_MS));
   const before = defined(await cluster.seen(), "somebody answers");
   const reign = defined(before.reign, "there is a reign");
   const primary = cluster.local.member(reign.primary);
   const leader = cluster.local.member(defined(before.raft.leader, "there is a leader"));
   const standbys = random.shuffle(cluster.othersThan(primary));
-  const { recorder } = cluster;
   const counts = { acknowledged: recorder.acknowledged.length, unknown: recorder.unknownCount };
   const lastFailover = (await cluster.failovers()).at(-1)?.number ?? 0;
   cluster.setReaders.beginSet();
-  const timeline = recorder.acknowledged.at(-1)?.timeline ?? 0;
+  const timeline = Number(await cluster.sql(primary, `select ${TIMELINE}`));
   const broken: string[] = [];
   const scene: Scene = { cluster, primary, leader, standbys, random, freezeMs, rollingMs };
 
@@ -157,13 +163,22 @@ async function suffer(fault: Fault, cluster: FaultCluster, circumstances: Circum
   load.stopHindering();
   const fromMs = injected.beganMs ?? askedMs;
   const injectedMs = performance.now();
-  await awaitExpected(fault, { cluster, timeline, injectedMs }, broken);
+  const watched: Watched = { cluster, epoch: reign.epoch, timeline, injectedMs };
+  recorder.isQuiet = isQuiet;
+  if (isQuiet) await attempt(broken, () => stayQuiet(fault, injected, watched));
+  // Writers that came back now would hide why the cluster is stuck.
+  if (!isQuiet || broken.length === 0) {
+    recorder.isQuiet = isQuiet && fault.expects === "nothing";
+    await awaitExpected(fault, watched, broken);
+    recorder.isQuiet = isQuiet;
+  }
   await realClock.sleep(Math.max(0, (injected.lastsMs ?? 0) - (performance.now() - injectedMs)));
   await refuteFailover(fault, cluster, reign.epoch, broken);
   const mendedMs = performance.now();
   const stopped = load.stop();
   const wholeAfterMs = await awaitWhole(cluster, injected, mendedMs, broken);
   const toMs = performance.now();
+  recorder.isQuiet = false;
   // Before anything is taken off the books.
   const since = recorder.acknowledged.slice(counts.acknowledged);
   broken.push(...(await stopped));
@@ -189,7 +204,11 @@ async function suffer(fault: Fault, cluster: FaultCluster, circumstances: Circum
     fault: fault.name,
     setup: setupOf(fault),
     seed,
-    what: load.names.length === 0 ? injected.what : `${injected.what}; under ${load.names.join(" and ")}`,
+    what: [
+      injected.what,
+      ...(load.names.length === 0 ? [] : [`under ${load.names.join(" and ")}`]),
+      ...(isQuiet ? ["quiet"] : recorder.isBalanced ? ["writers through /primary"] : []),
+    ].join("; "),
     primary: primary.name,
     leader: leader.name,
     hasMoved,
@@ -230,9 +249,27 @@ async function injectInto(fault: Fault, scene: Scene, broken: string[]): Promise
 
 interface Watched {
   readonly cluster: FaultCluster;
-  /** Of the reign that the fault found. */
+  /** Both are of the reign that the fault found. */
+  readonly epoch: number;
   readonly timeline: number;
   readonly injectedMs: number;
+}
+
+/** A failover has to end without any client's help. Any other fault lasts its time before the writers show whether writes go on. */
+async function stayQuiet({ expects }: Fault, { lastsMs = 0 }: Injected, watched: Watched): Promise<void> {
+  const { cluster, epoch } = watched;
+  if (expects !== "failover") return realClock.sleep(lastsMs);
+  await cluster
+    .until("a load balancer finds a new primary while no client writes", WAIT_MS_MAX, async () => {
+      const reign = (await cluster.seen())?.reign;
+      if (reign == null || reign.epoch <= epoch) return false;
+      return (await cluster.health(cluster.local.member(reign.primary))) === "writable";
+    })
+    .catch(async (error: unknown) => {
+      // The logs are shown now, because the old primary's return ends the outage.
+      process.stdout.write(`${await cluster.describe()}\n`);
+      throw error;
+    });
 }
 
 async function awaitExpected({ expects }: Fault, watched: Watched, broken: string[]): Promise<void> {

@@ -79,12 +79,23 @@ async function foundFirstSite(world: World): Promise<void> {
       if (hasArchiveSetting(shape)) await insist(world, ["backup", "set", "--archive-dir", `${SHARED}/wal`]);
       await insist(world, ["restart", "--allow-stall"]);
     }
+    if (shape["wal-disk"] === "small") await addWalDisks(world);
     await startApplication(world);
   }
   await insist(world, ["topology", "set", ...DURABILITIES[shape.durability]]);
   if (hasPoolers(shape)) await chooseMode(world);
   // Release 0.3.0 refuses it for a cluster with tablespaces.
   if (hasArchive(shape)) await insist(world, ["backup", "create"], { isNeedless: /has tablespaces/ });
+}
+
+/** All at once, while nobody writes yet. */
+async function addWalDisks(world: World): Promise<void> {
+  await Promise.all(world.servers.map((host) => host.cutPower()));
+  for (const host of world.servers) {
+    await host.boot();
+    await host.addWalDisk();
+  }
+  for (const host of world.servers) host.startGuacamole();
 }
 
 /** The clients of poolers are to notice no planned change. Earlier releases cannot store that choice, and a second site has its own. */
@@ -98,6 +109,7 @@ function settingsOf(shape: Shape): readonly (readonly [string, string])[] {
   return Object.entries({
     ...(shape.logical === "yes" && { wal_level: "logical" }),
     ...(shape["two-phase"] === "yes" && { max_prepared_transactions: "10" }),
+    ...(shape["wal-disk"] === "small" && { max_wal_size: "96MB", wal_keep_size: "128MB" }),
     ...(hasArchive(shape) && {
       archive_mode: "on",
       archive_timeout: "10s",

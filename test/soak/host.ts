@@ -1,5 +1,5 @@
 /**
- * A host with default ports and paths: a network, processes and mounts of its own, and two real file systems. A power cut loses
+ * A host with default ports and paths: a network, processes and mounts of its own, and real file systems. A power cut loses
  * what was not synced. Only in an enclosure, which takes all of it away.
  */
 import {
@@ -15,6 +15,7 @@ import {
 import { join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
 import { postgresUser } from "../../src/demo/postgres-user.ts";
+import { checkPrimary, type Health } from "../faults/health-check.ts";
 import { entriesOf, type Part, processesOf, signalPart, signalProcess } from "../faults/host-processes.ts";
 import type { NamespaceHost } from "../support/hosts/network-namespaces.ts";
 import { FreezableDisk } from "../support/hosts/small-disk.ts";
@@ -25,13 +26,18 @@ import type { Run } from "../support/tested-binary.ts";
 import { untilTrue } from "../support/until.ts";
 
 /** Where each disk is mounted. */
-export const DISKS = { data: "/var/lib/postgresql", own: "/var/lib/guacamole" } as const;
+export const DISKS = {
+  data: "/var/lib/postgresql",
+  own: "/var/lib/guacamole",
+  /** Only some hosts have it. It lies below the data's disk, so it is late with that one, and a copy of that one has the WAL. */
+  wal: "/var/lib/postgresql/wal-disk",
+} as const;
 export type Disk = keyof typeof DISKS;
 export const DATA_DIRECTORY = `${DISKS.data}/data`;
 /** Every host has the same storage there. */
 export const SHARED = "/var/lib/backups";
 
-const SIZES: Readonly<Record<Disk, string>> = { data: "3G", own: "128M" };
+const SIZES: Readonly<Record<Disk, string>> = { data: "3G", own: "128M", wal: "1G" };
 const AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups", "--"];
 /** As in the systemd unit. */
 const NOT_RESTARTED: readonly (number | null)[] = [65, 77];
@@ -73,6 +79,7 @@ export class Host {
   #init: number | null = null;
   #service: object | null = null;
   #hasStorage = false;
+  #hasWalDisk = false;
 
   constructor(name: string, link: NamespaceHost, site: Site) {
     this.name = name;
@@ -111,6 +118,7 @@ export class Host {
   newDisk(disk: Disk): void {
     const { uid, gid } = postgresUser();
     const image = this.#image(disk);
+    if (disk !== "own") this.#hasWalDisk = disk === "wal";
     runHere("truncate", "--size=0", image);
     runHere("truncate", `--size=${SIZES[disk]}`, image);
     runHere("mkfs.ext4", "-qF", "-m0", `-Eroot_owner=${uid}:${gid},lazy_journal_init=1`, image);
@@ -137,6 +145,21 @@ export class Host {
     if (this.#mounted.has(disk)) return;
     runHere(...this.#enter, "mount", "-n", "-o", "loop,discard", this.#image(disk), DISKS[disk]);
     this.#mounted.add(disk);
+    if (disk === "data" && this.#hasWalDisk) this.mount("wal");
+  }
+
+  /** Moves `pg_wal` to a disk of its own, as the manual says. PostgreSQL must not run. New data has its WAL inside again. */
+  async addWalDisk(): Promise<void> {
+    await this.succeed("mkdir", DISKS.wal);
+    this.newDisk("wal");
+    this.mount("wal");
+    const move = 'mv "$0/pg_wal" "$1/wal" && ln -s "$1/wal" "$0/pg_wal" && sync -f "$0" "$1"';
+    await this.succeed("sh", "-c", move, DATA_DIRECTORY, DISKS.wal);
+  }
+
+  /** What a load balancer goes by. */
+  async health(): Promise<Health> {
+    return this.isOn ? checkPrimary(this.path(`${DISKS.own}/api.sock`)) : "silent";
   }
 
   /** Of a host that is on. A boot mounts it, too. */
@@ -241,7 +264,8 @@ export class Host {
     this.cuts += 1;
     this.#service = null;
     this.freeze();
-    for (const disk of this.#mounted) {
+    // The WAL disk comes first: no path leads to it once the data's disk is dead.
+    for (const disk of [...this.#mounted].toReversed()) {
       this.#thaw(disk);
       FreezableDisk.die(this.path(DISKS[disk]));
     }
@@ -250,7 +274,7 @@ export class Host {
     process.kill(this.#init, "SIGKILL");
     this.#init = null;
     await untilTrue(`nothing runs on ${this.name}`, () => this.signal("everything", "SIGKILL") === 0);
-    for (const disk of ["data", "own"] as const)
+    for (const disk of ["data", "own", "wal"] as const)
       await untilTrue(
         `a disk of ${this.name} is free`,
         () => runHere("losetup", "-j", this.#image(disk)) === "",

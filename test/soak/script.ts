@@ -44,6 +44,8 @@ const MIXTURES = [
   [0, 0],
 ] as const;
 const COMPANY_PERCENT = 90;
+/** Of the rounds whose steps need no clients. */
+const QUIET_PERCENT = 30;
 const LOADS = [1, 2, 2, 3, 3, 4];
 /** Loads have begun by then, and hold what they hold. */
 const LEAD_SECONDS = 2;
@@ -77,9 +79,21 @@ export function drawScript(
     shape,
     rounds: Array.from({ length: rounds }, (_, at) => {
       const given = (at === 0 ? upgrade : undefined) ?? (focus.length > 0 ? random.pick(focus) : undefined);
-      return withCompany(random, drawRound(random, used, given), actions, fits);
+      const round = withCompany(random, drawRound(random, used, given), actions, fits);
+      const solitary = round.find(({ action }) => action.isSolitary === true);
+      if (solitary !== undefined && (given ?? solitary.action) === solitary.action) return [solitary];
+      const rest = round.filter(({ action }) => action.isSolitary !== true);
+      return given?.kind === "load" ? rest : perhapsQuiet(random, rest, actions);
     }),
   };
+}
+
+/** In a quiet round the step `quiet` replaces the loads. */
+function perhapsQuiet(random: SeededRandom, round: Round, actions: readonly Action[]): Round {
+  const steps = round.filter(({ action }) => action.kind !== "load");
+  const mayBeQuiet = steps.every(({ action }) => action.kind === "trouble" || action.bearsQuiet === true);
+  if (steps.length === 0 || !mayBeQuiet || !random.chance(QUIET_PERCENT)) return round;
+  return [{ afterSeconds: 0, action: actionNamed("quiet", actions), chosen: {} }, ...steps];
 }
 
 /** A companion begins after its step, unless it is a load, and brings no company of its own. */
@@ -177,7 +191,7 @@ export function readScript(text: string, actions: readonly Action[]): Script {
   }
   if (!Bun.deepEquals(shape, madePossible(shape)))
     throw new Error(
-      "archive=pgbackrest needs major=15, and schedule=yes an archive; origin=from-0.3.0 can have neither pgBackRest nor pooler, schedule, notifications, own-certificates or second-site",
+      "archive=pgbackrest needs major=15, and schedule=yes an archive; origin=from-0.3.0 can have neither pgBackRest nor pooler, schedule, notifications, own-certificates or second-site; wal-disk=small needs origin=init",
     );
   return { shape, rounds };
 }

@@ -15,6 +15,10 @@ export const SHAPES = {
   logical: ["yes", "yes", "no"],
   tablespace: ["yes", "no"],
   "two-phase": ["yes", "no"],
+  /** `balanced`: clients open a session on a primary only if its `/primary` does not refuse. */
+  clients: ["direct", "balanced"],
+  /** `small`: the first members have `pg_wal` on a disk of its own. */
+  "wal-disk": ["no", "small"],
   /** `yes`: each host with PostgreSQL has `[pooler]` in its file. */
   pooler: ["no", "yes"],
   /** `yes`: from the founding on, and through all rounds. These four are drawn only in a cluster with all features. */
@@ -51,7 +55,8 @@ export function formerRelease({ origin }: Pick<Shape, "origin">): Release | null
 }
 
 /** Debian's pgBackRest knows no later major, and release 0.3.0 knows neither pgBackRest nor any of the features. */
-export function madePossible(drawn: Shape): Shape {
+export function madePossible(wanted: Shape): Shape {
+  const drawn: Shape = wanted.origin === "init" ? wanted : { ...wanted, "wal-disk": "no" };
   const known: Shape = drawn.origin === "from-0.3.0" ? { ...drawn, ...WITHOUT_EXTRAS, pooler: "no" } : drawn;
   const shape: Shape = hasArchive(known) ? known : { ...known, schedule: "no" };
   if (shape.archive !== "pgbackrest") return shape;

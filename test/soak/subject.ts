@@ -20,6 +20,10 @@ export interface Action<C extends Choices = Choices> {
   readonly choices: C;
   /** How often it is drawn, beside the others of its kind; 1 unless it says. */
   readonly weight?: number;
+  /** Its round has no other step: it needs the WAL to itself. */
+  readonly isSolitary?: true;
+  /** Of a command: it waits for no client's commit, so its round may be quiet. Every trouble may be in a quiet round. */
+  readonly bearsQuiet?: true;
   fits?(shape: Shape): boolean;
   /** Steps that are mostly drawn beside it, as in a script but without their seconds. Choices that are left out are drawn. */
   company?(chosen: Chosen<C>): readonly string[];

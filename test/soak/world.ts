@@ -115,7 +115,7 @@ export class World {
     const former = formerRelease(shape);
     this.borneMs = former === null ? BORNE_MS : 0;
     this.binary = this.stock(former === null ? testedBinary() : releasedBinary(former));
-    this.writers = new Writers(shape["two-phase"] === "yes");
+    this.writers = new Writers(shape);
   }
 
   /** A copy of a program that hosts can link to. */

@@ -1,6 +1,7 @@
 /**
  * The application. Each host has a writer that stays with it, and writes whenever PostgreSQL there lets it: a second primary would
- * acknowledge to it. Each pooler has a writer and a reader. Times are the machine's, which every host shares.
+ * acknowledge to it. With `clients=balanced` it first waits while `/primary` refuses there.
+ * Each pooler has a writer and a reader. Times are the machine's, which every host shares.
  */
 import type postgres from "postgres";
 import { messageOf } from "../../src/base/message-of.ts";
@@ -11,6 +12,7 @@ import { LOAD_SCHEMA } from "../support/load/schema.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../support/until.ts";
 import type { Host } from "./host.ts";
+import type { Shape } from "./shape.ts";
 
 export const LOGIN = { username: "ledger", password: "kept-nowhere-but-here", database: "ledger" };
 
@@ -64,17 +66,30 @@ export function tables(tablespace: string): readonly string[] {
 export class Writers {
   readonly entries: Entry[] = [];
   readonly pooled: PooledClient[] = [];
-  isPaused = false;
   /** Loads that are running, and that keep the writers out by a lock or by taking all connections. */
   hindrances = 0;
   readonly #isTwoPhase: boolean;
+  readonly #isBalanced: boolean;
+  /** The hosts whose writer `/primary` turns away at present. */
+  readonly #refusing = new Set<Host>();
   readonly #loops: Promise<void>[] = [];
   #isOver = false;
+  #pauses = 0;
   #busy = 0;
   #lastId = 0;
 
-  constructor(isTwoPhase: boolean) {
-    this.#isTwoPhase = isTwoPhase;
+  constructor(shape: Shape) {
+    this.#isTwoPhase = shape["two-phase"] === "yes";
+    this.#isBalanced = shape.clients === "balanced";
+  }
+
+  get isPaused(): boolean {
+    return this.#pauses > 0;
+  }
+
+  /** Whether other clients may open a session there. */
+  isOffered(host: Host): boolean {
+    return !this.#refusing.has(host);
   }
 
   /** Since then a row was sent, and acknowledged. */
@@ -99,12 +114,12 @@ export class Writers {
 
   /** Nothing is written while `look` runs. */
   async paused<T>(look: () => Promise<T>): Promise<T> {
-    this.isPaused = true;
+    this.#pauses += 1;
     try {
       await untilTrue("the writers rest", () => this.#busy === 0);
       return await look();
     } finally {
-      this.isPaused = false;
+      this.#pauses -= 1;
     }
   }
 
@@ -167,8 +182,13 @@ export class Writers {
   async #use(sql: postgres.Sql, host: Host): Promise<void> {
     const ask = (text: string, ...values: number[]) =>
       within(sql.unsafe(text, values), ANSWER_MS_MAX, { clock: realClock, what: "an answer" });
-    while (!this.#isOver && (await ask("select pg_is_in_recovery() as standby"))[0]?.["standby"] === true)
-      await Bun.sleep(LOOK_PAUSE_MS);
+    for (; !this.#isOver; await Bun.sleep(LOOK_PAUSE_MS)) {
+      const isStandby = (await ask("select pg_is_in_recovery() as standby"))[0]?.["standby"] === true;
+      const isRefused = !isStandby && this.#isBalanced && (await host.health()) === "refusing";
+      if (isRefused) this.#refusing.add(host);
+      else this.#refusing.delete(host);
+      if (!isStandby && !isRefused) break;
+    }
     let isNew = true;
     for (; !this.#isOver; await Bun.sleep(WRITE_PAUSE_MS)) {
       if (this.isPaused) continue;

@@ -10,12 +10,16 @@ const fill = action({
   name: "fill-disk",
   kind: "trouble",
   weight: 3,
-  choices: { on: ["primary", "standby", "all"], disk: ["data", "data", "own"], seconds: ["4", "15", "30"] },
+  choices: {
+    on: ["primary", "standby", "all"],
+    disk: ["data", "data", "own", "wal"],
+    seconds: ["4", "15", "30"],
+  },
   causes: ({ world, cast }, { on, disk }) =>
-    disk === "data" ? [{ kind: "breaks", hosts: on === "all" ? world.servers : [cast[on]] }] : [],
+    disk !== "own" ? [{ kind: "breaks", hosts: on === "all" ? world.servers : [cast[on]] }] : [],
   async run({ world, cast }, { on, disk, seconds }) {
     const hosts = on === "all" ? [...world.members] : [cast[on]];
-    // Not the machine's own memory, which is there while a disk is late.
+    // Not the machine's own memory, which is there while a disk is late. Not every host has a WAL disk.
     const mounted = hosts.filter((host) => host.has(disk));
     await Promise.all(mounted.map((host) => host.run(["sh", "-c", FILL, DISKS[disk]])));
     await Bun.sleep(Number(seconds) * 1000);

@@ -44,7 +44,11 @@ async function run(kind: Kind, scene: Scene, chosen: Readonly<Record<string, str
   try {
     const { turns, errors, lastError } = await runLoad(kind, chosen, {
       database: LOGIN.database,
-      servers: () => serversOf(world.servers, 5432),
+      servers: () =>
+        serversOf(
+          world.servers.filter((host) => world.writers.isOffered(host)),
+          5432,
+        ),
       poolers: () => (isPooled ? serversOf(world.poolers, POOLER_PORT) : null),
       hasLogicalWal: world.shape.logical === "yes",
       random: new SeededRandom(Number(chosen["seed"])),

@@ -10,6 +10,7 @@ import { action, type Subject } from "../subject.ts";
 const stop = action({
   name: "stop-member",
   kind: "operator",
+  bearsQuiet: true,
   weight: 2,
   choices: { host: ["primary", "standby", "other"], by: ["member", "maintenance"], seconds: ["0", "5"] },
   causes: ({ cast }, { host }) => [{ kind: "restarts", hosts: [cast[host]] }],
@@ -32,6 +33,7 @@ const stop = action({
 const rebuild = action({
   name: "reinit",
   kind: "operator",
+  bearsQuiet: true,
   weight: 2,
   choices: { host: ["standby", "other"] },
   causes: ({ cast }, { host }) => [{ kind: "clones", hosts: [cast[host]] }],

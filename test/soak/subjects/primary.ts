@@ -10,6 +10,7 @@ const startedAt = (host: Host): Promise<string | null> => host.ask("select pg_po
 const switchover = action({
   name: "switchover",
   kind: "operator",
+  bearsQuiet: true,
   weight: 4,
   choices: { to: ["any", "standby", "other"] },
   causes: () => [{ kind: "moves-primary" }],
@@ -26,6 +27,7 @@ const switchover = action({
 const failover = action({
   name: "failover",
   kind: "operator",
+  bearsQuiet: true,
   choices: {},
   causes: () => [{ kind: "moves-primary" }],
   async run(scene) {
@@ -36,6 +38,7 @@ const failover = action({
 const restart = action({
   name: "restart",
   kind: "operator",
+  bearsQuiet: true,
   weight: 2,
   choices: { which: ["all", "primary", "standby"], stall: ["refused", "allowed"] },
   causes: ({ world, cast }, { which }) => [

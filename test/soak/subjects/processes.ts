@@ -30,7 +30,16 @@ const stall = action({
   weight: 3,
   choices: {
     on: ["standby", "other", "primary"],
-    part: ["walreceiver", "walreceiver", "startup", "member", "supervisor", "postmaster", "postgres"],
+    part: [
+      "walreceiver",
+      "walreceiver",
+      "startup",
+      "member",
+      "supervisor",
+      "postmaster",
+      "postgres",
+      "checkpointer",
+    ],
     seconds: ["3", "12"],
   },
   causes({ world, cast }, { on, part }) {

@@ -45,6 +45,15 @@ describe("a script", () => {
     expect(kinds.filter((each) => each.includes("alone") && each.includes("operator"))).toEqual([]);
   });
 
+  test("has quiet rounds without loads, and tears a record in a round of its own", () => {
+    const rounds = scripts.flatMap((script) => script.rounds);
+    const having = (name: string) =>
+      rounds.filter((round) => round.some(({ action }) => action.name === name));
+    const loads = having("quiet").map((round) => round.filter(({ action }) => action.kind === "load").length);
+    expect(new Set(loads)).toEqual(new Set([1]));
+    expect(new Set(having("tear-record").map(({ length }) => length))).toEqual(new Set([1]));
+  });
+
   test("has no empty round", () => {
     expect(scripts.flatMap(({ rounds }) => rounds).filter(({ length }) => length === 0)).toEqual([]);
   });
