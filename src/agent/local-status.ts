@@ -22,7 +22,6 @@ import type {
 import { STANDBY_LIMITS } from "../cluster/parameters/parameter-rules.ts";
 import type { ProbedServer, ProbedStatus } from "../cluster/probed-server.ts";
 import { whyNoCopies } from "../cluster/replication/logical-slots.ts";
-import type { LastingObstacle } from "../cluster/replication/replay-obstacle.ts";
 import type { ClusterState, Lineage } from "../cluster/state.ts";
 import type { Headway, WatchedWork } from "../cluster/status/headway.ts";
 import { keepsAllOut, type Refusal } from "../cluster/status/refusal.ts";
@@ -31,6 +30,7 @@ import { waitsFromItsStart } from "../postgres/failover/synchronous-from-start.t
 import type { StandbyLimits } from "../postgres/parameters/standby-limits.ts";
 import type { DataDirectory, SupervisorReport, SupervisorRequest } from "../supervisor/socket/protocol.ts";
 import type { LocalPostgres } from "./ports.ts";
+import { readObstacle } from "./replication/read-obstacle.ts";
 import type { StandstillWatch } from "./replication/standstill-watch.ts";
 import { primaryFromOutside, type Witnesses } from "./status/outside-view.ts";
 import type { UnopenedStandby } from "./status/unopened-standby.ts";
@@ -72,7 +72,7 @@ export interface LocalStatus {
     | "besideClone"
   >;
   /** As in `MemberView`. */
-  readonly told?: Pick<MemberView, "tellsHeadway" | "hasRule" | "obstacle" | "vanishedWal">;
+  readonly told?: Pick<MemberView, "tellsHeadway" | "hasRule" | "obstacle" | "confirmedWal" | "vanishedWal">;
   /** As in `SupervisorReport`. */
   readonly startProblem?: string | undefined;
   /** Why PostgreSQL has ended by itself, while it does not run again. Absent: it has not, or did not say. */
@@ -146,8 +146,13 @@ export async function readLocalStatus(
   if (typeof first === "string") return unknown(first, local, watch);
   const seen = await readPostgres(local, first, watch, options);
   const { supervisor } = seen;
-  const obstacle = await readObstacle(local, seen, options.standstill);
-  const end = await readEnd(local, seen, obstacle);
+  const { obstacle, damaged } = await readObstacle(
+    seen,
+    instanceOf(supervisor),
+    options.standstill,
+    (standsAt) => askSupervisor(local, { kind: "look", standsAt }),
+  );
+  const end = await readEnd(local, seen, damaged);
   if (typeof end === "string") return unknown(end, local, watch);
   const { postgres, reach } = end;
   const marked = isMarkLate(postgres, supervisor, options.epoch)
@@ -189,6 +194,7 @@ export async function readLocalStatus(
       tellsHeadway: supervisor.tellsHeadway === true,
       hasRule: supervisor.hasRule === true && supervisor.settingsHash !== null,
       obstacle,
+      confirmedWal: supervisor.confirmedWal ?? null,
       vanishedWal: supervisor.vanishedWal ?? null,
     },
     data: {
@@ -228,25 +234,6 @@ async function headwayOf(
   return typeof again === "string" ? headway : (again.headway ?? headway);
 }
 
-/** Only SQL says at which record replay stands. A delayed standby stands still on purpose, and the files of one that is promoted change. */
-async function readObstacle(
-  local: LocalPostgres,
-  { postgres, supervisor, isByFiles }: Seen,
-  standstill: StandstillWatch | undefined,
-): Promise<LastingObstacle | null> {
-  if (standstill === undefined || postgres.kind !== "standby") return null;
-  const { timeline, replayedLsn, receivedLsn, late, isReplayingOwnWal, isPromoting } = postgres;
-  if (isByFiles || isReplayingOwnWal || isPromoting || late !== undefined) return null;
-  const { pledgedEpoch, walEpoch } = supervisor.promises;
-  return standstill.note(postgres, instanceOf(supervisor), pledgedEpoch >= walEpoch, async () => {
-    const report = await askSupervisor(local, {
-      kind: "look",
-      standsAt: { timeline, replayedLsn, receivedLsn },
-    });
-    return typeof report === "string" ? undefined : (report.obstacle ?? null);
-  });
-}
-
 /**
  * A pledged standby's position is read from its WAL files, whether it admits sessions or not: SQL only says where to begin, and leaves nothing
  * to read if all that was flushed is replayed. A supervisor before 0.5.0 reads only the last whole record of a stream that ended with a page.
@@ -256,10 +243,9 @@ async function readObstacle(
 async function readEnd(
   local: LocalPostgres,
   { postgres, supervisor, isByFiles }: Seen,
-  obstacle: LastingObstacle | null,
+  damaged: StandbyStatus | null,
 ): Promise<{ readonly postgres: PostgresStatus; readonly reach?: Reach | undefined } | string> {
-  if (postgres.kind === "standby" && obstacle?.kind === "damaged-wal")
-    return { postgres: { ...postgres, hasDamagedWal: true } };
+  if (damaged !== null) return { postgres: damaged };
   if (postgres.kind === "stopped" || isPrimaryStopping(supervisor))
     return { postgres, reach: supervisor.reach };
   if (postgres.kind === "starting" || (postgres.kind === "standby" && postgres.isReplayingOwnWal === true)) {

@@ -449,10 +449,10 @@ export interface StandbyStatus extends PauseSeen {
    */
   readonly isReplayingOwnWal?: true;
   /**
-   * It has confirmed WAL up to `receivedLsn`, but a promotion would keep only what it has replayed: the next record is damaged. Absent: it
-   * is not known to be, or a release before 0.6.0.
+   * It has confirmed WAL up to `receivedLsn`, but the record here is damaged, so a promotion would keep only what comes before. Absent: no
+   * damage is known, or a release before 0.6.0.
    */
-  readonly hasDamagedWal?: true;
+  readonly damagedAtLsn?: Lsn;
   /** The replay is blocked by a query (`max_standby_streaming_delay`). Absent: it is not. */
   readonly isHeldUp?: true;
   /** Somebody paused its replay (`pg_wal_replay_pause`), or PostgreSQL did (`recovery_target_action`). Absent: it replays. */

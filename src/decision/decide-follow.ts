@@ -107,7 +107,8 @@ function cutOffFirst(view: MemberView, reign: Reign, postgres: StandbyStatus): P
 function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan {
   const cutOff = cutOffFirst(view, reign, postgres);
   if (cutOff !== null) return cutOff;
-  const stuck = decideDamaged(view, reign, postgres) ?? restartIfStuck(view, postgres);
+  const damage = whyBeyondReplay(view, reign);
+  const stuck = damage === null ? restartIfStuck(view, postgres) : decideDamaged(view, reign, damage);
   if (stuck !== null) return stuck;
   const upstreamId = chooseUpstream(view, reign);
   const settings = followingSettings(view, upstreamId);
@@ -115,7 +116,7 @@ function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): 
   if (late === "restart") return restartStandby(view, reign);
   if (!isFollowing(view, reign, settings)) return follow(view, reign, settings, postgres.timeline);
   if (late !== null) return late;
-  if (postgres.hasDamagedWal === true) return wait("wal-damaged", null, "soon");
+  if (postgres.damagedAtLsn !== undefined) return wait("wal-damaged", null, "soon");
   if (postgres.walReceiver?.status !== "streaming") {
     // If another member does not feed it, the primary comes next.
     if (upstreamId !== reign.primaryId) return wait("connecting", null, "soon");
@@ -132,9 +133,7 @@ function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): 
 }
 
 /** A standby that cannot replay must acknowledge no further commit, so it is disconnected also while it waits for its clone. */
-function decideDamaged(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan | null {
-  const why = whyBeyondReplay(view, reign, postgres);
-  if (why === null) return null;
+export function decideDamaged(view: MemberView, reign: Reign, why: string): Plan {
   const settings = standbySettings(view, null);
   if (!isConfigured(view, settings)) return followAsConfigured(reign, settings);
   const first = clonedBefore(view);

@@ -15,7 +15,14 @@ import { isToBeReplaced } from "../cluster/member.ts";
 import type { PostgresStatus, StandbyStatus } from "../cluster/observation.ts";
 import { memberById, type Reign } from "../cluster/state.ts";
 import { decideClone, isPrimaryReady } from "./decide-clone.ts";
-import { decideFollow, decideLack, decideReplay, follow, isFollowing } from "./decide-follow.ts";
+import {
+  decideDamaged,
+  decideFollow,
+  decideLack,
+  decideReplay,
+  follow,
+  isFollowing,
+} from "./decide-follow.ts";
 import { decidePrimary, holdsLease, isConfigured } from "./decide-primary.ts";
 import {
   delayInForce,
@@ -52,6 +59,7 @@ import { decideGivingUp } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
 import { decideHeldReplay, isReplayHeld } from "./replication/held-replay.ts";
 import { whatIsGone } from "./replication/missing-wal.ts";
+import { whyNeverConsistent } from "./replication/stuck-standby.ts";
 import { decideCopied, decideRenewingHead } from "./site/decide-renewal.ts";
 import { asFollower, decideFollower, inHandover, withWhyStarved } from "./site/follow-source.ts";
 import { decideOldSlots } from "./site/left-by-reign.ts";
@@ -304,7 +312,7 @@ const INCONSISTENT_MS_MAX = 60_000;
  * source's WAL, after a crash the end of its own. If this position is in the present history, the primary has the
  * WAL. If it belongs to an epoch that was lost, no server has it.
  */
-function decideStarting(view: MemberView, { detail, recovery }: StartingStatus): Plan {
+function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }: StartingStatus): Plan {
   const { reign } = view.state;
   const starting = wait("starting", detail, "soon");
   // An operator has ended its delay, so that it can take over.
@@ -321,6 +329,12 @@ function decideStarting(view: MemberView, { detail, recovery }: StartingStatus):
     // `cutOffFirst`).
     if (walEpoch !== reign.epoch && pledgedEpoch < walEpoch)
       return act("pledging", { kind: "pledge", epoch: walEpoch });
+    const isDisconnected = isFollowing(view, reign, standbySettings(view, null));
+    const damage =
+      walEpoch === reign.epoch
+        ? whyNeverConsistent(view, recovery, isWaitingForWal === true || isDisconnected)
+        : null;
+    if (damage !== null) return decideDamaged(view, reign, damage);
     const settings = followingSettings(view, reign.primaryId);
     if (!isFollowing(view, reign, settings)) return follow(view, reign, settings, recovery.newestTimeline);
     // The archive has what a delayed standby needs, although the primary has not.

@@ -1,5 +1,5 @@
 import type { Epoch, MemberId } from "../base/ids.ts";
-import type { Lsn } from "../base/lsn.ts";
+import type { Lsn, Position } from "../base/lsn.ts";
 import type { HeldData } from "../cluster/failover/known-data.ts";
 import type { VanishedWal } from "../cluster/failover/vanished-wal.ts";
 import type { UpgradeReport } from "../cluster/major/major-upgrade.ts";
@@ -66,6 +66,8 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly walReach?: WalReach | null;
   /** Why this standby will not replay any further by itself. Absent or null: no cause is known. */
   readonly obstacle?: LastingObstacle | null;
+  /** How far this data had confirmed WAL when some of it was last found to be damaged. Absent or null: none was. */
+  readonly confirmedWal?: Position | null;
   /** Of a running primary. Absent or null: nothing is known to have vanished. */
   readonly vanishedWal?: VanishedWal | null;
   /** The archive does not have WAL that this member needs, or gives it too slowly. Absent: that is not known. */

@@ -127,6 +127,8 @@ export class Probe {
   #lostMemory: Refusal | null = null;
   /** Applications get no connection, as of the last count. The superuser has some reserved. */
   #full: Refusal | null = null;
+  /** A new WAL segment was begun, and no checkpoint has succeeded since. */
+  #hasSwitchedWal = false;
 
   constructor(options: ProbeOptions) {
     this.#options = options;
@@ -228,14 +230,21 @@ export class Probe {
       await (isBeforeStop ? checkpointUntilShort(once, this.#options.clock) : once());
     };
     await this.#work(deadlineMs, false, write, moreMs);
+    this.#hasSwitchedWal = false;
   }
 
-  /** Begins a new WAL segment. The write comes first, because PostgreSQL does not leave an empty one. Rejects if it took too long. */
+  /**
+   * Begins a new WAL segment for the next checkpoint. It does so once, because checkpoints that keep failing would fill the disk with
+   * segments. Rejects if it took too long.
+   */
   async switchWal(deadlineMs: number): Promise<void> {
+    if (this.#hasSwitchedWal) return;
     await this.#alone(deadlineMs, async (sql) => {
+      // PostgreSQL does not leave a segment that is empty.
       await writeLittle(sql);
       await sql.unsafe("SELECT pg_switch_wal()");
     });
+    this.#hasSwitchedWal = true;
   }
 
   /** Ends a pause of replay, or the sessions that it waits for, one after the other. Rejects if that took too long. */

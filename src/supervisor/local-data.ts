@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { Clock } from "../base/clock.ts";
 import type { ClusterId, TimelineId } from "../base/ids.ts";
 import type { Log } from "../base/log.ts";
-import { formatLsn, type Lsn, type Position } from "../base/lsn.ts";
+import { comparePositions, formatLsn, type Lsn, type Position } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Result } from "../base/result.ts";
 import { historyFileName } from "../cluster/backup/archive.ts";
@@ -24,7 +24,7 @@ import { archiveFork } from "../postgres/replication/rewind.ts";
 import { newestHistory, readAncestors } from "../postgres/wal/timeline-history.ts";
 import { readTimelineMark } from "../postgres/wal/timeline-mark.ts";
 import { oldestWal } from "../postgres/wal/wal-held.ts";
-import { readJson } from "./json-file.ts";
+import { readJson, readJsonOrWarn } from "./json-file.ts";
 import type { Postmaster } from "./postmaster.ts";
 import type { Programs } from "./programs.ts";
 import type { DataDirectory, SupervisorReport } from "./socket/protocol.ts";
@@ -72,6 +72,7 @@ export class LocalData {
     readonly newest: TimelineId | null;
   } | null = null;
   #noted: NotedData | null;
+  #confirmed: Position | null;
   /** The latest verdict of `data-watch.ts`. It is on no disk. Null: the data is the member's own, or there is none. */
   other: Other | null = null;
 
@@ -81,6 +82,11 @@ export class LocalData {
     const noted = readJson(options.paths.notedDataFile);
     // Not synced. Without it, other data that somebody has put there is taken for this member's.
     this.#noted = noted.ok ? (noted.value as NotedData | null) : null;
+    this.#confirmed = readJsonOrWarn<Position>(
+      options.paths.confirmedWalFile,
+      options.log,
+      "no WAL is known to be damaged",
+    );
     const mark = this.#readMark();
     this.#needsClone = mark.ok ? (mark.value?.reason ?? null) : whyDistrusted(mark.error);
     if (!mark.ok)
@@ -135,6 +141,8 @@ export class LocalData {
     this.#needsClone = null;
     this.other = null;
     this.forgetNoted();
+    if (this.#confirmed !== null) removeDurably(this.#paths.confirmedWalFile);
+    this.#confirmed = null;
     rmSync(this.#paths.tablespacesEmptiedFile, { force: true });
     removeDurably(this.#paths.rewindMarkFile);
     rmSync(this.#paths.distrustedFile, { force: true });
@@ -150,6 +158,23 @@ export class LocalData {
     if (text === JSON.stringify(this.#noted)) return;
     writeWhole(this.#paths.notedDataFile, `${text}\n`, 0o600);
     this.#noted = noted;
+  }
+
+  /** As `confirmedWal` in the supervisor's report. */
+  get confirmed(): Position | null {
+    return this.other === null ? this.#confirmed : null;
+  }
+
+  /** Call it for a standby with damaged WAL. A restart makes PostgreSQL forget how far it has confirmed WAL, and take the damage for the end. */
+  noteConfirmed(position: Position): void {
+    if (this.#confirmed !== null && comparePositions(position, this.#confirmed) <= 0) return;
+    this.#confirmed = position;
+    try {
+      writeDurably(this.#paths.confirmedWalFile, `${JSON.stringify(position)}\n`);
+    } catch (error) {
+      // The damage has to be reported on a full disk, too.
+      this.#options.log.warn("supervisor.wal.damage-not-noted", { why: messageOf(error) });
+    }
   }
 
   /** Before a recovery writes into the tablespaces of data that is away. */

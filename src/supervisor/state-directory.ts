@@ -61,6 +61,8 @@ export interface StatePaths {
   readonly notedDataFile: string;
   /** When a server was seen to run here. */
   readonly presenceFile: string;
+  /** How far a standby had confirmed WAL when some of it was found to be damaged. */
+  readonly confirmedWalFile: string;
   /** The postmaster that was told to promote. */
   readonly promotionFile: string;
   readonly socketFile: string;
@@ -155,6 +157,7 @@ export function statePaths(namedDirectory: string): StatePaths {
     archiveSystemFile: inside("archive-system.json"),
     notedDataFile: inside("noted-data.json"),
     presenceFile: inside("presence.json"),
+    confirmedWalFile: inside("confirmed-wal.json"),
     promotionFile: inside("promotion.json"),
     socketFile: inside("supervisor.sock"),
     keptLogsDirectory: inside("kept-logs"),

@@ -6,16 +6,19 @@ import type { LastingObstacle, ReplayObstacle } from "../../cluster/replication/
 /** Replay stands still for this long before the files are read, and as long passes between two readings. */
 const STILL_MS = 500;
 
-/** Resolves to undefined if the supervisor has not answered. */
-type FindObstacle = () => Promise<ReplayObstacle | null | undefined>;
+/**
+ * Resolves to undefined if the supervisor has not answered.
+ *
+ * @param readsAhead also the WAL that replay has not reached yet is tested.
+ */
+export type FindObstacle = (readsAhead: boolean) => Promise<ReplayObstacle | null | undefined>;
 
-/** What is known of one server while its replay stays at one position. */
+/** What is known of one server while it stays at one position. */
 interface Standstill {
   readonly place: string;
   readAtMs: number;
-  /** The files were read after a pledge had ended the stream, so they have not changed since. */
-  isFinal: boolean;
-  found: { readonly kind: ReplayObstacle; readonly sinceMs: number } | null;
+  isRead: boolean;
+  found: { readonly obstacle: ReplayObstacle; readonly sinceMs: number } | null;
 }
 
 export class StandstillWatch {
@@ -33,27 +36,28 @@ export class StandstillWatch {
    * @returns null if no obstacle is known.
    */
   async note(
-    standby: StandbyStatus,
+    { replayedLsn, receivedLsn, walReceiver }: StandbyStatus,
     instance: string | null,
     isPledged: boolean,
     find: FindObstacle,
   ): Promise<LastingObstacle | null> {
-    const { replayedLsn, receivedLsn, walReceiver } = standby;
     const nowMs = this.#clock.nowMs();
-    const place = `${instance} ${replayedLsn}`;
-    const isLevel = receivedLsn <= replayedLsn;
-    // A level standby that streams is only idle.
-    if (this.#standstill?.place !== place || (isLevel && walReceiver?.status === "streaming"))
-      this.#standstill = { place, readAtMs: nowMs, isFinal: false, found: null };
-    const standstill = this.#standstill;
+    // The files of a pledged standby do not change any more, so one reading holds however far replay gets.
     const isFinal = isPledged && walReceiver === null;
-    const isDue = isFinal ? !standstill.isFinal && !isLevel : nowMs - standstill.readAtMs >= STILL_MS;
-    const kind = isDue ? await find() : undefined;
-    if (isDue) standstill.readAtMs = this.#clock.nowMs();
-    standstill.isFinal = isFinal && (standstill.isFinal || kind !== undefined);
-    if (kind !== undefined && kind !== standstill.found?.kind)
-      standstill.found = kind === null ? null : { kind, sinceMs: nowMs };
+    const place = `${instance} ${isFinal ? `received ${receivedLsn}` : replayedLsn}`;
+    const isLevel = receivedLsn <= replayedLsn;
+    const isIdle = isLevel && walReceiver?.status === "streaming";
+    if (this.#standstill?.place !== place || isIdle)
+      this.#standstill = { place, readAtMs: nowMs, isRead: false, found: null };
+    const standstill = this.#standstill;
+    if (isFinal ? !standstill.isRead && !isLevel : nowMs - standstill.readAtMs >= STILL_MS) {
+      const obstacle = await find(isFinal);
+      standstill.readAtMs = this.#clock.nowMs();
+      standstill.isRead = obstacle !== undefined;
+      if (obstacle !== undefined && obstacle?.kind !== standstill.found?.obstacle.kind)
+        standstill.found = obstacle && { obstacle, sinceMs: nowMs };
+    }
     const { found } = standstill;
-    return found === null ? null : { kind: found.kind, forMs: nowMs - found.sinceMs };
+    return found && { ...found.obstacle, forMs: nowMs - found.sinceMs };
   }
 }

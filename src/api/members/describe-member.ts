@@ -204,7 +204,7 @@ export function stateOf(snapshot: ClusterSnapshot, member: Member, status: Membe
     case "standby":
       if (isAppointed && reign?.fence === null) return "promoting";
       if (postgres.whyShut !== undefined) return "starting";
-      if (postgres.hasDamagedWal === true) return "not-streaming";
+      if (postgres.damagedAtLsn !== undefined) return "not-streaming";
       if (postgres.late !== undefined && postgres.walReceiver?.status !== "streaming") return "delayed";
       return postgres.walReceiver?.status ?? "not-streaming";
     case "primary":

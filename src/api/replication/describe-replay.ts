@@ -20,12 +20,12 @@ export function describeHeldReplay(snapshot: ClusterSnapshot): Warning[] {
     // An operator wants it so.
     if (status === null || postgres?.kind !== "standby" || postgres.late?.untilMs != null) return [];
     if (postgres.isPaused === true) return [describePause(name, postgres, lowerLimit(status, primary))];
-    if (postgres.hasDamagedWal === true)
+    if (postgres.damagedAtLsn !== undefined)
       return [
         {
           code: "replay-stuck",
           member: name,
-          text: `${name} has received damaged WAL, and cannot replay beyond ${formatLsn(postgres.replayedLsn)}. Commits after that point are safe only on other members.`,
+          text: `${name} has received damaged WAL, and cannot replay beyond ${formatLsn(postgres.damagedAtLsn)}. Commits after that point are safe only on other members.`,
           hint:
             snapshot.state.following == null
               ? `Keep the primary running. guacamole clones such standbys again, one at a time.`

@@ -30,7 +30,7 @@ export function whyUnfit(hosts: Hosts, status: MemberStatus | null | undefined):
 /** The same where no application would. A primary that still runs is never given up for such a member. */
 export function whyUseless(hosts: Hosts, status: MemberStatus | null | undefined): string | null {
   if (status == null || status.memberId === hosts.state.reign?.primaryId) return null;
-  if (status.postgres.kind === "standby" && status.postgres.hasDamagedWal === true)
+  if (status.postgres.kind === "standby" && status.postgres.damagedAtLsn !== undefined)
     return "has WAL that it cannot replay";
   const refusal = status.checks?.refusal;
   if (refusal?.cause === "memory") return `needs a restart (${refusal.why})`;

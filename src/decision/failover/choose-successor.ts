@@ -550,9 +550,9 @@ function pledgedMembers(
     // after the pledge.
     if (postgres.kind !== "standby" || postgres.walReceiver !== null || postgres.isReplayingOwnWal) return [];
     if (postgres.systemIdentifier !== view.state.systemIdentifier) return [];
-    const { timeline, receivedLsn, replayedLsn, hasDamagedWal } = postgres;
+    const { timeline, receivedLsn, replayedLsn, damagedAtLsn } = postgres;
     const received = { epoch: epochOfTimeline(promises, timeline), timeline, lsn: receivedLsn };
-    const position = hasDamagedWal === true ? { ...received, lsn: replayedLsn } : received;
+    const position = { ...received, lsn: damagedAtLsn ?? receivedLsn };
     const replayLeftBytes = position.lsn - replayedLsn;
     const preference = preferenceOf(view, member);
     return [
@@ -561,7 +561,7 @@ function pledgedMembers(
         isInPreferredZone: preference.isInPreferredZone && replayLeftBytes <= ZONE_REPLAY_BYTES_MAX,
         memberId,
         position,
-        confirmed: hasDamagedWal === true ? received : null,
+        confirmed: damagedAtLsn === undefined ? null : received,
         timelines: withTimeline(promises, postgres.timeline),
         replayLeftBytes,
         isEligible:

@@ -20,7 +20,7 @@ export function judgeCommits(
     const standby = heardStandby(view, id);
     if (standby === null || isReceiving(standby)) return false;
     // The network is not to blame if the standby cannot replay what it has got. The primary may then be alone with acknowledged commits.
-    if (standby.hasDamagedWal === true) return false;
+    if (standby.damagedAtLsn !== undefined) return false;
     // Nor is it if the primary has removed its WAL. A successor would lack all that came since.
     if (standby.isReplayingOwnWal !== true && standby.receivedLsn < (walFromLsn ?? 0)) return false;
     // Commits may have waited for something else until a moment ago, such as this standby's replay.

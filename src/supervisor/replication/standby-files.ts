@@ -53,6 +53,8 @@ export class StandbyFiles {
       const obstacle = await this.#withPages(control, async (pages, timeline) =>
         timeline === standsAt.timeline ? findObstacle(standby, pages) : null,
       );
+      if (obstacle?.kind === "damaged-wal")
+        data.noteConfirmed({ timeline: standsAt.timeline, lsn: standsAt.receivedLsn });
       return obstacle === null ? {} : { obstacle };
     }
     if (endFrom === undefined) {

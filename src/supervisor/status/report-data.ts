@@ -28,6 +28,7 @@ export async function reportData(parts: DataParts, asked: Look) {
     dataDirectory,
     ...wal,
     ...(lacksWalRoom ? ({ lacksWalRoom } as const) : {}),
+    ...(data.confirmed === null ? {} : { confirmedWal: data.confirmed }),
     ...history,
     ...(timelineMark === null ? {} : { timelineMark }),
   };

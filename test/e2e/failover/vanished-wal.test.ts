@@ -93,26 +93,7 @@ describeLife(
   () => makeCluster(3),
   (part) => {
     part("the failover waits for it, or for an operator who accepts the loss", async (life) => {
-      await life.bringUp();
-      const [primary, standbys] = [await life.primary(), await life.standbys()];
-      await life.sql(primary, "CREATE TABLE kept AS SELECT generate_series(1, 1000) AS n");
-      await untilReplicated(life, 0);
-      // Without its member nothing repairs the primary, and nothing is cloned from it.
-      await life.cluster.killMemberProcess(primary);
-      for (const standby of standbys) await life.sql(standby, "SELECT pg_wal_replay_pause()");
-      await life.sql(primary, "SELECT FROM pg_switch_wal()");
-      await life.sql(primary, "INSERT INTO kept SELECT generate_series(1001, 3000)");
-      const [name, lsn] = (
-        await life.sql(primary, "SELECT pg_walfile_name(lsn), lsn FROM pg_current_wal_flush_lsn() AS lsn")
-      ).split("|") as [string, string];
-      for (const standby of standbys) {
-        await life.until(
-          `${standby.name} has confirmed the rows`,
-          async () => (await life.sql(standby, `SELECT pg_last_wal_receive_lsn() >= '${lsn}'`)) === "t",
-        );
-        zeroSecondPage(join(walOf(standby), name));
-      }
-      zeroSecondPage(join(walOf(primary), name));
+      const [primary, standbys] = await damageUnreplayed(life);
       for (const standby of standbys) await life.sql(standby, "SELECT pg_wal_replay_resume()");
       await life.seen("both standbys are known not to replay", ({ warnings }) =>
         standbys.every((each) =>
@@ -121,6 +102,10 @@ describeLife(
       );
       await life.cluster.killEverything(primary);
       await life.seen("the failover waits", (seen) => seen.decision?.reason === "confirmed-wal-damaged");
+      // A restart makes PostgreSQL take the damage for the end of its WAL.
+      await Promise.all(standbys.map((member) => life.cluster.killEverything(member)));
+      await Promise.all(standbys.map((member) => life.cluster.start(member)));
+      await life.seen("it still waits", (seen) => seen.decision?.reason === "confirmed-wal-damaged");
       const [asked] = standbys as [LocalMember];
       expect((await life.ask(asked, "history", "show", "1")).stdout).not.toMatch(/no acknowledged commit/i);
       const { lossOffer } = JSON.parse((await life.ask(asked, "explain", "--output", "json")).stdout);
@@ -130,6 +115,43 @@ describeLife(
     });
   },
 );
+
+describeLife(
+  "the primary is lost before its standbys have replayed up to damaged WAL",
+  () => makeCluster(3),
+  (part) => {
+    part("the failover waits for it all the same", async (life) => {
+      const [primary] = await damageUnreplayed(life);
+      await life.cluster.killEverything(primary);
+      await life.seen("the failover waits", (seen) => seen.decision?.reason === "confirmed-wal-damaged");
+    });
+  },
+);
+
+/** All servers get a page of zeros among acknowledged rows, while replay is paused. @returns the primary and the standbys. */
+async function damageUnreplayed(life: ClusterLife): Promise<[LocalMember, readonly LocalMember[]]> {
+  await life.bringUp();
+  const [primary, standbys] = [await life.primary(), await life.standbys()];
+  await life.sql(primary, "CREATE TABLE kept AS SELECT generate_series(1, 1000) AS n");
+  await untilReplicated(life, 0);
+  // Without its member nothing repairs the primary, and nothing is cloned from it.
+  await life.cluster.killMemberProcess(primary);
+  for (const standby of standbys) await life.sql(standby, "SELECT pg_wal_replay_pause()");
+  await life.sql(primary, "SELECT FROM pg_switch_wal()");
+  await life.sql(primary, "INSERT INTO kept SELECT generate_series(1001, 3000)");
+  const [name, lsn] = (
+    await life.sql(primary, "SELECT pg_walfile_name(lsn), lsn FROM pg_current_wal_flush_lsn() AS lsn")
+  ).split("|") as [string, string];
+  for (const standby of standbys) {
+    await life.until(
+      `${standby.name} has confirmed the rows`,
+      async () => (await life.sql(standby, `SELECT pg_last_wal_receive_lsn() >= '${lsn}'`)) === "t",
+    );
+    zeroSecondPage(join(walOf(standby), name));
+  }
+  zeroSecondPage(join(walOf(primary), name));
+  return [primary, standbys];
+}
 
 function zeroSecondPage(path: string): void {
   const file = openSync(path, "r+");

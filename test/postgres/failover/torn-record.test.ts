@@ -88,7 +88,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
           kind: "look",
           standsAt: { timeline, replayedLsn, receivedLsn },
         });
-        return obstacle === "torn-record" ? true : null;
+        return obstacle?.kind === "torn-record" ? true : null;
       });
       // From PostgreSQL 18 on its receiver waits for the primary, and calls itself streaming meanwhile.
       const asking = await untold.probed(

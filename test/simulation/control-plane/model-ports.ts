@@ -259,9 +259,11 @@ export class ModelSupervisorPort implements SupervisorPort {
     const { kind, vanished, stuckServer, server, readable } = this.#host.postgres;
     if (kind === "primary") return vanished === "no" ? {} : { vanishedWal: "segments" };
     if (kind !== "standby" || standsAt === undefined) return {};
-    if (stuckServer === server) return { obstacle: "lost-timeline" };
-    const isDamaged = standsAt.replayedLsn === readable && standsAt.receivedLsn > readable;
-    return isDamaged ? { obstacle: "damaged-wal" } : {};
+    if (stuckServer === server) return { obstacle: { kind: "lost-timeline" } };
+    const isRead = standsAt.replayedLsn === readable || standsAt.readsAhead === true;
+    return isRead && standsAt.receivedLsn > readable
+      ? { obstacle: { kind: "damaged-wal", atLsn: readable as Lsn } }
+      : {};
   }
 
   #headway({ watches }: SupervisorRequest<"look">): Partial<SupervisorReport> {

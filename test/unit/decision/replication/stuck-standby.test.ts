@@ -16,6 +16,7 @@ import {
   epoch,
   id,
   lsn,
+  member,
   memberView,
   NOW_MS,
   pledgedStandby,
@@ -28,7 +29,8 @@ import {
   timeline,
 } from "../../../support/situation.ts";
 
-const DAMAGED = { walReceiver: null, receivedLsn: lsn(180), hasDamagedWal: true } as const;
+const DAMAGED = { walReceiver: null, receivedLsn: lsn(180), damagedAtLsn: lsn(100) } as const;
+const DAMAGE = { kind: "damaged-wal", atLsn: lsn(100) } as const;
 const SERVING: Seen = { postgres: primary(1, ["m2", "m3"]) };
 
 /** The settings in force are always the wanted ones, unless `settingsHash` says otherwise. */
@@ -89,7 +91,7 @@ describe.each(["lost-timeline", "torn-record"] as const)("a standby that is stuc
 
 describe("a standby that has confirmed WAL which it cannot replay", () => {
   const damaged = (name: string, forMs: number, others: Record<string, Seen> = {}) =>
-    viewOf(name, { obstacle: { kind: "damaged-wal", forMs }, postgres: standby(DAMAGED) }, others);
+    viewOf(name, { obstacle: { ...DAMAGE, forMs }, postgres: standby(DAMAGED) }, others);
   const other = (more: Partial<MemberStatus>): Seen => ({ postgres: standby(DAMAGED), more });
 
   test("first gets the time to fetch it again, although the primary lacks that WAL", () => {
@@ -114,6 +116,35 @@ describe("a standby that has confirmed WAL which it cannot replay", () => {
     expect(say(damaged("m3", 3_000, { m2: other({ reason: "disk-full" }) }))).toBe("clone");
     const away = { ...other({ reason: "wal-damaged" }), isConnected: false };
     expect(say(damaged("m3", 3_000, { m2: away }))).toBe("clone");
+  });
+
+  test("goes before a member that acknowledges no commits", () => {
+    const members = [
+      member("m1"),
+      member("m2", { tags: { ...member("m2").tags, isNoSync: true } }),
+      member("m3"),
+    ];
+    const state = clusterState({ members });
+    const waiting = other({ reason: "wal-damaged" });
+    expect(say({ ...damaged("m3", 3_000, { m2: waiting }), state })).toBe("clone");
+    expect(say({ ...damaged("m2", 3_000, { m3: waiting }), state })).toBe("wal-damaged");
+  });
+
+  test("is cloned, too, if it cannot open after a restart", () => {
+    const starting = (confirmedLsn: number, startingMs: number) => {
+      const recovery = {
+        consistentAt: { timeline: timeline(2), lsn: lsn(100) },
+        newestTimeline: timeline(2),
+      };
+      const postgres = { kind: "starting", detail: "", recovery, isWaitingForWal: true } as const;
+      const confirmedWal = { timeline: timeline(2), lsn: lsn(confirmedLsn) };
+      return say(viewOf("m2", { postgres, confirmedWal, startingMs }));
+    };
+    expect([starting(180, 60_000), starting(180, 1_000), starting(90, 60_000)]).toEqual([
+      "clone",
+      "starting",
+      "starting",
+    ]);
   });
 
   test("is no reason to replace the primary, nor its successor while that runs", () => {
@@ -220,23 +251,23 @@ describe("the watch", () => {
   }
 
   test("reads no file of a standby that is idle or replays", async () => {
-    const { seen, note } = watching("damaged-wal");
+    const { seen, note } = watching(DAMAGE);
     for (const second of [0, 1, 2]) await note(second * 1_000, {});
     for (const second of [3, 4, 5]) await note(second * 1_000, { replayedLsn: lsn(second) });
     expect(seen.readings).toBe(0);
   });
 
   test("keeps an obstacle while the supervisor is silent, and drops it when replay moves", async () => {
-    const { seen, note } = watching("damaged-wal");
+    const { seen, note } = watching(DAMAGE);
     expect(await note(0, DAMAGED)).toBeNull();
-    expect(await note(500, DAMAGED)).toEqual({ kind: "damaged-wal", forMs: 0 });
+    expect(await note(500, DAMAGED)).toEqual({ ...DAMAGE, forMs: 0 });
     seen.answer = undefined;
-    expect(await note(2_000, DAMAGED)).toEqual({ kind: "damaged-wal", forMs: 1_500 });
+    expect(await note(2_000, DAMAGED)).toEqual({ ...DAMAGE, forMs: 1_500 });
     expect(await note(2_100, { ...DAMAGED, replayedLsn: lsn(120) })).toBeNull();
   });
 
   test("reads the files of a pledged standby at once, and once", async () => {
-    const { seen, note } = watching("damaged-wal");
+    const { seen, note } = watching(DAMAGE);
     for (const atMs of [0, 4, 5_000]) expect((await note(atMs, DAMAGED, true))?.kind).toBe("damaged-wal");
     expect(seen.readings).toBe(1);
   });
