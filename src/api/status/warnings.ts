@@ -18,6 +18,7 @@ import { describeRetentionTroubles } from "../backup/describe-retention.ts";
 import { describeStanzaTroubles } from "../backup/describe-stanza.ts";
 import { describeMissingKey } from "../backup/describe-state-keys.ts";
 import { describePlacement } from "../failover/describe-placement.ts";
+import { describeVanishedWal } from "../failover/describe-vanished-wal.ts";
 import { toInstant } from "../http/instant.ts";
 import { describeAuthorityChange } from "../identity/describe-authority.ts";
 import { describeDifferentTls } from "../identity/describe-own-tls.ts";
@@ -105,6 +106,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeTurnedAway(snapshot),
     ...describeUnverifiedServers(snapshot),
     ...describeStopped(snapshot),
+    ...describeVanishedWal(snapshot),
     ...describeHeldReplay(snapshot),
     ...withHeldHorizon(snapshot, [...describeIdleSlots(snapshot), ...describeDeclaredSlots(snapshot)]),
     ...describeKeptWal(snapshot),

@@ -37,6 +37,10 @@ export const STATUS_WARNINGS = {
     "A disk is full.",
     "Enlarge it or free up space; `guacamole status` names the disk and its largest contents. Never delete files in `pg_wal`. PostgreSQL restarts automatically.",
   ),
+  "wal-vanished": critical(
+    "Files were deleted from the running primary's `pg_wal`, and its repair has not finished. It may not start again until then.",
+    "Keep the primary running. If the warning stays, no checkpoint succeeds, as when a prepared transaction was in the deleted WAL: copy the data out with `pg_dumpall`.",
+  ),
   "site-not-streaming": warning(
     "The standby cluster receives no WAL, or is unreachable. If the primary cluster were lost, all commits since then would be lost with it.",
     "`guacamole site show` on both sites gives the cause. If the primary cluster is lost, `guacamole site promote` on the standby cluster shows the possible data loss.",

@@ -1,6 +1,7 @@
 /** Standbys that will not replay any further by themselves, and a primary whose WAL files have vanished. */
 import { describe, expect, test } from "bun:test";
 import { StandstillWatch } from "../../../../src/agent/replication/standstill-watch.ts";
+import { describeVanishedWal } from "../../../../src/api/failover/describe-vanished-wal.ts";
 import { tellShortReplay } from "../../../../src/cluster/failover/failover-history.ts";
 import type { MemberStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { ReplayObstacle } from "../../../../src/cluster/replication/replay-obstacle.ts";
@@ -227,6 +228,15 @@ describe("a primary whose files have vanished", () => {
       expect(actionsOf({ vanishedWal: "segments", state })).toEqual([
         { kind: "checkpoint", isInNewSegment: true },
       ]);
+  });
+
+  test("has a warning until that is done, with the cause of a failure", () => {
+    const warningsOf = (more: Partial<MemberStatus>) =>
+      describeVanishedWal(clusterView(clusterState(), { m1: { ...SERVING, more } }) as never);
+    expect(warningsOf({ reason: "serving" })).toEqual([]);
+    expect(warningsOf({ reason: "wal-vanished", detail: "no checkpoint" })).toMatchObject([
+      { code: "wal-vanished", member: "m1", text: expect.stringContaining("no checkpoint") },
+    ]);
   });
 
   test("gets its history from the cluster state", () => {

@@ -1,0 +1,19 @@
+import { type ClusterSnapshot, statusOf } from "../../decision/cluster-snapshot.ts";
+import type { Warning } from "../status/warning.ts";
+
+/** The repair of a primary whose WAL files have vanished usually takes a moment, but a checkpoint can take long, or fail for good. */
+export function describeVanishedWal(snapshot: ClusterSnapshot): Warning[] {
+  return snapshot.state.members.flatMap(({ id, name }): Warning[] => {
+    const status = statusOf(snapshot, id);
+    if (status?.reason !== "wal-vanished") return [];
+    const failure = status.detail === null ? "" : ` The last attempt ended with: ${status.detail}`;
+    return [
+      {
+        code: "wal-vanished",
+        member: name,
+        text: `Files have vanished from the pg_wal of ${name}, so its PostgreSQL may not start again until guacamole has repaired that.${failure}`,
+        hint: `Keep ${name} running. If this warning stays, its PostgreSQL's log says why no checkpoint succeeds: copy the data out with pg_dumpall.`,
+      },
+    ];
+  });
+}
