@@ -21,7 +21,12 @@ import { decideDelayed } from "./replication/decide-delayed.ts";
 import { describeFailure, spentCopy } from "./replication/failed-copies.ts";
 import { isReplayHeld } from "./replication/held-replay.ts";
 import { fetchOf, type Lack, whatIsGone } from "./replication/missing-wal.ts";
-import { clonedBefore, restartIfStuck, whyBeyondReplay } from "./replication/stuck-standby.ts";
+import {
+  clonedBefore,
+  mayRefetchDamage,
+  restartIfStuck,
+  whyBeyondReplay,
+} from "./replication/stuck-standby.ts";
 import { whyOtherTimeline } from "./site/follow-source.ts";
 import { forkCare } from "./site/keep-followed-data.ts";
 
@@ -107,9 +112,12 @@ function cutOffFirst(view: MemberView, reign: Reign, postgres: StandbyStatus): P
 function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan {
   const cutOff = cutOffFirst(view, reign, postgres);
   if (cutOff !== null) return cutOff;
-  const damage = whyBeyondReplay(view, reign);
-  const stuck = damage === null ? restartIfStuck(view, postgres) : decideDamaged(view, reign, damage);
+  const damage = whyBeyondReplay(view, reign, postgres);
+  const stuck = damage === null ? restartIfStuck(view, reign, postgres) : decideDamaged(view, reign, damage);
   if (stuck !== null) return stuck;
+  const isDisconnected = isConfigured(view, standbySettings(view, null));
+  if (isDisconnected && mayRefetchDamage(view, reign, postgres.replayedLsn))
+    return wait("wal-damaged", null, "soon");
   const upstreamId = chooseUpstream(view, reign);
   const settings = followingSettings(view, upstreamId);
   const late = decideDelayed(postgres, delayInForce(view));
@@ -136,6 +144,9 @@ function decideStream(view: MemberView, reign: Reign, postgres: StandbyStatus): 
 export function decideDamaged(view: MemberView, reign: Reign, why: string): Plan {
   const settings = standbySettings(view, null);
   if (!isConfigured(view, settings)) return followAsConfigured(reign, settings);
+  // A pause of replay may be all that keeps a dropped table.
+  if (view.postgres.kind === "standby" && view.postgres.isPaused === true)
+    return wait("wal-damaged", "it is cloned once its replay is resumed");
   const first = clonedBefore(view);
   return first === null ? decideClone(view, why) : wait("wal-damaged", `${first} is cloned first`);
 }

@@ -59,7 +59,7 @@ import { decideGivingUp } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
 import { decideHeldReplay, isReplayHeld } from "./replication/held-replay.ts";
 import { whatIsGone } from "./replication/missing-wal.ts";
-import { whyNeverConsistent } from "./replication/stuck-standby.ts";
+import { mayRefetchDamage, whyNeverConsistent } from "./replication/stuck-standby.ts";
 import { decideCopied, decideRenewingHead } from "./site/decide-renewal.ts";
 import { asFollower, decideFollower, inHandover, withWhyStarved } from "./site/follow-source.ts";
 import { decideOldSlots } from "./site/left-by-reign.ts";
@@ -291,8 +291,8 @@ function decideStart(view: MemberView): Plan {
   const mayReceive =
     isFollower && !isKept && view.promises.walEpoch === reign.epoch && !isPrimaryLeftBehind(view, reign);
   const isPledged = view.promises.pledgedEpoch >= reign.epoch;
-  const settings =
-    mayReceive && !isPledged ? followingSettings(view, reign.primaryId) : standbySettings(view, null);
+  const connects = mayReceive && !isPledged && !mayRefetchDamage(view, reign);
+  const settings = connects ? followingSettings(view, reign.primaryId) : standbySettings(view, null);
   if (view.isUnproven === true) return wait("meeting-others", null, "soon");
   return act(
     "starting",
@@ -329,12 +329,10 @@ function decideStarting(view: MemberView, { detail, recovery, isWaitingForWal }:
     // `cutOffFirst`).
     if (walEpoch !== reign.epoch && pledgedEpoch < walEpoch)
       return act("pledging", { kind: "pledge", epoch: walEpoch });
-    const isDisconnected = isFollowing(view, reign, standbySettings(view, null));
-    const damage =
-      walEpoch === reign.epoch
-        ? whyNeverConsistent(view, recovery, isWaitingForWal === true || isDisconnected)
-        : null;
-    if (damage !== null) return decideDamaged(view, reign, damage);
+    if (mayRefetchDamage(view, reign, recovery.consistentAt.lsn)) {
+      const damage = isWaitingForWal === true ? whyNeverConsistent(view, recovery) : null;
+      return damage === null ? starting : decideDamaged(view, reign, damage);
+    }
     const settings = followingSettings(view, reign.primaryId);
     if (!isFollowing(view, reign, settings)) return follow(view, reign, settings, recovery.newestTimeline);
     // The archive has what a delayed standby needs, although the primary has not.
@@ -392,6 +390,8 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
     const isStillLate = postgres.late !== undefined && delayInForce(view) === null;
     if (isStillLate && !isConfigured(view, standbySettings(view, null))) return restartStandby(view, reign);
     if (postgres.isReplayingOwnWal) return decideReplay(postgres);
+    if (postgres.isCheckingWal)
+      return wait("pledged", "it checks the WAL that it has not replayed", "urgent");
     return postgres.walReceiver === null
       ? wait("pledged")
       : wait("pledging", "the WAL receiver is ending", "urgent");

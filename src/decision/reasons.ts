@@ -122,6 +122,8 @@ export const REASONS = {
   "restored-data-missing":
     "No member that answers has the restored data, and the data from before the restore was given up.",
   "waiting-for-pledges": "Too few standbys have confirmed that they stopped receiving from the old primary.",
+  "successor-checking-wal":
+    "The standby that is to be promoted is checking the WAL that it has not replayed yet.",
   "confirmed-wal-damaged":
     "A standby has confirmed WAL that it cannot replay, and no member that answers has it: acknowledged commits may be in it.",
   "standbys-not-eligible":
@@ -213,7 +215,7 @@ export const REASONS = {
   "restarting-stuck":
     "The standby waits for WAL that the new primary will never send, so PostgreSQL is restarted.",
   "wal-damaged":
-    "The standby has received WAL that it cannot replay. It is cloned again unless a second transfer mends that.",
+    "The standby has received WAL that it cannot replay. It receives no more, and is cloned again.",
   "wal-vanished":
     "Files have vanished from the primary's pg_wal. It stays primary, and is made safe against a crash again.",
   "freeing-replay": "Commits need this standby, so the pause or the query that holds up its replay is ended.",

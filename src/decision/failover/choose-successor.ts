@@ -57,6 +57,8 @@ export type Succession =
   | { readonly kind: "unrestored"; readonly offer: LossOffer | null }
   /** This standby has confirmed WAL that it cannot replay, and nobody who has pledged can. */
   | { readonly kind: "damaged"; readonly byId: MemberId; readonly offer: LossOffer | null }
+  /** The member that would be appointed is still reading the WAL that it has not replayed. */
+  | { readonly kind: "checking"; readonly memberId: MemberId }
   /** As `waiting`, and of those that have pledged nobody may be promoted, not even with a loss. */
   | { readonly kind: "excluded"; readonly byId: MemberId; readonly missing: readonly MemberId[] }
   /** The only member with every commit may not be promoted. */
@@ -186,6 +188,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   }
   const forFit = chosen === taken || isWanted(chosen) ? null : awaitFit(view, chosen, pledged, asked);
   if (forFit !== null) return forFit;
+  // A promotion would end at a damaged record without a word, and the old primary, which has what follows, would be rewound.
+  if (isPromised && chosen.isCheckingWal) return { kind: "checking", memberId: chosen.memberId };
   if (chosen === taken && !holdsEverything(chosen))
     return choose(view, reign, chosen, offered, "a person took the loss");
   const endsAsPrimary = inside.some(
@@ -562,6 +566,7 @@ function pledgedMembers(
         memberId,
         position,
         confirmed: damagedAtLsn === undefined ? null : received,
+        isCheckingWal: postgres.isCheckingWal === true,
         timelines: withTimeline(promises, postgres.timeline),
         replayLeftBytes,
         isEligible:

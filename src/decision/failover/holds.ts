@@ -29,6 +29,8 @@ export function awaitSuccessor(
       return hold("restored-data-missing", `${nameOf(reign.primaryId)} has it`);
     case "damaged":
       return hold("confirmed-wal-damaged", nameOf(succession.byId));
+    case "checking":
+      return hold("successor-checking-wal", nameOf(succession.memberId));
     case "lease":
       return hold("waiting-for-lease-end", nameOf(reign.primaryId), succession.untilMs);
     case "patience":

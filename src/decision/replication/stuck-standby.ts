@@ -1,9 +1,10 @@
 /** What a standby does about an obstacle to its replay (`cluster/replication/replay-obstacle.ts`). */
-import { formatLsn } from "../../base/lsn.ts";
-import { isCascaded, isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { formatLsn, type Lsn } from "../../base/lsn.ts";
+import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
 import type { Member } from "../../cluster/member.ts";
 import type { Observation, Recovery, StandbyStatus } from "../../cluster/observation.ts";
-import { memberById, type Reign } from "../../cluster/state.ts";
+import type { Reign } from "../../cluster/state.ts";
+import { forkOf } from "../failover/lineage.ts";
 import type { MemberView } from "../member-view.ts";
 import { stopStandby } from "../members/planned-stops.ts";
 import { act, type Plan } from "../plan.ts";
@@ -16,56 +17,61 @@ const RESTART_AFTER_MS = 1_000;
 const WHY_RESTART = {
   "lost-timeline": "it waits for a timeline whose primary was lost",
   "torn-record": "it waits for the rest of a record that the old primary did not finish",
+  "damaged-wal": "it waits at damaged WAL that the new timeline has left behind",
 } as const;
 
 /** Stops the standby, and the next turn starts it. Null: a restart is not what it needs. */
-export function restartIfStuck(view: MemberView, postgres: StandbyStatus): Plan | null {
+export function restartIfStuck(view: MemberView, reign: Reign, postgres: StandbyStatus): Plan | null {
   const { obstacle } = view;
-  if (obstacle == null || obstacle.kind === "damaged-wal" || obstacle.forMs < RESTART_AFTER_MS) return null;
+  if (obstacle == null || obstacle.forMs < RESTART_AFTER_MS) return null;
+  if (obstacle.kind === "damaged-wal" && !isLeftBehind(reign, postgres, obstacle.atLsn)) return null;
   // A restart would end a pause of replay, which may be all that keeps a dropped table.
   if (isReplayHeld(postgres)) return null;
   return { ...act("restarting-stuck", stopStandby(view)), detail: WHY_RESTART[obstacle.kind] };
 }
 
-/**
- * PostgreSQL fetches a bad segment again by itself, which mends damage that arose on the standby. A cascading standby first gets the time
- * to turn to the primary.
- */
-const REFETCH_MS = { direct: 3_000, cascading: 15_000 } as const;
+/** The primary's timeline forks from the standby's before this position, so nobody needs the WAL there. */
+function isLeftBehind(reign: Reign, { timeline }: StandbyStatus, lsn: Lsn): boolean {
+  const fork = forkOf(reign, timeline);
+  return fork !== null && fork.lsn <= lsn;
+}
+
+/** The archive may supply a whole copy of the segment. A running standby never asks its primary for WAL that it has received. */
+const RESTORE_MS = 3_000;
 
 /** Why only a clone helps a standby of this epoch that cannot replay what it has confirmed. Null: it can, or that may still pass. */
-export function whyBeyondReplay(view: MemberView, reign: Reign): string | null {
-  const { state, selfId, obstacle, promises, reignKnownMs } = view;
+export function whyBeyondReplay(view: MemberView, reign: Reign, postgres: StandbyStatus): string | null {
+  const { state, obstacle, promises, reignKnownMs } = view;
   if (obstacle?.kind !== "damaged-wal" || promises.walEpoch !== reign.epoch) return null;
   // On a standby cluster the source may have the same damage, and the copy would be all that is left.
-  if (state.following != null) return null;
-  const member = memberById(state, selfId);
-  const isDirect = member === undefined || !isCascaded(state, reign.primaryId, member);
-  if (Math.min(obstacle.forMs, reignKnownMs) < REFETCH_MS[isDirect ? "direct" : "cascading"]) return null;
+  if (state.following != null || isLeftBehind(reign, postgres, obstacle.atLsn)) return null;
+  if (Math.min(obstacle.forMs, reignKnownMs) < RESTORE_MS) return null;
   return `${CLONE_REASONS.walDamaged} ${formatLsn(obstacle.atLsn)}`;
 }
 
-/** A standby that has just started first gets the time to fetch its WAL again. */
+/**
+ * A standby that starts fetches the damaged segment again from its beginning. The primary that sent the damage may have zeros there, which
+ * would replace whole WAL. So the standby gets no connection until it has replayed all that it has confirmed.
+ *
+ * @param reachedLsn how far it is known to get.
+ */
+export function mayRefetchDamage(
+  { confirmedWal, promises, state }: MemberView,
+  { epoch, lineage }: Reign,
+  reachedLsn = 0,
+): boolean {
+  if (confirmedWal == null || promises.walEpoch !== epoch || state.following != null) return false;
+  return confirmedWal.timeline === lineage?.timeline && reachedLsn < confirmedWal.lsn;
+}
+
+/** A standby that has just started sleeps for moments although it has WAL left to replay. */
 const INCONSISTENT_MS = 10_000;
 
-/**
- * The same for a standby that was restarted with such WAL. Each transfer writes the segment anew from its beginning, so the zeros may have
- * replaced WAL that the standby needs before it can open.
- *
- * @param isAtEnd it has replayed all that it can.
- */
-export function whyNeverConsistent(
-  view: MemberView,
-  { consistentAt }: Recovery,
-  isAtEnd: boolean,
-): string | null {
-  const { confirmedWal, startingMs, state } = view;
-  const isBeforeDamage =
-    confirmedWal?.timeline === consistentAt.timeline && consistentAt.lsn < confirmedWal.lsn;
-  const isStuck = isBeforeDamage && isAtEnd && (startingMs ?? 0) >= INCONSISTENT_MS;
-  return isStuck && state.following == null
-    ? `${CLONE_REASONS.walDamaged} ${formatLsn(consistentAt.lsn)}`
-    : null;
+/** Why only a clone helps such a standby, if it waits for WAL before it can open. Null: that may still pass. */
+export function whyNeverConsistent({ startingMs }: MemberView, { consistentAt }: Recovery): string | null {
+  return (startingMs ?? 0) < INCONSISTENT_MS
+    ? null
+    : `${CLONE_REASONS.walDamaged} ${formatLsn(consistentAt.lsn)}`;
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Somebody deletes files in the `pg_wal` of a running primary. It has every row, so it stays, and is made safe again. */
 
 import { expect } from "bun:test";
-import { closeSync, openSync, readdirSync, readFileSync, rmSync, writeSync } from "node:fs";
+import { closeSync, openSync, readdirSync, readFileSync, rmSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
@@ -108,8 +108,7 @@ describeLife(
       await life.seen("it still waits", (seen) => seen.decision?.reason === "confirmed-wal-damaged");
       const [asked] = standbys as [LocalMember];
       expect((await life.ask(asked, "history", "show", "1")).stdout).not.toMatch(/no acknowledged commit/i);
-      const { lossOffer } = JSON.parse((await life.ask(asked, "explain", "--output", "json")).stdout);
-      expect((await life.ask(asked, "failover", "--accept-loss", lossOffer.token)).exitCode).toBe(0);
+      await acceptLoss(life, asked);
       await life.successorOf(primary);
       expect((await failoversOf(life)).map(({ loss }) => loss !== null)).toEqual([true]);
     });
@@ -120,13 +119,24 @@ describeLife(
   "the primary is lost before its standbys have replayed up to damaged WAL",
   () => makeCluster(3),
   (part) => {
-    part("the failover waits for it all the same", async (life) => {
-      const [primary] = await damageUnreplayed(life);
+    part("the failover waits all the same, and after it nobody is cloned", async (life) => {
+      const [primary, standbys] = await damageUnreplayed(life);
       await life.cluster.killEverything(primary);
       await life.seen("the failover waits", (seen) => seen.decision?.reason === "confirmed-wal-damaged");
+      const before = standbys.map(({ dataDirectory }) => statSync(join(dataDirectory, "base")).ino);
+      for (const standby of standbys) await life.sql(standby, "SELECT pg_wal_replay_resume()");
+      await acceptLoss(life, standbys[0] as LocalMember);
+      // This commit needs the other standby, whose damage lies beyond the fork.
+      await life.sql(await life.successorOf(primary), "INSERT INTO kept VALUES (-1)");
+      expect(standbys.map(({ dataDirectory }) => statSync(join(dataDirectory, "base")).ino)).toEqual(before);
     });
   },
 );
+
+async function acceptLoss(life: ClusterLife, asked: LocalMember): Promise<void> {
+  const { lossOffer } = JSON.parse((await life.ask(asked, "explain", "--output", "json")).stdout);
+  expect((await life.ask(asked, "failover", "--accept-loss", lossOffer.token)).exitCode).toBe(0);
+}
 
 /** All servers get a page of zeros among acknowledged rows, while replay is paused. @returns the primary and the standbys. */
 async function damageUnreplayed(life: ClusterLife): Promise<[LocalMember, readonly LocalMember[]]> {
@@ -137,6 +147,8 @@ async function damageUnreplayed(life: ClusterLife): Promise<[LocalMember, readon
   // Without its member nothing repairs the primary, and nothing is cloned from it.
   await life.cluster.killMemberProcess(primary);
   for (const standby of standbys) await life.sql(standby, "SELECT pg_wal_replay_pause()");
+  // A pledged standby needs several readings to get through this WAL.
+  await life.sql(primary, "CREATE TABLE before AS SELECT generate_series(1, 300000) AS n");
   await life.sql(primary, "SELECT FROM pg_switch_wal()");
   await life.sql(primary, "INSERT INTO kept SELECT generate_series(1001, 3000)");
   const [name, lsn] = (

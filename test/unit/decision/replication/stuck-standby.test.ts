@@ -3,13 +3,14 @@ import { describe, expect, test } from "bun:test";
 import { StandstillWatch } from "../../../../src/agent/replication/standstill-watch.ts";
 import { describeVanishedWal } from "../../../../src/api/failover/describe-vanished-wal.ts";
 import { tellShortReplay } from "../../../../src/cluster/failover/failover-history.ts";
-import type { MemberStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
-import type { ReplayObstacle } from "../../../../src/cluster/replication/replay-obstacle.ts";
+import type { ManagedSettings } from "../../../../src/cluster/managed-settings.ts";
+import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { FailoverRecord, Reign } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { chooseSuccessor, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
+import type { Finding } from "../../../../src/supervisor/replication/find-obstacle.ts";
 import { realClock } from "../../../support/postgres/postgres-clock.ts";
 import {
   clusterState,
@@ -25,6 +26,7 @@ import {
   promises,
   reign,
   type Seen,
+  SYSTEM,
   standby,
   status,
   timeline,
@@ -95,7 +97,7 @@ describe("a standby that has confirmed WAL which it cannot replay", () => {
     viewOf(name, { obstacle: { ...DAMAGE, forMs }, postgres: standby(DAMAGED) }, others);
   const other = (more: Partial<MemberStatus>): Seen => ({ postgres: standby(DAMAGED), more });
 
-  test("first gets the time to fetch it again, although the primary lacks that WAL", () => {
+  test("first gets the time to restore it from the archive, although the primary lacks that WAL", () => {
     const walReach = { untilLsn: lsn(0), primaryFromLsn: lsn(200), epoch: epoch(1) };
     expect(say({ ...damaged("m2", 500), walReach })).toBe("wal-damaged");
   });
@@ -104,6 +106,33 @@ describe("a standby that has confirmed WAL which it cannot replay", () => {
     const [action] = decideMember({ ...damaged("m2", 3_000), settingsHash: "following" }).actions;
     expect(action).toMatchObject({ kind: "configure", settings: { upstream: null } });
     expect(say(damaged("m2", 3_000))).toBe("clone");
+  });
+
+  test("keeps its data while its replay is paused", () => {
+    const postgres = standby({ ...DAMAGED, isPaused: true });
+    expect(say({ ...damaged("m2", 3_000), postgres })).toBe("wal-damaged");
+  });
+
+  test("is only restarted if the primary's timeline forks before the damage", () => {
+    const planAt = (atLsn: number) => {
+      const postgres = standby({ ...DAMAGED, timeline: timeline(1), replayedLsn: lsn(atLsn) });
+      return say(viewOf("m2", { postgres, obstacle: { ...DAMAGE, atLsn: lsn(atLsn), forMs: 3_000 } }));
+    };
+    expect([planAt(50), planAt(40)]).toEqual(["stop", "clone"]);
+  });
+
+  test("gets no connection after a restart, until it has replayed what it confirmed", () => {
+    const upstreamAfter = (postgres: PostgresStatus, confirmedTimeline = 2) => {
+      const confirmedWal = { timeline: timeline(confirmedTimeline), lsn: lsn(180) };
+      const hashSettings = ({ upstream }: ManagedSettings) => (upstream === null ? "same" : "other");
+      const [action] = decideMember(viewOf("m2", { postgres, confirmedWal, hashSettings })).actions;
+      return action?.kind === "configure" && action.settings.upstream !== null;
+    };
+    const at = (position: number) =>
+      standby({ walReceiver: null, receivedLsn: lsn(position), replayedLsn: lsn(position) });
+    const stopped = { kind: "stopped", systemIdentifier: SYSTEM } as PostgresStatus;
+    expect([upstreamAfter(stopped), upstreamAfter(at(100))]).toEqual([false, false]);
+    expect([upstreamAfter(stopped, 1), upstreamAfter(at(180))]).toEqual([true, true]);
   });
 
   test("waits for an earlier member, and for any clone", () => {
@@ -193,6 +222,15 @@ describe("a failover with such a standby", () => {
     expect(succession({ m1: whole, m2, m3: m2 })).toMatchObject({ memberId: id("m1"), loss: null });
   });
 
+  test("waits until the successor has checked its WAL, and for no other standby", () => {
+    const checking = (at: number) => ({ ...pledgedStandby(at), isCheckingWal: true }) as const;
+    expect(succession({ m2: checking(180), m3: pledgedStandby(90) })).toEqual({
+      kind: "checking",
+      memberId: id("m2"),
+    });
+    expect(succession({ m2: checking(90), m3: pledgedStandby(180) })).toMatchObject({ kind: "chosen" });
+  });
+
   test("goes on under a lease, with a loss", () => {
     const chosen = succession({ m2: standby(DAMAGED) }, reign({ fence, cohort: LEASED_COHORT }));
     expect(chosen).toMatchObject({ kind: "chosen", position: { lsn: 100 }, loss: expect.any(String) });
@@ -247,38 +285,45 @@ describe("a primary whose files have vanished", () => {
 });
 
 describe("the watch", () => {
-  function watching(answer: ReplayObstacle | null | undefined) {
-    const seen = { nowMs: 0, readings: 0, answer };
-    const watch = new StandstillWatch({ ...realClock, nowMs: () => seen.nowMs });
+  /** The supervisor gives these answers in turn, and none after the last. */
+  function watching(...answers: readonly Finding[]) {
+    const readFrom: number[] = [];
+    let nowMs = 0;
+    const watch = new StandstillWatch({ ...realClock, nowMs: () => nowMs });
     const note = (atMs: number, own: Partial<StandbyStatus>, isPledged = false) => {
-      seen.nowMs = atMs;
-      return watch.note(standby(own), "server", isPledged, async () => {
-        seen.readings += 1;
-        return seen.answer;
-      });
+      nowMs = atMs;
+      return watch.note(standby(own), "server", isPledged, async (from) => answers[readFrom.push(from) - 1]);
     };
-    return { seen, note };
+    return { readFrom, note };
   }
 
   test("reads no file of a standby that is idle or replays", async () => {
-    const { seen, note } = watching(DAMAGE);
+    const { readFrom, note } = watching({ obstacle: DAMAGE });
     for (const second of [0, 1, 2]) await note(second * 1_000, {});
     for (const second of [3, 4, 5]) await note(second * 1_000, { replayedLsn: lsn(second) });
-    expect(seen.readings).toBe(0);
+    expect(readFrom).toEqual([]);
   });
 
   test("keeps an obstacle while the supervisor is silent, and drops it when replay moves", async () => {
-    const { seen, note } = watching(DAMAGE);
-    expect(await note(0, DAMAGED)).toBeNull();
-    expect(await note(500, DAMAGED)).toEqual({ ...DAMAGE, forMs: 0 });
-    seen.answer = undefined;
-    expect(await note(2_000, DAMAGED)).toEqual({ ...DAMAGE, forMs: 1_500 });
-    expect(await note(2_100, { ...DAMAGED, replayedLsn: lsn(120) })).toBeNull();
+    const { note } = watching({ obstacle: DAMAGE });
+    expect((await note(0, DAMAGED)).obstacle).toBeNull();
+    expect((await note(500, DAMAGED)).obstacle).toEqual({ ...DAMAGE, forMs: 0 });
+    expect((await note(2_000, DAMAGED)).obstacle).toEqual({ ...DAMAGE, forMs: 1_500 });
+    expect((await note(2_100, { ...DAMAGED, replayedLsn: lsn(120) })).obstacle).toBeNull();
   });
 
-  test("reads the files of a pledged standby at once, and once", async () => {
-    const { seen, note } = watching(DAMAGE);
-    for (const atMs of [0, 4, 5_000]) expect((await note(atMs, DAMAGED, true))?.kind).toBe("damaged-wal");
-    expect(seen.readings).toBe(1);
+  test("reads the files of a pledged standby at once, part by part, and once", async () => {
+    const { readFrom, note } = watching(
+      { checkedLsn: lsn(30) },
+      { checkedLsn: lsn(60) },
+      { obstacle: DAMAGE },
+    );
+    const at = (atMs: number, replayed: number) =>
+      note(atMs, { ...DAMAGED, replayedLsn: lsn(replayed) }, true);
+    for (const replayed of [10, 20])
+      expect(await at(0, replayed)).toEqual({ obstacle: null, isChecking: true });
+    for (const atMs of [4, 5_000])
+      expect(await at(atMs, 70)).toMatchObject({ obstacle: DAMAGE, isChecking: false });
+    expect(readFrom).toEqual([10, 30, 70]);
   });
 });
