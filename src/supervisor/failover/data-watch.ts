@@ -241,6 +241,8 @@ export class DataWatch {
       fencing.keep({ ...fencing.current, dataId });
       if (marker.dataId !== dataId) markDataDirectory(paths.dataDirectory, clusterId, { dataId });
     }
+    // A base backup has no sentinel, and the note of the data before it stays until the backup has started.
+    if (found.isBackup) this.#placeSentinel();
     // With its first start a server goes back to where the backup began, and with its promotion it becomes another.
     if (found.isBackup || !(isPrimary || remainsStandby())) return;
     // `pg_resetwal` may still be at work: it writes the control file first, and removes the sentinel later.

@@ -122,6 +122,38 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       expect(await verdictOf(server)).toBe("known");
     });
 
+    test("a standby that somebody has rebuilt with pg_basebackup is no reset", async () => {
+      const source = await notedPrimary("source");
+      await source.probe.provision(WAIT_MS_MAX);
+      const server = await farm.addStandby("rebuilt", source);
+      await untilTrue(
+        "it has a sentinel",
+        async () =>
+          (await verdictOf(server)) === "known" &&
+          existsSync(server.paths.notedDataFile) &&
+          notedOf(server).hasSentinel === true,
+      );
+      await stop(server, "fast");
+      await server.endSupervisor("SIGKILL");
+      recycle(source);
+      const { dataDirectory } = server.paths;
+      rmSync(dataDirectory, { recursive: true });
+      const from = ["-h", source.socketDirectory, "-p", String(source.port), "-U", "postgres"];
+      server.runAsOwner([
+        join(server.binDirectory, "pg_basebackup"),
+        ...from,
+        "-R",
+        "-c",
+        "fast",
+        "-D",
+        dataDirectory,
+      ]);
+      await server.supervise();
+      await server.ask({ kind: "start", epoch: epoch(1) });
+      await server.probed("standby");
+      expect(await verdictOf(server)).toBe("known");
+    });
+
     test("a note of an older release, which placed no sentinel, raises no alarm", async () => {
       const server = await notedPrimary("older");
       const pid = await server.postmasterPid();
