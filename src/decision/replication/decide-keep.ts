@@ -68,7 +68,7 @@ export function decideKeep(view: KeepView, nowMs: number): KeepDecision {
   const isHeld = stepBytes < presentBytes && nowMs < keepUntilMs;
   const wantedBytes = isHeld ? presentBytes : stepBytes;
   const awaited = view.distances.filter(({ isAwaited }) => isAwaited);
-  const { half, all } = budgetsOf(view);
+  const { half, all, full } = budgetsOf(view);
   const within = (budgetBytes: number, bytes: number) => {
     const mostBytes = Math.floor((MARGIN * budgetBytes) / MB) * MB;
     const isInMargin = presentBytes >= MARGIN * mostBytes && presentBytes <= budgetBytes;
@@ -78,7 +78,7 @@ export function decideKeep(view: KeepView, nowMs: number): KeepDecision {
   const bytes = Math.max(forAnyBytes, within(all, stepOf(neededBytes(awaited))));
   // Beyond half of the room, only the WAL that an awaited standby really lacks is safe from removal.
   const lackedBytes = Math.max(0, ...awaited.map((each) => each.bytes + RESENT_BYTES));
-  const safeBytes = Math.max(forAnyBytes, Math.min(all, lackedBytes));
+  const safeBytes = Math.max(forAnyBytes, Math.min(full, lackedBytes));
   const whyRaised = isHeld ? "needed-lately" : "needed";
   return {
     raisedBytes: bytes > ownBytes ? bytes : null,
@@ -89,21 +89,29 @@ export function decideKeep(view: KeepView, nowMs: number): KeepDecision {
   };
 }
 
-/**
- * The highest values that the disk allows. `half` is for any member: with the `max_wal_size` that is written between two checkpoints, `pg_wal` takes
- * half of the room. The other half is for the tables, for a checkpoint that is late, and for a rewind, which copies its source's whole `pg_wal` beside
- * the files that are here. `all` is for the standbys that commits wait for.
- */
-function budgetsOf({ room, settings, heldBytes }: KeepView): { readonly half: number; readonly all: number } {
+/** The highest values that the disk allows. */
+interface Budgets {
+  /**
+   * For any member: with the `max_wal_size` that is written between two checkpoints, `pg_wal` takes half of the room. The other half is for the
+   * tables, for a checkpoint that is late, and for a rewind, which copies its source's whole `pg_wal` beside the files that are here.
+   */
+  readonly half: number;
+  /** For the standbys that commits wait for. It leaves room for `max_wal_size`, because a slot or a member process that is away prevents a trim. */
+  readonly all: number;
+  /** With this much WAL the disk is about to fill. */
+  readonly full: number;
+}
+
+function budgetsOf({ room, settings, heldBytes }: KeepView): Budgets {
   const { freeBytes, usedBytes, walBytes, isShared, canTrim } = room;
   // On a full disk no other value can be written until WAL is removed.
-  if (freeBytes < MB && canTrim !== true) return { half: 0, all: 0 };
+  if (freeBytes < MB && canTrim !== true) return { half: 0, all: 0, full: 0 };
   const leftBytes = Math.max((walBytes + freeBytes) / 2, reserveOf(freeBytes + usedBytes));
   const half = walBytes + freeBytes - leftBytes - settings.maxWalBytes;
   // Recycled files are room for WAL, but not for tables.
   const roomBytes = (isShared ? Math.min(walBytes, heldBytes) : walBytes) + freeBytes;
-  const all = roomBytes - lastRoomOf(room) - (canTrim === true ? 0 : settings.maxWalBytes);
-  return { half: Math.max(0, half), all: Math.max(0, all) };
+  const full = roomBytes - lastRoomOf(room);
+  return { half: Math.max(0, half), all: Math.max(0, full - settings.maxWalBytes), full: Math.max(0, full) };
 }
 
 /** WAL takes more room than the disk has to spare, and the surplus is more than a timely checkpoint leaves, or more than that spare room. */

@@ -76,6 +76,15 @@ const HEARD_MS = 10_000;
 /** The `application_name` of `pg_basebackup` in a clone. */
 const CLONE_NAME = "guacamole_clone";
 
+/** A member that this process has not seen may lack any WAL. That counts only while commits wait for it. */
+const UNSEEN: Need = {
+  from: null,
+  isExact: false,
+  isStreaming: false,
+  aliveAtMs: -Infinity,
+  isSecondHand: true,
+};
+
 /** While this server does not show its WAL, what was known stays. Null: it never did. */
 export function seeNeeds(before: WalNeeds | null, view: NeedsView, nowMs: number): WalNeeds | null {
   const { own, state, selfId } = view;
@@ -96,8 +105,7 @@ export function seeNeeds(before: WalNeeds | null, view: NeedsView, nowMs: number
   for (const member of state.members) {
     if (member.id === selfId || !mayNeedWal(state, member)) continue;
     const last = known?.members.get(member.id);
-    const need = needOf(view, member, systemIdentifier, last, nowMs);
-    if (need === undefined) continue;
+    const need = needOf(view, member, systemIdentifier, last, nowMs) ?? UNSEEN;
     const { bytes, isGone } = lackOf(state, wal, need);
     const usualBytes = last === undefined ? bytes : bytes + faded(last.usualBytes - bytes, TREND_MS);
     members.set(member.id, { ...need, bytes, usualBytes, isGone });
@@ -201,9 +209,8 @@ function clonedUntil(view: NeedsView, nowMs: number): Position | null {
 
 /** Whether each member that may need WAL was seen by this process. */
 export function knowsAll(state: ClusterState, selfId: MemberId, needs: WalNeeds | null): boolean {
-  return state.members.every(
-    (each) => each.id === selfId || !mayNeedWal(state, each) || needs?.members.has(each.id),
-  );
+  const isSeen = (id: MemberId) => Number.isFinite(needs?.members.get(id)?.aliveAtMs);
+  return state.members.every((each) => each.id === selfId || !mayNeedWal(state, each) || isSeen(each.id));
 }
 
 /** The members that count now. A standby that commits wait for counts however long it is silent. */

@@ -1,5 +1,5 @@
 /** Gives back the room of WAL that was kept for other members. It only removes files, so it works on a full disk, and with or without a server. */
-import { existsSync, statSync } from "node:fs";
+import { existsSync, statSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Position } from "../../base/lsn.ts";
@@ -7,6 +7,7 @@ import { messageOf } from "../../base/message-of.ts";
 import { syncPath } from "../../disk/durable-file.ts";
 import { askProgram } from "../../outside/program.ts";
 import { type ControlData, formOf } from "../../postgres/control-data.ts";
+import { isStandby } from "../../postgres/data-directory.ts";
 import { oldSegments } from "../../postgres/wal/old-segments.ts";
 import { endOfWalPages } from "../../postgres/wal/wal-pages.ts";
 import { walRoomOf } from "../parameters/kept-wal.ts";
@@ -64,17 +65,27 @@ async function removeOldWal(parts: Parts, control: ControlData, removal: Removal
   const old = oldSegments(dataDirectory, control, removal.beforeLsn);
   const wanted = old.slice(0, Math.ceil(removal.mostBytes / control.walSegmentBytes));
   if (wanted.length === 0) return;
-  const isArchiving = (await settingInFiles(parts, "archive_mode")) !== "off";
+  const mode = await settingInFiles(parts, "archive_mode");
+  const markOf = (name: string, kind: "done" | "ready") =>
+    join(walDirectory, "archive_status", `${name}.${kind}`);
+  const isUnmarked = (name: string) =>
+    !existsSync(markOf(name, "ready")) && !existsSync(markOf(name, "done"));
+  const isArchiver = mode === "always" || (mode === "on" && !isStandby(dataDirectory));
+  // A WAL receiver that loses its primary leaves its last segment without a mark, and a standby does not archive.
+  const mayGo = (name: string) =>
+    mode === "off" || existsSync(markOf(name, "done")) || (!isArchiver && isUnmarked(name));
   // After a power cut, recovery must not start from an earlier checkpoint than the one that was read.
   await syncPath(join(dataDirectory, "global", "pg_control"));
   let segments = 0;
   for (const { name } of wanted) {
-    const mark = join(walDirectory, "archive_status", name);
-    if (!removal.isSameData() || (isArchiving && !existsSync(`${mark}.done`))) break;
-    for (const file of [join(walDirectory, name), `${mark}.done`, `${mark}.ready`])
+    if (!removal.isSameData() || !mayGo(name)) break;
+    for (const file of [join(walDirectory, name), markOf(name, "done"), markOf(name, "ready")])
       await rm(file, { force: true });
     segments += 1;
   }
+  // PostgreSQL has a segment without a mark archived only when a checkpoint would remove it, which a raised `wal_keep_size` prevents.
+  for (const { name } of isArchiver ? wanted.slice(segments) : [])
+    if (removal.isSameData() && isUnmarked(name)) writeFileSync(markOf(name, "ready"), "", { mode: 0o600 });
   if (segments > 0) parts.log.info("supervisor.wal.trimmed", { segments, first: wanted[0]?.name });
 }
 

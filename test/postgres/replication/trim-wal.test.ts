@@ -1,6 +1,6 @@
 /** The supervisor removes old WAL on request, and never a segment that PostgreSQL still needs (U11). */
 import { expect, test } from "bun:test";
-import { readdirSync } from "node:fs";
+import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../../src/base/lsn.ts";
 import { epoch, PostgresFarm } from "../../support/postgres/postgres-farm.ts";
@@ -41,6 +41,14 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       await m1.ask({ ...ALL, beforeLsn: null });
       expect(oldest()).toBe(first);
 
+      // A primary has a segment without a mark archived first, as a checkpoint does.
+      const unmark = () =>
+        rmSync(join(m1.paths.dataDirectory, "pg_wal", "archive_status", `${oldest()}.done`));
+      unmark();
+      await m1.ask(ALL);
+      expect(oldest()).toBe(first);
+      write(1);
+      await until("all is archived", async () => m1.sql(waiting) === "0" || null);
       await m1.ask(ALL);
       expect(oldest()).toBe(nameAt("SELECT restart_lsn FROM pg_replication_slots"));
 
@@ -49,11 +57,17 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       m1.sql("INSERT INTO told VALUES (1); SELECT pg_switch_wal()");
       await until("all is archived", async () => m1.sql(waiting) === "0" || null);
       await m1.ask({ kind: "stop", mode: "immediate", deadlineMs: 10_000 });
+      unmark();
+      await m1.ask(ALL);
+      expect(oldest()).not.toBe(redo);
+      // A standby needs no mark.
+      rmSync(join(m1.paths.dataDirectory, "pg_wal", "archive_status", `${oldest()}.ready`));
+      m1.runAsOwner(["touch", join(m1.paths.dataDirectory, "standby.signal")]);
       await m1.ask(ALL);
       expect(oldest()).toBe(redo);
       await m1.ask({ kind: "start", epoch: epoch(1) });
       await m1.probed("standby");
-      await until("all is replayed", async () => m1.sql("SELECT count(*) FROM told") === "7" || null);
+      await until("all is replayed", async () => m1.sql("SELECT count(*) FROM told") === "8" || null);
     } finally {
       await farm.remove();
     }

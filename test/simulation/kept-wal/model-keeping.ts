@@ -41,7 +41,7 @@ export class ModelKeeping {
       usedBytes: walBytes,
       walBytes,
       isShared: false,
-      ...(this.canTrim && { canTrim: true }),
+      ...(this.canTrim && ({ canTrim: true } as const)),
     } as const;
     respond({ ok: true, walRoom, look: this.#host.supervisor.look() });
     return true;

@@ -98,6 +98,11 @@ describe("a member needs WAL", () => {
     expect(seen([{ end: 900, m2: at(600) }])).toEqual({ behind: 300, needed: 600 });
   });
 
+  test("all of it, if this process has never seen it and commits wait for it", () => {
+    const looks = [{ end: 900, from: 200 }];
+    expect([seen(looks).behind, seen(looks, {}, { reign: awaiting(["m2"], 1) }).behind]).toEqual([null, 700]);
+  });
+
   test("while its PostgreSQL streams without its guacamole", () => {
     expect(seen([{ end: 900, senders: { "guacamole:m2": 800 } }]).behind).toBe(100);
   });
@@ -293,16 +298,16 @@ describe("wal_keep_size", () => {
 
   test("goes beyond half for a standby that commits wait for, until the disk is about to fill", () => {
     const lacking = (lacks: number) => decide({ lacks, isAwaited: true, disk: 10_000, wal: lacks + 400 });
-    expect(lacking(7_000)).toEqual({ raised: 9_013, trimTo: 7_016 });
+    expect(lacking(7_000)).toEqual({ raised: 8_918, trimTo: 7_016 });
     expect(lacking(9_500).trimTo).toBe(9_488);
   });
 
-  test("keeps that standby's WAL on a large disk that is low, and leaves a checkpoint's room to a supervisor of 0.5.0", () => {
+  test("keeps that standby's WAL on a large disk that is low, and leaves a checkpoint's room", () => {
     const low = { lacks: 2_000, wal: 2_000, disk: 100_000, other: 95_000, room: { isShared: true } };
     expect(decide(low)).toEqual({ raised: null, trimTo: 512 });
     expect(decide({ ...low, isAwaited: true })).toEqual({ raised: 4_096, trimTo: null });
     const far = { ...low, lacks: 3_000, isAwaited: true };
-    expect([decide(far).raised, decide({ ...far, isOldSupervisor: true }).raised]).toEqual([4_263, 4_168]);
+    expect(decide(far).raised).toBe(4_168);
   });
 
   test("is taken out on a full disk, where a supervisor of 0.5.0 could write no other value", () => {
