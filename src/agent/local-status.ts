@@ -146,7 +146,7 @@ export async function readLocalStatus(
   if (typeof first === "string") return unknown(first, local, watch);
   const seen = await readPostgres(local, first, watch, options);
   const { supervisor } = seen;
-  const { obstacle, isChecking, damaged } = await readObstacle(
+  const { obstacle, damaged } = await readObstacle(
     seen,
     instanceOf(supervisor),
     options.standstill,
@@ -154,9 +154,7 @@ export async function readLocalStatus(
   );
   const end = await readEnd(local, seen, damaged);
   if (typeof end === "string") return unknown(end, local, watch);
-  const { reach } = end;
-  const postgres: PostgresStatus =
-    isChecking && end.postgres.kind === "standby" ? { ...end.postgres, isCheckingWal: true } : end.postgres;
+  const { postgres, reach } = end;
   const marked = isMarkLate(postgres, supervisor, options.epoch)
     ? await askSupervisor(local, { kind: "look" })
     : supervisor;

@@ -453,8 +453,6 @@ export interface StandbyStatus extends PauseSeen {
    * damage is known, or a release before 0.6.0.
    */
   readonly damagedAtLsn?: Lsn;
-  /** It has pledged, and is still reading the WAL that it has not replayed, to see whether that is damaged. */
-  readonly isCheckingWal?: true;
   /** The replay is blocked by a query (`max_standby_streaming_delay`). Absent: it is not. */
   readonly isHeldUp?: true;
   /** Somebody paused its replay (`pg_wal_replay_pause`), or PostgreSQL did (`recovery_target_action`). Absent: it replays. */

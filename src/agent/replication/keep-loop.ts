@@ -183,7 +183,7 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
   }
 
   async #adjust(settings: KeepSettings): Promise<Adjusted> {
-    const { supervisor, consensus, selfId, clock } = this.options;
+    const { supervisor, consensus, selfId, clock, log } = this.options;
     const inForce = { raisedBytes: settings.raisedBytes, limitBytes: this.#keptBytes };
     const answer = await supervisor.request({ kind: "describe-wal-room" });
     if (!answer.ok && answer.code === "unsupported") return { ...inForce, limitedBy: "supervisor" };
@@ -198,7 +198,9 @@ export class KeepLoop extends LoopBase<KeepLoopOptions> implements SideLoop {
     // This comes first, because a full disk has no room for the file with the new value.
     if (trimToBytes !== null && room.canTrim === true) {
       const beforeLsn = Math.floor((this.#needs?.endLsn ?? 0) - trimToBytes) as Lsn;
-      await ask(supervisor, { kind: "trim-wal", beforeLsn, mostBytes: room.walBytes });
+      const trimmed = await supervisor.request({ kind: "trim-wal", beforeLsn, mostBytes: room.walBytes });
+      // A lower value still lets the next checkpoint free the room.
+      if (!trimmed.ok) log.warn("wal-keep.not-trimmed", { why: trimmed.message });
     }
     const isDone =
       raisedBytes === settings.raisedBytes && settings.isRaisedInFiles === (raisedBytes !== null);

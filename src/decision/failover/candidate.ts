@@ -11,8 +11,6 @@ export interface Candidate extends Preference {
   readonly position: EpochPosition;
   /** How far it has confirmed WAL, if that is further than it can replay. Null: `position` has all that it has confirmed. */
   readonly confirmed: EpochPosition | null;
-  /** It does not know yet whether it can replay up to `position`. */
-  readonly isCheckingWal: boolean;
   readonly timelines: readonly TimelineEpoch[];
   readonly replayLeftBytes: number;
   readonly isEligible: boolean;

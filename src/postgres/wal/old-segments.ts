@@ -28,13 +28,14 @@ export function oldSegments(
   dataDirectory: string,
   control: ControlData,
   beforeLsn: number,
+  isSummarizing: boolean,
 ): readonly WalSegment[] {
   const walDirectory = join(dataDirectory, "pg_wal");
   const neededLsn = Math.min(
     beforeLsn,
     control.redoLsn,
     backupStart(dataDirectory) ?? Infinity,
-    summarizedUntil(walDirectory),
+    isSummarizing ? summarizedUntil(walDirectory) : Infinity,
     ...slotPositions(dataDirectory),
   );
   return segmentsIn(walDirectory, formOf(control))

@@ -5,11 +5,11 @@ import type { TimelineId } from "../../base/ids.ts";
 import type { Lsn } from "../../base/lsn.ts";
 import { historyFileName } from "../../cluster/backup/archive.ts";
 import type { Ancestor } from "../../cluster/failover/timelines.ts";
+import type { ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 import type { RecoveryPages } from "../../postgres/wal/recovery-pages.ts";
 import { readChain } from "../../postgres/wal/replay-end.ts";
 import { isPlaceholder, newestHistory, readAncestors } from "../../postgres/wal/timeline-history.ts";
 import { missingPageOf } from "../../postgres/wal/torn-record.ts";
-import type { SupervisorReport } from "../socket/protocol.ts";
 
 /** What PostgreSQL says of a standby, and when its server was started, by the host's wall clock. */
 export interface StandingStandby {
@@ -17,29 +17,28 @@ export interface StandingStandby {
   readonly startedAtMs: number;
   /** The newest timeline of which it has a segment. */
   readonly timeline: TimelineId;
-  /** Or the `checkedLsn` of the reading before, if that is further. */
   readonly replayedLsn: Lsn;
   readonly receivedLsn: Lsn;
   /** Absent: only the next record is tested. */
   readonly readsAhead?: true | undefined;
 }
 
-/** A pledge waits for one reading, also that of a standby which lags and will not be appointed. */
-const AHEAD_BYTES_MAX = 4 * 2 ** 20;
+/** A failover waits for the reading, which takes a fraction of the time that the replay of as much WAL does. */
+const AHEAD_BYTES_MAX = 64 * 2 ** 20;
 
-/** Empty: the files show no obstacle. */
-export type Finding = Pick<SupervisorReport, "obstacle" | "checkedLsn">;
-
-/** @throws errors of the file system, since a file that cannot be read is no evidence. */
-export async function findObstacle(standby: StandingStandby, pages: RecoveryPages): Promise<Finding> {
+/** Null: the files show no obstacle. @throws errors of the file system, since a file that cannot be read is no evidence. */
+export async function findObstacle(
+  standby: StandingStandby,
+  pages: RecoveryPages,
+): Promise<ReplayObstacle | null> {
   const { dataDirectory, timeline, replayedLsn, receivedLsn, readsAhead } = standby;
   const newest = newestHistory(dataDirectory) ?? timeline;
   const ancestors = readAncestors(dataDirectory, newest);
-  if (aimsAtLostTimeline(standby, newest, ancestors)) return { obstacle: { kind: "lost-timeline" } };
-  if (receivedLsn <= replayedLsn) return {};
+  if (aimsAtLostTimeline(standby, newest, ancestors)) return { kind: "lost-timeline" };
+  if (receivedLsn <= replayedLsn) return null;
   // PostgreSQL tests the first page of a segment whenever it opens the file, also to read a later page.
   if ((await pages.at(replayedLsn - (replayedLsn % pages.form.segmentBytes))) === null)
-    return { obstacle: { kind: "damaged-wal", atLsn: replayedLsn } };
+    return { kind: "damaged-wal", atLsn: replayedLsn };
   const untilLsn = Math.min(receivedLsn, replayedLsn + (readsAhead === true ? AHEAD_BYTES_MAX : 1));
   const missingAfter = async (lsn: Lsn) => {
     const pageLsn = await missingPageOf(pages, lsn);
@@ -50,11 +49,11 @@ export async function findObstacle(standby: StandingStandby, pages: RecoveryPage
   const wholeLsn =
     awaitedLsn === null ? await readChain(pages, replayedLsn, ({ end }) => end < untilLsn) : null;
   const endLsn = wholeLsn ?? replayedLsn;
-  if (endLsn >= untilLsn) return readsAhead === true && endLsn < receivedLsn ? { checkedLsn: endLsn } : {};
+  if (endLsn >= untilLsn) return null;
   const missingLsn = awaitedLsn ?? (await missingAfter(endLsn));
-  if (missingLsn === null) return { obstacle: { kind: "damaged-wal", atLsn: endLsn } };
+  if (missingLsn === null) return { kind: "damaged-wal", atLsn: endLsn };
   const isAtFork = ancestors.some((each) => each.timeline === timeline && each.endLsn === endLsn);
-  return isAtFork && (await pages.at(missingLsn)) === null ? { obstacle: { kind: "torn-record" } } : {};
+  return isAtFork && (await pages.at(missingLsn)) === null ? { kind: "torn-record" } : null;
 }
 
 /**

@@ -21,7 +21,7 @@ import { WORKER_TITLES } from "../process/headway-watch.ts";
 import { processTitle } from "../process/process-table.ts";
 import type { Replay, SupervisorReport } from "../socket/protocol.ts";
 import { exists } from "../status/disk-probe.ts";
-import { type Finding, findObstacle } from "./find-obstacle.ts";
+import { findObstacle } from "./find-obstacle.ts";
 import type { Look } from "./wal-reach.ts";
 
 /** Less than a member waits for a look. Reading that takes longer goes on, and the next look begins where it has ended. */
@@ -37,7 +37,7 @@ export class StandbyFiles {
   }
 
   /** What a look tells of a running standby. */
-  async look(asked: Look): Promise<Pick<SupervisorReport, "replay" | "walEnd"> & Finding> {
+  async look(asked: Look): Promise<Pick<SupervisorReport, "replay" | "walEnd" | "obstacle">> {
     const { isStarting, endFrom, standsAt } = asked;
     const { data, postmaster, paths } = this.#parts;
     const server = postmaster.running;
@@ -50,12 +50,12 @@ export class StandbyFiles {
     if (standsAt !== undefined) {
       const standby = { ...standsAt, dataDirectory: paths.dataDirectory, startedAtMs: server.startedAtMs };
       // If the standby has changed its timeline since it was asked, its positions are of other files.
-      const finding = await this.#withPages(control, async (pages, timeline) =>
+      const obstacle = await this.#withPages(control, async (pages, timeline) =>
         timeline === standsAt.timeline ? findObstacle(standby, pages) : null,
       );
-      if (finding?.obstacle?.kind === "damaged-wal")
+      if (obstacle?.kind === "damaged-wal")
         data.noteConfirmed({ timeline: standsAt.timeline, lsn: standsAt.receivedLsn });
-      return finding ?? {};
+      return obstacle === null ? {} : { obstacle };
     }
     if (endFrom === undefined) {
       const replay = await this.#replay(server, control);

@@ -62,7 +62,9 @@ export async function trimForRewind(parts: Parts, control: ControlData, fork: Po
 async function removeOldWal(parts: Parts, control: ControlData, removal: Removal): Promise<void> {
   const { dataDirectory } = parts.paths;
   const walDirectory = join(dataDirectory, "pg_wal");
-  const old = oldSegments(dataDirectory, control, removal.beforeLsn);
+  const isSummarizing =
+    parts.installation.major >= 17 && (await settingInFiles(parts, "summarize_wal")) === "on";
+  const old = oldSegments(dataDirectory, control, removal.beforeLsn, isSummarizing);
   const wanted = old.slice(0, Math.ceil(removal.mostBytes / control.walSegmentBytes));
   if (wanted.length === 0) return;
   const mode = await settingInFiles(parts, "archive_mode");
@@ -71,9 +73,8 @@ async function removeOldWal(parts: Parts, control: ControlData, removal: Removal
   const isUnmarked = (name: string) =>
     !existsSync(markOf(name, "ready")) && !existsSync(markOf(name, "done"));
   const isArchiver = mode === "always" || (mode === "on" && !isStandby(dataDirectory));
-  // A WAL receiver that loses its primary leaves its last segment without a mark, and a standby does not archive.
-  const mayGo = (name: string) =>
-    mode === "off" || existsSync(markOf(name, "done")) || (!isArchiver && isUnmarked(name));
+  // A standby does not archive, so its marks never change. What a former primary still owes the archive is linked (`backup/unarchived-wal.ts`).
+  const mayGo = (name: string) => !isArchiver || existsSync(markOf(name, "done"));
   // After a power cut, recovery must not start from an earlier checkpoint than the one that was read.
   await syncPath(join(dataDirectory, "global", "pg_control"));
   let segments = 0;

@@ -119,8 +119,6 @@ export interface SupervisorReport {
   readonly walEnd?: Position;
   /** Absent: not asked for, the files show none, or a release before 0.6.0. */
   readonly obstacle?: ReplayObstacle;
-  /** A reading ahead of replay has found whole records up to here, and more is left to read. */
-  readonly checkedLsn?: Lsn;
   /** How far this data had confirmed WAL when some of it was last found to be damaged. Absent: none was, or a release before 0.6.0. */
   readonly confirmedWal?: Position;
   /** Of a running primary. Absent: nothing has vanished, or a release before 0.6.0. */

@@ -60,8 +60,7 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       unmark();
       await m1.ask(ALL);
       expect(oldest()).not.toBe(redo);
-      // A standby needs no mark.
-      rmSync(join(m1.paths.dataDirectory, "pg_wal", "archive_status", `${oldest()}.ready`));
+      // A standby waits for no archiver.
       m1.runAsOwner(["touch", join(m1.paths.dataDirectory, "standby.signal")]);
       await m1.ask(ALL);
       expect(oldest()).toBe(redo);
