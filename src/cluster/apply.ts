@@ -23,6 +23,7 @@ import {
   allowResume,
   appoint,
   changeCohort,
+  doubtWal,
   fence,
   recordLineage,
   recordPhase,
@@ -209,6 +210,7 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "record-lost": recordLost,
   "allow-resume": allowResume,
   "record-resumed": recordResumed,
+  "doubt-wal": doubtWal,
   "change-spec": (state, command, change) =>
     withTagsOfSpec(
       state,

@@ -234,6 +234,8 @@ export type Change =
   /** The primary may start again after its clean end; and it was seen to run. */
   | { readonly kind: "allow-resume"; readonly epoch: Epoch; readonly fromLsn: Lsn; readonly bootId: string }
   | { readonly kind: "record-resumed"; readonly epoch: Epoch }
+  /** Segments before this position have vanished from the running primary. */
+  | { readonly kind: "doubt-wal"; readonly epoch: Epoch; readonly lsn: Lsn }
   /** The unlogged tables and slots that were lost when this epoch began. */
   | { readonly kind: "record-lost"; readonly epoch: Epoch; readonly lost: LostBesides }
   /** Changes the cluster's settings. Refused if they have another generation by now. */

@@ -500,6 +500,8 @@ export interface PrimaryStatus extends PauseSeen {
   readonly lacksChecksums?: true;
   /** `pg_current_wal_flush_lsn()`. */
   readonly writtenLsn: Lsn;
+  /** Where it began a new segment after files had vanished from its `pg_wal` (`Reign.doubtedLsn`). Absent: this process has seen none vanish. */
+  readonly doubtedLsn?: Lsn;
   /** The earlier timelines, oldest first, each with its last position. */
   readonly ancestors: readonly Ancestor[];
   /** Identifies the timeline, because another server may have one with the same number. Absent: unknown. */

@@ -386,6 +386,11 @@ export interface Reign {
   readonly renumbered?: readonly Renumbering[];
   /** The latest clean end after which the primary may start again in this epoch. Absent: there was none. */
   readonly resume?: Resume;
+  /**
+   * Segments before this position have vanished from a running primary, so standbys may have confirmed zeros in their place. Only a replay up to
+   * here shows that a member has that WAL. Absent: none have, or below feature level 8.
+   */
+  readonly doubtedLsn?: Lsn;
 }
 
 /** One process of the primary's member may start its server from one shutdown checkpoint (`decision/members/resume.ts`). */

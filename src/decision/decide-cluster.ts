@@ -72,7 +72,7 @@ import { decideTakeoverEnd } from "./takeover/takeover-end.ts";
 const LACK_OF_STANDBYS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
 
 export function decideCluster(view: ClusterView): ClusterDecision {
-  const urgent = decideUrgent(view);
+  const urgent = decideDoubt(view) ?? decideUrgent(view);
   if (urgent.kind === "propose") return urgent;
   return (
     decideLostSwitchover(view) ??
@@ -91,6 +91,16 @@ export function decideCluster(view: ClusterView): ClusterDecision {
     (LACK_OF_STANDBYS.includes(urgent.reason) ? awaitReplay(view) : null) ??
     urgent
   );
+}
+
+/** The last status of a primary that has died since counts, too. So this comes before the choice of a successor. */
+function decideDoubt({ state: { reign, featureLevel }, observations }: ClusterView): ClusterDecision | null {
+  if (reign === null || featureLevel < 8) return null;
+  const { postgres, promises } = observations.get(reign.primaryId)?.status ?? {};
+  const lsn =
+    postgres?.kind === "primary" && promises?.walEpoch === reign.epoch ? postgres.doubtedLsn : undefined;
+  if (lsn === undefined || lsn <= (reign.doubtedLsn ?? 0)) return null;
+  return propose({ kind: "doubt-wal", epoch: reign.epoch, lsn }, "wal-vanished");
 }
 
 /**

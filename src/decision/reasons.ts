@@ -123,9 +123,9 @@ export const REASONS = {
     "No member that answers has the restored data, and the data from before the restore was given up.",
   "waiting-for-pledges": "Too few standbys have confirmed that they stopped receiving from the old primary.",
   "successor-checking-wal":
-    "The standby that is to be promoted is checking the WAL that it has not replayed yet.",
+    "Files had vanished from the old primary's pg_wal, so its successor first replays the WAL of that time.",
   "confirmed-wal-damaged":
-    "A standby has confirmed WAL that it cannot replay, and no member that answers has it: acknowledged commits may be in it.",
+    "No member that answers can replay WAL that was damaged, or had vanished from the old primary: acknowledged commits may be in it.",
   "standbys-not-eligible":
     "Too few standbys have confirmed that they stopped receiving from the old primary, and those are excluded from failover.",
   "most-advanced-not-eligible": "The only standby with every acknowledged commit is excluded from failover.",

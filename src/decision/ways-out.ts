@@ -68,7 +68,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "Start the member that has the restored data; if 'guacamole status' calls that data unknown, run 'guacamole restore adopt NAME' again. If it is lost for good, restore on another member: 'guacamole restore begin --member NAME', with the same target. Or 'guacamole failover --accept-loss' goes back to the data from before the restore.",
   "waiting-for-pledges":
     "Start one of the missing members; its supervisor is enough. If 'guacamole status' finds other data on one, put the right data back. If they are lost for good, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
-  "successor-checking-wal": "It continues by itself, at the latest when the standby has replayed that WAL.",
+  "successor-checking-wal": "It continues by itself when the standby has replayed that WAL.",
   "confirmed-wal-damaged":
     "Start the old primary, which has those commits. If it is lost for good or cannot start, 'guacamole failover --accept-loss' shows which commits would be lost, and continues without them.",
   "standbys-recovering": "It continues by itself when they have, or after a minute.",

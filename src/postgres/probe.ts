@@ -1,5 +1,6 @@
 import postgres from "postgres";
 import type { Clock } from "../base/clock.ts";
+import type { Lsn } from "../base/lsn.ts";
 import { messageOf } from "../base/message-of.ts";
 import type { Preparation, WalEnd } from "../cluster/backup/backup.ts";
 import type { ServerSettings } from "../cluster/parameters/server-settings.ts";
@@ -129,6 +130,8 @@ export class Probe {
   #full: Refusal | null = null;
   /** A new WAL segment was begun, and no checkpoint has succeeded since. */
   #hasSwitchedWal = false;
+  /** As in `PrimaryStatus`. */
+  #doubtedLsn: Lsn | null = null;
 
   constructor(options: ProbeOptions) {
     this.#options = options;
@@ -157,6 +160,7 @@ export class Probe {
     if (instance !== this.#instance) {
       // It may be of another major, and would refuse sessions with settings that it does not have.
       [this.#instance, this.#major, this.#lostMemory, this.#full] = [instance, null, null, null];
+      [this.#hasSwitchedWal, this.#doubtedLsn] = [false, null];
       this.#dropLooking();
       this.#dropWaiting();
       void this.#entering.drop();
@@ -165,7 +169,9 @@ export class Probe {
     const untilMs = this.#options.clock.nowMs() + deadlineMs;
     if (this.#waiting !== null && this.#looking === null) return this.#lookLockedOut(untilMs);
     try {
-      return await this.#lookOnce(untilMs, isAtRest);
+      const seen = await this.#lookOnce(untilMs, isAtRest);
+      const doubtedLsn = this.#doubtedLsn;
+      return seen.kind === "primary" && doubtedLsn !== null ? { ...seen, doubtedLsn } : seen;
     } catch (error) {
       if (isLockTimeout(error)) return this.#lookLockedOut(untilMs);
       // While logins wait, no other session could take its place.
@@ -242,7 +248,8 @@ export class Probe {
     await this.#alone(deadlineMs, async (sql) => {
       // PostgreSQL does not leave a segment that is empty.
       await writeLittle(sql);
-      await sql.unsafe("SELECT pg_switch_wal()");
+      const [row] = await sql.unsafe<{ lsn: string }[]>("SELECT (pg_switch_wal() - '0/0')::text AS lsn");
+      this.#doubtedLsn = Number(row?.lsn) as Lsn;
     });
     this.#hasSwitchedWal = true;
   }

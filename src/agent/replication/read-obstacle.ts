@@ -1,7 +1,7 @@
 /** Adds to a look at a standby what its supervisor finds in the way of its replay. */
 import type { Lsn } from "../../base/lsn.ts";
 import type { PostgresStatus, StandbyStatus } from "../../cluster/observation.ts";
-import type { LastingObstacle } from "../../cluster/replication/replay-obstacle.ts";
+import type { LastingObstacle, ReplayObstacle } from "../../cluster/replication/replay-obstacle.ts";
 import type { SupervisorReport, SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 import type { FindObstacle, StandstillWatch } from "./standstill-watch.ts";
 
@@ -38,11 +38,13 @@ export async function readObstacle(
   const { confirmedWal, promises } = supervisor;
   const confirmedLsn = confirmedWal?.timeline === timeline ? confirmedWal.lsn : 0;
   const receivedLsn = Math.max(postgres.receivedLsn, confirmedLsn) as Lsn;
-  const find: FindObstacle = async (readsAhead) => {
-    if (isByFiles)
-      return receivedLsn > postgres.receivedLsn ? { kind: "damaged-wal", atLsn: postgres.receivedLsn } : null;
-    const report = await ask({ timeline, replayedLsn, receivedLsn, ...(readsAhead && { readsAhead }) });
-    return typeof report === "string" ? undefined : (report.obstacle ?? null);
+  // Since a restart its WAL may end before what it has confirmed.
+  const short: ReplayObstacle | null =
+    receivedLsn > postgres.receivedLsn ? { kind: "damaged-wal", atLsn: postgres.receivedLsn } : null;
+  const find: FindObstacle = async () => {
+    if (isByFiles) return short;
+    const report = await ask({ timeline, replayedLsn, receivedLsn });
+    return typeof report === "string" ? (short ?? undefined) : (report.obstacle ?? short);
   };
   const standby = { ...postgres, receivedLsn };
   const obstacle = await standstill.note(standby, instance, promises.pledgedEpoch >= promises.walEpoch, find);

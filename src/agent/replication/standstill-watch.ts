@@ -6,17 +6,14 @@ import type { LastingObstacle, ReplayObstacle } from "../../cluster/replication/
 /** Replay stands still for this long before the files are read, and as long passes between two readings. */
 const STILL_MS = 500;
 
-/**
- * Resolves to undefined if the supervisor has not answered.
- *
- * @param readsAhead also the WAL that replay has not reached yet is tested.
- */
-export type FindObstacle = (readsAhead: boolean) => Promise<ReplayObstacle | null | undefined>;
+/** Resolves to undefined if the supervisor has not answered. */
+export type FindObstacle = () => Promise<ReplayObstacle | null | undefined>;
 
 /** What is known of one server while it stays at one position. */
 interface Standstill {
   readonly place: string;
   readAtMs: number;
+  /** The files were read after a pledge had ended the stream. */
   isRead: boolean;
   found: { readonly obstacle: ReplayObstacle; readonly sinceMs: number } | null;
 }
@@ -42,18 +39,18 @@ export class StandstillWatch {
     find: FindObstacle,
   ): Promise<LastingObstacle | null> {
     const nowMs = this.#clock.nowMs();
-    // The files of a pledged standby do not change any more, so one reading holds however far replay gets.
+    // The files of a pledged standby do not change any more, so one reading holds.
     const isFinal = isPledged && walReceiver === null;
-    const place = `${instance} ${isFinal ? `received ${receivedLsn}` : replayedLsn}`;
+    const place = `${instance} ${replayedLsn}`;
     const isLevel = receivedLsn <= replayedLsn;
     const isIdle = isLevel && walReceiver?.status === "streaming";
     if (this.#standstill?.place !== place || isIdle)
       this.#standstill = { place, readAtMs: nowMs, isRead: false, found: null };
     const standstill = this.#standstill;
     if (isFinal ? !standstill.isRead && !isLevel : nowMs - standstill.readAtMs >= STILL_MS) {
-      const obstacle = await find(isFinal);
+      const obstacle = await find();
       standstill.readAtMs = this.#clock.nowMs();
-      standstill.isRead = obstacle !== undefined;
+      standstill.isRead = isFinal && obstacle !== undefined;
       if (obstacle !== undefined && obstacle?.kind !== standstill.found?.obstacle.kind)
         standstill.found = obstacle && { obstacle, sinceMs: nowMs };
     }

@@ -1,7 +1,7 @@
 /** Changes of the primary and its synchronous standbys: an epoch is fenced, its successor appointed, its cohort changed. */
 
 import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";
-import { formatPosition } from "../../base/lsn.ts";
+import { formatPosition, type Position } from "../../base/lsn.ts";
 import type { Applied, ChangeOf } from "../applied.ts";
 import { accept, event, refuse } from "../applied.ts";
 import { takenAtAppointment, withReplaced } from "../backup/histories.ts";
@@ -80,6 +80,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
           : [{ standbyIds: [member.id], k: 1, isOfBefore: true }],
     ...takeoverAtAppointment(state, change, epoch),
     ...takenAtAppointment(state, change.position),
+    ...doubtAtAppointment(previous, change.position),
     timelines: change.timelines,
     lineage: null,
     fence: null,
@@ -190,6 +191,23 @@ export function recordResumed(
     { ...state, reign: { ...reign, resume: { ...reign.resume, isUsed: true } } },
     event(command, "primary.resumed", { epoch, member: memberName(state, reign.primaryId) }),
   );
+}
+
+/** A fence is no reason to refuse it: the successor has to replay this WAL. */
+export function doubtWal(
+  state: ClusterState,
+  _command: Command,
+  { epoch, lsn }: ChangeOf<"doubt-wal">,
+): Applied {
+  const { reign } = state;
+  if (reign?.epoch !== epoch || lsn <= (reign.doubtedLsn ?? 0)) return refuse(state, "stale-epoch");
+  return accept({ ...state, reign: { ...reign, doubtedLsn: lsn } });
+}
+
+/** Other standbys may still have the zeros ahead of their replay, unless the new history leaves that WAL behind. */
+function doubtAtAppointment(previous: Reign | null, position: Position | null): Pick<Reign, "doubtedLsn"> {
+  const doubtedLsn = previous?.doubtedLsn;
+  return doubtedLsn !== undefined && doubtedLsn <= (position?.lsn ?? 0) ? { doubtedLsn } : {};
 }
 
 /** Adds the progress of a failover to its record. */

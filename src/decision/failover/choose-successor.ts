@@ -55,10 +55,10 @@ export type Succession =
   | { readonly kind: "undoing"; readonly untilMs: number; readonly offer: LossOffer }
   /** All that have pledged have the data that a restore replaced. */
   | { readonly kind: "unrestored"; readonly offer: LossOffer | null }
-  /** This standby has confirmed WAL that it cannot replay, and nobody who has pledged can. */
+  /** This standby has, or may have, confirmed WAL that it cannot replay, and nobody who has pledged can. */
   | { readonly kind: "damaged"; readonly byId: MemberId; readonly offer: LossOffer | null }
-  /** The member that would be appointed is still reading the WAL that it has not replayed. */
-  | { readonly kind: "checking"; readonly memberId: MemberId }
+  /** The member that would be appointed has not yet replayed the WAL that may be damaged. */
+  | { readonly kind: "checking"; readonly memberId: MemberId; readonly offer: LossOffer | null }
   /** As `waiting`, and of those that have pledged nobody may be promoted, not even with a loss. */
   | { readonly kind: "excluded"; readonly byId: MemberId; readonly missing: readonly MemberId[] }
   /** The only member with every commit may not be promoted. */
@@ -133,10 +133,7 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
     hasTakeoverPoint(reign, position) || isRecoveredWith(view.state, memberId);
   // Under a lease alone no commit was promised to survive. Every other rule must be kept.
   const isPromised = rulesOf(reign).some((rule) => rule.isLeased !== true);
-  const damaged = inside.find(
-    ({ confirmed, position }) =>
-      isPromised && confirmed !== null && compareWal(confirmed, furthest?.position ?? position) > 0,
-  );
+  const damaged = isPromised && furthest !== undefined ? withUnreadWal(reign, inside, furthest) : undefined;
   const isDiscovered =
     furthest !== undefined &&
     damaged === undefined &&
@@ -189,7 +186,9 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const forFit = chosen === taken || isWanted(chosen) ? null : awaitFit(view, chosen, pledged, asked);
   if (forFit !== null) return forFit;
   // A promotion would end at a damaged record without a word, and the old primary, which has what follows, would be rewound.
-  if (isPromised && chosen.isCheckingWal) return { kind: "checking", memberId: chosen.memberId };
+  const isUnchecked = chosen.position.lsn - chosen.replayLeftBytes < (reign.doubtedLsn ?? 0);
+  if (isPromised && isUnchecked && chosen !== taken)
+    return { kind: "checking", memberId: chosen.memberId, offer: offerOf(offered) };
   if (chosen === taken && !holdsEverything(chosen))
     return choose(view, reign, chosen, offered, "a person took the loss");
   const endsAsPrimary = inside.some(
@@ -206,6 +205,22 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
       offer: { memberId: chosen.memberId, position: chosen.position },
     };
   return choose(view, reign, chosen, candidates, leaseLoss(lacksBytes));
+}
+
+/** The pledged member that has confirmed, or may have confirmed, WAL which not even the furthest one can replay. Undefined: there is none. */
+function withUnreadWal(
+  reign: Reign,
+  pledged: readonly Candidate[],
+  furthest: Candidate,
+): Candidate | undefined {
+  // A standby that has restarted takes damage for the end of its WAL.
+  if (furthest.position.lsn < (reign.doubtedLsn ?? 0)) return furthest;
+  const former = pledged.find(({ memberId }) => memberId === reign.primaryId);
+  return pledged.find(({ confirmed, position }) => {
+    // If the old primary has got beyond the damage, its own WAL is whole. What the standby has beyond that is part of a torn record.
+    const isPassed = former !== undefined && compareWal(former.position, position) > 0;
+    return confirmed !== null && !isPassed && compareWal(confirmed, furthest.position) > 0;
+  });
 }
 
 /** For so long all databases stay without a primary for the sake of one. A crashed primary is back within this time. */
@@ -566,7 +581,6 @@ function pledgedMembers(
         memberId,
         position,
         confirmed: damagedAtLsn === undefined ? null : received,
-        isCheckingWal: postgres.isCheckingWal === true,
         timelines: withTimeline(promises, postgres.timeline),
         replayLeftBytes,
         isEligible:

@@ -64,6 +64,13 @@ export function mayRefetchDamage(
   return confirmedWal.timeline === lineage?.timeline && reachedLsn < confirmedWal.lsn;
 }
 
+/** The standby has received the WAL that the cluster doubts, and only its replay can show whether that is whole. A delayed one is in no hurry. */
+export function hasDoubtedWalLeft({ doubtedLsn }: Reign, postgres: StandbyStatus): boolean {
+  const { replayedLsn, receivedLsn, damagedAtLsn, late } = postgres;
+  if (doubtedLsn === undefined || damagedAtLsn !== undefined || late !== undefined) return false;
+  return replayedLsn < doubtedLsn && doubtedLsn <= receivedLsn;
+}
+
 /** A standby that has just started sleeps for moments although it has WAL left to replay. */
 const INCONSISTENT_MS = 10_000;
 
@@ -94,9 +101,10 @@ export function clonedBefore({ state, selfId, observations }: MemberView): strin
   return first?.name ?? null;
 }
 
-/** A member that cannot be cloned now, as for lack of room, gives another reason, and holds nobody up. */
+/** A member that cannot be cloned now, as for lack of room or because its replay is paused, holds nobody up. */
 function isAboutToBeCloned({ status: { postgres, reason, copyTrouble } }: Observation): boolean {
-  const isDamaged = postgres.kind === "standby" && postgres.damagedAtLsn !== undefined;
+  const isDamaged =
+    postgres.kind === "standby" && postgres.damagedAtLsn !== undefined && postgres.isPaused !== true;
   return (
     isDamaged && copyTrouble === undefined && ["wal-damaged", "configuring", "recloning"].includes(reason)
   );

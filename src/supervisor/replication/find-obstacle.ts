@@ -19,40 +19,26 @@ export interface StandingStandby {
   readonly timeline: TimelineId;
   readonly replayedLsn: Lsn;
   readonly receivedLsn: Lsn;
-  /** Absent: only the next record is tested. */
-  readonly readsAhead?: true | undefined;
 }
-
-/** A failover waits for the reading, which takes a fraction of the time that the replay of as much WAL does. */
-const AHEAD_BYTES_MAX = 64 * 2 ** 20;
 
 /** Null: the files show no obstacle. @throws errors of the file system, since a file that cannot be read is no evidence. */
 export async function findObstacle(
   standby: StandingStandby,
   pages: RecoveryPages,
 ): Promise<ReplayObstacle | null> {
-  const { dataDirectory, timeline, replayedLsn, receivedLsn, readsAhead } = standby;
+  const { dataDirectory, timeline, replayedLsn, receivedLsn } = standby;
   const newest = newestHistory(dataDirectory) ?? timeline;
   const ancestors = readAncestors(dataDirectory, newest);
   if (aimsAtLostTimeline(standby, newest, ancestors)) return { kind: "lost-timeline" };
   if (receivedLsn <= replayedLsn) return null;
+  const damage = { kind: "damaged-wal", atLsn: replayedLsn } as const;
   // PostgreSQL tests the first page of a segment whenever it opens the file, also to read a later page.
-  if ((await pages.at(replayedLsn - (replayedLsn % pages.form.segmentBytes))) === null)
-    return { kind: "damaged-wal", atLsn: replayedLsn };
-  const untilLsn = Math.min(receivedLsn, replayedLsn + (readsAhead === true ? AHEAD_BYTES_MAX : 1));
-  const missingAfter = async (lsn: Lsn) => {
-    const pageLsn = await missingPageOf(pages, lsn);
-    return pageLsn !== null && pageLsn >= receivedLsn ? pageLsn : null;
-  };
+  if ((await pages.at(replayedLsn - (replayedLsn % pages.form.segmentBytes))) === null) return damage;
   // A record of which the rest has not arrived may have a gigabyte, so its checksum is not computed in vain.
-  const awaitedLsn = await missingAfter(replayedLsn);
-  const wholeLsn =
-    awaitedLsn === null ? await readChain(pages, replayedLsn, ({ end }) => end < untilLsn) : null;
-  const endLsn = wholeLsn ?? replayedLsn;
-  if (endLsn >= untilLsn) return null;
-  const missingLsn = awaitedLsn ?? (await missingAfter(endLsn));
-  if (missingLsn === null) return { kind: "damaged-wal", atLsn: endLsn };
-  const isAtFork = ancestors.some((each) => each.timeline === timeline && each.endLsn === endLsn);
+  const missingLsn = await missingPageOf(pages, replayedLsn);
+  if (missingLsn === null || missingLsn < receivedLsn)
+    return (await readChain(pages, replayedLsn, () => false)) === null ? damage : null;
+  const isAtFork = ancestors.some((each) => each.timeline === timeline && each.endLsn === replayedLsn);
   return isAtFork && (await pages.at(missingLsn)) === null ? { kind: "torn-record" } : null;
 }
 

@@ -98,7 +98,7 @@ const LOOK = {
   /** The report has `walEnd`. The running standby is known to have all WAL before this position; 0 if nothing is known. */
   endFrom: optional(lsn),
   /** The report has the `obstacle` of the running standby that has come this far. Releases before 0.6.0 ignore it. */
-  standsAt: optional(object({ timeline: timelineId, replayedLsn: lsn, receivedLsn: lsn, readsAhead: flag })),
+  standsAt: optional(object({ timeline: timelineId, replayedLsn: lsn, receivedLsn: lsn })),
   /** The answer has `understands`: the kinds of all messages. Releases before 0.5.0 do not tell them. */
   wantsKinds: flag,
   /** The report has the `headway` of this work. It takes two such looks to see an advance. */

@@ -60,15 +60,8 @@ for (const installation of postgresMajors())
         await life.startWriting();
         const primary = await life.primary();
         const pid = life.cluster.postmasterPid(primary);
-        const segment = await life.sql(primary, "SELECT pg_walfile_name(pg_current_wal_lsn())");
-        remove(primary, /^0/);
         // A new session makes the deleted segment anew, while the writers' sessions go on in the old file.
-        await life.sql(primary, "INSERT INTO kept VALUES (2)");
-        const isSafe = `SELECT redo_wal_file > '${segment}' FROM pg_control_checkpoint()`;
-        await life.until(
-          "no recovery needs that segment",
-          async () => (await life.sql(primary, isSafe)) === "t",
-        );
+        await deleteSegments(life, primary, "INSERT INTO kept VALUES (2)");
         await untilReplicated(life, 3);
         await life.untilWritesGoOn();
         await life.expectNothingLost();
@@ -94,6 +87,8 @@ describeLife(
   (part) => {
     part("the failover waits for it, or for an operator who accepts the loss", async (life) => {
       const [primary, standbys] = await damageUnreplayed(life);
+      // Without its member nothing is cloned from the primary.
+      await life.cluster.killMemberProcess(primary);
       for (const standby of standbys) await life.sql(standby, "SELECT pg_wal_replay_resume()");
       await life.seen("both standbys are known not to replay", ({ warnings }) =>
         standbys.every((each) =>
@@ -121,10 +116,10 @@ describeLife(
   (part) => {
     part("the failover waits all the same, and after it nobody is cloned", async (life) => {
       const [primary, standbys] = await damageUnreplayed(life);
+      await deleteSegments(life, primary);
       await life.cluster.killEverything(primary);
       await life.seen("the failover waits", (seen) => seen.decision?.reason === "confirmed-wal-damaged");
       const before = standbys.map(({ dataDirectory }) => statSync(join(dataDirectory, "base")).ino);
-      for (const standby of standbys) await life.sql(standby, "SELECT pg_wal_replay_resume()");
       await acceptLoss(life, standbys[0] as LocalMember);
       // This commit needs the other standby, whose damage lies beyond the fork.
       await life.sql(await life.successorOf(primary), "INSERT INTO kept VALUES (-1)");
@@ -132,6 +127,35 @@ describeLife(
     });
   },
 );
+
+describeLife(
+  "all hosts lose their power before the standbys have replayed up to damaged WAL",
+  () => makeCluster(3),
+  (part) => {
+    part("the failover waits for the old primary, and no row is lost", async (life) => {
+      const [primary, standbys] = await damageUnreplayed(life);
+      await deleteSegments(life, primary);
+      await Promise.all(life.cluster.members.map((member) => life.cluster.killEverything(member)));
+      await Promise.all(standbys.map((member) => life.cluster.start(member)));
+      await life.seen("the failover waits", (seen) => seen.decision?.reason === "confirmed-wal-damaged");
+      await life.cluster.start(primary);
+      await life.untilWhole();
+      await untilReplicated(life, -1);
+      expect(await life.sql(await life.primary(), "SELECT count(*) FROM kept WHERE n > 0")).toBe("3000");
+    });
+  },
+);
+
+/** Deletes all files of the primary's WAL, runs `statement`, and returns once the primary is repaired. */
+async function deleteSegments(life: ClusterLife, primary: LocalMember, statement = "SELECT"): Promise<void> {
+  const segment = await life.sql(primary, "SELECT pg_walfile_name(pg_current_wal_lsn())");
+  remove(primary, /^0/);
+  await life.sql(primary, statement);
+  const isSafe = `SELECT redo_wal_file > '${segment}' FROM pg_control_checkpoint()`;
+  await life.until("no recovery needs that segment", async () => (await life.sql(primary, isSafe)) === "t");
+  // This change is in force only after the others have heard from the repaired primary.
+  await life.command("config", "set", "work_mem=5MB");
+}
 
 async function acceptLoss(life: ClusterLife, asked: LocalMember): Promise<void> {
   const { lossOffer } = JSON.parse((await life.ask(asked, "explain", "--output", "json")).stdout);
@@ -144,11 +168,7 @@ async function damageUnreplayed(life: ClusterLife): Promise<[LocalMember, readon
   const [primary, standbys] = [await life.primary(), await life.standbys()];
   await life.sql(primary, "CREATE TABLE kept AS SELECT generate_series(1, 1000) AS n");
   await untilReplicated(life, 0);
-  // Without its member nothing repairs the primary, and nothing is cloned from it.
-  await life.cluster.killMemberProcess(primary);
   for (const standby of standbys) await life.sql(standby, "SELECT pg_wal_replay_pause()");
-  // A pledged standby needs several readings to get through this WAL.
-  await life.sql(primary, "CREATE TABLE before AS SELECT generate_series(1, 300000) AS n");
   await life.sql(primary, "SELECT FROM pg_switch_wal()");
   await life.sql(primary, "INSERT INTO kept SELECT generate_series(1001, 3000)");
   const [name, lsn] = (

@@ -49,22 +49,28 @@ test.each(SEEDS)("the primary stays, and standbys are cloned one at a time (seed
   expect(primary.postgres.vanished as string).toBe("no");
 });
 
-test.each(SEEDS)("a crash of the primary meanwhile loses no commit (seed %d)", (seed) => {
-  const { simulation, primary, standbys } = settled(seed);
-  damage(standbys);
-  const acknowledged = simulation.acknowledgedCount + 10 * seed;
-  runUntil(simulation, () => simulation.acknowledgedCount >= acknowledged);
-  const { failovers } = simulation;
-  primary.postgres.crash();
-  // Its disk keeps it from starting for longer than any failover would wait for it.
-  const backAtMs = simulation.world.nowMs + 20_000;
-  primary.postgres.isDiskStuck = true;
-  runUntil(simulation, () => simulation.world.nowMs >= backAtMs);
-  primary.postgres.isDiskStuck = false;
-  const isHealed = () =>
-    simulation.failovers > failovers && !standbys.some(isDamaged) && simulation.isWhole();
-  expect(runUntil(simulation, isHealed)).toBe(true);
-});
+test.each(SEEDS)(
+  "a crash of the repaired primary loses no commit, also if standbys restart (seed %d)",
+  (seed) => {
+    const { simulation, primary, standbys } = settled(seed);
+    damage(standbys);
+    const acknowledged = simulation.acknowledgedCount + 10 * seed;
+    runUntil(simulation, () => simulation.acknowledgedCount >= acknowledged);
+    primary.postgres.vanished = "segments";
+    expect(runUntil(simulation, () => simulation.world.latest.reign?.doubtedLsn !== undefined)).toBe(true);
+    const { failovers } = simulation;
+    primary.postgres.crash();
+    if (seed % 2 === 0) for (const { postgres } of standbys) postgres.crash();
+    // Its disk keeps it from starting for longer than any failover would wait for it.
+    const backAtMs = simulation.world.nowMs + 20_000;
+    primary.postgres.isDiskStuck = true;
+    runUntil(simulation, () => simulation.world.nowMs >= backAtMs);
+    primary.postgres.isDiskStuck = false;
+    const isHealed = () =>
+      simulation.failovers > failovers && !standbys.some(isDamaged) && simulation.isWhole();
+    expect(runUntil(simulation, isHealed)).toBe(true);
+  },
+);
 
 test.each(SEEDS)(
   "standbys that aim at a lost timeline are restarted, and keep their data (seed %d)",

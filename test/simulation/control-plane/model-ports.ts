@@ -260,8 +260,7 @@ export class ModelSupervisorPort implements SupervisorPort {
     if (kind === "primary") return vanished === "no" ? {} : { vanishedWal: "segments" };
     if (kind !== "standby" || standsAt === undefined) return {};
     if (stuckServer === server) return { obstacle: { kind: "lost-timeline" } };
-    const isRead = standsAt.replayedLsn === readable || standsAt.readsAhead === true;
-    return isRead && standsAt.receivedLsn > readable
+    return standsAt.replayedLsn === readable && standsAt.receivedLsn > readable
       ? { obstacle: { kind: "damaged-wal", atLsn: readable as Lsn } }
       : {};
   }
@@ -362,7 +361,9 @@ export class ModelProbePort implements ProbePort {
   async switchWal(deadlineMs: number): Promise<void> {
     const { postgres } = this.#host;
     await this.#work(deadlineMs, () => {
-      if (postgres.vanished === "segments") postgres.vanished = "switched";
+      if (postgres.vanished !== "segments") return;
+      postgres.vanished = "switched";
+      postgres.doubt = { server: postgres.server, lsn: postgres.wal.length as Lsn };
     });
   }
 
@@ -479,6 +480,7 @@ export class ModelProbePort implements ProbePort {
       kind: "primary",
       ...system,
       writtenLsn: postgres.wal.length as Lsn,
+      ...(postgres.doubt?.server === postgres.server && { doubtedLsn: postgres.doubt.lsn }),
       checkpointTimeline: postgres.checkpointTimeline as TimelineId,
       isProvisioned: postgres.hasRoles,
       synchronousStandbyNames: rule === null ? "" : renderSynchronousStandbyNames(rule.k, rule.names),

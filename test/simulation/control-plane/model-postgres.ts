@@ -163,6 +163,8 @@ export class ModelPostgres {
   stuckServer = 0;
   /** Of a primary whose WAL files have vanished: what its repair has got to. */
   vanished: "no" | "segments" | "switched" = "no";
+  /** Where that start of the server began a new segment for the repair. */
+  doubt: { readonly server: number; readonly lsn: Lsn } | null = null;
   /** Its promotion takes a number above this one. */
   #takenTimeline = 0;
   /** Read when it thaws. */

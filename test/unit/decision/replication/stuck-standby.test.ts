@@ -5,12 +5,12 @@ import { describeVanishedWal } from "../../../../src/api/failover/describe-vanis
 import { tellShortReplay } from "../../../../src/cluster/failover/failover-history.ts";
 import type { ManagedSettings } from "../../../../src/cluster/managed-settings.ts";
 import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
+import type { ReplayObstacle } from "../../../../src/cluster/replication/replay-obstacle.ts";
 import type { FailoverRecord, Reign } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { chooseSuccessor, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
 import type { MemberView } from "../../../../src/decision/member-view.ts";
-import type { Finding } from "../../../../src/supervisor/replication/find-obstacle.ts";
 import { realClock } from "../../../support/postgres/postgres-clock.ts";
 import {
   clusterState,
@@ -144,6 +144,8 @@ describe("a standby that has confirmed WAL which it cannot replay", () => {
 
   test("does not wait for one that cannot be cloned, or is away", () => {
     expect(say(damaged("m3", 3_000, { m2: other({ reason: "disk-full" }) }))).toBe("clone");
+    const paused = { postgres: standby({ ...DAMAGED, isPaused: true }), more: { reason: "wal-damaged" } };
+    expect(say(damaged("m3", 3_000, { m2: paused }))).toBe("clone");
     const away = { ...other({ reason: "wal-damaged" }), isConnected: false };
     expect(say(damaged("m3", 3_000, { m2: away }))).toBe("clone");
   });
@@ -222,13 +224,20 @@ describe("a failover with such a standby", () => {
     expect(succession({ m1: whole, m2, m3: m2 })).toMatchObject({ memberId: id("m1"), loss: null });
   });
 
-  test("waits until the successor has checked its WAL, and for no other standby", () => {
-    const checking = (at: number) => ({ ...pledgedStandby(at), isCheckingWal: true }) as const;
-    expect(succession({ m2: checking(180), m3: pledgedStandby(90) })).toEqual({
-      kind: "checking",
-      memberId: id("m2"),
+  test("takes the old primary if it has got beyond the damage, although a standby has more of its torn last record", () => {
+    const kindOf = (end: number) =>
+      succession({ m1: pledgedStandby(end), m2: standby(DAMAGED), m3: standby(DAMAGED) }).kind;
+    expect([170, 100].map(kindOf)).toEqual(["chosen", "damaged"]);
+  });
+
+  test("takes only a member that has replayed the WAL in doubt", () => {
+    const doubting = reign({ fence, doubtedLsn: lsn(150) });
+    const at = (received: number, replayed: number) => ({
+      ...pledgedStandby(received),
+      replayedLsn: lsn(replayed),
     });
-    expect(succession({ m2: checking(90), m3: pledgedStandby(180) })).toMatchObject({ kind: "chosen" });
+    const kindOf = (m2: StandbyStatus) => succession({ m2, m3: at(90, 10) }, doubting).kind;
+    expect([at(180, 150), at(180, 140), at(140, 140)].map(kindOf)).toEqual(["chosen", "checking", "damaged"]);
   });
 
   test("goes on under a lease, with a loss", () => {
@@ -268,6 +277,19 @@ describe("a primary whose files have vanished", () => {
       ]);
   });
 
+  test("has its doubt recorded once, from level 8 on, and after a fence, too", () => {
+    const changeOf = (extra: Partial<Reign>, featureLevel = 8) => {
+      const m1 = { postgres: primary(1, ["m2", "m3"], { doubtedLsn: lsn(70) }) };
+      const decision = decideCluster(
+        clusterView(clusterState({ featureLevel, reign: reign(extra) }), { m1 }),
+      );
+      return decision.kind === "propose" && decision.change.kind === "doubt-wal";
+    };
+    const fence = { reason: "operator", preferredId: null, fencedAtWallMs: 0 };
+    expect([changeOf({}), changeOf({ fence, doubtedLsn: lsn(20) })]).toEqual([true, true]);
+    expect([changeOf({ doubtedLsn: lsn(70) }), changeOf({}, 7)]).toEqual([false, false]);
+  });
+
   test("has a warning until that is done, with the cause of a failure", () => {
     const warningsOf = (more: Partial<MemberStatus>) =>
       describeVanishedWal(clusterView(clusterState(), { m1: { ...SERVING, more } }) as never);
@@ -285,45 +307,38 @@ describe("a primary whose files have vanished", () => {
 });
 
 describe("the watch", () => {
-  /** The supervisor gives these answers in turn, and none after the last. */
-  function watching(...answers: readonly Finding[]) {
-    const readFrom: number[] = [];
-    let nowMs = 0;
-    const watch = new StandstillWatch({ ...realClock, nowMs: () => nowMs });
+  function watching(answer: ReplayObstacle | null | undefined) {
+    const seen = { nowMs: 0, readings: 0, answer };
+    const watch = new StandstillWatch({ ...realClock, nowMs: () => seen.nowMs });
     const note = (atMs: number, own: Partial<StandbyStatus>, isPledged = false) => {
-      nowMs = atMs;
-      return watch.note(standby(own), "server", isPledged, async (from) => answers[readFrom.push(from) - 1]);
+      seen.nowMs = atMs;
+      return watch.note(standby(own), "server", isPledged, async () => {
+        seen.readings += 1;
+        return seen.answer;
+      });
     };
-    return { readFrom, note };
+    return { seen, note };
   }
 
   test("reads no file of a standby that is idle or replays", async () => {
-    const { readFrom, note } = watching({ obstacle: DAMAGE });
+    const { seen, note } = watching(DAMAGE);
     for (const second of [0, 1, 2]) await note(second * 1_000, {});
     for (const second of [3, 4, 5]) await note(second * 1_000, { replayedLsn: lsn(second) });
-    expect(readFrom).toEqual([]);
+    expect(seen.readings).toBe(0);
   });
 
   test("keeps an obstacle while the supervisor is silent, and drops it when replay moves", async () => {
-    const { note } = watching({ obstacle: DAMAGE });
-    expect((await note(0, DAMAGED)).obstacle).toBeNull();
-    expect((await note(500, DAMAGED)).obstacle).toEqual({ ...DAMAGE, forMs: 0 });
-    expect((await note(2_000, DAMAGED)).obstacle).toEqual({ ...DAMAGE, forMs: 1_500 });
-    expect((await note(2_100, { ...DAMAGED, replayedLsn: lsn(120) })).obstacle).toBeNull();
+    const { seen, note } = watching(DAMAGE);
+    expect(await note(0, DAMAGED)).toBeNull();
+    expect(await note(500, DAMAGED)).toEqual({ ...DAMAGE, forMs: 0 });
+    seen.answer = undefined;
+    expect(await note(2_000, DAMAGED)).toEqual({ ...DAMAGE, forMs: 1_500 });
+    expect(await note(2_100, { ...DAMAGED, replayedLsn: lsn(120) })).toBeNull();
   });
 
-  test("reads the files of a pledged standby at once, part by part, and once", async () => {
-    const { readFrom, note } = watching(
-      { checkedLsn: lsn(30) },
-      { checkedLsn: lsn(60) },
-      { obstacle: DAMAGE },
-    );
-    const at = (atMs: number, replayed: number) =>
-      note(atMs, { ...DAMAGED, replayedLsn: lsn(replayed) }, true);
-    for (const replayed of [10, 20])
-      expect(await at(0, replayed)).toEqual({ obstacle: null, isChecking: true });
-    for (const atMs of [4, 5_000])
-      expect(await at(atMs, 70)).toMatchObject({ obstacle: DAMAGE, isChecking: false });
-    expect(readFrom).toEqual([10, 30, 70]);
+  test("reads the files of a pledged standby at once, and once", async () => {
+    const { seen, note } = watching(DAMAGE);
+    for (const atMs of [0, 4, 5_000]) expect((await note(atMs, DAMAGED, true))?.kind).toBe("damaged-wal");
+    expect(seen.readings).toBe(1);
   });
 });
