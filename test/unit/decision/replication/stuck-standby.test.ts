@@ -225,9 +225,9 @@ describe("a failover with such a standby", () => {
   });
 
   test("takes the old primary if it has got beyond the damage, although a standby has more of its torn last record", () => {
-    const kindOf = (end: number) =>
-      succession({ m1: pledgedStandby(end), m2: standby(DAMAGED), m3: standby(DAMAGED) }).kind;
-    expect([170, 100].map(kindOf)).toEqual(["chosen", "damaged"]);
+    const torn = standby({ ...DAMAGED, receivedLsn: lsn(8_192) });
+    const kindOf = (end: number) => succession({ m1: pledgedStandby(end), m2: torn, m3: torn }).kind;
+    expect([8_000, 100].map(kindOf)).toEqual(["chosen", "damaged"]);
   });
 
   test("takes only a member that has replayed the WAL in doubt", () => {
