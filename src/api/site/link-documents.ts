@@ -219,6 +219,7 @@ const needs = t.Object({
   hasSchedule: t.Optional(t.Boolean()),
   hasBackups: t.Optional(t.Boolean()),
   hasStateKey: t.Optional(t.Boolean()),
+  doubtedLsn: t.Optional(count),
   generation: t.Optional(count),
   certificates: t.Optional(
     t.Object({

@@ -40,6 +40,7 @@ export async function needsOf(ports: ApiPorts, snapshot: ClusterSnapshot): Promi
     troubles: (status.databases?.troubles ?? []).map(troubleKey),
     mirrorHash: mirrorHashOf(state),
     generation: state.generation,
+    ...(state.reign?.doubtedLsn !== undefined && { doubtedLsn: state.reign.doubtedLsn }),
     isLogical: isLogical(spec),
     hasArchive: status.archive !== undefined,
     hasSchedule: spec.backups?.schedule !== undefined,

@@ -42,6 +42,8 @@ export interface HandoverNeeds {
   readonly certificates?: CertificateNeeds;
   /** Of its spec. */
   readonly generation?: number;
+  /** As in its `Reign`. */
+  readonly doubtedLsn?: Lsn;
 }
 
 /** What one site asks the other for a trial. */
@@ -132,6 +134,15 @@ export function objectionsToHandover(
     ...(able.length > 0 ? [] : reasons.map(({ member, why }) => `${member.name} ${why}`)),
     // Any of them may be appointed.
     ...able.flatMap(({ member, host }) => lacking(host, needs).map((what) => `${member.name} ${what}`)),
+    ...able
+      .filter(
+        ({ host: { status } }) =>
+          status.postgres.kind === "standby" && status.postgres.replayedLsn < (needs.doubtedLsn ?? 0),
+      )
+      .map(
+        ({ member }) =>
+          `${member.name} has not replayed the WAL of the time when files vanished from the primary's pg_wal`,
+      ),
     ...(mirrorHashOf(state) === needs.mirrorHash ? [] : ["it does not have the latest roles and rules yet"]),
     ...(needs.isLogical === true && !isLogical(spec) ? [SET_LOGICAL] : []),
   ];

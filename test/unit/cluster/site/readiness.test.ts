@@ -54,6 +54,7 @@ test.each<[string, Partial<HandoverNeeds>, Partial<MemberStatus>]>([
   ["max_connections = 100, and the primary 200", { limits: { max_connections: 200 } }, {}],
   ["m2 lacks timescaledb in shared_preload_libraries", { libraries: ["timescaledb"] }, {}],
   ["wal_level = logical is not set there", { isLogical: true }, {}],
+  ["m1 has not replayed", { doubtedLsn: (STANDBY.replayedLsn + 1) as Lsn }, {}],
   ["latest roles and rules", { mirrorHash: "other" }, {}],
 ])("it objects: %s", (said, needs, status) => {
   expect(objections(needs, status)).toContain(said);
