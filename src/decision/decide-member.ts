@@ -59,7 +59,7 @@ import { decideGivingUp } from "./replication/clone-from-backup.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
 import { decideHeldReplay, isReplayHeld } from "./replication/held-replay.ts";
 import { whatIsGone } from "./replication/missing-wal.ts";
-import { hasDoubtedWalLeft, mayRefetchDamage, whyNeverConsistent } from "./replication/stuck-standby.ts";
+import { mayRefetchDamage, mustReplayDoubtedWal, whyNeverConsistent } from "./replication/stuck-standby.ts";
 import { decideCopied, decideRenewingHead } from "./site/decide-renewal.ts";
 import { asFollower, decideFollower, inHandover, withWhyStarved } from "./site/follow-source.ts";
 import { decideOldSlots } from "./site/left-by-reign.ts";
@@ -390,7 +390,7 @@ function decideStandby(view: MemberView, postgres: StandbyStatus): Plan {
     const isStillLate = postgres.late !== undefined && delayInForce(view) === null;
     if (isStillLate && !isConfigured(view, standbySettings(view, null))) return restartStandby(view, reign);
     if (postgres.isReplayingOwnWal) return decideReplay(postgres);
-    if (postgres.walReceiver === null && hasDoubtedWalLeft(reign, postgres)) return decideReplay(postgres);
+    if (mustReplayDoubtedWal(view, reign, postgres)) return decideReplay(postgres);
     return postgres.walReceiver === null
       ? wait("pledged")
       : wait("pledging", "the WAL receiver is ending", "urgent");

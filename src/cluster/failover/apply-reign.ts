@@ -80,7 +80,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
           : [{ standbyIds: [member.id], k: 1, isOfBefore: true }],
     ...takeoverAtAppointment(state, change, epoch),
     ...takenAtAppointment(state, change.position),
-    ...doubtAtAppointment(previous, change.position),
+    ...(state.acceptedLoss?.memberId === member.id ? {} : doubtAtAppointment(previous, change.position)),
     timelines: change.timelines,
     lineage: null,
     fence: null,

@@ -55,6 +55,9 @@ export function doubtOf(cluster: Cluster, data: HeldData): Doubt | null {
   // A position that grows is outdated when it arrives. It counts only once the member has pledged.
   const isGrowing = exact !== null && (postgres.kind !== "standby" || postgres.walReceiver !== null);
   if (end === undefined || isGrowing) return null;
+  // A restart cuts a standby's WAL off at the zeros that it was sent. Its pledge then counts for nothing (`chooseSuccessor`).
+  const { primaryId, doubtedLsn = 0 } = cluster.state.reign ?? {};
+  if (member.id !== primaryId && end.lsn < doubtedLsn) return null;
   const own = { ...end, epoch: epochOfTimeline(promises, end.timeline) };
   const lacking = [...(note === undefined ? [] : [note.position]), ...owedByPrimary(cluster, data)]
     // After a switch of segments the files end before the position.

@@ -167,8 +167,10 @@ function recoverReign(
   const { memberId: survivorId, makePrimary, epoch } = change;
   const { isAbandoned, knownEpoch: _knownEpoch, ...known } = reign;
   const isPrimary = reign.primaryId === survivorId && reign.fence === null && isAbandoned !== true;
+  // Whoever makes the survivor the primary accepts the loss of what it cannot replay.
+  const { doubtedLsn: _doubtedLsn, ...undoubted } = known;
   const ending: Reign = {
-    ...known,
+    ...undoubted,
     ...(change.newcomer === undefined ? {} : { lineage: change.newcomer.history }),
     cohort: { standbyIds: [survivorId], k: 1 },
     pendingCohort: null,

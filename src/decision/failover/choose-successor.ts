@@ -122,23 +122,29 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const isLeaseOver = hasPrimaryStopped(view, reign) || view.nowMs >= view.leaseUntilMs;
   const [furthest] = ranked;
   const hasSuccessorWithEnd = ranked.some((candidate) => hasEnd(candidate) && candidate.isEligible);
+  // Under a lease alone no commit was promised to survive. Every other rule must be kept.
+  const isPromised = rulesOf(reign).some((rule) => rule.isLeased !== true);
+  const doubtedLsn = reign.doubtedLsn ?? 0;
+  // A standby that has restarted takes damage for the end of its WAL, so its pledge does not show what it has acknowledged.
+  const forgetful = inside.filter(
+    ({ position, confirmed }) => isPromised && confirmed === null && position.lsn < doubtedLsn,
+  );
+  const telling = pledged.difference(new Set(forgetful.map(({ memberId }) => memberId)));
   const isShownByStandbys =
     areEnoughPledged(
       reign,
-      pledged,
+      telling,
       isLeaseOver,
       inside.some((each) => hasBeginning(reign, each)),
     ) || hasSuccessorWithEnd;
   const hasInherited = ({ memberId, position }: Candidate) =>
     hasTakeoverPoint(reign, position) || isRecoveredWith(view.state, memberId);
-  // Under a lease alone no commit was promised to survive. Every other rule must be kept.
-  const isPromised = rulesOf(reign).some((rule) => rule.isLeased !== true);
   const damaged = isPromised && furthest !== undefined ? withUnreadWal(reign, inside, furthest) : undefined;
   const isDiscovered =
     furthest !== undefined &&
     damaged === undefined &&
     ranked.some(hasInherited) &&
-    (isShownByStandbys || pledged.has(reign.primaryId));
+    (isShownByStandbys || telling.has(reign.primaryId));
   if (!isDiscovered) {
     // An operator accepted the loss that was shown, not what the old primary acknowledges or answers meanwhile (F6).
     const isWaitedFor = isLeased || (taken !== undefined && needsLease(view.state));
@@ -148,7 +154,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
     const offer = offerOf(offered);
     if (reign.tookOverAt?.isRestored === true && offered.length > 0 && !offered.some(hasInherited))
       return { kind: "unrestored", offer };
-    if (damaged !== undefined) return { kind: "damaged", byId: damaged.memberId, offer };
+    const doubted = damaged ?? forgetful[0];
+    if (doubted !== undefined) return { kind: "damaged", byId: doubted.memberId, offer };
     const [excluded] = offered.filter(({ isEligible }) => !isEligible);
     if (offer === null && excluded !== undefined)
       return { kind: "excluded", byId: excluded.memberId, missing };
@@ -186,8 +193,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const forFit = chosen === taken || isWanted(chosen) ? null : awaitFit(view, chosen, pledged, asked);
   if (forFit !== null) return forFit;
   // A promotion would end at a damaged record without a word, and the old primary, which has what follows, would be rewound.
-  const isUnchecked = chosen.position.lsn - chosen.replayLeftBytes < (reign.doubtedLsn ?? 0);
-  if (isPromised && isUnchecked && chosen !== taken)
+  const { lsn } = chosen.position;
+  if (lsn - chosen.replayLeftBytes < doubtedLsn && doubtedLsn <= lsn && chosen !== taken)
     return { kind: "checking", memberId: chosen.memberId, offer: offerOf(offered) };
   if (chosen === taken && !holdsEverything(chosen))
     return choose(view, reign, chosen, offered, "a person took the loss");
@@ -207,15 +214,15 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   return choose(view, reign, chosen, candidates, leaseLoss(lacksBytes));
 }
 
-/** The pledged member that has confirmed, or may have confirmed, WAL which not even the furthest one can replay. Undefined: there is none. */
+/** The pledged member that has confirmed WAL which not even the furthest one can replay. Undefined: there is none. */
 function withUnreadWal(
   reign: Reign,
   pledged: readonly Candidate[],
   furthest: Candidate,
 ): Candidate | undefined {
-  // A standby that has restarted takes damage for the end of its WAL.
-  if (furthest.position.lsn < (reign.doubtedLsn ?? 0)) return furthest;
-  const former = pledged.find(({ memberId }) => memberId === reign.primaryId);
+  const former = pledged.find(
+    ({ memberId, position }) => memberId === reign.primaryId && position.lsn >= (reign.doubtedLsn ?? 0),
+  );
   return pledged.find(({ confirmed, position }) => {
     // If the old primary has got beyond the damage, its own WAL is whole. What the standby has beyond that is part of a torn record.
     const isPassed = former !== undefined && compareWal(former.position, position) > 0;

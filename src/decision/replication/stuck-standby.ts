@@ -64,10 +64,18 @@ export function mayRefetchDamage(
   return confirmedWal.timeline === lineage?.timeline && reachedLsn < confirmedWal.lsn;
 }
 
-/** The standby has received the WAL that the cluster doubts, and only its replay can show whether that is whole. A delayed one is in no hurry. */
-export function hasDoubtedWalLeft({ doubtedLsn }: Reign, postgres: StandbyStatus): boolean {
-  const { replayedLsn, receivedLsn, damagedAtLsn, late } = postgres;
+/** Another member is appointed within this time if it can be, and then a pause of replay stays. */
+const KEEP_PAUSE_MS = 5_000;
+
+/** The pledged standby has received the WAL that the cluster doubts, and only its replay can show whether that is whole. */
+export function mustReplayDoubtedWal(
+  { fenceKnownMs }: MemberView,
+  { doubtedLsn }: Reign,
+  postgres: StandbyStatus,
+): boolean {
+  const { replayedLsn, receivedLsn, damagedAtLsn, late, isPaused, walReceiver } = postgres;
   if (doubtedLsn === undefined || damagedAtLsn !== undefined || late !== undefined) return false;
+  if (walReceiver !== null || (isPaused === true && (fenceKnownMs ?? 0) < KEEP_PAUSE_MS)) return false;
   return replayedLsn < doubtedLsn && doubtedLsn <= receivedLsn;
 }
 

@@ -370,14 +370,13 @@ export class Invariants {
 
   /** F12: data that nobody has touched is known, whatever else befalls its host. */
   checkAlarm(
-    { name, supervisor, postgres }: Host,
+    { name, supervisor }: Host,
     status: MemberStatus,
     seen: () => ReadonlyMap<Host["id"], Observation>,
   ): void {
     const { theme, sabotage, latest: state } = this.#world;
     if (theme === "volumes" || sabotage !== "none" || status.isRestored === true) return;
-    // A start cuts damaged WAL off, so such data does lack WAL that it had.
-    if (supervisor.otherVolume !== null || postgres.damage !== null) return;
+    if (supervisor.otherVolume !== null) return;
     const observations = state.reign?.primaryId === status.memberId ? seen() : new Map();
     const doubt = doubtOf({ state, observations }, status);
     if (doubt !== null) this.#world.broken("F12", `the data of ${name} is unknown for nothing: ${doubt.why}`);

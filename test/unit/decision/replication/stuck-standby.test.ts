@@ -2,11 +2,13 @@
 import { describe, expect, test } from "bun:test";
 import { StandstillWatch } from "../../../../src/agent/replication/standstill-watch.ts";
 import { describeVanishedWal } from "../../../../src/api/failover/describe-vanished-wal.ts";
+import { apply } from "../../../../src/cluster/apply.ts";
+import type { Change } from "../../../../src/cluster/command.ts";
 import { tellShortReplay } from "../../../../src/cluster/failover/failover-history.ts";
 import type { ManagedSettings } from "../../../../src/cluster/managed-settings.ts";
 import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { ReplayObstacle } from "../../../../src/cluster/replication/replay-obstacle.ts";
-import type { FailoverRecord, Reign } from "../../../../src/cluster/state.ts";
+import type { ClusterState, FailoverRecord, Reign } from "../../../../src/cluster/state.ts";
 import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { chooseSuccessor, LEASED_COHORT } from "../../../../src/decision/failover/choose-successor.ts";
@@ -236,8 +238,33 @@ describe("a failover with such a standby", () => {
       ...pledgedStandby(received),
       replayedLsn: lsn(replayed),
     });
-    const kindOf = (m2: StandbyStatus) => succession({ m2, m3: at(90, 10) }, doubting).kind;
+    const kindOf = (m2: StandbyStatus) => succession({ m2, m3: m2 }, doubting).kind;
     expect([at(180, 150), at(180, 140), at(140, 140)].map(kindOf)).toEqual(["chosen", "checking", "damaged"]);
+  });
+
+  test("takes no pledge that ends before the WAL in doubt for evidence", () => {
+    const doubting = reign({ fence, doubtedLsn: lsn(150) });
+    const standbys = { m2: pledgedStandby(160), m3: pledgedStandby(90) };
+    expect(succession(standbys, doubting)).toMatchObject({ kind: "damaged", byId: id("m3") });
+    expect(succession({ ...standbys, m1: pledgedStandby(180) }, doubting)).toMatchObject({
+      memberId: id("m1"),
+    });
+  });
+
+  test("waits for the replay of that WAL under a lease, too, but not for WAL that nobody has", () => {
+    const doubting = reign({ fence, cohort: LEASED_COHORT, doubtedLsn: lsn(150) });
+    const kindOf = (end: number) =>
+      succession({ m2: pledgedStandby(end, { replayedLsn: lsn(100) }) }, doubting).kind;
+    expect([180, 140].map(kindOf)).toEqual(["checking", "chosen"]);
+  });
+
+  test("ends a pause before that WAL only if nobody else was appointed", () => {
+    const state = clusterState({ reign: reign({ fence, doubtedLsn: lsn(150) }) });
+    const postgres = pledgedStandby(180, { replayedLsn: lsn(100), isPaused: true });
+    const own = promises({ pledgedEpoch: epoch(1) });
+    const planAt = (fenceKnownMs: number) =>
+      say(viewOf("m2", { state, postgres, promises: own, fenceKnownMs }));
+    expect([500, 5_000].map(planAt)).toEqual(["pledged", "free-replay"]);
   });
 
   test("goes on under a lease, with a loss", () => {
@@ -251,6 +278,33 @@ describe("a failover with such a standby", () => {
     const chosen = succession({ m2: pledgedStandby(), m3: pledgedStandby() }, undefined, { primariesSeen });
     expect(chosen).toMatchObject({ kind: "chosen", loss: expect.stringContaining("role etl") });
   });
+});
+
+test("the doubt is recorded once, and outlasts an appointment unless that leaves its WAL behind", () => {
+  const applied = (state: ClusterState, change: Change) =>
+    apply(state, { id: crypto.randomUUID(), atMs: 0, by: "leader", change }).state ?? expect.unreachable();
+  const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 };
+  const doubt = (at: number) => ({ kind: "doubt-wal", epoch: epoch(1), lsn: lsn(at) }) as const;
+  const doubting = [150, 120]
+    .map(doubt)
+    .reduce(applied, clusterState({ featureLevel: 8, reign: reign({ fence }) }));
+  expect(doubting.reign?.doubtedLsn).toBe(lsn(150));
+  const doubtAfter = (at: number) => {
+    const { cohort, timelines } = reign();
+    const position = { timeline: timeline(2), lsn: lsn(at) };
+    const appointment = { memberId: id("m2"), previousEpoch: epoch(1), cohort, position, timelines };
+    const next = applied(doubting, {
+      kind: "appoint",
+      ...appointment,
+      reason: "member-lost",
+      passedOver: [],
+    }).reign;
+    return [next?.primaryId, next?.doubtedLsn];
+  };
+  expect([180, 100].map(doubtAfter)).toEqual([
+    [id("m2"), lsn(150)],
+    [id("m2"), undefined],
+  ]);
 });
 
 test("a promotion that ends before the position of its appointment is a possible loss, from level 8 on", () => {
