@@ -1,7 +1,7 @@
 /** Changes of the primary and its synchronous standbys: an epoch is fenced, its successor appointed, its cohort changed. */
 
 import { EPOCH_ZERO, type Epoch } from "../../base/ids.ts";
-import { formatPosition, type Position } from "../../base/lsn.ts";
+import { formatPosition } from "../../base/lsn.ts";
 import type { Applied, ChangeOf } from "../applied.ts";
 import { accept, event, refuse } from "../applied.ts";
 import { takenAtAppointment, withReplaced } from "../backup/histories.ts";
@@ -80,7 +80,7 @@ export function appoint(state: ClusterState, command: Command, change: ChangeOf<
           : [{ standbyIds: [member.id], k: 1, isOfBefore: true }],
     ...takeoverAtAppointment(state, change, epoch),
     ...takenAtAppointment(state, change.position),
-    ...(state.acceptedLoss?.memberId === member.id ? {} : doubtAtAppointment(previous, change.position)),
+    ...doubtUpTo(previous, change.position?.lsn),
     timelines: change.timelines,
     lineage: null,
     fence: null,
@@ -150,10 +150,13 @@ export function recordLineage(
   const { epoch, sinceFenceMs = null } = change;
   const told = tellPhase(withOwnMark(state, change), command, { epoch, phase: "promoted", sinceFenceMs });
   const lineage = { timeline: change.timeline, ancestors: change.ancestors };
+  // With an accepted loss, the promotion may have ended at damage before the position of the appointment.
+  const { doubtedLsn: _doubtedLsn, ...undoubted } = reign;
+  const promoted = { ...undoubted, ...doubtUpTo(reign, lineage.ancestors.at(-1)?.endLsn), lineage };
   return accept(
     {
       ...tellShortReplay(told, reign, lineage),
-      reign: { ...reign, lineage, ...takeoverAtPromotion(reign, lineage) },
+      reign: { ...promoted, ...takeoverAtPromotion(reign, lineage) },
     },
     event(command, "primary.promoted", {
       epoch: change.epoch,
@@ -205,9 +208,9 @@ export function doubtWal(
 }
 
 /** Other standbys may still have the zeros ahead of their replay, unless the new history leaves that WAL behind. */
-function doubtAtAppointment(previous: Reign | null, position: Position | null): Pick<Reign, "doubtedLsn"> {
-  const doubtedLsn = previous?.doubtedLsn;
-  return doubtedLsn !== undefined && doubtedLsn <= (position?.lsn ?? 0) ? { doubtedLsn } : {};
+function doubtUpTo(reign: Reign | null, forkLsn = 0): Pick<Reign, "doubtedLsn"> {
+  const doubtedLsn = reign?.doubtedLsn;
+  return doubtedLsn !== undefined && doubtedLsn <= forkLsn ? { doubtedLsn } : {};
 }
 
 /** Adds the progress of a failover to its record. */

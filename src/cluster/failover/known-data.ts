@@ -55,9 +55,6 @@ export function doubtOf(cluster: Cluster, data: HeldData): Doubt | null {
   // A position that grows is outdated when it arrives. It counts only once the member has pledged.
   const isGrowing = exact !== null && (postgres.kind !== "standby" || postgres.walReceiver !== null);
   if (end === undefined || isGrowing) return null;
-  // A restart cuts a standby's WAL off at the zeros that it was sent. Its pledge then counts for nothing (`chooseSuccessor`).
-  const { primaryId, doubtedLsn = 0 } = cluster.state.reign ?? {};
-  if (member.id !== primaryId && end.lsn < doubtedLsn) return null;
   const own = { ...end, epoch: epochOfTimeline(promises, end.timeline) };
   const lacking = [...(note === undefined ? [] : [note.position]), ...owedByPrimary(cluster, data)]
     // After a switch of segments the files end before the position.
@@ -103,6 +100,11 @@ export function noteOf(cluster: Cluster, status: MemberStatus): DataNote | null 
   const { dataId } = status.promises;
   if (position === null || dataId === undefined || doubtOf(cluster, status) !== null) return null;
   const noted = memberById(cluster.state, status.memberId)?.noted;
+  const { postgres } = status;
+  // A restart would cut this standby's WAL off at zeros that it may have been sent, and the data would then seem to be set back.
+  const isUnchecked =
+    postgres.kind === "standby" && postgres.replayedLsn < (cluster.state.reign?.doubtedLsn ?? 0);
+  if (isUnchecked) return noted ?? null;
   // After a restart a standby replays again what it had.
   if (noted?.dataId === dataId && compareWal(noted.position, position) > 0) return noted;
   return {

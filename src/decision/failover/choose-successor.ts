@@ -127,7 +127,7 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const doubtedLsn = reign.doubtedLsn ?? 0;
   // A standby that has restarted takes damage for the end of its WAL, so its pledge does not show what it has acknowledged.
   const forgetful = inside.filter(
-    ({ position, confirmed }) => isPromised && confirmed === null && position.lsn < doubtedLsn,
+    ({ position, confirmed }) => isPromised && (confirmed ?? position).lsn < doubtedLsn,
   );
   const telling = pledged.difference(new Set(forgetful.map(({ memberId }) => memberId)));
   const isShownByStandbys =

@@ -18,7 +18,8 @@ function runUntil(simulation: Simulation, isReached: () => boolean, afterStep = 
 function settled(seed: number): { simulation: Simulation; primary: Host; standbys: readonly Host[] } {
   const simulation = new Simulation(seed, seed % 4 === 0 ? 5 : 3, "none", "patient");
   const { world } = simulation;
-  const isSettled = () => simulation.isWhole() && simulation.acknowledgedCount > 100;
+  const areNoted = () => world.latest.members.every(({ noted }) => noted !== undefined);
+  const isSettled = () => simulation.isWhole() && simulation.acknowledgedCount > 100 && areNoted();
   expect(runUntil(simulation, isSettled)).toBe(true);
   const primary = world.hosts.find(({ id }) => id === world.latest.reign?.primaryId) ?? expect.unreachable();
   return { simulation, primary, standbys: world.hosts.filter((host) => host !== primary) };
@@ -54,10 +55,14 @@ test.each(SEEDS)(
   (seed) => {
     const { simulation, primary, standbys } = settled(seed);
     damage(standbys);
-    const acknowledged = simulation.acknowledgedCount + 10 * seed;
-    runUntil(simulation, () => simulation.acknowledgedCount >= acknowledged);
+    const acknowledge = (more: number) => {
+      const count = simulation.acknowledgedCount + more;
+      runUntil(simulation, () => simulation.acknowledgedCount >= count);
+    };
+    acknowledge(2);
     primary.postgres.vanished = "segments";
     expect(runUntil(simulation, () => simulation.world.latest.reign?.doubtedLsn !== undefined)).toBe(true);
+    acknowledge(10 * seed);
     const { failovers } = simulation;
     primary.postgres.crash();
     if (seed % 2 === 0) for (const { postgres } of standbys) postgres.crash();

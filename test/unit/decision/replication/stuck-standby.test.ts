@@ -5,6 +5,7 @@ import { describeVanishedWal } from "../../../../src/api/failover/describe-vanis
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { Change } from "../../../../src/cluster/command.ts";
 import { tellShortReplay } from "../../../../src/cluster/failover/failover-history.ts";
+import { noteOf } from "../../../../src/cluster/failover/known-data.ts";
 import type { ManagedSettings } from "../../../../src/cluster/managed-settings.ts";
 import type { MemberStatus, PostgresStatus, StandbyStatus } from "../../../../src/cluster/observation.ts";
 import type { ReplayObstacle } from "../../../../src/cluster/replication/replay-obstacle.ts";
@@ -246,6 +247,8 @@ describe("a failover with such a standby", () => {
     const doubting = reign({ fence, doubtedLsn: lsn(150) });
     const standbys = { m2: pledgedStandby(160), m3: pledgedStandby(90) };
     expect(succession(standbys, doubting)).toMatchObject({ kind: "damaged", byId: id("m3") });
+    const refetched = standby({ ...DAMAGED, receivedLsn: lsn(120) });
+    expect(succession({ ...standbys, m3: refetched }, doubting).kind).toBe("damaged");
     expect(succession({ ...standbys, m1: pledgedStandby(180) }, doubting)).toMatchObject({
       memberId: id("m1"),
     });
@@ -305,6 +308,25 @@ test("the doubt is recorded once, and outlasts an appointment unless that leaves
     [id("m2"), lsn(150)],
     [id("m2"), undefined],
   ]);
+});
+
+test("a promotion that ends before the doubted WAL ends the doubt", () => {
+  const state = clusterState({ featureLevel: 8, reign: reign({ lineage: null, doubtedLsn: lsn(150) }) });
+  const doubtAfter = (fork: number) => {
+    const ancestors = [{ timeline: timeline(1), endLsn: lsn(fork) }];
+    const change = { kind: "record-lineage", epoch: epoch(1), timeline: timeline(2), ancestors } as const;
+    return apply(state, { id: "command", atMs: 0, by: "leader", change }).state?.reign?.doubtedLsn;
+  };
+  expect([180, 100].map(doubtAfter)).toEqual([lsn(150), undefined]);
+});
+
+test("what a standby has received is noted only once it has replayed the doubted WAL", () => {
+  const notedAt = (replayed: number) => {
+    const postgres = standby({ receivedLsn: lsn(200), replayedLsn: lsn(replayed) });
+    const view = clusterView(clusterState({ reign: reign({ doubtedLsn: lsn(150) }) }), {});
+    return noteOf(view, status("m2", { postgres, promises: { dataId: "data" } }))?.position.lsn;
+  };
+  expect([100, 150].map(notedAt)).toEqual([undefined, lsn(200)]);
 });
 
 test("a promotion that ends before the position of its appointment is a possible loss, from level 8 on", () => {
