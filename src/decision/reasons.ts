@@ -123,7 +123,7 @@ export const REASONS = {
     "No member that answers has the restored data, and the data from before the restore was given up.",
   "waiting-for-pledges": "Too few standbys have confirmed that they stopped receiving from the old primary.",
   "successor-checking-wal":
-    "Files had vanished from the old primary's pg_wal, so its successor first replays the WAL of that time.",
+    "Files had vanished from the old primary's pg_wal, so a standby first has to replay the WAL of that time.",
   "confirmed-wal-damaged":
     "No member that answers can replay WAL that was damaged, or had vanished from the old primary: acknowledged commits may be in it.",
   "standbys-not-eligible":

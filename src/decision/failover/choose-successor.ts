@@ -57,7 +57,7 @@ export type Succession =
   | { readonly kind: "unrestored"; readonly offer: LossOffer | null }
   /** This standby has, or may have, confirmed WAL that it cannot replay, and nobody who has pledged can. */
   | { readonly kind: "damaged"; readonly byId: MemberId; readonly offer: LossOffer | null }
-  /** The member that would be appointed has not yet replayed the WAL that may be damaged. */
+  /** A member that the choice rests on has not yet replayed the WAL that may be damaged. */
   | { readonly kind: "checking"; readonly memberId: MemberId; readonly offer: LossOffer | null }
   /** As `waiting`, and of those that have pledged nobody may be promoted, not even with a loss. */
   | { readonly kind: "excluded"; readonly byId: MemberId; readonly missing: readonly MemberId[] }
@@ -125,10 +125,11 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   // Under a lease alone no commit was promised to survive. Every other rule must be kept.
   const isPromised = rulesOf(reign).some((rule) => rule.isLeased !== true);
   const doubtedLsn = reign.doubtedLsn ?? 0;
-  // A standby that has restarted takes damage for the end of its WAL, so its pledge does not show what it has acknowledged.
-  const forgetful = inside.filter(
-    ({ position, confirmed }) => isPromised && (confirmed ?? position).lsn < doubtedLsn,
-  );
+  const isUnchecked = ({ position, replayLeftBytes }: Candidate) =>
+    position.lsn - replayLeftBytes < doubtedLsn;
+  const isChecking = (each: Candidate) => isUnchecked(each) && each.position.lsn >= doubtedLsn;
+  // A restart makes a standby forget all WAL beyond damage, so until it has replayed past the doubt its pledge does not show what it has acknowledged.
+  const forgetful = isPromised ? inside.filter(isUnchecked) : [];
   const telling = pledged.difference(new Set(forgetful.map(({ memberId }) => memberId)));
   const isShownByStandbys =
     areEnoughPledged(
@@ -154,6 +155,8 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
     const offer = offerOf(offered);
     if (reign.tookOverAt?.isRestored === true && offered.length > 0 && !offered.some(hasInherited))
       return { kind: "unrestored", offer };
+    const checking = damaged === undefined ? forgetful.find(isChecking) : undefined;
+    if (checking !== undefined) return { kind: "checking", memberId: checking.memberId, offer };
     const doubted = damaged ?? forgetful[0];
     if (doubted !== undefined) return { kind: "damaged", byId: doubted.memberId, offer };
     const [excluded] = offered.filter(({ isEligible }) => !isEligible);
@@ -193,8 +196,7 @@ export function chooseSuccessor(view: ClusterView, reign: Reign): Succession {
   const forFit = chosen === taken || isWanted(chosen) ? null : awaitFit(view, chosen, pledged, asked);
   if (forFit !== null) return forFit;
   // A promotion would end at a damaged record without a word, and the old primary, which has what follows, would be rewound.
-  const { lsn } = chosen.position;
-  if (lsn - chosen.replayLeftBytes < doubtedLsn && doubtedLsn <= lsn && chosen !== taken)
+  if (isChecking(chosen) && chosen !== taken)
     return { kind: "checking", memberId: chosen.memberId, offer: offerOf(offered) };
   if (chosen === taken && !holdsEverything(chosen))
     return choose(view, reign, chosen, offered, "a person took the loss");

@@ -243,12 +243,17 @@ describe("a failover with such a standby", () => {
     expect([at(180, 150), at(180, 140), at(140, 140)].map(kindOf)).toEqual(["chosen", "checking", "damaged"]);
   });
 
-  test("takes no pledge that ends before the WAL in doubt for evidence", () => {
+  test("takes no pledge for evidence whose standby has not replayed the WAL in doubt", () => {
     const doubting = reign({ fence, doubtedLsn: lsn(150) });
     const standbys = { m2: pledgedStandby(160), m3: pledgedStandby(90) };
     expect(succession(standbys, doubting)).toMatchObject({ kind: "damaged", byId: id("m3") });
-    const refetched = standby({ ...DAMAGED, receivedLsn: lsn(120) });
-    expect(succession({ ...standbys, m3: refetched }, doubting).kind).toBe("damaged");
+    const refetched = [{ damagedAtLsn: lsn(100) }, {}].map((own) =>
+      pledgedStandby(155, { replayedLsn: lsn(100), ...own }),
+    );
+    expect(refetched.map((m3) => succession({ ...standbys, m3 }, doubting).kind)).toEqual([
+      "damaged",
+      "checking",
+    ]);
     expect(succession({ ...standbys, m1: pledgedStandby(180) }, doubting)).toMatchObject({
       memberId: id("m1"),
     });
