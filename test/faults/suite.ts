@@ -13,7 +13,6 @@ import type { Fault, Injected, Scene, Setup } from "./fault.ts";
 import type { FaultCluster } from "./fault-cluster.ts";
 import { findUntoldLoss } from "./history-judge.ts";
 import { type Acknowledgement, longestSilenceMs } from "./judge.ts";
-import { TIMELINE } from "./recorder.ts";
 import { checkSet, describeFindings } from "./set-checker.ts";
 import { nameOf } from "./set-readers.ts";
 import { bringUp } from "./setups.ts";
@@ -154,7 +153,8 @@ async function suffer(fault: Fault, cluster: FaultCluster, circumstances: Circum
   const counts = { acknowledged: recorder.acknowledged.length, unknown: recorder.unknownCount };
   const lastFailover = (await cluster.failovers()).at(-1)?.number ?? 0;
   cluster.setReaders.beginSet();
-  const timeline = Number(await cluster.sql(primary, `select ${TIMELINE}`));
+  // The load may hold a lock that keeps a new session out, so the server is not asked.
+  const timeline = defined(reign.timeline, "the primary has a timeline");
   const broken: string[] = [];
   const scene: Scene = { cluster, primary, leader, standbys, random, freezeMs, rollingMs };
 
