@@ -47,6 +47,8 @@ export function isPrimaryReady(view: MemberView, reign: Reign): boolean {
   if (view.state.following != null) return seenSource(view)?.hasCheckpointed === true;
   const primary = view.primary?.status.postgres;
   if (primary?.kind !== "primary" || reign.lineage === null) return false;
+  // Each attempt begins a new segment there, and fails until a checkpoint succeeds.
+  if (view.primary?.status.reason === "wal-vanished") return false;
   const isOfThisReign = view.primary?.status.promises.walEpoch === reign.epoch;
   const hasCheckpointed = primary.checkpointTimeline === reign.lineage.timeline;
   return isOfThisReign && primary.isProvisioned && hasCheckpointed;

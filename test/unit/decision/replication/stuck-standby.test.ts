@@ -111,6 +111,11 @@ describe("a standby that has confirmed WAL which it cannot replay", () => {
     expect(say(damaged("m2", 3_000))).toBe("clone");
   });
 
+  test("is not cloned before the primary is repaired", () => {
+    const m1 = { ...SERVING, more: { reason: "wal-vanished" } };
+    expect(say(damaged("m2", 3_000, { m1 }))).toBe("waiting-for-primary");
+  });
+
   test("keeps its data while its replay is paused", () => {
     const postgres = standby({ ...DAMAGED, isPaused: true });
     expect(say({ ...damaged("m2", 3_000), postgres })).toBe("wal-damaged");
