@@ -51,7 +51,7 @@ IMAGE ?= guacamole:$(VERSION)
 IMAGE_CONTEXT := dist
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-long test-release test-some simulate simulate-long faults soak record record-pages picture bench bench-failover bench-api build build-arm64 prepare package image clean distclean
+.PHONY: help setup demo check static format test test-long test-table test-release test-some simulate simulate-long faults soak record record-pages picture bench bench-failover bench-api build build-arm64 prepare package image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -102,9 +102,13 @@ test: static build ## Run the main test suite, which includes real PostgreSQL (a
 	@# No shell in between: make waits until the runner has counted what a signal cut short.
 	@exec $(RUN_TESTS) $(RUNNER_ARGS) test
 
-test-long: build ## Run the long tests (about four hours on two cores), or one part of them: PART=faults (PART=--help lists them)
+test-long: build ## Run the long tests (about four hours on two cores), without the files that have passed on this source: PART=faults (PART=--help lists them), SHARD=2/8
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
-	@$(RUN_TESTS) $(or $(PART),long)
+	@exec $(RUN_TESTS) --remember $(addprefix --shard ,$(SHARD)) $(RUNNER_ARGS) $(or $(PART),long)
+
+test-table: setup ## Show which files of the long tests have passed, have failed or have not run on this source
+	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
+	@$(RUN_TESTS) --remember --table $(addprefix --shard ,$(SHARD)) $(RUNNER_ARGS) $(or $(PART),long)
 
 test-release: build ## Run three members of the Helm chart under a real kubelet in QEMU; it has never passed in full (root; about an hour)
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null

@@ -13,6 +13,8 @@ export interface TestRun {
   /** Only tests whose names match it. */
   readonly only?: string;
   readonly environment?: Readonly<Record<string, string>>;
+  /** The file stands for a part of its folder, and may have no test for the majors of this run. */
+  readonly mayBeEmpty?: true;
 }
 
 /** What runs beside each other; in each lane one run comes after the other. */
@@ -408,6 +410,20 @@ export function runsOf(path: string): readonly TestRun[] {
   const folder = `${path.replace(/^\.\/|\/$/g, "")}/`;
   const inside = listFiles().filter((file) => file.path.startsWith(folder) && file.path.endsWith(".test.ts"));
   return needsDebian({ path }) && inside.length > 0 ? paths(...inside.map((file) => file.path)) : [{ path }];
+}
+
+/** The same lanes with a run for each file, so that each file has a result of its own. */
+export function fileByFile(lanes: Lanes): Lanes {
+  const files = listFiles().filter(({ path }) => path.endsWith(".test.ts"));
+  return lanes.map((lane) =>
+    lane.flatMap((run): readonly TestRun[] =>
+      run.path.endsWith(".test.ts")
+        ? [run]
+        : files
+            .filter(({ path }) => path.startsWith(`${run.path}/`))
+            .map(({ path }) => ({ ...run, path, mayBeEmpty: true })),
+    ),
+  );
 }
 
 /** The runs of each lane, and after them the last ones that another lane has not begun: on every machine all end together. */

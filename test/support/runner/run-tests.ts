@@ -7,7 +7,7 @@
  */
 
 import { existsSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
 import { fetchSeaweedFs } from "../backup/s3-store.ts";
@@ -23,8 +23,10 @@ import { allMajors } from "../postgres/postgres-majors.ts";
 import { fetchPatroni } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
 import { findEnclosure } from "./enclosure.ts";
+import { LongRun, parseShard } from "./long-run.ts";
 import { openClone, ownClone } from "./open-clone.ts";
 import {
+  fileByFile,
   type Lanes,
   LONG_PARTS,
   lanesOf,
@@ -38,24 +40,35 @@ import {
   partOfCommit,
   runsOf,
   startsServers,
+  type TestRun,
 } from "./parts.ts";
+import { Results } from "./results.ts";
 import { Tally } from "./tally.ts";
-import { closingLine, isSuccess } from "./test-report.ts";
+import { add, closingLine, isSuccess } from "./test-report.ts";
+import { TestedContent } from "./tested-content.ts";
 
 const USAGE = `usage: bun test/support/runner/run-tests.ts [OPTION…] NAME|PATH…
 
 NAME is check, test, before-release, long (all that these leave out), or a part of it: ${Object.keys(LONG_PARTS).join(", ")}.
 
+  --remember              of long parts: keep each file's result, run only files that have none or have failed, and print a table
+  --shard N/OF            with --remember: only this machine's share of the files, such as 2/8
+  --table                 with --remember: run nothing
   --then-part-of COMMIT   one of these parts afterwards, chosen by the commit's hash
   --complete              the machine should have all that tests need: a skipped test fails, and so does a missing PostgreSQL
   --closing-line-to FILE  the last line goes there instead
 `;
 const OPTIONS = {
+  remember: { type: "boolean", default: false },
+  shard: { type: "string" },
+  table: { type: "boolean", default: false },
   "then-part-of": { type: "string" },
   complete: { type: "boolean", default: false },
   "closing-line-to": { type: "string" },
   help: { type: "boolean" },
 } as const;
+
+const RESULTS = join(ROOT, ".tools/results");
 
 const write = (text: string): void => void process.stdout.write(text);
 const say = (text: string): void => write(`tests: ${text}\n`);
@@ -91,6 +104,30 @@ function chosen(names: readonly string[]): readonly Lanes[] {
   });
 }
 
+/** @throws {Error} if a name is no long part. */
+function longRunOf(names: readonly string[], shard: string, maySkip: boolean): LongRun {
+  const parts = new Map(
+    names
+      .flatMap((name) => (name === "long" ? Object.keys(LONG_PARTS) : [name]))
+      .map((name) => {
+        if (!Object.hasOwn(LONG_PARTS, name)) throw new Error(`'${name}' is no long part\n\n${USAGE}`);
+        return [name, fileByFile(LONG_PARTS[name] ?? [])];
+      }),
+  );
+  // Tests loop over the majors that are there. And a binary that was not built from this clone is another product.
+  const majors = allMajors().map(({ major }) => major);
+  const { TESTED_BINARY: binary, ...environment } = process.env;
+  const other = binary === undefined || resolve(binary) === join(ROOT, "dist/guacamole") ? null : binary;
+  const readKeys = () => {
+    const content = new TestedContent();
+    return (run: TestRun) => {
+      const hash = content.hashOf(run.path, { ...environment, ...run.environment });
+      return Bun.SHA256.hash(JSON.stringify([run, hash, majors, other]), "hex").slice(0, 32);
+    };
+  };
+  return new LongRun({ parts, shard: parseShard(shard), results: new Results(RESULTS), readKeys, maySkip });
+}
+
 async function main(args: string[]): Promise<number> {
   const { values, positionals } = parseArgs({ args, allowPositionals: true, options: OPTIONS });
   if (values.help || positionals.length === 0) {
@@ -99,7 +136,11 @@ async function main(args: string[]): Promise<number> {
   }
   const { complete, "then-part-of": commit, "closing-line-to": closingFile } = values;
   const rest = commit === undefined ? [] : [partOfCommit(commit, complete || whyNoDebian() === null)];
-  const all = chosen([...positionals, ...rest]);
+  if (!values.remember && (values.table || values.shard !== undefined))
+    throw new Error("--shard and --table need --remember");
+  const names = [...positionals, ...rest];
+  const long = values.remember ? longRunOf(names, values.shard ?? "1/1", !complete) : null;
+  const all = values.table ? [] : (long?.remaining ?? chosen(names));
   for (const part of rest) say(`of the rest, '${part}' follows, by this commit's hash`);
 
   const interrupted = new AbortController();
@@ -130,12 +171,16 @@ async function main(args: string[]): Promise<number> {
     stop: interrupted.signal,
     maySkip: !complete,
     write,
+    onEnded: (run, ended) => long?.note(run, ended, Date.now()),
   });
+  // Tests that loop over the majors are not even skipped where one is missing.
+  const lack = complete ? whyNotAllMajors(allMajors()) : null;
+  if (lack !== null) tally.fail(lack);
+  const before = tally.counts;
   try {
-    // Tests that loop over the majors are not even skipped where one is missing.
-    const lack = complete ? whyNotAllMajors(allMajors()) : null;
-    if (lack !== null) tally.fail(lack);
     for (const lanes of all) {
+      // The table counts what was not begun.
+      if (long !== null && interrupted.signal.aborted) break;
       if (lanes.flat().some(needsDebian) && !interrupted.signal.aborted) prepareDebian();
       await tally.run(lanes);
     }
@@ -143,10 +188,12 @@ async function main(args: string[]): Promise<number> {
     clone.remove();
   }
   tally.tellFirstFailure();
-  const line = `${closingLine(tally.counts)}\n`;
+  if (long !== null) write(`\n${long.table}\n`);
+  const counts = long === null ? tally.counts : add(before, long.counts);
+  const line = `${closingLine(counts)}\n`;
   if (closingFile === undefined) write(line);
   else writeFileSync(closingFile, line);
-  return isSuccess(tally.counts) ? 0 : 1;
+  return isSuccess(counts) ? 0 : 1;
 }
 
 if (import.meta.main) {

@@ -5,9 +5,17 @@ import type { Clone } from "./open-clone.ts";
 import { type Lanes, shareOut, type TestRun } from "./parts.ts";
 import { add, type Counts, closingLine, NOTHING } from "./test-report.ts";
 
+/** How a run has ended. */
+export interface Ended {
+  readonly counts: Counts;
+  readonly seconds: number;
+  readonly isInterrupted: boolean;
+}
+
 export interface TallySettings extends Omit<Surroundings, "clone" | "hear"> {
   readonly cloneOf: (run: TestRun) => Clone;
   readonly write: (text: string) => void;
+  readonly onEnded?: (run: TestRun, ended: Ended) => void;
 }
 
 export class Tally {
@@ -46,7 +54,7 @@ export class Tally {
   }
 
   async #runOne(run: TestRun, isShown: boolean): Promise<void> {
-    const { cloneOf, write, ...surroundings } = this.#settings;
+    const { cloneOf, write, onEnded, ...surroundings } = this.#settings;
     const hear = (text: string): void => (isShown ? write(text) : undefined);
     const beganMs = performance.now();
     const outcome = await runBunTest(run, { ...surroundings, clone: cloneOf(run), hear });
@@ -55,6 +63,7 @@ export class Tally {
     this.#stories.push(...stories);
     if (counts.failed > 0) write(`\n${isShown ? "" : output}\n${stories.join("\n")}\n`);
     const seconds = Math.round((performance.now() - beganMs) / 1_000);
+    onEnded?.(run, { counts, seconds, isInterrupted: surroundings.stop.aborted });
     write(`tests: ${run.path}: ${closingLine(counts)} (${seconds} s, ${cpuSeconds} s of processor time)\n`);
   }
 }

@@ -69,7 +69,14 @@ export function judgeRun(run: TestRun, seen: Seen, maySkip: boolean): Verdict {
   const missed = maySkip ? [] : skipped.filter(({ title }) => !BEYOND_INSTALLING.test(title));
   const counts =
     reported === null ? countOutput(output) : { ...reported, skipped: skipped.length - missed.length };
-  const flaw = flawOf(seen, reported === null ? null : { ...reported, skipped: skipped.length }, run.only);
+  const isEmpty =
+    run.mayBeEmpty === true &&
+    seen.ending.kind === "exited" &&
+    seen.ending.with === 0 &&
+    /^Ran 0 tests /m.test(output);
+  const flaw = isEmpty
+    ? null
+    : flawOf(seen, reported === null ? null : { ...reported, skipped: skipped.length }, run.only);
   const more = [
     ...(flaw === null ? [] : [storyOutsideTests(`${run.path}: ${flaw}`, output)]),
     ...missed.map(

@@ -1,0 +1,149 @@
+/** The long tests remember their results, with the content that was tested. */
+
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { LongRun, type LongRunSettings, parseShard } from "../../support/runner/long-run.ts";
+import type { TestRun } from "../../support/runner/parts.ts";
+import { Results } from "../../support/runner/results.ts";
+import { TestedContent } from "../../support/runner/tested-content.ts";
+import { listFiles } from "../../support/source-tree.ts";
+
+const FILES: Readonly<Record<string, string>> = {
+  "src/main.ts": "",
+  "docs/page.md": "",
+  "docs/other.md": "",
+  "test/support/hosts.ts": 'const program = join(import.meta.dir, "program.ts"); const word = "test";',
+  "test/support/program.ts": 'process.env["SWITCHOVERS"];',
+  "test/fixtures/release-1/log": "",
+  "test/a.test.ts": 'import "./support/hosts.ts";',
+  "test/b.test.ts": 'new Page("docs/page.md");',
+  "test/c.test.ts": ["read(`test/fixtures/release-", "{version}`);"].join("$"),
+};
+const RUNS: readonly TestRun[] = ["a", "b", "c"].map((name) => ({ path: `test/${name}.test.ts` }));
+const [A, B, C] = RUNS as [TestRun, TestRun, TestRun];
+
+let root = "";
+let nowMs = 0;
+
+function write(path: string, text: string): void {
+  mkdirSync(dirname(join(root, path)), { recursive: true });
+  writeFileSync(join(root, path), text);
+}
+
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), "guacamole-long-"));
+  for (const [path, text] of Object.entries(FILES)) write(path, text);
+});
+afterEach(() => rmSync(root, { recursive: true }));
+
+function begin(settings: Partial<LongRunSettings> = {}, environment = {}): LongRun {
+  const readKeys = () => {
+    const content = new TestedContent(
+      Object.keys(FILES).map((path) => ({ path, absolutePath: join(root, path) })),
+    );
+    return (run: TestRun) => content.hashOf(run.path, environment);
+  };
+  const parts = new Map([
+    ["one", [[A], [B]]],
+    ["two", [[C]]],
+  ]);
+  const results = new Results(join(root, "results"));
+  return new LongRun({ parts, shard: parseShard("1/1"), results, readKeys, maySkip: true, ...settings });
+}
+
+function end(long: LongRun, run: TestRun, { failed = 0, skipped = 0, isInterrupted = false } = {}): void {
+  nowMs += 1;
+  long.note(run, { counts: { passed: 2, failed, skipped }, seconds: 60, isInterrupted }, nowMs);
+}
+
+function passAll(long = begin()): void {
+  for (const run of long.remaining.flat(2)) end(long, run);
+}
+
+test("a run goes on with the files that have no result, and then with those that have failed", () => {
+  const first = begin();
+  end(first, A, { failed: 1 });
+  end(first, B);
+  end(first, C, { failed: 1, isInterrupted: true });
+  expect(begin().remaining.flat(2)).toEqual([C, A]);
+  expect(begin().counts).toEqual({ passed: 4, failed: 2, skipped: 0 });
+});
+
+test("a pass on the second try is flaky, and no third try mends that", () => {
+  end(begin(), A, { failed: 1 });
+  passAll();
+  const long = begin();
+  expect([long.remaining, long.counts.failed]).toEqual([[], 1]);
+  expect(long.table.split("\n").map((line) => line.split(/ {2,}/))).toEqual([
+    ["files of", "passed", "flaky", "failed", "not run", "minutes"],
+    ["one", "1", "1", "0", "0", "2.0"],
+    ["two", "1", "0", "0", "0", "1.0"],
+    ["all", "2", "1", "0", "0", "3.0"],
+    ["flaky: test/a.test.ts (one)"],
+    [""],
+  ]);
+});
+
+describe("a change voids what it touches", () => {
+  test.each([
+    ["src/main.ts", [A, B, C]],
+    ["test/b.test.ts", [B]],
+    ["test/support/hosts.ts", [A]],
+    ["test/support/program.ts", [A]],
+    ["docs/page.md", [B]],
+    ["test/fixtures/release-1/log", [C]],
+    ["docs/other.md", []],
+  ])("%s", (path, voided) => {
+    passAll();
+    write(path, `${FILES[path]}\n`);
+    expect(begin().remaining.flat(2)).toEqual(voided);
+  });
+
+  test("a variable that a test reads", () => {
+    passAll();
+    expect(begin({}, { SWITCHOVERS: "1", HOME: "/elsewhere" }).remaining.flat(2)).toEqual([A]);
+  });
+
+  test("also while the file runs", () => {
+    const long = begin();
+    write("docs/page.md", "edited");
+    end(long, B);
+    write("docs/page.md", "");
+    expect(begin().remaining.flat(2)).toContain(B);
+  });
+});
+
+test("a result with skipped tests does not count on a machine that should skip none", () => {
+  end(begin(), A, { skipped: 1 });
+  expect(begin().remaining.flat(2)).not.toContain(A);
+  expect(begin({ maySkip: false }).remaining.flat(2)).toContain(A);
+});
+
+test("shards have each file once, and their results can be copied together", () => {
+  const ran = ["1/2", "2/2"].flatMap((shard, at) => {
+    const long = begin({ shard: parseShard(shard), results: new Results(join(root, `machine-${at}`)) });
+    const runs = long.remaining.flat(2);
+    passAll(long);
+    cpSync(join(root, `machine-${at}`), join(root, "results"), { recursive: true });
+    return runs;
+  });
+  expect(ran).toEqual([A, C, B]);
+  expect(begin().counts).toEqual({ passed: 6, failed: 0, skipped: 0 });
+  for (const text of ["0/2", "3/2", "2", "a/b"]) expect(() => parseShard(text)).toThrow(text);
+});
+
+test("in this repository each fixture and each helper belongs to some file's content", () => {
+  const content = new TestedContent();
+  const paths = listFiles().map(({ path }) => path);
+  const used = new Set(
+    paths.filter((path) => path.endsWith(".test.ts")).flatMap((path) => content.usedBy(path)),
+  );
+  const helpers = paths.filter((path) =>
+    /^test\/(?:fixtures|e2e|postgres|soak|faults|manual|packages)\//.test(path),
+  );
+  expect(helpers.filter((path) => !used.has(path))).toEqual([]);
+  expect(content.usedBy("test/manual/quick-start.test.ts")).toContain("docs/guide/quick-start.md");
+  expect(content.usedBy("test/e2e/failover/failover.test.ts")).not.toContain("docs/guide/quick-start.md");
+});
