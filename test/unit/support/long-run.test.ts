@@ -140,10 +140,10 @@ test("in this repository each fixture and each helper belongs to some file's con
   const used = new Set(
     paths.filter((path) => path.endsWith(".test.ts")).flatMap((path) => content.usedBy(path)),
   );
-  const helpers = paths.filter((path) =>
+  const supporting = paths.filter((path) =>
     /^test\/(?:fixtures|e2e|postgres|soak|faults|manual|packages)\//.test(path),
   );
-  expect(helpers.filter((path) => !used.has(path))).toEqual([]);
+  expect(supporting.filter((path) => !used.has(path))).toEqual([]);
   expect(content.usedBy("test/manual/quick-start.test.ts")).toContain("docs/guide/quick-start.md");
   expect(content.usedBy("test/e2e/failover/failover.test.ts")).not.toContain("docs/guide/quick-start.md");
 });
