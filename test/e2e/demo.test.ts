@@ -1,6 +1,6 @@
 /** `guacamole demo`, as somebody runs it who keeps everything to himself: directories of mode 0700, `umask 077`. */
 
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { expect, test } from "bun:test";
 import {
   chmodSync,
   cpSync,
@@ -15,38 +15,12 @@ import {
 } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { newestPostgres } from "../support/cluster-life.ts";
-import { pgBouncerProgram, whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
-import { bareEnvironment, type Run, testedBinary } from "../support/tested-binary.ts";
+import { useDemoHome } from "../support/demo-home.ts";
+import { bareEnvironment } from "../support/tested-binary.ts";
 
 const EXIT_USAGE = 2;
 const EXIT_FAILED = 5;
-const noPgBouncer = whyNoPgBouncer();
-
-let home: string;
-let binary: string;
-
-beforeAll(() => {
-  home = mkdtempSync("/tmp/gcm it's ü ");
-  binary = join(home, "guacamole");
-  cpSync(testedBinary(), binary);
-  chmodSync(binary, 0o700);
-  mkdirSync(join(home, "tmp"));
-  mkdirSync(join(home, "cwd"));
-});
-
-afterAll(() => rmSync(home, { recursive: true }));
-
-async function demo(environment: Readonly<Record<string, string>>, ...args: readonly string[]): Promise<Run> {
-  const child = Bun.spawn(["sh", "-c", 'umask 077; exec "$@"', "sh", binary, "demo", ...args], {
-    cwd: join(home, "cwd"),
-    env: { ...bareEnvironment(), HOME: join(home, "missing"), TMPDIR: join(home, "tmp"), ...environment },
-    stdin: "ignore",
-    stdout: "pipe",
-    stderr: "pipe",
-  });
-  const [stdout, stderr] = await Promise.all([child.stdout.text(), child.stderr.text()]);
-  return { exitCode: await child.exited, stdout, stderr };
-}
+const { home, demo } = useDemoHome();
 
 /** It hides the one that the machine may have. */
 function withOldPgBouncer(): Readonly<Record<string, string>> {
@@ -75,47 +49,6 @@ test("the demo loses nothing and leaves nothing, started from a directory that P
   expect(existsSync(join(home, "missing"))).toBe(false);
   expect(["tmp", "cwd"].flatMap((each) => readdirSync(join(home, each)))).toEqual([]);
 });
-
-test.skipIf(noPgBouncer !== null)(
-  `with PgBouncer no client notices a switchover, and --keep leaves a pooler to connect to${noPgBouncer === null ? "" : ` (${noPgBouncer})`}`,
-  async () => {
-    const { binDirectory } = newestPostgres();
-    cpSync(dirname(pgBouncerProgram()), join(home, "pgbouncer"), { recursive: true });
-    const options = [
-      "--keep",
-      "--seconds=1",
-      "--pgbouncer=../pgbouncer/pgbouncer",
-      "--bin-dir",
-      binDirectory,
-    ];
-    const { exitCode, stdout, stderr } = await demo({}, ...options);
-    const printed = (name: string) => new RegExp(`^ {2}${name} +(.+)$`, "m").exec(stdout)?.[1] ?? "";
-    try {
-      expect(stderr).toBe("");
-      expect(stdout).toMatch(
-        /^demo: failovers=2 .* lost=0 rejoined=2 switchover_errors=0 switchover_wait_ms=\d+$/m,
-      );
-      expect(exitCode).toBe(0);
-      const psql = [join(binDirectory, "psql"), "-XAtc", "SELECT pg_is_in_recovery()", printed("pooler")];
-      const asked = Bun.spawnSync(psql, { env: bareEnvironment() });
-      expect(`${asked.stdout}${asked.stderr}`).toBe("f\n");
-      const another = Bun.spawnSync(["sh", "-c", printed("new link")], { env: bareEnvironment() });
-      for (const line of [printed("console"), another.stdout.toString()]) {
-        const [, page, code] = /^(\S+)#code=(\S+)/.exec(line) ?? [];
-        const signedIn = await fetch(new URL("/v1/console/links/redeem", page), {
-          method: "POST",
-          headers: { "content-type": "application/json" },
-          body: JSON.stringify({ code }),
-          tls: { ca: await Bun.file(printed("CA")).text() },
-        });
-        expect(await signedIn.json()).toMatchObject({ scope: "operator" });
-      }
-    } finally {
-      Bun.spawnSync(["sh", "-c", printed("stop it")]);
-    }
-    expect(Bun.spawnSync([join(binDirectory, "pg_isready"), "-d", printed("pooler")]).success).toBe(false);
-  },
-);
 
 test("the demo refuses a PgBouncer that is named and will not do", async () => {
   const options = ["--pgbouncer", "pgbouncer", "--bin-dir", newestPostgres().binDirectory];

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { ClusterLife, makeCluster, newestPostgres } from "../support/cluster-life.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
-import { RELEASES, whyNoHistory } from "../support/releases/releases.ts";
+import { chosenReleases, RELEASES, whyNoHistory } from "../support/releases/releases.ts";
 import { apiSurface, commandSurface } from "../support/releases/surface.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
@@ -24,7 +24,7 @@ async function surfaceOf(binary: string, wanted?: readonly string[]): Promise<Re
 
 const noHistory = RELEASES.map(whyNoHistory).find((why) => why !== null) ?? null;
 
-test.skipIf(noHistory !== null).each([...RELEASES])(
+test.skipIf(noHistory !== null).each(chosenReleases(RELEASES))(
   `commands, options, routes, fields, values and metrics of release $version still exist${noHistory === null ? "" : ` (${noHistory})`}`,
   async (release) => {
     const promised = [...(await surfaceOf(releasedBinary(release)))];

@@ -2,6 +2,7 @@
 
 import { test } from "bun:test";
 import { NamespaceNetwork } from "../support/hosts/network-namespaces.ts";
+import { shareOf } from "../support/share.ts";
 import { expectToBear } from "./expect-to-bear.ts";
 import { SILENCE_FAULTS } from "./silence-faults.ts";
 
@@ -10,8 +11,10 @@ const refusal = NamespaceNetwork.refusal();
 test
   .skipIf(refusal !== null)
   .each(
-    ["quorum", "async"].flatMap((mode) =>
-      ["for 5 s", "starved", "beyond the patience"].map((time) => `${time} (patient, ${mode})`),
+    shareOf(
+      ["quorum", "async"].flatMap((mode) =>
+        ["for 5 s", "starved", "beyond the patience"].map((time) => `${time} (patient, ${mode})`),
+      ),
     ),
   )(`each sort of silence %s${refusal === null ? "" : ` (${refusal})`}`, async (ending) => {
   await expectToBear(SILENCE_FAULTS.filter(({ name }) => name.endsWith(ending)));

@@ -2,106 +2,29 @@
  * What holds for every kind of job in `supervisor/job-kinds.ts`. A new kind joins by its entry in `job-cases.ts`. The records of earlier
  * releases are in `released-supervisor.test.ts`.
  */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
-import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { defined } from "../../src/base/assert.ts";
+
+import { beforeAll, describe, expect, test } from "bun:test";
 import { JOBS, type JobKind, type JobRules } from "../../src/supervisor/job-kinds.ts";
 import { untoldJob } from "../../src/supervisor/process/successor.ts";
-import { fillDisk, freeDisk, mountRefusal } from "../support/hosts/small-disk.ts";
-import { WAIT_MS_MAX } from "../support/limits.ts";
-import { HangingPrograms } from "../support/postgres/hanging-programs.ts";
-import {
-  cloneRequest,
-  JOB_CASES,
-  type JobCase,
-  type JobScene,
-  untilIdle,
-  walDirectoryOf,
-} from "../support/postgres/job-cases.ts";
+import { JOB_CASES, untilIdle } from "../support/postgres/job-cases.ts";
 import { stderrLog } from "../support/postgres/postgres-clock.ts";
-import { epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
-import { postgresMajors } from "../support/postgres/postgres-majors.ts";
-import { untilTrue } from "../support/until.ts";
-
-const DISK_MEGABYTES = mountRefusal() === null ? 512 : null;
-
-let programs: HangingPrograms;
-let farm: PostgresFarm;
-let primary: TestServer;
-let hostCount = 0;
-
-beforeAll(async () => {
-  programs = new HangingPrograms(defined(postgresMajors().at(-1), "there is a PostgreSQL to test with"));
-  farm = await PostgresFarm.create(programs.installation);
-  primary = await farm.addPrimary("m1");
-  primary.sql("CHECKPOINT");
-  await primary.probe.provision(WAIT_MS_MAX);
-});
-afterEach(() => programs.release());
-afterAll(async () => {
-  await farm.remove();
-  programs.remove();
-});
-
-async function hostFor({ on }: JobCase, megabytes: number | null): Promise<TestServer> {
-  hostCount += 1;
-  if (on === "primary") return megabytes === null ? primary : farm.addPrimary(`h${hostCount}`, {}, megabytes);
-  const host = await farm.add(`h${hostCount}`, megabytes);
-  if (on === "empty") return host;
-  await farm.installCertificates(host);
-  await host.ask(cloneRequest({ primary }));
-  await host.follow(primary, epoch(1));
-  const link = join(host.paths.dataDirectory, "pg_wal");
-  host.runAsOwner(["mv", link, walDirectoryOf(host)]);
-  host.runAsOwner(["ln", "-s", walDirectoryOf(host), link]);
-  return host;
-}
-
-const sceneOn = (host: TestServer): JobScene => ({
-  host,
+import type { TestServer } from "../support/postgres/postgres-farm.ts";
+import {
+  cancel,
+  DISK_MEGABYTES,
+  hold,
+  hostFor,
   primary,
   programs,
-  operationId: crypto.randomUUID(),
-});
+  reset,
+  restart,
+  sceneOn,
+  testTroubles,
+  untilEnded,
+  useJobHosts,
+} from "./job-hosts.ts";
 
-/** Resolves when the job's program hangs. Some requests are answered only at the end, or never by a supervisor that is killed. */
-async function hold(job: JobCase, scene: JobScene) {
-  const request = await job.request(scene);
-  programs.hold();
-  const answers: unknown[] = [];
-  const note = (answer: unknown) => answers.push(answer);
-  const answered = scene.host.respond(request).then(note, note);
-  await untilTrue("its program hangs", async () => {
-    expect(answers).not.toContainEqual(expect.objectContaining({ ok: false }));
-    if (programs.states.length > 0) return true;
-    if (answers.length > 0) expect((await scene.host.look()).busy).not.toBeNull();
-    return false;
-  });
-  // The program may be faster than its note. An answer comes after that.
-  await scene.host.look();
-  return { request, answered };
-}
-
-const untilEnded = () => untilTrue("its program has ended", () => !programs.states.includes("hangs"));
-
-async function restart(host: TestServer, signal: "SIGKILL" | "SIGTERM"): Promise<void> {
-  await host.endSupervisor(signal);
-  await host.supervise();
-}
-
-async function cancel({ cancellation }: JobCase, { host, operationId }: JobScene): Promise<void> {
-  if (cancellation === null) await restart(host, "SIGTERM");
-  else await host.ask(cancellation ?? { kind: "cancel-work", operationId });
-  await untilEnded();
-}
-
-/** `busy` does not show a cancelled run that still cleans up, so the next supervisor does the rest. */
-async function reset(host: TestServer): Promise<void> {
-  programs.release();
-  await restart(host, "SIGTERM");
-  await untilIdle(host);
-}
+useJobHosts();
 
 describe.each(Object.keys(JOBS) as JobKind[])("the job '%s'", (kind) => {
   const job = JOB_CASES[kind];
@@ -148,45 +71,8 @@ describe.each(Object.keys(JOBS) as JobKind[])("the job '%s'", (kind) => {
     await untilIdle(host);
   });
 
-  test.skipIf(DISK_MEGABYTES === null)("ends on a full disk, and runs again afterwards", async () => {
-    const disk = { dataDirectory: dirname(host.paths.dataDirectory) };
-    for (const isFull of [true, false]) {
-      const scene = sceneOn(host);
-      const { answered } = await hold(job, scene);
-      if (isFull) fillDisk(disk);
-      await cancel(job, scene);
-      await answered;
-      await untilIdle(host);
-      freeDisk(disk);
-      await reset(host);
-    }
-  });
-
-  if (rules.record !== undefined)
-    test("is finished by the next supervisor, after whichever record the last one was killed", async () => {
-      const finish = defined(job.finish, "a job with a record says how it is finished");
-      for (let saves = 1; ; saves += 1) {
-        const scene = sceneOn(await hostFor(job, null));
-        const file = join(dirname(scene.host.paths.dataDirectory), "saves-left");
-        writeFileSync(file, `${saves}`);
-        chmodSync(file, 0o666);
-        const [first] = await Promise.allSettled([finish(scene)]);
-        const wasKilled = readFileSync(file, "utf8") === "0";
-        rmSync(file);
-        if (!wasKilled) {
-          expect({ first, wasEverKilled: saves > 1 }).toMatchObject({
-            first: { status: "fulfilled" },
-            wasEverKilled: true,
-          });
-          return;
-        }
-        await scene.host.superviseAfterCrash();
-        await untilIdle(scene.host);
-        await finish(scene);
-        const home = readdirSync(dirname(scene.host.paths.dataDirectory));
-        expect(home.filter((name) => /\.(?:clone-tmp|restored|upgrade)$/.test(name))).toEqual([]);
-      }
-    });
+  // All kinds bear these in the same way. The others are in `host-job-troubles.test.ts`.
+  if (kind === "backup") testTroubles(kind, () => host);
 });
 
 test("a rehearsal gives way to a restore, and neither it nor a removal of backups begins meanwhile", async () => {

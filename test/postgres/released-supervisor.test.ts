@@ -18,7 +18,7 @@ import { meaningOf, type Scene } from "../support/released-supervisor/scenes.ts"
 import { IS_RECORDING, RECORDED_RELEASES } from "../support/releases/fixtures.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
 import { loadRelease } from "../support/releases/released-source.ts";
-import type { Release } from "../support/releases/releases.ts";
+import { chosenReleases, type Release } from "../support/releases/releases.ts";
 import { testedBinary } from "../support/tested-binary.ts";
 
 const refusal =
@@ -84,7 +84,7 @@ function fieldsIn({ exchanges, events, scenes }: Recording): ReadonlySet<string>
   return new Set([...ofAnswers, ...ofEvents, ...ofRecords].filter((field) => !FLEETING.test(field)));
 }
 
-describe.skipIf(refusal !== null).each([...RECORDED_RELEASES])(
+describe.skipIf(refusal !== null).each(chosenReleases(RECORDED_RELEASES))(
   `after release $version${refusal === null ? "" : ` (${refusal})`}`,
   (release) => {
     if (IS_RECORDING) beforeAll(() => record(release));

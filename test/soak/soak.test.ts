@@ -1,9 +1,11 @@
 /** The scripts in `scripts/` pass: each action once, and what the soak has found. */
+
 import { describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { PGBACKREST } from "../support/backup/backup-tools.ts";
 import { whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
+import { shareOf } from "../support/share.ts";
 import { failureOf } from "./failure-of.ts";
 import { whyNoSoak } from "./world.ts";
 
@@ -11,7 +13,7 @@ const refusal = whyNoSoak();
 const SCRIPTS = join(import.meta.dir, "scripts");
 
 describe.skipIf(refusal !== null)(`the soak${refusal === null ? "" : ` (${refusal})`}`, () => {
-  for (const name of readdirSync(SCRIPTS).toSorted()) {
+  for (const name of shareOf(readdirSync(SCRIPTS).toSorted())) {
     const script = readFileSync(join(SCRIPTS, name), "utf8");
     const lack =
       (script.includes("archive=pgbackrest") ? PGBACKREST.refusal : null) ??

@@ -4,16 +4,15 @@ import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import {
-  allBut,
   BEFORE_RELEASE,
   CHECK,
+  filesOf,
   type Lanes,
   LONG_PARTS,
   partOfCommit,
   runsOf,
   shareOut,
   TEST,
-  type TestRun,
 } from "../support/runner/parts.ts";
 import { ROOT, readTypeScript } from "../support/source-tree.ts";
 
@@ -24,32 +23,11 @@ const files = readTypeScript("test")
 const pathsOf = (lanes: Lanes): readonly string[] => lanes.flat().map(({ path }) => path);
 const everything = [TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flatMap(pathsOf);
 
-function isIn(file: string, paths: readonly string[]): boolean {
-  return paths.some((path) => file === path || file.startsWith(`${path}/`));
-}
-
-/** Whether these runs leave out no test of the file: one has no pattern, or one has all that another leaves. */
-function isWhole(file: string, runs: readonly TestRun[]): boolean {
-  const patterns = runs.filter(({ path }) => isIn(file, [path])).map(({ only }) => only);
-  return patterns.some((only) => only === undefined || patterns.includes(allBut(only)));
-}
-
 describe("the parts of the tests", () => {
   test("contain each file", () => {
     expect(files.length).toBeGreaterThan(100);
-    expect(files.filter((file) => !isIn(file, everything))).toEqual([]);
-    expect(isIn("test/unit/rafts/x.test.ts", everything)).toBe(false);
-  });
-
-  test("leave out no test by a pattern", () => {
-    const runs = [TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flat(2);
-    expect(files.filter((file) => !isWhole(file, runs))).toEqual([]);
-    const some = (...patterns: readonly string[]) => patterns.map((only) => ({ path: "a", only }));
-    expect(isWhole("a/b.test.ts", some("one|two", allBut("one|two")))).toBe(true);
-    expect(isWhole("a/b.test.ts", some("one", allBut("one|two")))).toBe(false);
-    expect(["x one", "x two", "x three"].filter((name) => RegExp(allBut("one|two")).test(name))).toEqual([
-      "x three",
-    ]);
+    const run = new Set([TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flat(2).flatMap(filesOf));
+    expect(files.filter((file) => !run.has(file))).toEqual([]);
   });
 
   test("name only existing files", () => {

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
-import { OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { BACKUP_TOOLS, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { flipBit } from "../../support/backup/rehearsed-server.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 
@@ -16,7 +16,7 @@ async function refusal(life: ClusterLife): Promise<string> {
 const newest = async (life: ClusterLife) =>
   (JSON.parse(await life.command("backup", "list", "-o", "json")) as BackupsDocument).backups.at(-1);
 
-for (const tool of [OWN_BACKUPS, PGBACKREST])
+for (const tool of BACKUP_TOOLS)
   describeLife(
     `damage to ${tool.name}`,
     tool.makeCluster,

@@ -4,7 +4,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import type { ExpiryDocument } from "../../../src/api/backup/expiry-routes.ts";
-import { OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { BACKUP_TOOLS, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { flipBit } from "../../support/backup/rehearsed-server.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 
@@ -16,7 +16,7 @@ async function plan(life: ClusterLife): Promise<ExpiryDocument> {
   return JSON.parse(await life.command("backup", "expire", "--dry-run", "-o", "json"));
 }
 
-for (const tool of [OWN_BACKUPS, PGBACKREST]) {
+for (const tool of BACKUP_TOOLS) {
   let [good, damaged, table, between] = ["", "", "", ""];
 
   /** Of the primary, where each backup begins in a new WAL file. @returns its name. */

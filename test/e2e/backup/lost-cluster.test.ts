@@ -4,7 +4,7 @@ import { appendFileSync, existsSync, readdirSync, readFileSync, statSync } from 
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
-import { commandOf, OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { BACKUP_TOOLS, commandOf, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import {
   keyFileOf,
   ROWS,
@@ -39,7 +39,7 @@ async function setPassword(life: ClusterLife, password: string): Promise<void> {
   expect(await Bun.spawn(command, { stdin: Buffer.from(password), stderr: "ignore" }).exited).toBe(0);
 }
 
-for (const tool of [OWN_BACKUPS, PGBACKREST]) {
+for (const tool of BACKUP_TOOLS) {
   const before = { spec: "", rows: "", verifier: "", caFile: "", timeline: 0 };
   /** The tests' own command names the member's data directory, which a host's pgbackrest.conf does elsewhere. */
   const fetching = (life: ClusterLife) =>

@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { existsSync } from "node:fs";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
-import { OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { BACKUP_TOOLS } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 
 async function rehearse(life: ClusterLife, ...args: readonly string[]): Promise<OperationDocument> {
@@ -26,7 +26,7 @@ async function lastLine(life: ClusterLife, { id }: OperationDocument): Promise<s
   return `${status}: ${log.at(-1)?.message}`;
 }
 
-for (const tool of [OWN_BACKUPS, PGBACKREST])
+for (const tool of BACKUP_TOOLS)
   describeLife(
     `rehearsals with ${tool.name}`,
     tool.makeCluster,

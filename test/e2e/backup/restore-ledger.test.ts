@@ -7,7 +7,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { RestoreDocument } from "../../../src/api/backup/restore-documents.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
-import { archiveOf, commandOf, OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { archiveOf, BACKUP_TOOLS, commandOf, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
@@ -21,7 +21,7 @@ interface Moment {
   readonly rows: string;
 }
 
-for (const tool of [OWN_BACKUPS, PGBACKREST]) {
+for (const tool of BACKUP_TOOLS) {
   const random = new SeededRandom(SEED);
   const any = <T>(among: readonly T[]) => among[random.integer(0, among.length - 1)] as T;
   /** By history. */

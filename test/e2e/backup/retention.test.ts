@@ -8,9 +8,9 @@ import { positionInName } from "../../../src/base/wal-names.ts";
 import {
   archiveByCp,
   archiveOf,
+  BACKUP_TOOLS,
   makeOwned,
   OWN_BACKUPS,
-  PGBACKREST,
 } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 
@@ -44,7 +44,7 @@ async function untilOnly(life: ClusterLife, names: readonly string[]): Promise<s
   return positionInName(told.walFrom ?? "");
 }
 
-for (const tool of [OWN_BACKUPS, PGBACKREST]) {
+for (const tool of BACKUP_TOOLS) {
   const isOwn = tool === OWN_BACKUPS;
   const mountOf = ({ root }: ClusterLife["cluster"]) => join(root, "wal-dir");
   let entries = 0;

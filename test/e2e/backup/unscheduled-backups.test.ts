@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
-import { OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { BACKUP_TOOLS } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 
 async function untilBackups(life: ClusterLife, count: number): Promise<void> {
@@ -34,7 +34,7 @@ async function loseEverywhere(life: ClusterLife, file: string): Promise<void> {
   }
 }
 
-for (const tool of [OWN_BACKUPS, PGBACKREST])
+for (const tool of BACKUP_TOOLS)
   describeLife(
     `backups beside the schedule, with ${tool.name}`,
     tool.makeCluster,

@@ -4,7 +4,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
-import { archiveOf, OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { archiveOf, BACKUP_TOOLS, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 
 const DAY_MS = 8_000;
@@ -13,7 +13,7 @@ const dayOf = (instant: string) => Math.floor(Date.parse(instant) / DAY_MS);
 const json = async <T>(life: ClusterLife, ...args: string[]): Promise<T> =>
   JSON.parse(await life.command(...args, "--output", "json"));
 
-for (const tool of [OWN_BACKUPS, PGBACKREST]) {
+for (const tool of BACKUP_TOOLS) {
   const isOwn = tool === OWN_BACKUPS;
   const operations = new Map<string, OperationDocument>();
   /** Every backup that was ever listed, oldest first. */

@@ -1,63 +1,24 @@
 /** The console as a person meets it: Chromium on a real cluster, by day and in a bad night. */
+
 import { expect } from "bun:test";
-import type { Page } from "playwright-core";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
-import { listen, whyNoBrowser, withBrowser } from "../../support/browser.ts";
-import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { whyNoBrowser, withBrowser } from "../../support/browser.ts";
+import { describeLife } from "../../support/cluster-life.ts";
 import { furnish } from "../../support/console/furnish.ts";
 import { judgePage } from "../../support/console/judge-page.ts";
-import { linkOf, newTab, originOf, SCREENS, visit } from "../../support/console/open-console.ts";
+import { linkOf, newTab, originOf, visit } from "../../support/console/open-console.ts";
+import {
+  card,
+  confirm,
+  headline,
+  judgeScreens,
+  onConsole,
+  press,
+  standbyOf,
+} from "../../support/console/use-console.ts";
 
 const MARKUP = `<img src=x onerror=alert(1)><b>${"long".repeat(30)}`;
-
-/** A tab that is signed in on this member. It must complain of nothing but refusals and members that are down. */
-function onConsole(
-  life: ClusterLife,
-  member: LocalMember,
-  use: (page: Page) => Promise<void>,
-): Promise<void> {
-  return withBrowser(async (browser) => {
-    const page = await newTab(browser);
-    const complaints = listen(page, originOf(member));
-    await page.goto(await linkOf(life, member));
-    await page.locator(".screen").waitFor();
-    await use(page);
-    expect(complaints.filter((each) => !each.startsWith("Failed to load resource"))).toEqual([]);
-  });
-}
-
-const headline = (page: Page, name: string | RegExp) =>
-  page.getByRole("heading", { level: 2, name }).waitFor();
-const card = (page: Page, { name }: LocalMember) => page.locator(`[data-member="${name}"]`);
-const press = (page: Page, name: string) =>
-  page.getByRole("main").getByRole("button", { name, exact: true }).click();
-
-/** Confirms the open dialog, waits for its result, and closes it. */
-async function confirm(page: Page, result: string): Promise<void> {
-  const dialog = page.getByRole("dialog");
-  await dialog.locator("button[type=submit]").click();
-  await dialog.getByText(result).first().waitFor();
-  await dialog.getByRole("button", { name: "Close" }).click();
-}
-
-async function judgeScreens(page: Page): Promise<void> {
-  for (const screen of SCREENS) {
-    await visit(page, screen);
-    if (screen === "What if") await page.getByRole("checkbox").first().check();
-    if (screen === "What if") await page.locator("#outcome").waitFor();
-    for (const kind of [/^Failover/, /^Settings/, /^Backup/]) {
-      const entry = page.locator("summary strong").filter({ hasText: kind }).first();
-      if (await entry.isVisible()) await entry.click();
-    }
-    expect({ screen, found: await judgePage(page) }).toEqual({ screen, found: [] });
-  }
-  await visit(page, "Overview");
-}
-
-async function standbyOf(life: ClusterLife): Promise<LocalMember> {
-  return (await life.standbys())[0] as LocalMember;
-}
 
 describeLife(
   "the console in a browser",
@@ -178,40 +139,6 @@ describeLife(
       await life.expectNothingLost();
     });
 
-    part("a pending restart, maintenance and a backup are carried through", async (life) => {
-      await life.command("config", "set", "max_connections=150");
-      await life.seen("all wait for a restart", ({ members }) =>
-        members.every(({ pendingRestart }) => pendingRestart.length > 0),
-      );
-      await onConsole(life, await life.primary(), async (page) => {
-        await visit(page, "Parameters");
-        await page.getByText("150 after a restart").first().waitFor();
-        await press(page, "Restart these members");
-        await confirm(page, "The restart succeeded.");
-        for (const member of life.cluster.members)
-          expect(await life.sql(member, "show max_connections")).toBe("150");
-        await page.getByText("No restart is pending.").waitFor();
-
-        await life.untilWhole();
-        const standby = await standbyOf(life);
-        await visit(page, "Overview");
-        await press(page, `Maintenance ${standby.name}`);
-        await confirm(page, `PostgreSQL on ${standby.name} is stopped.`);
-        expect(await life.sql(standby, "select 1")).toContain("failed");
-        await press(page, `End maintenance ${standby.name}`);
-        await confirm(page, `${standby.name} runs, and follows the primary.`);
-
-        await life.sql(await life.primary(), "alter database template1 set synchronous_commit = off");
-        await page.getByText("may be lost: synchronous_commit is lowered").waitFor();
-        await life.sql(await life.primary(), "alter database template1 reset synchronous_commit");
-
-        await visit(page, "Backups");
-        await press(page, "Back up now");
-        await confirm(page, "The backup succeeded.");
-        await page.getByRole("rowheader").nth(1).waitFor();
-      });
-    });
-
     part(
       "while writes stand still it says since when, why, and what helps; text stays text",
       async (life) => {
@@ -235,40 +162,6 @@ describeLife(
         });
         await life.cluster.start(former);
         await life.untilWhole();
-      },
-    );
-
-    part(
-      "it turns grey without its member, goes on at another, and reads without a majority",
-      async (life) => {
-        const primary = await life.primary();
-        const [first, last] = (await life.standbys()) as [LocalMember, LocalMember];
-        await onConsole(life, first, async (page) => {
-          await life.cluster.killEverything(first);
-          await headline(page, `No answer from ${first.name}`);
-          expect(await page.evaluate("getComputedStyle(document.querySelector('.screen')).filter")).toBe(
-            "grayscale(1)",
-          );
-          expect(await page.getByRole("button", { name: "Switch over" }).isDisabled()).toBe(true);
-          expect(await judgePage(page)).toEqual([]);
-          const [opened] = await Promise.all([
-            page.waitForEvent("popup"),
-            press(page, `Open on ${last.name}`),
-          ]);
-          await opened.getByText(`Live, as ${last.name} sees it`).waitFor();
-          expect(opened.url()).toBe(`${originOf(last)}/console`);
-        });
-        await life.cluster.killEverything(primary);
-        await onConsole(life, last, async (page) => {
-          await headline(page, `${last.name} cannot tell whether writes are accepted`);
-          await page.getByText("so the console is read-only").waitFor();
-          expect(await page.getByRole("button", { name: "Pause failover" }).isDisabled()).toBe(true);
-          await judgeScreens(page);
-          for (const member of [primary, first]) await life.cluster.start(member);
-          await headline(page, "Writes are accepted");
-        });
-        await life.untilWhole();
-        await life.expectNothingLost();
       },
     );
   },

@@ -12,6 +12,7 @@ import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../
 import { InstalledBinary, testedRelease } from "../../support/releases/installed-binary.ts";
 import { releasedBinary } from "../../support/releases/released-binary.ts";
 import {
+  chosenReleases,
   FIRST_RELEASE,
   nameOf,
   RELEASE_0_4_0,
@@ -105,8 +106,7 @@ async function upgrade(life: ClusterLife, from: Release): Promise<LocalMember> {
   return primary;
 }
 
-describe.each([...RELEASES])("an upgrade from release $version", (release) => {
-  const noHistory = whyNoHistory(release);
+describe.each(chosenReleases(RELEASES))("an upgrade from release $version", (release) => {
   let exported = "";
 
   describeLife(
@@ -138,9 +138,12 @@ describe.each([...RELEASES])("an upgrade from release $version", (release) => {
         await life.expectNothingLost();
       });
     },
-    noHistory,
+    whyNoHistory(release),
   );
+});
 
+// The first release is the hardest case under a lease, because its supervisor cannot hand over.
+describe.each(chosenReleases(RELEASES, FIRST_RELEASE))("an upgrade from release $version", (release) => {
   describeLife(
     "with a primary under a lease",
     () => makeOldCluster(release),
@@ -174,6 +177,6 @@ describe.each([...RELEASES])("an upgrade from release $version", (release) => {
         },
       );
     },
-    noHistory,
+    whyNoHistory(release),
   );
 });

@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { readFileSync, readlinkSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { BACKUP_TOOLS } from "../../support/backup/backup-tools.ts";
 import {
   aStandby,
   baseBackupsSent,
@@ -43,7 +43,7 @@ async function expectFallback(life: ClusterLife, why: RegExp): Promise<void> {
   expect(life.countEvents(standby, "supervisor.clone.started") - clones).toBeLessThanOrEqual(2);
 }
 
-for (const tool of [OWN_BACKUPS, PGBACKREST])
+for (const tool of BACKUP_TOOLS)
   describeLife(
     `clones that cannot use ${tool.name}`,
     () => clusterWithDisks(tool),

@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { makeOwned, OWN_BACKUPS, PGBACKREST } from "../../support/backup/backup-tools.ts";
+import { BACKUP_TOOLS, makeOwned } from "../../support/backup/backup-tools.ts";
 import {
   aStandby,
   baseBackupsSent,
@@ -21,7 +21,7 @@ import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
 
 const WAL_FILES = 40;
 
-for (const tool of [OWN_BACKUPS, PGBACKREST])
+for (const tool of BACKUP_TOOLS)
   describeLife(
     `clones from ${tool.name}`,
     () => clusterWithDisks(tool),

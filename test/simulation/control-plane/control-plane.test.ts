@@ -1,42 +1,10 @@
+/** Histories with a theme, which makes one kind of trouble frequent. Those without one are in `unthemed.test.ts`. */
+
 import { expect, test } from "bun:test";
 import { CLONE_REASONS } from "../../../src/decision/replication/clone-reasons.ts";
-import { live, liveWhole } from "./history.ts";
+import { liveWhole } from "./history.ts";
+import { ENOUGH_SEEDS, ONE_SEED, seeds } from "./seeds.ts";
 import type { Theme } from "./world.ts";
-
-const SEEDS = Number(process.env["CLUSTER_SEEDS"] ?? process.env["SEEDS"] ?? 100);
-const ONE_SEED = process.env["SEED"];
-
-/** Among so many histories some show what they are about. */
-const ENOUGH_SEEDS = 30;
-
-const seeds =
-  ONE_SEED === undefined ? Array.from({ length: SEEDS }, (_, index) => index + 1) : [Number(ONE_SEED)];
-
-test(`F1 to F10: ${seeds.length} histories lose no acknowledged commit, have one writer per epoch, and recover`, () => {
-  let failovers = 0;
-  let acknowledged = 0;
-  let removed = 0;
-  let restarts = 0;
-  let cutOff = 0;
-  for (const seed of seeds) {
-    const world = liveWhole(seed);
-    failovers += world.failovers;
-    acknowledged += world.acknowledgedCount;
-    removed += world.removed;
-    restarts += world.restarts;
-    cutOff += world.cutOff;
-  }
-  // The histories must contain what they are about.
-  if (ONE_SEED === undefined) {
-    expect(failovers).toBeGreaterThan(seeds.length / 2);
-    expect(acknowledged).toBeGreaterThan(seeds.length * 20);
-    expect(removed).toBeGreaterThan(seeds.length / 2);
-  }
-  if (seeds.length >= ENOUGH_SEEDS) {
-    expect(restarts).toBeGreaterThan(seeds.length / 8);
-    expect(cutOff).toBeGreaterThan(seeds.length / 20);
-  }
-});
 
 /** Histories about something are an eighth as many, of each. */
 const someSeeds = seeds.filter((seed) => ONE_SEED !== undefined || seed % 8 === 1);
@@ -195,8 +163,4 @@ test("members know each other at every step while the CA is replaced, and the ne
   let former = 0;
   for (const seed of someSeeds) former += liveWhole(seed, "authorities").formerAuthorities;
   if (ONE_SEED === undefined) expect(former).toBeGreaterThanOrEqual(someSeeds.length);
-});
-
-test("the same seed gives the same history", () => {
-  expect(live(7).trace).toEqual(live(7).trace);
 });

@@ -74,6 +74,11 @@ export const PGBACKREST: BackupTool = {
   },
 };
 
+/** The tools that a test tries in turn. A run with the later pgBackRest would learn nothing new from guacamole's own backups. */
+export const BACKUP_TOOLS: readonly BackupTool[] = wantsLaterPgBackRest(process.env)
+  ? [PGBACKREST]
+  : [OWN_BACKUPS, PGBACKREST];
+
 const otherPrograms = new WeakMap<LocalCluster, string>();
 
 /** Makes it the tool of each host. @param program absent: the one in `PATH`. */

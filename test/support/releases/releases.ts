@@ -16,8 +16,19 @@ export const RELEASE_0_5_0: Release = { version: "0.5.0", commit: "eea61d36ce0c"
 /** The oldest first. */
 export const RELEASES: readonly Release[] = [FIRST_RELEASE, RELEASE_0_3_0, RELEASE_0_4_0, RELEASE_0_5_0];
 
-/** `make test` tries this one, and leaves the earlier ones to the part `releases`. */
 export const LAST_RELEASE = defined(RELEASES.at(-1), "there are releases");
+
+/**
+ * The releases that a slow test tries in this run. `make test` sets `GUACAMOLE_TEST_RELEASES=main` and gets only the main one; the part `releases`
+ * sets `others`. Without the variable a test tries all.
+ */
+export function chosenReleases(all: readonly Release[], main = LAST_RELEASE): Release[] {
+  const wanted = process.env["GUACAMOLE_TEST_RELEASES"];
+  if (wanted === undefined) return [...all];
+  if (wanted !== "main" && wanted !== "others")
+    throw new Error(`GUACAMOLE_TEST_RELEASES is 'main' or 'others', not '${wanted}'`);
+  return all.filter((release) => (release === main) === (wanted === "main"));
+}
 
 /** This release and all later ones. */
 export function releasesFrom(first: Release): readonly Release[] {

@@ -7,7 +7,7 @@ import { HANG_MS, TEST_MS_MAX } from "../limits.ts";
 import { ROOT } from "../source-tree.ts";
 import type { Enclose } from "./enclosure.ts";
 import type { Clone } from "./open-clone.ts";
-import type { TestRun } from "./parts.ts";
+import { filesOf, type TestRun } from "./parts.ts";
 import { type Ending, isResult, judgeRun, type Verdict } from "./test-report.ts";
 
 /** For a run that was told to end, and for the rest of the output of one that has. */
@@ -46,9 +46,10 @@ export async function runBunTest(run: TestRun, surroundings: Surroundings): Prom
     clone.locate(process.execPath),
     "test",
     // With the dot it is a path; without it a filter that other folders could match too.
-    `./${run.path.replace(/^\.\//, "")}`,
+    ...(run.without === undefined ? [run.path] : filesOf(run)).map(
+      (path) => `./${path.replace(/^\.\//, "")}`,
+    ),
     `--timeout=${TEST_MS_MAX}`,
-    ...(run.only === undefined ? [] : [`--test-name-pattern=${run.only}`]),
     "--reporter=junit",
     `--reporter-outfile=${reportFile}`,
   ];

@@ -1,28 +1,15 @@
 /** The long parts, file by file: which of them are still to run on this content, and the table of all. */
 
+import { type Share, shareOf } from "../share.ts";
 import type { Lanes, TestRun } from "./parts.ts";
 import { type Results, type Standing, standingOf, type Try } from "./results.ts";
 import type { Ended } from "./tally.ts";
 import { add, type Counts, NOTHING } from "./test-report.ts";
 
-/** The `index`th of `count` machines, from 1 on. */
-export interface Shard {
-  readonly index: number;
-  readonly count: number;
-}
-
-/** @throws {Error} unless the text is like `2/8`. */
-export function parseShard(text: string): Shard {
-  const [index = 0, count = 0] = /^(\d+)\/(\d+)$/.exec(text)?.slice(1).map(Number) ?? [];
-  if (index < 1 || index > count)
-    throw new Error(`'${text}' is no shard: the second of eight machines is 2/8`);
-  return { index, count };
-}
-
 export interface LongRunSettings {
   /** Each run is one file. */
   readonly parts: ReadonlyMap<string, Lanes>;
-  readonly shard: Shard;
+  readonly shard: Share;
   readonly results: Results;
   /** Names a run and the content that it tests. Each call of the outer function looks at the files anew. */
   readonly readKeys: () => (run: TestRun) => string;
@@ -46,10 +33,10 @@ export class LongRun {
     const keyOf = readKeys();
     this.#settings = settings;
     this.#entries = new Map(
-      [...parts]
-        .flatMap(([part, lanes]) => lanes.flat().map((run) => ({ part, run })))
-        .filter((_, at) => at % shard.count === shard.index - 1)
-        .map(({ part, run }) => [run, { part, key: keyOf(run) }]),
+      shareOf(
+        [...parts].flatMap(([part, lanes]) => lanes.flat().map((run) => ({ part, run }))),
+        shard,
+      ).map(({ part, run }) => [run, { part, key: keyOf(run) }]),
     );
   }
 

@@ -3,15 +3,14 @@
  * hold; test/tidy/parts.test.ts, that none is forgotten.
  */
 
-import { FIRST_RELEASE, LAST_RELEASE } from "../releases/releases.ts";
 import { listFiles, readTypeScript } from "../source-tree.ts";
 
 /** One run of `bun test`. */
 export interface TestRun {
   /** A folder or a file. */
   readonly path: string;
-  /** Only tests whose names match it. */
-  readonly only?: string;
+  /** Files in the folder that belong to another part. */
+  readonly without?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
   /** The file stands for a part of its folder, and may have no test for the majors of this run. */
   readonly mayBeEmpty?: true;
@@ -22,15 +21,9 @@ export type Lanes = readonly (readonly TestRun[])[];
 
 const paths = (...all: readonly string[]): readonly TestRun[] => all.map((path) => ({ path }));
 
-export const allBut = (title: string): string => `^(?!.*(?:${title}))`;
-
 const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
-/** Without themes, which take many histories to show anything. */
-const GENERAL = "F1 to F10: |same seed";
-/** About half of the work. */
-const HALF_OF_HISTORIES = "F1 to F10: |with a theme";
-const HALF_OF_SCRIPTS = "nothing in (all|each)-";
+const UNTHEMED = "test/simulation/control-plane/unthemed.test.ts";
 const SITE_HISTORIES = "test/simulation/sites/sites.test.ts";
 const MAJOR_HISTORIES = "test/simulation/major/major.test.ts";
 const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
@@ -40,23 +33,13 @@ const PACKAGES = "test/packages";
 const MANUAL = "test/manual";
 /** Their tests start a real PostgreSQL, as its own system user where root runs them. */
 const REAL_FOLDERS: readonly string[] = ["test/postgres", "test/e2e", "test/faults", "test/soak", MANUAL];
-const ONE_OF_EACH_KIND = "by itself: (one of each kind|power cuts)";
 const UPGRADE = "test/e2e/members/upgrade.test.ts";
-const EARLIER_RELEASES = `release (?!${LAST_RELEASE.version})`;
-/** `make test` upgrades the last release and goes back, and the first under a lease, since its supervisor cannot hand over. */
-const OTHER_UPGRADES = `${EARLIER_RELEASES}.*quorum|release (?!${FIRST_RELEASE.version}).*under a lease`;
-/** Each kind of job bears these in the same way. `make test` tries a backup, and the part `majors` all of them. */
-const MORE_JOB_TROUBLES = "the job '(?!backup').*(on a full disk|after whichever record)";
-/** A minute of restores and restarts. The part `majors` has them, with each major. */
-const BEFORE_DROPS = "before a DROP, ";
-/** Forty publications. The part `majors` has them, too. */
-const EACH_SHAPE = "each shape is judged";
 const SURFACE = "test/e2e/surface.test.ts";
 const DEMO = "test/e2e/demo.test.ts";
-const POOLED_DEMO = "with PgBouncer no client";
-const BROWSER = "test/e2e/console/in-a-browser.test.ts";
-/** More buttons, and every screen a second time. The rest of the story goes on without them. */
-const MORE_OF_THE_CONSOLE = "are carried through|turns grey";
+const BEFORE_DROPS = "test/postgres/backup/before-drops.test.ts";
+const JOB_TROUBLES = "test/postgres/host-job-troubles.test.ts";
+const MAIN_RELEASE = { GUACAMOLE_TEST_RELEASES: "main" };
+const OTHER_RELEASES = { GUACAMOLE_TEST_RELEASES: "others" };
 const NEWEST = { GUACAMOLE_TEST_MAJORS: "newest" };
 /** With it `pgbackrest` in the run's `PATH` is Debian 13's, and not the machine's. */
 const LATER = { GUACAMOLE_TEST_PGBACKREST: "later" };
@@ -83,19 +66,20 @@ const LIGHT_UNITS = units(
   "packaging",
   "soak",
 );
-/** Without their exhaustive tests; the part `releases` runs them whole. */
-const HEAVY_UNITS: readonly TestRun[] = [
-  { path: "test/unit/consensus", only: allBut("agree in every mixture") },
-  {
-    path: "test/unit/store",
-    only: allBut("(one more letter|at feature level 4 entries|hashes are the same.*limits)"),
-    environment: { GUACAMOLE_FLIP_STEP: "701" },
-  },
-  { path: "test/unit/cli", only: allBut("the largest number of roles") },
+const EXHAUSTIVE_UNITS = [
+  "test/unit/consensus/rolling-upgrade.test.ts",
+  "test/unit/store/first-release-texts.test.ts",
+  "test/unit/store/long-logs-beside-releases.test.ts",
+  "test/unit/cli/spec/largest-spec.test.ts",
 ];
+const HEAVY_UNITS: readonly TestRun[] = units("consensus", "store", "cli").map((run) => ({
+  ...run,
+  without: EXHAUSTIVE_UNITS,
+  environment: { GUACAMOLE_FLIP_STEP: "701" },
+}));
 const SMALL_SIMULATIONS: readonly TestRun[] = [
   { path: "test/simulation/raft", environment: { SEEDS: "20" } },
-  { path: HISTORIES, only: GENERAL, environment: { CLUSTER_SEEDS: "6" } },
+  { path: UNTHEMED, environment: { CLUSTER_SEEDS: "6" } },
 ];
 
 export const CHECK: Lanes = [
@@ -116,13 +100,13 @@ function e2e(...names: readonly string[]): readonly TestRun[] {
 
 /** Whole clusters in `make test`: what nothing else shows, or what somebody sees first. The other lane takes them from the end, so the shortest are in the middle. */
 const TELLING_LIVES: readonly TestRun[] = [
-  { path: UPGRADE, only: allBut(OTHER_UPGRADES) },
+  { path: UPGRADE },
   ...e2e("life-of-a-cluster", "consensus-partitions"),
-  { path: DEMO, only: allBut(POOLED_DEMO) },
-  { path: SURFACE, only: allBut(EARLIER_RELEASES) },
+  { path: DEMO },
+  { path: SURFACE },
   ...e2e("forming", "who-may-do-what", "divergence", "failover", "generated-client"),
   ...e2e("outlived-lease", "unopened-servers"),
-  { path: BROWSER, only: allBut(MORE_OF_THE_CONSOLE) },
+  ...e2e("in-a-browser"),
 ];
 
 /** Short runs come last, where the other lane can take them over. */
@@ -130,10 +114,10 @@ export const TEST: Lanes = [
   [
     {
       path: "test/postgres",
-      only: allBut(`${MORE_JOB_TROUBLES}|${BEFORE_DROPS}|${EACH_SHAPE}|after ${EARLIER_RELEASES}`),
-      environment: { ...NEWEST, MANY_ROLES: "200" },
+      without: [BEFORE_DROPS, JOB_TROUBLES],
+      environment: { ...NEWEST, ...MAIN_RELEASE, MANY_ROLES: "200" },
     },
-    ...TELLING_LIVES.map((run) => ({ ...run, environment: NEWEST })),
+    ...TELLING_LIVES.map((run) => ({ ...run, environment: { ...NEWEST, ...MAIN_RELEASE } })),
     ...e2e("planned-changes").map((run) => ({ ...run, environment: { SWITCHOVERS: "3" } })),
   ],
   [
@@ -153,9 +137,13 @@ export const TEST: Lanes = [
       "test/simulation/kept-wal/kept-wal.test.ts",
     ),
     { path: RAFT_BUGS, environment: { SEEDS: "20" } },
-    { path: HISTORIES, environment: { CLUSTER_SEEDS: "16" } },
-    ...paths("test/simulation/control-plane/sabotages.test.ts", SITE_HISTORIES, MAJOR_HISTORIES),
-    { path: FAULTS, only: ONE_OF_EACH_KIND },
+    ...[HISTORIES, UNTHEMED].map((path) => ({ path, environment: { CLUSTER_SEEDS: "16" } })),
+    ...paths(
+      "test/simulation/control-plane/sabotages.test.ts",
+      "test/simulation/sites",
+      "test/simulation/major",
+    ),
+    { path: FAULTS },
     ...paths("test/soak/production-day.test.ts"),
     ...HEAVY_UNITS,
     ...units("api", "main", "peer"),
@@ -172,18 +160,26 @@ function inTwoLanes(runs: readonly TestRun[]): Lanes {
   return [0, 1].map((lane) => runs.filter((_, at) => at % 2 === lane));
 }
 
+/** Several runs of a file that passes its cases through `shareOf`. Together they have each case once. */
+function inShares(count: number, path: string, environment = {}): readonly TestRun[] {
+  return Array.from({ length: count }, (_, at) => ({
+    path,
+    environment: { ...environment, GUACAMOLE_TEST_SHARE: `${at + 1}/${count}` },
+  }));
+}
+
 const IN_STORES = e2e("s3", "repository-host");
 
 /**
- * Each test of pgBackRest once more, with the later release. A file has such tests if it imports `PGBACKREST`, and their titles name the tool.
+ * Each test of pgBackRest once more, with the later release. A file has such tests if it imports `PGBACKREST` or `BACKUP_TOOLS`.
  * Those that have both releases anyway are left out.
  */
 function withLaterPgBackRest(): readonly TestRun[] {
   return [...readTypeScript("test/e2e"), ...readTypeScript("test/postgres")]
     .filter(({ path, text }) => path.endsWith(".test.ts") && !text.includes("LATER_PGBACKREST"))
     .filter(({ path }) => !IN_STORES.some((run) => run.path === path))
-    .filter(({ text }) => /import \{[^}]*\bPGBACKREST\b/.test(text))
-    .map(({ path }) => ({ path, only: "pgBackRest|pgbackrest", environment: LATER }));
+    .filter(({ text }) => /import \{[^}]*\b(?:PGBACKREST|BACKUP_TOOLS)\b/.test(text))
+    .map(({ path }) => ({ path, environment: LATER }));
 }
 
 /** The same runs with each release of pgBackRest, in a lane each. */
@@ -198,27 +194,21 @@ function onHosts(folder: string, ...names: readonly string[]): Lanes {
 
 /** The rest, by the names that `make test-long PART=…` takes. Each ends in about ten minutes on two quiet cores: cut one that grows. */
 export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
-  histories: [HALF_OF_HISTORIES, allBut(HALF_OF_HISTORIES)].map((only) => [
-    { path: HISTORIES, only, environment: { CLUSTER_SEEDS: "672" } },
-  ]),
-  "site-histories": ["troubles|lagging|troubled", "forced"].map((only) => [
-    { path: SITE_HISTORIES, only, environment: { SITE_SEEDS: "150" } },
-  ]),
-  "major-histories": ["hold: (quorum|async) ", allBut("hold: (quorum|async) ")].map((only) => [
-    { path: MAJOR_HISTORIES, only, environment: { MAJOR_SEEDS: "3" } },
-  ]),
+  histories: [HISTORIES, UNTHEMED].map((path) => [{ path, environment: { CLUSTER_SEEDS: "672" } }]),
+  "site-histories": inTwoLanes(inShares(2, SITE_HISTORIES, { SITE_SEEDS: "150" })),
+  "major-histories": inTwoLanes(inShares(2, MAJOR_HISTORIES, { MAJOR_SEEDS: "3" })),
   raft: [
     [{ path: RAFT_BUGS, environment: { SEEDS: "500" } }],
     [{ path: RAFT_HISTORIES, environment: { SEEDS: "500" } }, ...e2e("consensus-crashes", "consensus-disks")],
   ],
   releases: [
     [
-      ...paths(...HEAVY_UNITS.map(({ path }) => path)),
+      ...paths(...EXHAUSTIVE_UNITS, "test/unit/store/damage.test.ts"),
       ...e2e("hand-made-stanza"),
-      { path: "test/postgres/released-supervisor.test.ts", only: EARLIER_RELEASES },
-      { path: SURFACE, only: EARLIER_RELEASES },
+      { path: "test/postgres/released-supervisor.test.ts", environment: OTHER_RELEASES },
+      { path: SURFACE, environment: OTHER_RELEASES },
     ],
-    [{ path: UPGRADE, only: OTHER_UPGRADES }],
+    [{ path: UPGRADE, environment: OTHER_RELEASES }],
   ],
   "releases-in-use": lives("upgrade-with-sites", "upgrade-with-replication"),
   access: lives(
@@ -259,7 +249,8 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "server-connections",
     "borne-pauses",
     "lost-commits",
-  ).map((lane, at) => (at === 0 ? lane : [...lane, { path: DEMO, only: POOLED_DEMO }])),
+    "pooled-demo",
+  ),
   replication: [
     [
       {
@@ -278,8 +269,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   majors: [
     [
       { path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "between" } },
-      { path: "test/postgres/backup/before-drops.test.ts", environment: NEWEST },
-      { path: "test/postgres/replication/replica-identity.test.ts", only: EACH_SHAPE, environment: NEWEST },
+      { path: BEFORE_DROPS, environment: NEWEST },
     ],
     [
       { path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "oldest" } },
@@ -291,7 +281,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     ],
   ],
   faults: [
-    [{ path: FAULTS, only: allBut(ONE_OF_EACH_KIND) }, ...paths("test/faults/break-glass.test.ts")],
+    [...paths("test/faults/rarer-faults.test.ts", "test/faults/break-glass.test.ts")],
     e2e(
       "locked-catalogs",
       "torn-records",
@@ -307,7 +297,7 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
       "at-rest",
     ),
   ],
-  silences: ["quorum", allBut("quorum")].map((only) => [{ path: "test/faults/silences.test.ts", only }]),
+  silences: inTwoLanes(inShares(2, "test/faults/silences.test.ts")),
   packages: [
     [...onHosts(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"), ...onHosts(MANUAL, "install")].flat(),
   ],
@@ -387,10 +377,10 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
 
   extensions: lives("extensions"),
 
-  console: lives("in-a-browser", "tickets"),
+  console: lives("maintenance-in-a-browser", "tickets"),
 
   // The random operator.
-  soak: [HALF_OF_SCRIPTS, allBut(HALF_OF_SCRIPTS)].map((only) => [{ path: "test/soak/soak.test.ts", only }]),
+  soak: inTwoLanes(inShares(4, "test/soak/soak.test.ts")),
   "soak-judges": [paths("test/soak/judges.test.ts")],
 };
 
@@ -412,16 +402,21 @@ export function runsOf(path: string): readonly TestRun[] {
   return needsDebian({ path }) && inside.length > 0 ? paths(...inside.map((file) => file.path)) : [{ path }];
 }
 
+/** The test files of a run. */
+export function filesOf({ path, without = [] }: TestRun): readonly string[] {
+  if (path.endsWith(".test.ts")) return [path];
+  return listFiles()
+    .map((file) => file.path)
+    .filter((file) => file.startsWith(`${path}/`) && file.endsWith(".test.ts") && !without.includes(file));
+}
+
 /** The same lanes with a run for each file, so that each file has a result of its own. */
 export function fileByFile(lanes: Lanes): Lanes {
-  const files = listFiles().filter(({ path }) => path.endsWith(".test.ts"));
   return lanes.map((lane) =>
     lane.flatMap((run): readonly TestRun[] =>
       run.path.endsWith(".test.ts")
         ? [run]
-        : files
-            .filter(({ path }) => path.startsWith(`${run.path}/`))
-            .map(({ path }) => ({ ...run, path, mayBeEmpty: true })),
+        : filesOf(run).map((path) => ({ ...run, path, mayBeEmpty: true })),
     ),
   );
 }

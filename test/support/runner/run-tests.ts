@@ -20,10 +20,11 @@ import { fetchPgBouncers } from "../pooler/pgbouncer.ts";
 import { whyNotAllMajors } from "../postgres/find-postgres.ts";
 import { fetchPgvector } from "../postgres/pgvector.ts";
 import { allMajors } from "../postgres/postgres-majors.ts";
+import { parseShare } from "../share.ts";
 import { fetchPatroni } from "../site/patroni-programs.ts";
 import { ROOT } from "../source-tree.ts";
 import { findEnclosure } from "./enclosure.ts";
-import { LongRun, parseShard } from "./long-run.ts";
+import { LongRun } from "./long-run.ts";
 import { openClone, ownClone } from "./open-clone.ts";
 import {
   fileByFile,
@@ -125,7 +126,7 @@ function longRunOf(names: readonly string[], shard: string, maySkip: boolean): L
       return Bun.SHA256.hash(JSON.stringify([run, hash, majors, other]), "hex").slice(0, 32);
     };
   };
-  return new LongRun({ parts, shard: parseShard(shard), results: new Results(RESULTS), readKeys, maySkip });
+  return new LongRun({ parts, shard: parseShare(shard), results: new Results(RESULTS), readKeys, maySkip });
 }
 
 async function main(args: string[]): Promise<number> {

@@ -65,7 +65,7 @@ export function judgeRun(run: TestRun, seen: Seen, maySkip: boolean): Verdict {
   const { output } = seen;
   const report = seen.report ?? "";
   const reported = countJunit(report);
-  const skipped = skippedOf(report, run.only);
+  const skipped = skippedOf(report);
   const missed = maySkip ? [] : skipped.filter(({ title }) => !BEYOND_INSTALLING.test(title));
   const counts =
     reported === null ? countOutput(output) : { ...reported, skipped: skipped.length - missed.length };
@@ -74,9 +74,7 @@ export function judgeRun(run: TestRun, seen: Seen, maySkip: boolean): Verdict {
     seen.ending.kind === "exited" &&
     seen.ending.with === 0 &&
     /^Ran 0 tests /m.test(output);
-  const flaw = isEmpty
-    ? null
-    : flawOf(seen, reported === null ? null : { ...reported, skipped: skipped.length }, run.only);
+  const flaw = isEmpty ? null : flawOf(seen, reported);
   const more = [
     ...(flaw === null ? [] : [storyOutsideTests(`${run.path}: ${flaw}`, output)]),
     ...missed.map(
@@ -92,12 +90,11 @@ export function judgeRun(run: TestRun, seen: Seen, maySkip: boolean): Verdict {
 }
 
 /** What is wrong with a run as a whole, and is not said by a test that failed. */
-function flawOf({ ending, output }: Seen, reported: Counts | null, only: string | undefined): string | null {
+function flawOf({ ending, output }: Seen, reported: Counts | null): string | null {
   if (ending.kind === "interrupted") return `was interrupted${howFar(output)}`;
   if (ending.kind === "hung") return `hung: no test ended for ${ending.ms / 60_000} minutes${howFar(output)}`;
   if (reported === null) return `bun test ended with ${ending.with} and no report${howFar(output)}`;
   if (reported.failed > 0) return null;
-  if (only !== undefined && reported.passed + reported.skipped === 0) return `no test matches /${only}/`;
   if (ending.with !== 0) return `bun test ended with ${ending.with}`;
   return reported.passed + reported.skipped === 0 ? "holds no test" : null;
 }
@@ -126,8 +123,6 @@ function countOutput(output: string): Counts {
 interface Testcase {
   readonly place: string;
   readonly title: string;
-  /** What Bun matches a pattern with. */
-  readonly words: string;
 }
 
 function readTestcase(tag: string): Testcase {
@@ -135,14 +130,13 @@ function readTestcase(tag: string): Testcase {
   const groups = (attribute(tag, "classname") ?? "").split(" > ").reverse();
   const names = [...groups, attribute(tag, "name")].filter(Boolean);
   const place = `${attribute(tag, "file")}:${attribute(tag, "line")}`;
-  return { place, title: names.join(" > "), words: names.join(" ") };
+  return { place, title: names.join(" > ") };
 }
 
-/** Without those that the pattern left out, which the report calls skipped, too. */
-function skippedOf(report: string, only = ""): readonly Testcase[] {
-  return [...report.matchAll(/(<testcase\b[^>]*[^/]>)\s*<skipped\b/g)]
-    .map(([, tag = ""]) => readTestcase(tag))
-    .filter(({ words }) => new RegExp(only).test(words));
+function skippedOf(report: string): readonly Testcase[] {
+  return [...report.matchAll(/(<testcase\b[^>]*[^/]>)\s*<skipped\b/g)].map(([, tag = ""]) =>
+    readTestcase(tag),
+  );
 }
 
 export function add(one: Counts, other: Counts): Counts {

@@ -3,42 +3,24 @@
  * So the old release's own store and this one live through the same logs here, at each level that the old one has. (Release 0.2.0:
  * `first-release.test.ts`.)
  */
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+
+import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { apply } from "../../../src/cluster/apply.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { FEATURE_LEVEL, isUnderstoodByAll } from "../../../src/cluster/feature-level.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
-import type { EntryRequest, Life } from "../../support/first-release/life.ts";
-import type { RecordedLog } from "../../support/first-release/recorded-log.ts";
+import type { EntryRequest } from "../../support/first-release/life.ts";
 import { requestsAt } from "../../support/releases/later-lives.ts";
-import {
-  entriesOf,
-  firstDifference,
-  liveThrough,
-  loadStore,
-  type StoreCode,
-  THIS_STORE,
-} from "../../support/releases/lived-log.ts";
 import { livesUpTo } from "../../support/releases/lives-by-level.ts";
-import {
-  FIRST_RELEASE,
-  RELEASE_0_3_0,
-  RELEASES,
-  releasesFrom,
-  whyNoHistory,
-} from "../../support/releases/releases.ts";
+import { FIRST_RELEASE } from "../../support/releases/releases.ts";
 import { ROOT } from "../../support/source-tree.ts";
-import { command, inMemory } from "./sample.ts";
+import { describeBesideReleases } from "./beside-releases.ts";
+import { command } from "./sample.ts";
 
 const commandsOf = (requests: readonly EntryRequest[]) =>
   requests.flatMap((request) => (request.kind === "command" ? [request.command] : []));
-
-function livedThrough(code: StoreCode, directory: string, life: Life, level: number): RecordedLog {
-  return liveThrough(code, directory, entriesOf(code, requestsAt(level, life), life.perTransaction));
-}
 
 /** The files that declare the kinds of change, below `src/cluster`. A release may lack some. */
 const CHANGES = "{command,*/*-changes}.ts";
@@ -49,55 +31,29 @@ const kindsIn = (directory: string): readonly string[] =>
     .map((path) => readFileSync(join(directory, "src/cluster", path), "utf8"))
     .flatMap((code) => [...code.matchAll(/readonly kind: "([a-z-]+)"/g)].map(([, kind = ""]) => kind));
 
-for (const release of releasesFrom(RELEASE_0_3_0))
-  describe.skipIf(whyNoHistory(release) !== null)(`beside release ${release.version}`, () => {
-    const root = mkdtempSync(join(tmpdir(), "guacamole-released-"));
-    const levels = RELEASES.map(({ featureLevel }) => featureLevel).filter(
-      (each) => each <= release.featureLevel,
-    );
-    const lives = livesUpTo(release.featureLevel);
-    let released: StoreCode;
-    beforeAll(async () => {
-      released = await loadStore(release, join(root, "release"));
-    });
-    afterAll(() => rmSync(root, { recursive: true, force: true }));
-
-    describe.each(levels)(
-      "at feature level %d entries, answers, events, states and hashes are the same",
-      (level) => {
-        test.each(Object.entries(lives))("%s", (_name, life) =>
-          inMemory((directory) => {
-            const theirs = livedThrough(released, directory, life, level);
-            const ours = livedThrough(THIS_STORE, directory, life, level);
-            const [our, their] = firstDifference(ours, theirs);
-            expect(our).toEqual(their);
-          }),
-        );
-      },
-    );
-
-    test("each kind of change that it knows is accepted in one of these lives", () => {
-      const accepted = new Set<string>();
-      for (const { requests } of Object.values(lives)) {
-        let state: ClusterState | null = null;
-        for (const each of commandsOf(requests)) {
-          const applied = released.apply(state, each);
-          state = applied.state;
-          if (applied.outcome.ok) accepted.add(each.change.kind);
-        }
+describeBesideReleases("quick", (release, codeOf, sources) => {
+  test("each kind of change that it knows is accepted in one of these lives", () => {
+    const accepted = new Set<string>();
+    for (const { requests } of Object.values(livesUpTo(release.featureLevel))) {
+      let state: ClusterState | null = null;
+      for (const each of commandsOf(requests)) {
+        const applied = codeOf().apply(state, each);
+        state = applied.state;
+        if (applied.outcome.ok) accepted.add(each.change.kind);
       }
-      const known = kindsIn(join(root, "release"));
-      expect(known.length).toBeGreaterThan(50);
-      expect(known.filter((kind) => !accepted.has(kind))).toEqual([]);
-    });
-
-    test("each kind of change that it does not know waits for a higher level", () => {
-      const known = kindsIn(join(root, "release"));
-      const present = kindsIn(ROOT);
-      const understood = present.filter((kind) => isUnderstoodByAll(release, { kind } as Change));
-      expect(understood.toSorted()).toEqual(known.toSorted());
-    });
+    }
+    const known = kindsIn(sources);
+    expect(known.length).toBeGreaterThan(50);
+    expect(known.filter((kind) => !accepted.has(kind))).toEqual([]);
   });
+
+  test("each kind of change that it does not know waits for a higher level", () => {
+    const known = kindsIn(sources);
+    const present = kindsIn(ROOT);
+    const understood = present.filter((kind) => isUnderstoodByAll(release, { kind } as Change));
+    expect(understood.toSorted()).toEqual(known.toSorted());
+  });
+});
 
 test.each(Object.entries(livesUpTo(5)))(
   "a cluster that skips levels ends like one that takes each: %s",

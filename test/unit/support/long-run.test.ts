@@ -4,10 +4,11 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { LongRun, type LongRunSettings, parseShard } from "../../support/runner/long-run.ts";
+import { LongRun, type LongRunSettings } from "../../support/runner/long-run.ts";
 import type { TestRun } from "../../support/runner/parts.ts";
 import { Results } from "../../support/runner/results.ts";
 import { TestedContent } from "../../support/runner/tested-content.ts";
+import { parseShare } from "../../support/share.ts";
 import { listFiles } from "../../support/source-tree.ts";
 
 const FILES: Readonly<Record<string, string>> = {
@@ -50,7 +51,7 @@ function begin(settings: Partial<LongRunSettings> = {}, environment = {}): LongR
     ["two", [[C]]],
   ]);
   const results = new Results(join(root, "results"));
-  return new LongRun({ parts, shard: parseShard("1/1"), results, readKeys, maySkip: true, ...settings });
+  return new LongRun({ parts, shard: parseShare("1/1"), results, readKeys, maySkip: true, ...settings });
 }
 
 function end(long: LongRun, run: TestRun, { failed = 0, skipped = 0, isInterrupted = false } = {}): void {
@@ -123,7 +124,7 @@ test("a result with skipped tests does not count on a machine that should skip n
 
 test("shards have each file once, and their results can be copied together", () => {
   const ran = ["1/2", "2/2"].flatMap((shard, at) => {
-    const long = begin({ shard: parseShard(shard), results: new Results(join(root, `machine-${at}`)) });
+    const long = begin({ shard: parseShare(shard), results: new Results(join(root, `machine-${at}`)) });
     const runs = long.remaining.flat(2);
     passAll(long);
     cpSync(join(root, `machine-${at}`), join(root, "results"), { recursive: true });
@@ -131,7 +132,7 @@ test("shards have each file once, and their results can be copied together", () 
   });
   expect(ran).toEqual([A, C, B]);
   expect(begin().counts).toEqual({ passed: 6, failed: 0, skipped: 0 });
-  for (const text of ["0/2", "3/2", "2", "a/b"]) expect(() => parseShard(text)).toThrow(text);
+  for (const text of ["0/2", "3/2", "2", "a/b"]) expect(() => parseShare(text)).toThrow(text);
 });
 
 test("in this repository each fixture and each helper belongs to some file's content", () => {

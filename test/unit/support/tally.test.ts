@@ -158,18 +158,4 @@ describe("skipped tests", () => {
     const run = file("kernel", GOOD, 'test.skipIf(true)("listens (this kernel has no IPv6)", () => {});');
     expect(await new Trial({ maySkip: false }).run(run)).toBe("1 passed, 0 failed, 1 skipped");
   });
-
-  test.each([
-    ["is well", "1 passed, 0 failed"],
-    ["image\\) boot", "0 passed, 1 failed"],
-  ])("are only those that the pattern /%s/ asks for", async (only, line) => {
-    const run = file("some", GOOD, LACKING, 'test("is left out", () => {});');
-    expect(await new Trial({ maySkip: false }).run({ ...run, only })).toBe(line);
-  });
-
-  test("do not hide that a pattern matches no test", async () => {
-    const trial = new Trial();
-    expect(await trial.run({ ...file("some", GOOD, LACKING), only: "renamed" })).toBe("0 passed, 1 failed");
-    expect(trial.said).toContain("FAILED some.test.ts: no test matches /renamed/");
-  });
 });

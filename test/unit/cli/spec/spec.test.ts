@@ -109,35 +109,6 @@ describe("a file of all settings", () => {
     expect(generation()).toBe(1);
   });
 
-  test("is applied as exported with the largest number of roles, and refused clearly if one change is too large", async () => {
-    const { state } = member.fake;
-    if (state === null) throw new Error("there is no cluster");
-    const settings = { work_mem: "8MB", statement_timeout: "30s" };
-    const wish = { since: 1, login: true, validUntil: "2030-01-01T00:00:00.000Z", settings };
-    const roles = Object.fromEntries(Array.from({ length: 20_000 }, (_, at) => [`customer_${at}`, wish]));
-    member.fake.state = { ...state, spec: { ...state.spec, declared: { revision: 1, roles } } };
-    const text = await exported();
-    expect(text.length).toBeGreaterThan(2_000_000);
-    await writeFile(file, text);
-    const { out } = await guacamole(["apply", "-f", file]);
-    expect(out).toBe("Nothing to change (generation 1).\n");
-    const large = Array.from({ length: 1_500 }, (_, at) => `    r${at + 1}: *r`);
-    const comment = "x".repeat(900);
-    await writeFile(
-      file,
-      `declared:\n  roles:\n    r: &r {settings: {a.b: ${comment}}}\n${large.join("\n")}\n`,
-    );
-    const refused = await guacamole(["apply", "-f", file]);
-    expect([refused.code, generation()]).toEqual([3, 1 as never]);
-    expect(refused.err).toContain("the limit is 1 MiB");
-    // Roles that stay as they are count for nothing.
-    await writeFile(
-      file,
-      "failover: {onCrash: restart, restartMsMax: 1, calmMs: 1, crashLoopCount: 2, crashLoopMs: 1, diskStallMs: 500}",
-    );
-    expect((await guacamole(["apply", "-f", file])).code).toBe(0);
-  });
-
   test("can be edited, edited again after an error, and stays if nothing was edited", async () => {
     const asked: string[] = [];
     const texts = ["work_mem: 1kB", "work_mem: 32MB"];
