@@ -51,7 +51,7 @@ IMAGE ?= guacamole:$(VERSION)
 IMAGE_CONTEXT := dist
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo check static format test test-long test-table test-release test-some simulate simulate-long faults soak record record-pages picture bench bench-failover bench-api build build-arm64 prepare package image clean distclean
+.PHONY: help setup demo check static format test test-long test-table test-release test-some simulate simulate-long faults soak record record-release record-pages picture bench bench-failover bench-api build build-arm64 prepare package image clean distclean
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1@\2/p' Makefile | awk -F@ '{ printf "%-20s %s\n", $$1, $$2 }'
@@ -133,8 +133,13 @@ soak: build ## Run random commands and faults on real servers, with checks after
 	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
 	@$(RUN_ENCLOSED) --in-memory test/soak/run-soak.ts $(ARGS)
 
-record: build $(if $(TESTS),,record-pages) ## Rewrite generated tables, transcripts, scenarios and the sabotages' seeds, or a page's sample output: TESTS=test/manual/quick-start.test.ts (read the diff)
-	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),test/transcripts test/scenarios test/simulation/control-plane/sabotages.test.ts test/simulation/sites)
+record: $(if $(TESTS),build,setup) ## Rewrite the wording of messages, generated tables, transcripts and scenarios, or a page's sample output: TESTS=test/manual/quick-start.test.ts (read the diff)
+	@# The messages come first, because the other tests read them.
+	@$(if $(TESTS),,RECORD=1 $(RUN_TESTS) test/tidy/wording.test.ts)
+	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),$$(grep -rlE --include='*.test.ts' 'expectGenerated\(|wording/outputs' test/unit test/tidy) test/transcripts test/scenarios)
+
+record-release: build ## Have the releases' own code write their fixtures again, after a test was extended: TESTS=test/unit/store/released-logs.test.ts
+	@RECORD_RELEASE=1 $(RUN_TESTS) $(TESTS)
 
 record-pages: setup ## Rewrite only the manual's tables that are generated from the code
 	@RECORD=1 $(RUN_TESTS) $$(grep -rl --include='*.test.ts' 'expectGenerated(' test)

@@ -17,6 +17,7 @@ import { basename, dirname, join } from "node:path";
 import { newestPostgres } from "../support/cluster-life.ts";
 import { useDemoHome } from "../support/demo-home.ts";
 import { bareEnvironment } from "../support/tested-binary.ts";
+import { regex, wording, wordingLike } from "../support/wording/wording.ts";
 
 const EXIT_USAGE = 2;
 const EXIT_FAILED = 5;
@@ -39,9 +40,14 @@ test("the demo loses nothing and leaves nothing, started from a directory that P
   const { exitCode, stdout, stderr } = await demo(withOldPgBouncer(), "--seconds", "1", "--bin-dir", copied);
   expect(stderr).toBe("");
   expect(stdout.match(/^.*(PgBouncer|pooler).*$/gm)).toEqual([
-    expect.stringContaining("this would also show"),
+    expect.stringContaining(wording("this-would-also-show")),
   ]);
-  expect(stdout).toMatch(/^demo: failovers=2 gap_ms=\d+,\d+ acknowledged=\d+ lost=0 rejoined=2$/m);
+  expect(stdout).toMatch(
+    new RegExp(
+      regex`^${wordingLike("demo-failovers-gap-ms-acknowledged", "2", /\d+,\d+/, /\d+/, "0", "2")}$`,
+      "m",
+    ),
+  );
   expect(exitCode).toBe(0);
   const place = /members in (.+)$/m.exec(stdout)?.[1] ?? "";
   expect(basename(place)).toStartWith("guacamole-demo-");
@@ -73,7 +79,8 @@ test("a demo that fails shows why, and keeps its logs and nothing else", async (
 
   const { exitCode, stdout } = await demo({}, "--bin-dir", programs);
   const place = /members in (.+)$/m.exec(stdout)?.[1] ?? "";
-  const kept = /^All logs are kept in (.+)$/m.exec(stdout)?.[1] ?? "";
+  const kept =
+    new RegExp(regex`^${wordingLike("all-logs-are-kept-in", /(.+)/)}$`, "m").exec(stdout)?.[1] ?? "";
   try {
     expect(exitCode).toBe(EXIT_FAILED);
     expect(stdout).toMatch(/the demo failed: 'guacamole form .* is not finished, .*postgres/);

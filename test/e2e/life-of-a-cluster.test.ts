@@ -5,6 +5,7 @@ import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalMember } from "../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../support/cluster-life.ts";
+import { wording } from "../support/wording/wording.ts";
 
 describeLife(
   "a cluster under load",
@@ -145,7 +146,7 @@ describeLife(
         expect(itself.stderr).toContain("is the primary already");
         const nobody = await life.ask(primary, "switchover", "--to", "m9");
         expect(nobody.exitCode).toBe(3);
-        expect(nobody.stderr).toContain("Members are: m1, m2, m3");
+        expect(nobody.stderr).toContain(wording("members-are-m-m-m"));
       },
     );
 
@@ -159,7 +160,7 @@ describeLife(
       const rebuilt = await life.ask(primary, "member", "reinit", standby.name);
       expect(rebuilt).toMatchObject({
         exitCode: 0,
-        stdout: `${standby.name} has a new copy of the data.\n`,
+        stdout: `${wording("has-new-copy-of-data", standby.name)}\n`,
       });
       await life.untilWhole();
       expect(statSync(standby.dataDirectory).ino).not.toBe(inode);
@@ -170,7 +171,7 @@ describeLife(
 
       const refused = await life.ask(primary, "member", "reinit", primary.name);
       expect(refused.exitCode).toBe(3);
-      expect(refused.stderr).toContain("is the primary, which the others are cloned from");
+      expect(refused.stderr).toContain(wording("is-primary-which-others"));
       await life.untilWritesGoOn();
       await life.expectNothingLost();
     });
@@ -198,7 +199,7 @@ describeLife(
         await acknowledging([far.name]);
         const refused = await life.ask(primary, "switchover", "--to", near.name);
         expect(refused.exitCode).toBe(3);
-        expect(refused.stderr).toContain("is in the primary's zone");
+        expect(refused.stderr).toContain(wording("is-in-primary-zone"));
         await life.cluster.killEverything(far);
         await life.untilWritesGoOn();
         await acknowledging([near.name]);

@@ -5,6 +5,7 @@ import type { ExplanationDocument, FailoverDocument } from "../../src/api/failov
 import { type ClusterLife, describeLife, makeCluster } from "../support/cluster-life.ts";
 import { followAdvice } from "../support/follow-advice.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
+import { wording } from "../support/wording/wording.ts";
 
 /** Several times as long as the rest of a change of the primary. */
 const HOLD_MS = 2_500;
@@ -76,7 +77,7 @@ describeLife(
       if (standby === undefined) throw new Error("there is no standby");
       await life.sql(standby, "ALTER SYSTEM SET temp_buffers = '9MB'");
       const diff = await life.command("config", "diff");
-      expect(diff).toBe(`${standby.name}: ALTER SYSTEM has set temp_buffers = '9MB'\n`);
+      expect(diff).toBe(`${wording("alter-system-has-set", standby.name, "temp_buffers", "9MB")}\n`);
       await life.sql(standby, "ALTER SYSTEM RESET temp_buffers");
     });
 
@@ -140,7 +141,9 @@ describeLife(
         expect(await life.command("explain")).toMatch(
           /empties these unlogged tables: shop\.public\.t10, .*t19, and 2 more\./,
         );
-        expect((await life.ask(primary, "restart", primary.name)).stderr).toContain("stays primary, so that");
+        expect((await life.ask(primary, "restart", primary.name)).stderr).toContain(
+          wording("stays-primary-so-that"),
+        );
         expect(await life.sql(primary, "SELECT count(*) FROM t10", "shop")).toBe("1");
         await life.untilWhole();
         await life.command("switchover");

@@ -6,6 +6,7 @@ import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { type DebianPackage, makePackages } from "../support/hosts/debian-packages.ts";
 import { ROOT } from "../support/source-tree.ts";
+import { regex, wording } from "../support/wording/wording.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
@@ -218,7 +219,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     );
     const moved = ["GUACAMOLE_POSTGRES_LISTEN=0.0.0.0:5433", "GUACAMOLE_POSTGRES_ADVERTISE=10.0.0.2:5432"];
     expect((await story.host("m2").run("env", ...moved, "guacamole", "doctor")).stdout).toMatch(
-      /WRONG.*listen has port 5433, and advertise still 5432/,
+      regex`WRONG.*${wording("listen-has-port-and-advertise", "5433", "5432")}`,
     );
     expect(await invocations(story)).toEqual(before);
   });
@@ -245,6 +246,6 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     const odd = "owner: app }\n    odd: { locale: xx_YY.UTF-8 }";
     story.host("admin").write(SPEC, page.text("spec").replace("owner: app }", odd));
     const repository = "-e guacamole_package_file= -e guacamole_package=guacamole=0~2";
-    expect(await play(story, repository, FAILED)).toContain("1 could not be applied");
+    expect(await play(story, repository, FAILED)).toContain(wording("could-not-be-applied", "1"));
   });
 });

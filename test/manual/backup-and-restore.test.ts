@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { readdirSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { wording } from "../support/wording/wording.ts";
 import { BACKUP, MOMENT, newestBackup, page, restoreByHand, setUpBackups } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, makeM1Primary, TABLESPACE, writersOf } from "./runner/example-data.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
@@ -35,7 +36,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const { output } = await page.start("one-table", m1, { user: "postgres", fill }).ended;
     expect(output).toContain("pg_dump: error");
     expect(await m1.succeed("cat", "/var/lib/postgresql/restore.log")).toContain(
-      "recovery ended before configured recovery target was reached",
+      wording("recovery-ended-before-configured-recovery"),
     );
     expect(await m1.succeed("ls", "/var/lib/postgresql")).not.toMatch(/^restore$/m);
   });
@@ -79,7 +80,9 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
 
     await archiveNow(story);
     const { archive } = await story.seen("what follows the restore is checked", (seen) =>
-      Boolean(seen.archive?.restorable && seen.archive.restorableNote.includes("history was replaced")),
+      Boolean(
+        seen.archive?.restorable && seen.archive.restorableNote.includes(wording("history-was-replaced")),
+      ),
     );
     expect(Date.parse(archive?.restorable?.from ?? "")).toBeGreaterThan(Date.parse(`${moment}Z`));
 
@@ -110,7 +113,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
         output: expect.stringContaining(option.replace(" m2", "")),
       });
     }
-    expect(await page.run("all-lost", story.host("m1"))).toContain("Data may be missing");
+    expect(await page.run("all-lost", story.host("m1"))).toContain(wording("data-may-be-missing"));
     await story.untilWhole();
     await customersOf(story).untilRows(400);
     expect(await writersOf(story)).toEqual(["m2"]);

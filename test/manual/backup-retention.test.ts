@@ -1,5 +1,6 @@
 /** docs/guide/backups.md and docs/backup-retention.md, from a cluster with its first backup. */
 import { expect } from "bun:test";
+import { wording } from "../support/wording/wording.ts";
 import { newestBackup, setUpBackups } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
@@ -11,7 +12,9 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await story.startCluster({ form: ["--require-tls"] });
     await setUpBackups(story);
     await story.untilWhole();
-    expect(await page.run("dry-run", story.host("m2"))).toContain("stays: it ended within the window");
+    expect(await page.run("dry-run", story.host("m2"))).toContain(
+      `stays: ${wording("it-ended-within-window")}`,
+    );
     await page.run("keep", story.host("m1"));
   });
 

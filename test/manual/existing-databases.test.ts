@@ -4,6 +4,7 @@
  */
 import { expect } from "bun:test";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
+import { wording } from "../support/wording/wording.ts";
 import {
   BIN,
   createDebiansCluster,
@@ -91,7 +92,9 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     async (story) => {
       const { m1, m2 } = threeOf(story);
       const started = await startTimes(story, [m1, m2]);
-      expect(await page.run("plan", m1)).toContain("database.service would start PostgreSQL again");
+      expect(await page.run("plan", m1)).toContain(
+        wording("would-start-postgresql-again", "database.service"),
+      );
       const { obstacles, changes } = await planOf(story);
       expect(obstacles).toEqual([
         expect.stringMatching(/^On m2, database\.service would start PostgreSQL again.*systemctl mask/),
@@ -126,7 +129,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     const started = await startTimes(story);
     for (const host of story.hosts) {
       expect(await host.succeed("cat", `${ETC}/start.conf`)).toMatch(/^disabled$/m);
-      expect(await host.succeed("cat", `${ETC}/postgresql.conf`)).toStartWith("# NOT IN USE");
+      expect(await host.succeed("cat", `${ETC}/postgresql.conf`)).toStartWith(wording("not-in-use"));
       expect((await host.run("pg_ctlcluster", "15", "main", "reload")).stderr).toContain("disabled");
       expect((await host.run("pg_ctlcluster", "15", "main", "stop")).stdout).toContain("not running");
       // As an upgrade of Debian's packages may do it.
@@ -155,7 +158,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
 
     await m1.succeed("sh", "-c", `echo auto > ${ETC}/start.conf`);
     const advice = (await m1.run("guacamole", "doctor", "--output", "json")).stdout;
-    expect(advice).toContain("start PostgreSQL at each boot");
+    expect(advice).toContain(wording("start-postgresql-at-each-boot"));
     await m1.reboot();
     expect(await runsPostgres(m1)).toBe(false);
     expect(await m1.succeed("journalctl", "--boot", "--unit=postgresql@15-main")).toContain(

@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { appendFileSync, readdirSync, rmSync } from "node:fs";
 import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
+import { wording, wordingLike } from "../support/wording/wording.ts";
 import { archiveNow, ExampleTable, TABLESPACE, writersOf } from "./runner/example-data.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
@@ -37,7 +38,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     }
     await story.untilWhole();
     await succeed(await story.primary(), "guacamole backup set --archive-stanza orders --restart");
-    id = /The key (\w+) is intact/.exec(await page.run("key", story.host("m1")))?.[1] ?? "";
+    id = wordingLike("key-is-intact", /(\w+)/).exec(await page.run("key", story.host("m1")))?.[1] ?? "";
     expect(await page.inline("guacamole backup list", story.host("m1"))).toContain(` ${id} `);
   });
 
@@ -68,6 +69,6 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
 
   part("a key that is replaced is still asked for", async (story) => {
     const said = await page.run("replace", story.host("m1"), { fill: { "3f9c2a71be04": id } });
-    expect(said).toContain(`Keep the file of ${id}`);
+    expect(said).toContain(wording("keep-file-of", id));
   });
 });

@@ -7,6 +7,7 @@ import { LOGIN } from "../support/cluster-story.ts";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { pgBouncerProgram } from "../support/pooler/pgbouncer.ts";
 import type { Seen } from "../support/pooler/pooled-load.ts";
+import { wording, wordingLike } from "../support/wording/wording.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
@@ -94,8 +95,9 @@ describeManual(import.meta.path, {}, (part) => {
       expect(ini).toContain("default_pool_size = 30\n");
     }
     const said = await story.host("m1").succeed("guacamole", "doctor");
-    expect(said).toContain("the pooler uses 6432");
-    const [, limit, needed] = /PgBouncer may open (\d+), and about (\d+)/.exec(said) ?? [];
+    expect(said).toContain(`${wording("pooler-uses")} 6432`);
+    const [, limit, needed] =
+      wordingLike("may-open-and-about", "PgBouncer", /(\d+)/, /(\d+)/).exec(said) ?? [];
     expect(Number(limit)).toBeGreaterThan(Number(needed));
   });
 
@@ -163,7 +165,7 @@ describeManual(import.meta.path, {}, (part) => {
   part("'pooler stop', a removal of the package and 'release' leave no PgBouncer", async (story) => {
     const [m1, m2, m3] = [story.host("m1"), story.host("m2"), story.host("m3")];
     expect((await m1.run("guacamole", "pooler", "stop")).stderr).toContain("stop it first");
-    expect(await page.run("replace", m1)).toContain("The pooler has ended.");
+    expect(await page.run("replace", m1)).toContain(wording("pooler-has-ended"));
     await untilServing(story);
     await m1.succeed("guacamole", "pause", "--reason", "the end");
     expect([await runsPgBouncer(m2), await runsPgBouncer(m3)]).toEqual([true, true]);

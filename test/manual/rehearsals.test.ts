@@ -1,6 +1,7 @@
 /** docs/guide/backups.md and docs/rehearsals.md, from a cluster with its first backup. */
 import { expect } from "bun:test";
 import { doAllStream } from "../../src/demo/local-cluster.ts";
+import { wording } from "../support/wording/wording.ts";
 import { setUpBackups } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
@@ -11,7 +12,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("the first backup is rehearsed", async (story) => {
     await story.startCluster({ form: ["--require-tls"] });
     await setUpBackups(story);
-    expect(await page.run("rehearse", story.host("m1"))).toContain("by pg_amcheck");
+    expect(await page.run("rehearse", story.host("m1"))).toContain(wording("by-pg-amcheck"));
     await story.seen("the success is recorded", ({ rehearsal }) => rehearsal?.succeeded != null);
   });
 

@@ -1,6 +1,7 @@
 /** docs/replication.md, on five members that archive their WAL, while an application writes. */
 import { expect } from "bun:test";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
+import { wording } from "../support/wording/wording.ts";
 import { setUpBackups } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, isUp, NEW_PASSWORD, PASSWORD, writersOf } from "./runner/example-data.ts";
 import { runsPostgres, untilEachSays } from "./runner/looks.ts";
@@ -38,7 +39,7 @@ describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => 
   part("a preferred zone is set, and removed", async (story) => {
     const m1 = story.host("m1");
     await page.run("zone", m1);
-    expect(await page.inline("guacamole topology show", m1)).toContain("the primary should be in a");
+    expect(await page.inline("guacamole topology show", m1)).toContain(wording("primary-should-be-in", "a"));
     expect(await page.inline("guacamole topology set --preferred-zone ''", m1)).not.toContain("should be in");
   });
 
@@ -53,7 +54,7 @@ describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => 
 
     await page.run("replay", m1, { fill });
     await story.until("status says that m4 has arrived", async () =>
-      (await page.inline("guacamole status", m1)).includes("stays at the chosen moment"),
+      (await page.inline("guacamole status", m1)).includes(wording("stays-at-chosen-moment")),
     );
     await page.run("copy-table", m4, { answers: { "Password for user app:": PASSWORD } });
     expect(await ordersOf(story).rowsOn(m1)).toBe(100);

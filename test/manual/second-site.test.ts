@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { LOGIN } from "../support/cluster-story.ts";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
+import { wording, wordingLike } from "../support/wording/wording.ts";
 import { createDebiansCluster } from "./runner/former-servers.ts";
 import { answerOf, dataInodes, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
@@ -104,7 +105,7 @@ describeManual(import.meta.path, { members: 2 }, (part) => {
     await Promise.all(story.hosts.map((host) => host.boot()));
     await untilEachSays(story, NOTES, "a,b,c,d", { database: "orders" });
     const forks = await page.inline("guacamole member forks", former, { fill: { NAME: former.name } });
-    expect(forks).toMatch(/ [1-9]\d* transactions in doubt/);
+    expect(forks).toMatch(wordingLike("transactions-in-doubt", /[1-9]\d*/));
   });
 
   part("after the link is removed, the other site receives nothing", async (story) => {
@@ -130,7 +131,7 @@ describeManual(import.meta.path, { members: 2 }, (part) => {
 
     await story.sql(plain, "INSERT INTO notes VALUES ('c')");
     await plain.succeed("pg_ctlcluster", "15", "main", "stop");
-    expect(await page.run("promote", n1)).toContain("This site has all that the source was seen to write");
+    expect(await page.run("promote", n1)).toContain(wording("this-site-has-all"));
     await story.sql(n1, "INSERT INTO notes VALUES ('d')");
     expect(await answerOf(n1, NOTES)).toBe("a,b,c,d");
   });

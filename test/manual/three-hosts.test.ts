@@ -9,6 +9,7 @@ import { AptSources, POSTGRES_SOURCE } from "../support/hosts/apt-sources.ts";
 import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
 import { type DebianHost, MACHINE_ADDRESS } from "../support/hosts/debian-hosts.ts";
 import { WebhookReceiver } from "../support/monitoring/webhook-receiver.ts";
+import { wording } from "../support/wording/wording.ts";
 import { archiveNow, NEW_PASSWORD, PASSWORD } from "./runner/example-data.ts";
 import { TAKE_IT_OVER } from "./runner/former-servers.ts";
 import { expectSound, failOver, untilAllStream, untilEachSays } from "./runner/looks.ts";
@@ -123,7 +124,9 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
     await story.seen("three members", ({ members }) => members.length === 3);
     await story.untilWhole();
     await story.until("commits wait for a standby", async () =>
-      (await page.inline("guacamole status", story.host("m2"))).includes("synchronous: any 1 of m"),
+      (await page.inline("guacamole status", story.host("m2"))).includes(
+        wording("synchronous-any-of", "1", "m"),
+      ),
     );
   });
 

@@ -14,6 +14,7 @@ import {
   type SeenPod,
 } from "../support/guest/kubelet-cluster.ts";
 import { ROOT } from "../support/source-tree.ts";
+import { wording } from "../support/wording/wording.ts";
 
 const PODS = ["orders-0", "orders-1", "orders-2"] as const;
 /** Some three times what it takes. */
@@ -158,7 +159,7 @@ describeStory(
 
     part("are installed by Helm, whose hooks see the spec applied", async (story) => {
       await story.run(`kubectl create secret generic passwords --from-literal password=${LOGIN.password}`);
-      expect(await helm(story, VALUES)).toContain("The spec is applied.");
+      expect(await helm(story, VALUES)).toContain(wording("spec-is-applied"));
     });
 
     part("are found by their Services' names", async (story) => {

@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { describeStory } from "../support/cluster-story.ts";
 import { ChartCluster, IMAGE } from "../support/kubernetes/chart-cluster.ts";
+import { wording, wordingLike } from "../support/wording/wording.ts";
 
 const specWith = (parameters: object) => ({
   backups: { archive: { directory: "/backup" } },
@@ -29,7 +30,9 @@ const HOLD_PORT = `use IO::Socket::INET; open my $held, ">", "/tmp/held"; my $po
 const uidsOf = (story: ChartCluster) => story.pods.map(({ pod }) => pod.metadata.uid).toSorted();
 /** Those in the log of the hook that has failed, by the command that Helm has printed. */
 async function commandsIn(story: ChartCluster, printed: string): Promise<readonly string[]> {
-  const log = await story.run(/kubectl -n \w+ logs job\/[\w-]+/.exec(printed)?.[0] ?? "false");
+  const log = await story.run(
+    wordingLike("kubectl-n-logs-job", /\w+/, /[\w-]+/).exec(printed)?.[0] ?? "false",
+  );
   return log.match(/(?<=^ {2})kubectl .*/gm) ?? ["false"];
 }
 const untilPoolers = (story: ChartCluster, ...ordinals: readonly number[]) =>
@@ -70,7 +73,7 @@ describeStory(
       const holding = pod.exec("postgres", "perl", "-e", HOLD_PORT);
       await untilPoolers(story, 1, 2);
       const probe = `http://${pod.host.address}:8007/readiness`;
-      expect(await (await fetch(probe)).text()).toContain("the pooler of this pod does not serve");
+      expect(await (await fetch(probe)).text()).toContain(wording("pooler-of-this-pod-does"));
       expect((await fetch(`${probe}?pooler=ignore`)).status).toBe(200);
       await pod.exec("postgres", "rm", "/tmp/held");
       expect(await holding).toMatchObject({ exitCode: 0 });
@@ -114,7 +117,7 @@ describeStory(
       await story.run("kubectl delete pod -l app.kubernetes.io/name=guacamole --force");
       await story.helm(TOLERANT, "");
       const printed = await story.run("if helm rollback orders; then false; fi");
-      expect(printed).toContain("has the value 'recover'");
+      expect(printed).toContain(wording("has-value-recover"));
       expect(await story.run("kubectl get statefulset orders -o jsonpath={.spec.replicas}")).toBe("3");
       await story.run((await commandsIn(story, printed)).join("\n"));
       expect(await story.run("helm status orders")).toContain("STATUS: deployed");

@@ -9,6 +9,7 @@ import { describeStory, LOGIN } from "../support/cluster-story.ts";
 import { DOCUMENTS } from "../support/documents.ts";
 import { ChartCluster, IMAGE, NAMESPACE } from "../support/kubernetes/chart-cluster.ts";
 import type { PlayedService } from "../support/kubernetes/played-service.ts";
+import { wording } from "../support/wording/wording.ts";
 
 const BLOCKS = DOCUMENTS.filter(({ path }) => path === "docs/kubernetes.md").flatMap(blocksOf);
 const block = (name: string) =>
@@ -91,7 +92,7 @@ async function recover(story: ChartCluster, first: string, ...others: readonly s
   expect(ends[0]?.lsn).toBeGreaterThan(0);
   expect(ends.toSorted(compareWal).at(-1)).toEqual(ends[0]);
   // With more words after it, the data was not looked at.
-  expect(await story.run(dryRun)).toContain(`PostgreSQL of ${first} as primary. `);
+  expect(await story.run(dryRun)).toContain(`${wording("postgresql-of-as-primary", first)}. `);
   await story.run(force);
   for (const other of others)
     await story.run(`kubectl exec ${other}-recover -- mv /var/lib/postgresql/guacamole/member{,-old}`);
@@ -144,9 +145,9 @@ describeStory(
       const doctor = (container: string) => story.pod("orders-0").exec(container, "guacamole", "doctor");
       expect(await doctor("member")).toEqual({
         exitCode: 0,
-        output: expect.stringContaining("its supervisor listens"),
+        output: expect.stringContaining(wording("its-supervisor-listens")),
       });
-      expect((await doctor("postgres")).output).toContain("the container 'member'");
+      expect((await doctor("postgres")).output).toContain(wording("container-member"));
     });
 
     part("gives metrics for the token and the CA that the manual puts into a Secret", async (story) => {
@@ -268,7 +269,7 @@ describeStory(
     part("fails over while Kubernetes' API is away, says so, and loses nothing", async (story) => {
       const primary = await settle(story);
       story.api.freezeApi(true);
-      await untilWarned(story, "kubernetes-not-kept", "orders-primary would not follow");
+      await untilWarned(story, "kubernetes-not-kept", wording("would-not-follow", "orders-primary"));
       await story.untilWritesGoOn();
       await story.pod(primary).crash("postgres");
       await untilWarned(story, "service-astray", "no answer");
@@ -320,7 +321,7 @@ describeStory(
       "grows again by the printed command, where a pod has the volume of a removed member",
       async (story) => {
         await story.helm({ ...LATER, members: 4 }, "");
-        const warning = await untilWarned(story, "kubernetes-not-kept", "orders-3, which was removed");
+        const warning = await untilWarned(story, "kubernetes-not-kept", wording("chart-asks", "orders-3"));
         await story.run(commandIn(warning?.hint));
         await settle(story, 4);
       },

@@ -8,6 +8,7 @@ import { makeRpm } from "../../src/packaging/make-rpm.ts";
 import { run } from "../../src/packaging/package-tree.ts";
 import { makeTestedPackage } from "../support/hosts/debian-packages.ts";
 import { testedBinary } from "../support/tested-binary.ts";
+import { wording } from "../support/wording/wording.ts";
 
 const hasRpm = Bun.which("rpmbuild") !== null;
 
@@ -127,7 +128,7 @@ describe.skipIf(!hasRpm)(hasRpm ? "the RPM" : "the RPM (the package rpm is not i
       "linux x86_64",
       "linux aarch64",
     ]);
-    expect(() => small("1.0.0", "riscv64")).toThrow("amd64 or arm64");
+    expect(() => small("1.0.0", "riscv64")).toThrow(wording("amd-or-arm"));
   });
 
   test("of a later build, and then of the release, replaces an earlier one", () => {

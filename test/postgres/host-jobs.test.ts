@@ -9,6 +9,7 @@ import { untoldJob } from "../../src/supervisor/process/successor.ts";
 import { JOB_CASES, untilIdle } from "../support/postgres/job-cases.ts";
 import { stderrLog } from "../support/postgres/postgres-clock.ts";
 import type { TestServer } from "../support/postgres/postgres-farm.ts";
+import { wording } from "../support/wording/wording.ts";
 import {
   cancel,
   DISK_MEGABYTES,
@@ -81,7 +82,7 @@ test("a rehearsal gives way to a restore, and neither it nor a removal of backup
   await hold(JOB_CASES.restore, restore);
   expect(await primary.rehearsal({ kind: "describe-rehearsal" })).toMatchObject({
     phase: "failed",
-    message: `it has given way: ${JOBS.restore.doing}`,
+    message: wording("it-has-given-way", JOBS.restore.doing),
   });
   const again = await primary.respond(await JOB_CASES.rehearsal.request(sceneOn(primary)));
   expect(again).toMatchObject({ ok: false, message: JOBS.restore.doing });

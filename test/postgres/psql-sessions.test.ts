@@ -5,6 +5,7 @@ import { readExistingServer } from "../../src/postgres/takeover/existing-server.
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
+import { regex, wording } from "../support/wording/wording.ts";
 
 const UNUSUAL = {
   default_transaction_isolation: "serializable",
@@ -107,7 +108,7 @@ describe.each(postgresMajors().map((each) => [each.major, each] as const))(
       while (Array.isArray(await ask(session, "SELECT 1"))) await Bun.sleep(50);
       const refused = await standby.respond({ kind: "describe-existing" });
       expect(refused).toMatchObject({
-        message: expect.stringMatching(/^the running PostgreSQL cannot be read: .*"gone"/),
+        message: expect.stringMatching(regex`^${wording("running-postgresql-cannot-be-read")}.*"gone"`),
       });
       expect(JSON.stringify(refused)).not.toContain("pg_hba.conf");
     });

@@ -1,6 +1,6 @@
 /**
  * A supervisor of this build reads the record files of earlier releases with the same meaning, and its answers and records have all that
- * they read in them. It may add fields. `make record TESTS=test/postgres/released-supervisor.test.ts` asks their binaries anew.
+ * they read in them. It may add fields. `make record-release TESTS=test/postgres/released-supervisor.test.ts` asks their binaries anew.
  */
 import { beforeAll, describe, expect, test } from "bun:test";
 import { basename, join } from "node:path";

@@ -11,6 +11,7 @@ import { epoch, PostgresFarm, type TestServer } from "../support/postgres/postgr
 import { releasedBinary } from "../support/releases/released-binary.ts";
 import { FIRST_RELEASE, whyNoHistory } from "../support/releases/releases.ts";
 import { until } from "../support/until.ts";
+import { wording } from "../support/wording/wording.ts";
 
 /** So long that nobody has to renew it meanwhile. */
 const LONG_LEASE_MS = 60_000;
@@ -141,7 +142,7 @@ describe("of a release that hands over", () => {
   test("a supervisor of the same release is not replaced", async () => {
     const isThere = whoIs(m1.supervisorPid);
     const replaced = await m1.replaceSupervisor("next");
-    expect(replaced.ok ? "" : replaced.error).toContain("restart the member");
+    expect(replaced.ok ? "" : replaced.error).toContain(wording("restart-member"));
     expect(isThere()).toBe(true);
   });
 
@@ -151,7 +152,7 @@ describe("of a release that hands over", () => {
     writeFileSync(file, "99\n");
     const replaced = await m1.replaceSupervisor("other");
     writeFileSync(file, version);
-    expect(replaced.ok ? "" : replaced.error).toContain("the running server is 99");
+    expect(replaced.ok ? "" : replaced.error).toContain(wording("running-server-is", "99"));
     expect(isThere()).toBe(true);
   });
 
@@ -181,7 +182,7 @@ describe("of a release that hands over", () => {
     const isThere = whoIs(pid);
 
     const replaced = await m1.replaceSupervisor("other");
-    expect(replaced.ok ? "" : replaced.error).toContain(`it was started separately (process ${pid})`);
+    expect(replaced.ok ? "" : replaced.error).toContain(wording("it-was-started-separately-process", pid));
     expect(isThere()).toBe(true);
     process.kill(pid, "SIGTERM");
     await until("it has ended", async () => (isThere() ? null : true));

@@ -22,6 +22,7 @@ import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { until, untilTrue } from "../support/until.ts";
+import { wording } from "../support/wording/wording.ts";
 
 const INITDB = {
   kind: "initdb",
@@ -404,7 +405,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
         JSON.stringify({ reason: "a rewind was interrupted", directory }),
       );
       await m1.supervise();
-      expect((await m1.look()).needsClone).toBe("a rewind was interrupted");
+      expect((await m1.look()).needsClone).toBe(wording("rewind-was-interrupted"));
       expect(await m1.refusal({ kind: "start", epoch: epoch(2) })).toBe("unavailable");
       const anew = {
         kind: "clone",

@@ -1,4 +1,6 @@
 /** What `status` offers as restorable, for the actions that need a backup. */
+
+import { wording } from "../support/wording/wording.ts";
 import { insist } from "./operator.ts";
 import type { World } from "./world.ts";
 
@@ -16,7 +18,7 @@ export async function offered(world: World): Promise<{ readonly found: readonly 
 export async function untilOffered(world: World): Promise<void> {
   const offer = await offered(world);
   if (typeof offer !== "string") return;
-  if (!offer.includes("not checked yet")) {
+  if (!offer.includes(wording("not-checked-yet"))) {
     const { outcome } = await insist(world, ["backup", "create"], { isNeedless: /has tablespaces/ });
     if (outcome !== "done") return;
   }

@@ -1,4 +1,6 @@
 /** One round, as its steps see it. */
+
+import { wording } from "../support/wording/wording.ts";
 import type { Host } from "./host.ts";
 import { type Answer, guacamole, type Where } from "./operator.ts";
 import type { Round } from "./script.ts";
@@ -36,7 +38,11 @@ export class Scene {
   async operate(words: readonly string[], where: Where = {}): Promise<Answer> {
     const answer = await guacamole(this.world, words, where);
     // The manual has that exit code also for a step that is refused after an earlier one.
-    if (this.isCalm && answer.outcome === "open" && !answer.told.includes("An earlier step was carried out"))
+    if (
+      this.isCalm &&
+      answer.outcome === "open" &&
+      !answer.told.includes(wording("earlier-step-was-carried-out"))
+    )
       throw new Finding(
         `'${words.slice(0, 2).join(" ").replace(/ m\d$/, "")}' succeeds with nothing in its way`,
         answer.told,

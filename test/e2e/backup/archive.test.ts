@@ -22,6 +22,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const { uid, gid } = postgresUser();
 /** The one that was made. */
@@ -123,7 +124,7 @@ describeLife(
       await untilRestorable(life);
       await setRestoreCommand(life, "true");
       const listed = await life.command("backup", "list");
-      expect(listed).toContain("No moment is known to be restorable");
+      expect(listed).toContain(wording("no-moment-is-known"));
       await setRestoreCommand(life, `cp ${archive}/%f %p && echo %f >> ${archive}/fetched`);
       await untilRestorable(life);
     });
@@ -161,7 +162,7 @@ describeLife(
       const right = readFileSync(file);
       writeFileSync(file, "other contents");
       await untilUnknown(life, `restore_command does not return ${startWal} on m`);
-      expect(await life.command("status")).toContain(`A backup needs ${startWal}, but restore_command`);
+      expect(await life.command("status")).toContain(wording("backup-needs-but-restore-command", startWal));
       expect(readFileSync(file, "utf8")).toBe("other contents");
       writeFileSync(file, right);
       await untilRestorable(life);

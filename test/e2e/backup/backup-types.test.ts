@@ -17,6 +17,7 @@ import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const json = async <T>(life: ClusterLife, ...args: readonly string[]) =>
   JSON.parse(await life.command(...args, "-o", "json")) as T;
@@ -152,7 +153,7 @@ describeLife(
 
     part("doctor reads the repository", async (life) => {
       const { stdout } = await guacamole("doctor", "--config", (await life.primary()).configPath);
-      expect(stdout).toContain("pgBackRest reads its stanza orders");
+      expect(stdout).toContain(wording("pgbackrest-reads-its-stanza", "orders"));
     });
 
     part("doctor names what pgBackRest's own options would cost", async (life) => {

@@ -6,6 +6,7 @@ import type { BackupsDocument } from "../../../src/api/backup/backup-documents.t
 import { BACKUP_TOOLS, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { flipBit } from "../../support/backup/rehearsed-server.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 async function refusal(life: ClusterLife): Promise<string> {
   const { exitCode, stderr } = await life.ask(await life.primary(), "backup", "rehearse");
@@ -33,8 +34,10 @@ for (const tool of BACKUP_TOOLS)
           await tool.backUp(life);
           const { name, path = "" } = (await newest(life)) ?? {};
           flipBit(`${path}/global/pg_control`, 2);
-          expect(await refusal(life)).toContain(`The backup ${name} is damaged`);
-          expect(await life.command("backup", "list")).toContain(`the backup ${name} is damaged`);
+          expect(await refusal(life)).toContain(wording("backup-is-damaged", name));
+          expect(await life.command("backup", "list")).toContain(
+            wording("backup-routes-backup-is-damaged", name),
+          );
           rmSync(path, { recursive: true });
           await life.command("backup", "rehearse");
         });

@@ -7,6 +7,7 @@ import type { ExpiryDocument } from "../../../src/api/backup/expiry-routes.ts";
 import { BACKUP_TOOLS, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { flipBit } from "../../support/backup/rehearsed-server.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 async function listed(life: ClusterLife): Promise<BackupsDocument["backups"]> {
   return (JSON.parse(await life.command("backup", "list", "-o", "json")) as BackupsDocument).backups;
@@ -82,7 +83,7 @@ for (const tool of BACKUP_TOOLS) {
         const [standby] = await life.standbys();
         const args = ["member", "reinit", standby?.name ?? "", "--from-backup", "--yes"];
         const { stdout, stderr } = await life.ask(await life.primary(), ...args);
-        expect(stdout + stderr).toContain(`the rehearsal of ${damaged} has failed`);
+        expect(stdout + stderr).toContain(wording("rehearsal-of-has-failed", damaged));
         await life.untilWhole();
       });
 

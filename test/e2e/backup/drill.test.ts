@@ -9,6 +9,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { archiveOf, makeOwned, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { keyFileOf, ROWS, recovered, wipe, writeArchived } from "../../support/backup/lost-hosts.ts";
 import { type ClusterLife, describeLife, socketOf } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 let host: LocalMember;
 let lastWal = "";
@@ -101,7 +102,7 @@ describeLife("a drill of a lost cluster", OWN_BACKUPS.makeCluster, (part) => {
     await wipe(life, life.cluster.members);
     await life.cluster.start(host);
     const { notes } = await recovered(life, host, "--drill", "--restore-command", growing(life, "drill"));
-    expect(notes.join("\n")).toContain(`The archive has ${lastWal} by now`);
+    expect(notes.join("\n")).toContain(wording("archive-has-by-now", lastWal));
     expect(await life.sql(host, ROWS)).toBe("1");
   });
 
@@ -124,7 +125,7 @@ describeLife("a drill of a lost cluster", OWN_BACKUPS.makeCluster, (part) => {
     const { notes } = await recovered(life, host, "--restore-command", restoreCommand, "--accept-shorter");
     for (const words of ["may still run", "could not be listed", "The retention is paused"])
       expect(notes.join("\n")).toContain(words);
-    expect(await succeed(life, "backup", "expire", "--dry-run")).toContain("the retention is paused");
+    expect(await succeed(life, "backup", "expire", "--dry-run")).toContain(wording("retention-is-paused"));
     const own = async () =>
       (await warningsOf(life)).filter(({ code }) => /^(tokens-recovered|retention-paused)$/.test(code));
     expect((await own()).map(({ text }) => text.includes("leaked"))).toEqual([true, false]);

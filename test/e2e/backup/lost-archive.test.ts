@@ -15,6 +15,7 @@ import {
   writeArchived,
 } from "../../support/backup/lost-hosts.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { wording, wordingLike } from "../../support/wording/wording.ts";
 
 const wals: string[] = [];
 /** With one entry, with three, and with what the second cluster has written. */
@@ -49,13 +50,13 @@ describeLife("a lost cluster in trouble", OWN_BACKUPS.makeCluster, (part) => {
     const [host, other] = [firstOf(life), join(life.cluster.root, "other.key")];
     writeFileSync(other, await createSecretKey());
     expect(await refused(life, host, "--key", other)).toMatch(
-      /needs the key \w{12}, and the file has \w{12}/,
+      wordingLike("needs-key-and-file-has", /\w{12}/, /\w{12}/),
     );
-    expect(await refused(life, host, "--backup", "../archive")).toContain("has no backup of that name");
+    expect(await refused(life, host, "--backup", "../archive")).toContain(wording("has-no-backup"));
     expect(await refused(life, host, "--to", "2020-01-01 00:00")).toContain("ended before the target");
     mkdirSync(host.dataDirectory, { mode: 0o755 });
     writeFileSync(join(host.dataDirectory, "mine"), "kept");
-    expect((await recoverOn(life, host)).stderr).toContain(`${host.dataDirectory} is not empty`);
+    expect((await recoverOn(life, host)).stderr).toContain(wording("is-not-empty", host.dataDirectory));
     expect(readFileSync(join(host.dataDirectory, "mine"), "utf8")).toBe("kept");
     rmSync(host.dataDirectory, { recursive: true });
   });
@@ -64,11 +65,11 @@ describeLife("a lost cluster in trouble", OWN_BACKUPS.makeCluster, (part) => {
     const file = join(archiveOf(life), wals[2] ?? "");
     renameSync(file, `${file}.away`);
     expect(await refused(life, firstOf(life))).toContain(
-      `the archive has a gap: it lacks ${wals[2]}, but has ${wals[3]}`,
+      wording("archive-has-gap-it-lacks", wals[2], wals[3]),
     );
     renameSync(`${file}.away`, file);
     const said = await refused(life, firstOf(life), "--restore-command", "cp /not-mounted/%f %p");
-    expect(said).toContain("restore_command returned no WAL");
+    expect(said).toContain(wording("restore-command-returned-no-wal"));
     expect(said).toContain("the command said: cp: cannot stat '/not-mounted/");
   });
 
@@ -118,7 +119,7 @@ describeLife("a lost cluster in trouble", OWN_BACKUPS.makeCluster, (part) => {
   part("asks for the timeline where two histories have the target", async (life) => {
     const host = await loseAll(life);
     const said = await refused(life, host, "--to", times[1] ?? "");
-    const [, timeline = ""] = /timeline (\d+) goes on in the archive/.exec(said) ?? [];
+    const [, timeline = ""] = wordingLike("timeline-goes-on-in-archive", /(\d+)/).exec(said) ?? [];
     await recovered(life, host, "--to", times[1] ?? "", "--timeline", timeline);
     expect(await life.sql(host, ROWS)).toBe("1,2,3");
     await writeArchived(life);

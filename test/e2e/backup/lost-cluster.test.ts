@@ -17,6 +17,7 @@ import {
 } from "../../support/backup/lost-hosts.ts";
 import { type ClusterLife, describeLife, movePeerPort, socketOf } from "../../support/cluster-life.ts";
 import { guacamole, testedBinary } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const VERIFIER = "select rolpassword from pg_authid where rolname = 'shop'";
 const SECRET = "only-the-state-has-this";
@@ -122,12 +123,12 @@ for (const tool of BACKUP_TOOLS) {
         await wipe(life, [spare]);
         await life.cluster.start(spare);
         expect(await refused(life, spare)).toContain(
-          `a member of 'orders' answers at 127.0.0.1:${primary.apiPort}`,
+          wording("member-of-answers-at", "orders", `127.0.0.1:${primary.apiPort}`),
         );
         for (const member of life.cluster.members)
           if (member !== spare) await life.cluster.killMemberProcess(member);
         expect(await refused(life, spare)).toContain(
-          `something listens at 127.0.0.1:${primary.postgresPort}`,
+          wording("something-listens-at", `127.0.0.1:${primary.postgresPort}`),
         );
       });
 

@@ -4,6 +4,7 @@ import type { OperationDocument } from "../../../src/api/http/operation-document
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const ROWS = "select count(*) from ledger";
 
@@ -19,7 +20,7 @@ describeLife("a restored host that is lost", OWN_BACKUPS.makeCluster, (part) => 
     const { lost, other, timeline } = await restoreAndLose(life);
 
     const { stderr } = await life.ask(other, "failover", "--accept-loss");
-    expect(stderr).toContain("the restore, and all");
+    expect(stderr).toContain(wording("restore-and-all"));
     const [, token = ""] = /add --accept-loss (\S+)/.exec(stderr) ?? [];
     // It ends only when the other standby has followed across the skipped numbers, since a clone would take hours.
     await run(life, other, "failover", "--accept-loss", token);

@@ -10,6 +10,7 @@ import { makeCluster } from "../../support/cluster-life.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const fileOf = ({ cluster }: Site) => join(cluster.root, "pgbackrest.conf");
 const repositoryOf = ({ cluster }: Site) => join(cluster.root, "repository");
@@ -90,7 +91,7 @@ describeStory(
     part("it makes a full backup when it takes over, without a schedule", async (sites) => {
       const { first, second } = sites;
       await first.command("site", "handover", "--yes");
-      await untilWarned(second, "backup-outdated", "this site has taken over");
+      await untilWarned(second, "backup-outdated", wording("this-site-has-taken-over"));
       await untilWarned(second, "backup-outdated");
       expect((await backupsOf(second)).map(({ type }) => type)).toEqual(["full"]);
       await second.seen("the present can be restored", ({ archive }) => archive?.restorable != null);
@@ -104,7 +105,7 @@ describeStory(
       const head = await first.memberAs("source");
       await first.cluster.killMemberProcess(head);
       await first.cluster.start(head);
-      await untilWarned(first, "stanza-unusable", "has had it, and lacks it now");
+      await untilWarned(first, "stanza-unusable", wording("has-had-it-and-lacks"));
       expect(readdirSync(repository)).toEqual([]);
       renameSync(`${repository}.away`, repository);
       await untilWarned(first, "stanza-unusable");
@@ -114,7 +115,7 @@ describeStory(
       const { first, second } = sites;
       await sites.untilSettled();
       await second.command("site", "handover", "--yes");
-      await untilWarned(first, "backup-outdated", "this site has taken over");
+      await untilWarned(first, "backup-outdated", wording("this-site-has-taken-over"));
       await untilWarned(first, "backup-outdated");
       expect((await backupsOf(first)).map(({ type }) => type)).toEqual(["full", "full"]);
       await first.command("backup", "rehearse");

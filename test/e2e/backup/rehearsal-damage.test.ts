@@ -5,6 +5,7 @@ import { basename, join } from "node:path";
 import { DEBIANS, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
 import { newestPostgres } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const NEW_BACKUP = "guacamole backup create";
 const RELATIONS = ["account", "account_pkey"];
@@ -21,7 +22,7 @@ function findsDamage(m1: RehearsedServer, walOffset: number): void {
     const { backup } = await m1.begin({ checks });
     const stored = m1.stored();
     const result = await m1.result();
-    expect(result).toStartWith(`succeeded: ${backup.name} was recovered to a restore point of 2`);
+    expect(result).toStartWith(`succeeded: ${wording("was-recovered-to-restore-point", backup.name, "2")}`);
     expect(result).toMatch(
       /Checked: files by \w+, page checksums, tables and indexes of 2 databases by pg_amcheck, 1 query$/,
     );
@@ -35,7 +36,7 @@ function findsDamage(m1: RehearsedServer, walOffset: number): void {
     renameSync(file, m1.place("aside"));
     const result = await m1.rehearse();
     renameSync(m1.place("aside"), file);
-    expect(result).toStartWith(`failed: restore_command does not return ${wal}:`);
+    expect(result).toStartWith(`failed: ${wording("restore-command-does-not-return", wal)}`);
     expect(await m1.fault()).toBe("wal");
     expect(result).toContain(NEW_BACKUP);
   });
@@ -44,11 +45,11 @@ function findsDamage(m1: RehearsedServer, walOffset: number): void {
     const wal = await m1.archive("UPDATE account SET owner = owner");
     const busy = `if [ %f = ${wal} ]; then echo 503 Slow Down >&2; exit 1; fi; ${m1.restoreCommand}`;
     expect(await m1.rehearse({ restoreCommand: busy })).toStartWith(
-      `failed: restore_command has failed for ${wal}.`,
+      `failed: ${wording("restore-command-has-failed-for", wal)}`,
     );
     expect(await m1.fault()).toBeUndefined();
     expect(await m1.rehearse({ restoreCommand: "cp /not-mounted/%f %p" })).toStartWith(
-      "failed: restore_command has failed",
+      `failed: ${wording("restore-command-has-failed")}`,
     );
     expect(await m1.fault()).toBeUndefined();
   });
@@ -97,7 +98,7 @@ describe("a rehearsal of pg_basebackup's backup", () => {
     m1.sql(dividing(1), "CREATE INDEX failing ON account (part(n))", dividing(0));
     const result = await m1.rehearse();
     m1.sql("DROP INDEX failing");
-    expect(result).toStartWith("failed: pg_amcheck could not check everything, and has found no damage");
+    expect(result).toStartWith(`failed: ${wording("pg-amcheck-could-not-check")}`);
     expect(await m1.fault()).toBeUndefined();
   });
 
@@ -168,7 +169,7 @@ describe.skipIf(PGBACKREST.refusal !== null)("a rehearsal of pgBackRest's backup
     for (const file of files) flipBit(join(m1.server.paths.dataDirectory, file), IN_A_ROW);
     await m1.backUp();
     const result = await m1.rehearse();
-    expect(result).toStartWith("failed: a page does not match its checksum");
+    expect(result).toStartWith(`failed: ${wording("page-does-not-match")}`);
     for (const file of files) expect(result).toContain(`block 1 of ${file}`);
   });
 });

@@ -24,6 +24,7 @@ import { hangDisk, hangRefusal } from "../../support/hosts/hanging-disk.ts";
 import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { untilTrue } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const checksOf = (...queries: readonly string[]) => ({
   checks: queries.map((sql) => ({ database: "postgres", sql })),
@@ -209,7 +210,9 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     try {
       for (const { directory } of [small, large]) chmodSync(directory, 0o777);
       expect(await m1.rehearse({}, on(m1.place("unmounted")))).toContain("does not exist");
-      expect(await m1.rehearse({}, on(m1.server.paths.dataDirectory))).toContain("lies in PostgreSQL's data");
+      expect(await m1.rehearse({}, on(m1.server.paths.dataDirectory))).toContain(
+        wording("lies-in-postgresqls-data"),
+      );
       expect(await m1.rehearse({}, on(small.directory))).toMatch(
         /^failed: the copy takes about .* rehearsal-dir/,
       );

@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import { BACKUP_TOOLS } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 async function rehearse(life: ClusterLife, ...args: readonly string[]): Promise<OperationDocument> {
   return JSON.parse(await life.command("backup", "rehearse", ...args, "--output", "json"));
@@ -35,7 +36,7 @@ for (const tool of BACKUP_TOOLS)
         await life.bringUp();
         expect(await refusal(life)).toContain("restore_command");
         await tool.setUp(life);
-        expect(await refusal(life)).toContain("No backup of this cluster");
+        expect(await refusal(life)).toContain(wording("no-backup-of-this-cluster"));
         await tool.backUp(life);
         expect(await refusal(life, "--backup", "other")).toContain("No backup 'other'");
       });
@@ -59,7 +60,9 @@ for (const tool of BACKUP_TOOLS)
         life.cluster.killPostmaster(former);
         await life.successorOf(former);
         await life.untilWhole();
-        expect(await lastLine(life, operation)).toMatch(/^succeeded|left its restore point behind/);
+        expect(await lastLine(life, operation)).toMatch(
+          regex`^succeeded|${wording("left-its-restore-point-behind")}`,
+        );
         const wal = await life.sql(await life.primary(), "SELECT pg_walfile_name(pg_current_wal_lsn())");
         expect(await lastLine(life, await rehearse(life))).toContain(
           `timeline ${Number.parseInt(wal.slice(0, 8), 16)}`,

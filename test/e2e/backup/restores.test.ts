@@ -7,6 +7,7 @@ import type { OperationDocument } from "../../../src/api/http/operation-document
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { archiveOf, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const ROWS = "select string_agg(entry::text, ',' order by entry) from ledger";
 
@@ -42,7 +43,7 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     const time = await life.sql(primary, "select now()");
     for (const target of [["--latest"], ["--to", time]]) {
       const { exitCode, stderr } = await life.ask(primary, "restore", "begin", ...target, "--yes");
-      expect(stderr).toContain("restore_command returned no WAL");
+      expect(stderr).toContain(wording("restore-command-returned-no-wal"));
       expect(stderr).toContain("the command said: the key hunter2 is refused");
       expect(exitCode).toBe(5);
       const shorter = await life.ask(
@@ -80,7 +81,10 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
         "--accept-shorter",
         "--only-recover",
       );
-      expect(shorter).toMatchObject({ exitCode: 0, stderr: expect.stringContaining("Data may be missing") });
+      expect(shorter).toMatchObject({
+        exitCode: 0,
+        stderr: expect.stringContaining(wording("data-may-be-missing")),
+      });
       await untilEnded(life);
       await life.command("backup", "set", "--archive-dir", archiveOf(life));
     },

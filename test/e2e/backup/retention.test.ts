@@ -13,6 +13,7 @@ import {
   OWN_BACKUPS,
 } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const ROWS = "select string_agg(entry::text, ',' order by entry) from ledger";
 
@@ -107,7 +108,7 @@ for (const tool of BACKUP_TOOLS) {
         expect(refused.stderr).toContain("No retention is set");
 
         await retain(life, { window: "1h" });
-        expect(await life.command("backup", "expire")).toContain("All WAL stays.");
+        expect(await life.command("backup", "expire")).toContain(wording("all-wal-stays"));
         expect(await reasons(life)).toEqual(names.map(() => "window"));
       });
 
@@ -218,11 +219,11 @@ for (const tool of BACKUP_TOOLS) {
             async () => (await reasons(life)).join() === "held,cover",
           );
           expect((await life.ask(await life.primary(), "backup", "expire")).stderr).toContain(
-            "correct wal-dir",
+            wording("correct-wal-dir"),
           );
 
           mount(archiveOf(life));
-          expect(await life.command("backup", "expire")).toContain("WAL stays from");
+          expect(await life.command("backup", "expire")).toContain(wording("wal-stays-from"));
           await untilOnly(life, names.slice(-1));
           expect(existsSync(join(life.cluster.root, "backups", `${names[0]}.json`))).toBe(false);
         });
@@ -247,7 +248,7 @@ for (const tool of BACKUP_TOOLS) {
           async () => (await listed(life)).join() === `${passed},${newest}`,
         );
         await life.until("the removal has ended", async () => !(await plan(life)).isRunning);
-        expect(await life.command("backup", "expire")).toContain("no newer backup has passed a rehearsal");
+        expect(await life.command("backup", "expire")).toContain(wording("no-newer-backup-has-passed"));
         expect(firstWal(life)).toBe(before);
         await life.command("backup", "rehearse", "--backup", passed);
         await life.command("backup", "rehearse");
@@ -263,7 +264,8 @@ for (const tool of BACKUP_TOOLS) {
         await life.until(
           "only the day of grace keeps the older backup",
           async () =>
-            (await plan(life)).backups[0]?.stays?.why.includes("shortened less than a day ago") === true,
+            (await plan(life)).backups[0]?.stays?.why.includes(wording("shortened-less-than-day-ago")) ===
+            true,
         );
         expect(await listed(life)).toEqual(names);
         await life.command("backup", "expire");

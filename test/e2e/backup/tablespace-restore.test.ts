@@ -18,6 +18,7 @@ import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { locationsOf } from "../../../src/postgres/backup/backup-tablespaces.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const { uid, gid } = postgresUser();
 const TABLESPACES = ["fast", "gone"];
@@ -138,7 +139,7 @@ describeLife(
       await onPrimary(life, `create tablespace late location '${join(diskOf(life), "late")}'`);
       await life.seen(
         "status asks for a backup",
-        ({ archive }) => archive?.restorableNote?.includes("Make a new backup") === true,
+        ({ archive }) => archive?.restorableNote?.includes(wording("make-new-backup")) === true,
       );
       await onPrimary(life, "drop tablespace late", "checkpoint");
     });
@@ -172,7 +173,7 @@ describeLife(
       const rows = await passPoint(life, "third");
       await life.command("config", "set", "max_wal_size=1000TB");
       await life.command("restore", "begin", ...from, "--member", tight.name, "--only-recover");
-      expect(await life.command("restore", "status")).toContain("its WAL stays in the data directory");
+      expect(await life.command("restore", "status")).toContain(wording("its-wal-stays-in-data"));
       await life.command("restore", "forget", tight.name, "--yes");
       await life.command("config", "set", "max_wal_size=64MB");
       await restore(life, rows, ...from, "--member", roomy.name);

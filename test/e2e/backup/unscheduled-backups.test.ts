@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { BackupsDocument } from "../../../src/api/backup/backup-documents.ts";
 import { BACKUP_TOOLS } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 async function untilBackups(life: ClusterLife, count: number): Promise<void> {
   let names: readonly string[] = [];
@@ -56,7 +57,7 @@ for (const tool of BACKUP_TOOLS)
           });
         await untilWarned("there is no key");
         await life.command("backup", "key", "create", join(life.cluster.root, "orders.key"));
-        await untilWarned("The newest backup has no cluster state");
+        await untilWarned(wording("newest-backup-has-no-cluster"));
         await life.command("backup", "create");
         await untilBackups(life, 2);
         await untilWarned();

@@ -7,6 +7,7 @@ import { DEBIANS, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
 import { newestPostgres } from "../../support/cluster-life.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 /** Among the rows at the end of the second page. */
 const IN_A_ROW = 2 * 8192 - 30;
@@ -84,7 +85,7 @@ describe("a backup of pg_basebackup", () => {
     await m1.backUp();
     renameSync(join(data, "base/1"), m1.place("moved"));
     symlinkSync(m1.place("moved"), join(data, "base/1"));
-    expect((await m1.tryBackup()).problem).toStartWith("pg_basebackup leaves out ./base/1,");
+    expect((await m1.tryBackup()).problem).toStartWith(wording("pg-basebackup-leaves-out", "./base/1"));
     expect((await m1.list()).backups).toHaveLength(2);
   });
 });
@@ -96,7 +97,7 @@ describe.skipIf(PGBACKREST.refusal !== null)("a backup of pgBackRest (needs pgba
   test("builds on no set on whose files a rehearsal has failed", async () => {
     const unsound = (await m1.list()).backups.map(({ name }) => name);
     const { begun } = await m1.tryBackup({ type: "incremental", unsound });
-    expect(begun?.remarks).toEqual([expect.stringContaining(`failed on the files of ${unsound[0]}`)]);
+    expect(begun?.remarks).toEqual([expect.stringContaining(wording("failed-on-files-of", unsound[0]))]);
     const { backups } = await m1.tryBackup({ type: "incremental", unsound });
     expect(backups.map(({ type }) => type)).toEqual(["full", "full", "incremental"]);
   });

@@ -17,6 +17,7 @@ import {
   press,
   standbyOf,
 } from "../../support/console/use-console.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const MARKUP = `<img src=x onerror=alert(1)><b>${"long".repeat(30)}`;
 
@@ -44,7 +45,7 @@ describeLife(
         await first.getByRole("button", { name: "Switch over" }).waitFor();
         expect(await first.context().cookies()).toEqual([]);
         await first.getByRole("button", { name: "Sign out" }).click();
-        await first.getByText("You are signed out.").waitFor();
+        await first.getByText(wording("you-are-signed-out")).waitFor();
 
         const page = await newTab(browser);
         await page.goto(link);
@@ -106,7 +107,7 @@ describeLife(
         await dialog.getByRole("radio", { name: target.name }).focus();
         await page.keyboard.press("Space");
         await dialog.getByText(`guacamole switchover ${target.name}`).waitFor();
-        await dialog.getByText(/^Writes stop for about/).waitFor();
+        await dialog.getByText(regex`^${wording("writes-stop-for-about")}`).waitFor();
         expect(await judgePage(page)).toEqual([]);
 
         await page.route(
@@ -125,7 +126,7 @@ describeLife(
         );
         await dialog.locator("button[type=submit]:enabled").focus();
         await page.keyboard.press("Enter");
-        await dialog.getByText("It is not known whether this was done.").waitFor();
+        await dialog.getByText(wording("it-is-not-known-whether")).waitFor();
         await dialog.getByRole("button", { name: "Send it again" }).press("Enter");
         await dialog.getByText(`${target.name} is primary.`).waitFor();
         expect(await life.sql(target, "select pg_is_in_recovery()")).toBe("f");

@@ -15,6 +15,7 @@ import {
   press,
   standbyOf,
 } from "../../support/console/use-console.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 describeLife(
   "the console in a browser",
@@ -29,7 +30,10 @@ describeLife(
       );
       await onConsole(life, await life.primary(), async (page) => {
         await visit(page, "Parameters");
-        await page.getByText("150 after a restart").first().waitFor();
+        await page
+          .getByText(`150${wording("after-restart")}`)
+          .first()
+          .waitFor();
         await press(page, "Restart these members");
         await confirm(page, "The restart succeeded.");
         for (const member of life.cluster.members)
@@ -46,7 +50,7 @@ describeLife(
         await confirm(page, `${standby.name} runs, and follows the primary.`);
 
         await life.sql(await life.primary(), "alter database template1 set synchronous_commit = off");
-        await page.getByText("may be lost: synchronous_commit is lowered").waitFor();
+        await page.getByText(wording("may-be-lost-synchronous-commit")).waitFor();
         await life.sql(await life.primary(), "alter database template1 reset synchronous_commit");
 
         await visit(page, "Backups");
@@ -86,7 +90,7 @@ describeLife(
         await life.cluster.killEverything(primary);
         await onConsole(life, last, async (page) => {
           await headline(page, `${last.name} cannot tell whether writes are accepted`);
-          await page.getByText("so the console is read-only").waitFor();
+          await page.getByText(wording("so-console-is-read-only")).waitFor();
           expect(await page.getByRole("button", { name: "Pause failover" }).isDisabled()).toBe(true);
           await judgeScreens(page);
           for (const member of [primary, first]) await life.cluster.start(member);

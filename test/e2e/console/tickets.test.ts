@@ -8,6 +8,7 @@ import type { ProblemDocument } from "../../../src/api/http/problem.ts";
 import type { NewTokenDocument } from "../../../src/api/identity/token-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 /** Every code and ticket, to look for them in the logs. */
 const secrets: string[] = [];
@@ -25,7 +26,7 @@ describeLife(
       const [m1, m2] = membersOf(life);
       const code = await newCode(life, m1);
       expect(await (await redeem(m2, code)).json()).toMatchObject({
-        detail: "This link works only on m1, and this is m2.",
+        detail: wording("this-link-works-only", "m1", "m2"),
       });
       const session = await sessionIn(redeem(m1, code));
       expect(session).toMatchObject({ by: "local", scope: "operator" });

@@ -12,6 +12,7 @@ import {
 } from "../../support/cluster-life.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const EXIT_REMOVED = 77;
 
@@ -85,7 +86,7 @@ describeLife(
       await life.cluster.start(original);
       await life.untilWhole();
       const logged = postgresLogSize(copy);
-      expect(await refusal(life, copy)).toContain("already runs on another host");
+      expect(await refusal(life, copy)).toContain(wording("already-runs-on-another-host"));
       expect(postgresLogSize(copy)).toBe(logged);
       await life.untilWhole();
       await life.untilWritesGoOn();
@@ -109,7 +110,7 @@ describeLife(
         await life.untilWritesGoOn();
         rmSync(host.directory, { recursive: true });
         renameSync(snapshot, host.directory);
-        expect(await refusal(life, host)).toContain("set back to an older state");
+        expect(await refusal(life, host)).toContain(wording("set-back-to-older-state"));
         // Whoever leads next has seen nothing of this host.
         const { raft } = await life.seen("there is a leader", (seen) => seen.raft.leader !== null);
         const leader = life.cluster.member(raft.leader ?? "");

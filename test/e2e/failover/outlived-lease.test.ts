@@ -3,6 +3,7 @@
 import { expect } from "bun:test";
 import type { ExplanationDocument } from "../../../src/api/failover/failover-documents.ts";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 describeLife(
   "a primary that runs after its lease has ended",
@@ -28,7 +29,7 @@ describeLife(
         "its lease is over",
         async () => (await explained()).leader?.reason === "primary-outlives-lease",
       );
-      expect((await explained()).leader?.wayOut).toContain("Stop the old primary");
+      expect((await explained()).leader?.wayOut).toContain(wording("stop-old-primary"));
       const refused = await life.ask(standby, "failover");
       expect(refused.exitCode).not.toBe(0);
       expect(refused.stderr).toContain("still runs");

@@ -8,6 +8,7 @@ import type { OperationDocument } from "../../../src/api/http/operation-document
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, socketOf } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 describeLife(
   "as Patroni is accepted",
@@ -112,7 +113,9 @@ describeLife(
       await other.api.delete("/v1/pause");
       // One that is taken back is as if it had never been.
       expect((await schedule(3_600)).exitCode).toBe(0);
-      expect((await life.ask(primary, "status")).stdout).toContain(`to ${target.name} is scheduled for`);
+      expect((await life.ask(primary, "status")).stdout).toContain(
+        wording("switchover-from-to-is-scheduled", target.name),
+      );
       expect((await life.ask(target, "switchover", "--cancel")).exitCode).toBe(0);
       await other.api.post("/v1/switchover", { to: target.name, at: inSeconds(4) });
       const { switchoverCount } = await life.now();

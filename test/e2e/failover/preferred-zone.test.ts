@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import type { LocalCluster } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const objectionOf = (cluster: LocalCluster) => join(cluster.member("m1").directory, "objection");
 
@@ -44,7 +45,9 @@ describeLife("a preferred zone", makeHookedCluster, (part) => {
     const refused = await life.ask(await life.primary(), "topology", "set", "--preferred-zone", "a");
     expect(refused.stderr).toContain("no member with PostgreSQL is in zone a, only in b");
     await life.command("member", "set", "m3", "--zone", "a");
-    expect(await life.command("topology", "set", "--preferred-zone", "a")).toContain("should be in a");
+    expect(await life.command("topology", "set", "--preferred-zone", "a")).toContain(
+      wording("primary-should", "a"),
+    );
     expect(await life.command("status")).toContain(
       "m1 is in zone b, and the preferred zone is a. It does not",
     );
@@ -62,7 +65,9 @@ describeLife("a preferred zone", makeHookedCluster, (part) => {
 
   part("gets it at a switchover, and on request", async (life) => {
     await life.startWriting();
-    expect(await life.command("switchover", "--preferred-zone")).toContain("m3 is in zone a already");
+    expect(await life.command("switchover", "--preferred-zone")).toContain(
+      wording("is-in-zone-already", "m3", "a"),
+    );
     expect(await switchOver(life, "m1")).toBe("m1");
     expect(await switchOver(life)).toBe("m3");
     expect(await switchOver(life, "--zone", "b")).toBe("m2");
@@ -79,7 +84,7 @@ describeLife("a preferred zone", makeHookedCluster, (part) => {
       expect(await returns(life)).toEqual([]);
       writeFileSync(objectionOf(life.cluster), "");
       await life.command("resume");
-      await untilSaid(life, "the last return is too recent");
+      await untilSaid(life, wording("last-return-is-too-recent"));
       expect(await outside(life)).toMatch(/not before \d{4}-.* The last return failed: .*a batch runs/);
       expect(await returns(life)).toEqual(["failed"]);
       rmSync(objectionOf(life.cluster));

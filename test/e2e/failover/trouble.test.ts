@@ -7,6 +7,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
 import { configuration, startWith } from "../../support/tested-configuration.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const EXIT_USAGE = 2;
 const EXIT_FAILED = 5;
@@ -18,7 +19,7 @@ test("a configuration file with an unknown key and a wrong type is refused, with
   );
   expect(exitCode).toBe(EXIT_USAGE);
   expect(stderr).toContain("the configuration is not valid");
-  expect(stderr).toMatch(/line 3: 'init' must be a string/);
+  expect(stderr).toMatch(regex`line 3: ${wording("must-be-string", "'init'")}`);
   expect(stderr).toMatch(/line 4: there is no key 'nmae': did you mean 'name'\?/);
 });
 
@@ -34,9 +35,9 @@ test("a directory without PostgreSQL's programs is reported, with the names of t
     return configuration(each, { binDirectory: join(each.directory, "bin") });
   });
   expect(exitCode).toBe(EXIT_FAILED);
-  expect(stderr).toContain(`the PostgreSQL programs in ${join(trial.directory, "bin")} are incomplete`);
+  expect(stderr).toContain(wording("postgresql-programs-in-are-incomplete", join(trial.directory, "bin")));
   expect(stderr).toContain(`${PROGRAMS.join(", ")} missing`);
-  expect(stderr).toContain("install the complete server package");
+  expect(stderr).toContain(wording("install-complete-server-package"));
 });
 
 test("a PostgreSQL that is too old is refused, with its version and the oldest that works", async () => {
@@ -52,7 +53,7 @@ test("a PostgreSQL that is too old is refused, with its version and the oldest t
   });
   expect(exitCode).toBe(EXIT_FAILED);
   expect(stderr).toContain("PostgreSQL 12.1");
-  expect(stderr).toContain("is too old: 15 or newer is needed; install a newer one, or set postgres.bin-dir");
+  expect(stderr).toContain(wording("is-too-old-or-newer", "15"));
 });
 
 test("a data-dir without write permission is reported by its name", async () => {
@@ -76,7 +77,7 @@ test("an API port that is in use is reported, with its key in the configuration 
       return configuration(each, { binDirectory: newestPostgres().binDirectory });
     });
     expect(exitCode).toBe(EXIT_FAILED);
-    expect(stderr).toContain(`port ${trial.apiPort} on 127.0.0.1 is in use by another program`);
+    expect(stderr).toContain(wording("port-on-is-in-use", trial.apiPort, "127.0.0.1"));
     expect(stderr).toContain("[api] listen in guacamole.toml");
   } finally {
     stop(blocked);
@@ -135,7 +136,7 @@ describeLife(
       const [member] = only(life);
       const { exitCode, stderr } = await guacamole("run", "--config", member.configPath);
       expect(exitCode).toBe(EXIT_FAILED);
-      expect(stderr).toContain(`another guacamole runs on data-dir ${join(member.directory, "member")}`);
+      expect(stderr).toContain(wording("another-guacamole-runs-on-data", join(member.directory, "member")));
     });
 
     part("creates no PostgreSQL in a directory of another user, and says who must own it", async (life) => {
@@ -151,8 +152,8 @@ describeLife(
         await life.now();
         const refused = await life.ask(member, "init");
         expect(refused.exitCode).toBe(4);
-        expect(refused.stderr).toContain("m1 does not report what is in its data directory");
-        expect(refused.stderr).toContain(`${place} must be writable by the system user`);
+        expect(refused.stderr).toContain(wording("does-not-report", "m1"));
+        expect(refused.stderr).toContain(wording("must-be-writable-by-system", place));
         expect(refused.stderr).toContain("Nothing was changed.");
         expect((await life.now()).isInitialized).toBe(false);
       } finally {
@@ -186,7 +187,7 @@ describeLife(
         await life.cluster.killMemberProcess(member);
         const { exitCode, stderr } = await guacamole("run", "--config", await withoutPrograms(member));
         expect(exitCode).toBe(EXIT_FAILED);
-        expect(stderr).toContain("there is no directory /nowhere");
+        expect(stderr).toContain(wording("there-is-no-directory", "/nowhere"));
         await life.cluster.start(member);
         await life.untilWhole();
         expect(life.cluster.postmasterPid(member)).toBe(postmaster);
@@ -210,7 +211,7 @@ describeLife(
         for (const member of [one, two]) {
           const { exitCode, stderr } = await guacamole("run", "--config", member.configPath);
           expect(exitCode).toBe(EXIT_FAILED);
-          expect(stderr).toContain("the database was copied from another member. Put the right one back");
+          expect(stderr).toContain(wording("database-was-copied-from-another"));
         }
         swapDatabases(one, two);
         await Promise.all([one, two].map((member) => life.cluster.start(member)));
@@ -241,7 +242,7 @@ test("a database of another cluster is refused, with the ids of both clusters", 
     const { exitCode, stderr } = await guacamole("run", "--config", first.configPath);
     expect(exitCode).toBe(EXIT_FAILED);
     expect(stderr).toContain(`belongs to cluster ${ids[1]}`);
-    expect(stderr).toContain(`says cluster ${ids[0]}: the database was taken from another cluster`);
+    expect(stderr).toContain(wording("says-cluster-database-was-taken", ids[0]));
   } finally {
     for (const life of lives) await life.remove();
   }

@@ -12,6 +12,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { ownUser } from "../../../src/outside/system-user.ts";
 import { describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const PASSWORD = "only-for-this-test";
 
@@ -98,7 +99,7 @@ describeLife(
       expect(await greeting(primary, "app", false)).toContain("no pg_hba.conf entry");
       expect(await greeting(primary, "app", true)).toContain("SCRAM-SHA-256");
       const explain = ["hba", "explain", "--user", "app", "--address", "192.0.2.7"];
-      expect((await life.ask(primary, ...explain)).stdout).toContain("the connection is refused");
+      expect((await life.ask(primary, ...explain)).stdout).toContain(wording("connection-is-refused"));
       expect((await life.ask(primary, ...explain, "--ssl")).stdout).toContain("scram-sha-256 decides");
       const { advice } = await life.seen("it is seen", () => true);
       expect(advice).toMatchObject([{ text: expect.stringContaining("no backup") }]);

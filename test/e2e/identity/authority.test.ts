@@ -14,6 +14,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { certificatesIn, fingerprint, isSignedBy } from "../../../src/peer/certificates.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const tlsOf = (member: LocalMember, name: string) => join(member.directory, "member", "tls", name);
 const caOf = (member: LocalMember) => readFileSync(tlsOf(member, "ca.crt"), "utf8");
@@ -143,7 +144,7 @@ describeLife(
         expect(await logIn(life, primary, kept)).toBe("in");
 
         const told = await certificates(life, m1, "rotate-authority");
-        expect(told).toBe("The cluster's certificate authority has been replaced.\n");
+        expect(told).toBe(wording("cluster-certificate-authority"));
         await untilReplaced(life, m1, was);
         // Before anybody looks from outside: whoever shows no certificate is refused, and that is told.
         for (const [at, member] of three.entries()) {
@@ -243,7 +244,7 @@ describeLife(
       await life.cluster.start(m5);
       const late = await life.ask(m5, "join", `127.0.0.1:${m1.apiPort}`, "--token", early);
       expect(late.exitCode).not.toBe(0);
-      expect(late.stderr).toContain("was replaced since the token was created");
+      expect(late.stderr).toContain(wording("was-replaced-since-token"));
       await life.cluster.join(m5, m1);
       await life.untilWhole();
       await life.until("m5 shows the present one's", () => showsAllOf(m5));
@@ -279,7 +280,7 @@ describeLife(
         const operations = await other.api.get<OperationDocument[]>("/v1/operations");
         const last = operations.find(({ kind }) => kind === "authority-change");
         expect(last).toMatchObject({ status: "failed" });
-        expect(last?.log.map(({ message }) => message).join()).toContain("signs certificates again");
+        expect(last?.log.map(({ message }) => message).join()).toContain(wording("signs-certificates-again"));
         for (const member of life.cluster.members) {
           await life.until(`${member.name} shows the one from before`, () => showsAllOf(member));
           expect(fingerprint(caOf(member))).toBe(was);
@@ -310,7 +311,7 @@ describeLife(
       await untilReplaced(life, m1, was);
       await life.cluster.start(gone);
       await life.until("it says what to do", async () =>
-        readFileSync(gone.logPath, "utf8").includes("join as a new member, with an empty data-dir"),
+        readFileSync(gone.logPath, "utf8").includes(wording("join-as-new-member")),
       );
       await life.untilWritesGoOn();
       await life.expectNothingLost();

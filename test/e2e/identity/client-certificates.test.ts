@@ -7,6 +7,7 @@ import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.
 import { addApiPort, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { ClientAuthority, type Issued } from "../../support/identity/client-authority.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "client-certificates-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -67,7 +68,7 @@ describeLife("client certificates", withDoors, (part) => {
       if (first === undefined) throw new Error("there are no members");
       for (const each of [stranger, null]) expect(await ask(first, each, "/v1/cluster")).toBe(0);
       await life.until("its log says why", async () =>
-        readFileSync(first.logPath, "utf8").includes("the client sent no certificate"),
+        readFileSync(first.logPath, "utf8").includes(wording("client-sent-no-certificate")),
       );
       const refused = (await life.trail(first)).filter(({ request }) => request === "TLS handshake");
       expect(refused).toMatchObject([

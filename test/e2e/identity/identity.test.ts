@@ -6,6 +6,7 @@ import type { SpecHistoryDocument } from "../../../src/api/spec/spec-documents.t
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { LocalIssuer } from "../../support/identity/local-issuer.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 let issuer: LocalIssuer | null = null;
 /** Whoever was refused too often in the last minute is told that. */
@@ -75,7 +76,7 @@ describeLife(
           expect(await request(first, "GET", "/v1/cluster", token)).toBe(401);
         const whys = (await life.trail(first)).flatMap(({ why }) => (why === null ? [] : [why]));
         expect(whys).toEqual([
-          "its signature is wrong (corp)",
+          wording("its-signature-is-wrong", "corp"),
           "token expired (corp)",
           "wrong audience (corp)",
         ]);

@@ -11,6 +11,7 @@ import { CompanyCa, type Issued } from "../../support/identity/company-ca.ts";
 import { ALL_KEYS, logIn, putFile, putFiles, switchTo, whoIs } from "../../support/identity/company-hosts.ts";
 import { runAs } from "../../support/takeover/old-servers.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const REPLICATOR = "guacamole_replicator";
 const STREAMS = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'";
@@ -110,9 +111,9 @@ describeLife(
       const primary = await life.primary();
       const next = ca.issue(primary.name, { days: 3 });
       putFile(primary, "certificate-file", readFileSync(next.certificateFile, "utf8"));
-      await untilWarned(life, "does not belong to the certificate");
+      await untilWarned(life, wording("does-not-belong-to-certificate"));
       await switchTo(life, primary, ALL_KEYS);
-      await untilWarned(life, "does not belong to the certificate");
+      await untilWarned(life, wording("does-not-belong-to-certificate"));
       expect(await logIn(life, primary, ca, "app", app)).toBe("app");
       putFile(primary, "key-file", readFileSync(next.keyFile, "utf8"));
       await untilWarned(life, "PostgreSQL's own certificate is valid until");
@@ -131,7 +132,7 @@ describeLife(
       putFiles(primary, ca);
       await untilWarned(life);
       putFile(primary, "client-crl-file", ca.lists().replace("\n", "\n!\n"));
-      await untilWarned(life, "it would not start with the new files");
+      await untilWarned(life, wording("it-would-not-start"));
       putFile(primary, "client-crl-file", ca.lists());
       await untilWarned(life);
     });
@@ -163,7 +164,11 @@ describeLife(
         primary,
         ALL_KEYS.filter((key) => key !== "client-crl-file"),
       );
-      await untilWarned(life, "accepts revoked role certificates", "has no revocation lists");
+      await untilWarned(
+        life,
+        wording("accepts-revoked-role-certificates"),
+        wording("has-no-revocation-lists"),
+      );
       expect(await logIn(life, primary, ca, "app", app)).toBe("app");
       await switchTo(life, primary, ALL_KEYS);
       await untilWarned(life);

@@ -4,6 +4,7 @@ import { appendFileSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } fro
 import { join } from "node:path";
 import { describeStory } from "../../support/cluster-story.ts";
 import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const IDENTITY = [
   ["certificates", "ca"],
@@ -30,7 +31,7 @@ for (const from of [15, 17]) {
         const primary = await life.primary();
         const { reign } = await life.now();
         expect((await life.ask(primary, "postgres", "upgrade", "--to", `${from}`)).stderr).toContain(
-          "is not newer",
+          wording("is-not-newer"),
         );
 
         await life.sql(primary, "CREATE TABLE odd (operator regproc)");
@@ -56,13 +57,13 @@ for (const from of [15, 17]) {
           writeFileSync(file, before);
           const closed = join(primary.dataDirectory, "certificates");
           mkdirSync(closed, { mode: 0o555 });
-          expect((await life.upgrade("--dry-run")).stderr).toContain(`${closed} cannot be moved`);
+          expect((await life.upgrade("--dry-run")).stderr).toContain(wording("cannot-be-moved", closed));
           rmdirSync(closed);
         }
         const rehearsed = await life.upgrade("--rehearse");
         expect(rehearsed).toMatchObject({
           exitCode: 0,
-          stdout: expect.stringContaining("Expect writes to pause"),
+          stdout: expect.stringContaining(wording("expect-writes-to-pause")),
         });
         expect((await life.now()).reign?.epoch).toBe(reign?.epoch);
         await life.until("nothing is left", async () => life.leftOvers.length === 0);
@@ -113,7 +114,9 @@ for (const from of [15, 17]) {
           );
           await life.ledger.stop();
           await life.command("postgres", "rollback", "--accept-loss");
-          expect(await life.command("history", "--output", "json")).toContain("all commits on PostgreSQL");
+          expect(await life.command("history", "--output", "json")).toContain(
+            wording("all-commits-on-postgresql"),
+          );
           await life.untilWhole();
           await life.sql(await life.primary(), "DROP TABLE ledger", "ledger");
           await life.writeTo(

@@ -6,6 +6,7 @@ import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer
 import { bringUpPooled } from "../../support/pooler/pooled-life.ts";
 import { unnoticed } from "../../support/pooler/pooled-load.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const FROM = 15;
 
@@ -27,7 +28,7 @@ describeStory(
         const id = await life.beginUpgrade();
         await life.until("pg_upgrade runs", async () => (await life.major()).upgrade?.phase === "upgrading");
         await life.ask(life.anyMember, "operation", "cancel", id);
-        expect(JSON.stringify(await life.ended(id))).toContain("It was undone");
+        expect(JSON.stringify(await life.ended(id))).toContain(wording("it-was-undone-and"));
         await life.untilWhole();
       });
       expect(await majors(life)).toEqual(new Set([FROM]));

@@ -3,6 +3,7 @@ import { expect } from "bun:test";
 import { existsSync, readdirSync } from "node:fs";
 import { describeStory } from "../../support/cluster-story.ts";
 import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const ODD = `odd=name '"`;
 /** Its bytes differ between the cluster's encoding and UTF-8. */
@@ -153,7 +154,7 @@ describeStory(
       expect(existsSync(mark)).toBe(false);
       expect(await said(life, 5)).toMatch(/refuses VIEW.*Nothing was changed/);
       await run(life, "DROP VIEW checkpoints");
-      expect(await said(life, 0)).toContain("accepts the roles, and the schema of");
+      expect(await said(life, 0)).toContain(wording("accepts-roles-and-schema-of"));
       expect(existsSync(mark)).toBe(true);
       expect(await sql(life, "SHOW server_version")).toStartWith(`${NEWEST.major}`);
       await run(life, `SET ROLE ${UMLAUT}`);

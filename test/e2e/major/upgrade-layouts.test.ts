@@ -18,6 +18,7 @@ import { describeStory } from "../../support/cluster-story.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
 import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
 import { allMajors } from "../../support/postgres/postgres-majors.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 /** The start of a command that sees a directory under another path. */
 function seeing(directory: string, path: string): readonly string[] {
@@ -117,7 +118,7 @@ describeStory(
       await life.until("it is refused", async () =>
         (await life.upgrade("--dry-run")).stderr.includes("m3 does not answer: --clone m3"),
       );
-      expect((await life.upgrade("--clone", "m2,m3")).stderr).toContain("commits need 1 standby");
+      expect((await life.upgrade("--clone", "m2,m3")).stderr).toContain(wording("commits-need-standby", "1"));
     });
 
     part("the dry run finds a tablespace in which the standby could not link", async (life) => {
@@ -173,9 +174,9 @@ describeStory(
       const { exitCode, stderr } = await life.upgrade("--clone", "m3");
       expect({ exitCode, stderr }).toEqual({
         exitCode: 0,
-        stderr: expect.stringContaining("and copied 1 that differed"),
+        stderr: expect.stringContaining(wording("and-copied-that-differed", "1")),
       });
-      expect(stderr).toContain("there will be no way back");
+      expect(stderr).toContain(wording("there-will-be-no-way"));
       await life.expectWhole(NEWEST.major, contents, [m1, m2]);
       expect(life.clones).toEqual([0, 1, 1, 0]);
       await life.until("the old data is gone", async () => life.leftOvers.length === 0);

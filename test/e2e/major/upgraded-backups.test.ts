@@ -22,6 +22,7 @@ import {
 import { LATER_PGBACKREST } from "../../support/backup/later-pgbackrest.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const FROM = 15;
 /** The machine's own pgBackRest, if it is too old for the newest major. */
@@ -150,7 +151,9 @@ describeStory(
         ["rollback", "2"],
         ["reset", "archive_command"],
       ])
-        expect((await life.ask(life.anyMember, "config", ...change)).stderr).toContain("their WAL would mix");
+        expect((await life.ask(life.anyMember, "config", ...change)).stderr).toContain(
+          wording("their-wal-would-mix"),
+        );
       await expectBackups(life, [false, true]);
       expect(await life.command("backup", "list")).toContain("full, other major");
       expect(readdirSync(place)).toContain((await life.now()).archive?.lastWal ?? "");
@@ -201,7 +204,7 @@ describeStory(
     part("one that does not know the new major is refused", async (life) => {
       await bringUp(life, PGBACKREST.setUp);
       if (OLD_PGBACKREST === undefined) return;
-      expect((await life.upgrade()).stderr).toContain("pgBackRest cannot read data of PostgreSQL");
+      expect((await life.upgrade()).stderr).toContain(wording("pgbackrest-cannot-read-data"));
       install(life, LATER_PGBACKREST);
     });
 

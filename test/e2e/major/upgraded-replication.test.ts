@@ -5,6 +5,7 @@ import { describeStory, LOGIN } from "../../support/cluster-story.ts";
 import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
 import { ChangeReader, LoneServer } from "../../support/replication/logical-consumers.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording, wordingLike } from "../../support/wording/wording.ts";
 
 const SLOTS =
   "SELECT string_agg(slot_name, ',' ORDER BY slot_name) FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary";
@@ -87,7 +88,7 @@ class ReplicatedLife extends UpgradedLife {
       const text = [...warnings, ...advice].map((each) => each.text).join("\n");
       return (
         text.includes("slot changes: the primary does not have it") &&
-        text.includes(`${by} has paused these subscriptions: news`)
+        text.includes(wording("has-paused-these-subscriptions", by, "news"))
       );
     });
     await this.until("the slot counts as lost", async () =>
@@ -114,7 +115,7 @@ describeStory(
     part("a slot that nobody reads is refused", async (life) => {
       await life.replicate();
       before = Number(await life.onPrimary("SELECT max(row) FROM ledger", LOGIN.database));
-      expect((await life.upgrade()).stderr).toContain("no consumer reads the logical slot changes");
+      expect((await life.upgrade()).stderr).toContain(wording("no-consumer-reads-logical-slot", "changes"));
     });
 
     part("so is a consumer that is behind", async (life) => {
@@ -142,7 +143,7 @@ describeStory(
         await life.until("it is read", async () => (await life.onPrimary(isRead)) === "t");
         slow.kill("SIGSTOP");
         await life.onPrimary("SELECT pg_logical_emit_message(true, 'test', repeat('x', 17 << 20))");
-        expect((await life.upgrade()).stderr).toMatch(/the consumer of the logical slot slow is .* behind/);
+        expect((await life.upgrade()).stderr).toMatch(wordingLike("consumer-of-logical-slot", "slow", /.*/));
       } finally {
         slow.kill("SIGKILL");
       }
@@ -182,7 +183,7 @@ describeStory(
       life.other.sql("INSERT INTO news VALUES (2)");
       const ended = await life.ended(id);
       expect(ended).toMatchObject({ status: "succeeded" });
-      expect(JSON.stringify(ended)).toContain("the subscriptions own end with the server");
+      expect(JSON.stringify(ended)).toContain(wording("subscriptions-end-with-server", "own"));
       await life.onPrimary("INSERT INTO inside VALUES (2)", "source");
       await life.until(
         "its own subscription goes on",

@@ -7,6 +7,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 /** The first `listed` members stand in the file of each. */
 function automatic(cluster: LocalCluster, listed: number): LocalCluster {
@@ -54,7 +55,7 @@ describeLife(
       await untilLogged(life, second, `no answer from 127.0.0.1:${first.apiPort}`);
       expect(countLogged(life, "member.formed")).toBe(0);
       const { stderr } = await life.ask(second, "status");
-      expect(stderr).toContain(`no answer from 127.0.0.1:${first.apiPort}`);
+      expect(stderr).toContain(wording("no-answer-from", `127.0.0.1:${first.apiPort}`));
       expect(stderr).not.toContain("guacamole form");
 
       await life.cluster.start(first);

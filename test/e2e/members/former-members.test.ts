@@ -7,6 +7,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const noteOf = ({ directory }: LocalMember) => join(directory, "member", "removed.json");
 
@@ -47,7 +48,9 @@ describeLife(
         [survivor, other] = (await life.standbys()) as [LocalMember, LocalMember];
         await life.sql(primary, "create table kept as select 1 as n");
         await life.until("it is copied", async () => (await life.sql(survivor, "table kept")) === "1");
-        expect((await life.ask(survivor, "recover", "confirm", "e2e")).stderr).toContain("knows of none");
+        expect((await life.ask(survivor, "recover", "confirm", "e2e")).stderr).toContain(
+          wording("knows-of-none"),
+        );
         for (const each of life.cluster.members) await life.cluster.killEverything(each);
 
         const [copy, log] = [`${primary.dataDirectory}.copy`, `${primary.dataDirectory}.log`];
@@ -55,7 +58,7 @@ describeLife(
         for (const verb of ["start", "restart"]) {
           const start = [join(life.binDirectory, "pg_ctl"), verb, "-D", primary.dataDirectory, "-l", log];
           expect(asOwner(start).exitCode).toBe(1);
-          expect(readFileSync(log, "utf8")).toContain("only guacamole starts this server");
+          expect(readFileSync(log, "utf8")).toContain(wording("only-guacamole-starts-this-server"));
           rmSync(log);
         }
         const single = [
@@ -99,7 +102,7 @@ describeLife(
         await life.until("the survivor warns", async () => {
           const { warnings = [] } = (await cluster.cluster(survivor)) ?? {};
           return warnings.some(
-            ({ code, text }) => code === "former-member-runs" && text.includes("has worked after"),
+            ({ code, text }) => code === "former-member-runs" && text.includes(wording("has-worked-after")),
           );
         });
         expect([primary, other].map((each) => each.process?.exitCode)).toEqual([null, null]);

@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const EXIT_REFUSED = 3;
 const EXIT_FAILED = 5;
@@ -80,7 +81,7 @@ describeLife(
       expect(await life.command(...explain)).toContain("scram-sha-256 decides");
 
       await life.command(...words.split(" "));
-      expect(await life.command(...explain)).toContain("the connection is refused");
+      expect(await life.command(...explain)).toContain(wording("connection-is-refused"));
       expect(await life.command(...explain, "--ssl")).toContain("scram-sha-256 decides");
       expect(await life.command("status")).not.toContain("without TLS");
     });

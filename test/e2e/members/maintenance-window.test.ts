@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const shown = (life: ClusterLife) =>
   Promise.all(life.cluster.members.map((member) => life.sql(member, "SHOW max_connections")));
@@ -32,7 +33,7 @@ describeLife(
         "--duration",
         "15s",
       );
-      expect(set).toContain("opens at 'every 20s' (UTC), for 15s");
+      expect(set).toContain(wording("maintenance-window-opens-at-for", "every 20s", "UTC", "15s"));
       expect(await life.command("config", "set", "max_connections=150")).toContain("maintenance window");
       await life.until("a window has passed", async () => (await missed(life)) !== "");
       expect(await missed(life)).toMatch(/pending on m1, m2, m3, .* passed: automatic failover is paused/);

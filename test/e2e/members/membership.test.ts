@@ -6,6 +6,7 @@ import type { ClusterDocument } from "../../../src/api/status/cluster-documents.
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, movePeerPort } from "../../support/cluster-life.ts";
 import { replaceMachine } from "../../support/hosts/new-machine.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const EXIT_REMOVED = 77;
 
@@ -138,7 +139,7 @@ describeLife(
         await life.untilWritesGoOn();
         expect(names(await life.now())).not.toContain(standby.name);
         // Started again, it says why it takes no part.
-        await expect(life.cluster.start(standby)).rejects.toThrow("was removed from its cluster");
+        await expect(life.cluster.start(standby)).rejects.toThrow(wording("was-removed-from-its-cluster"));
         await life.expectNothingLost();
       },
     );

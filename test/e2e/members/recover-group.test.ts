@@ -6,6 +6,7 @@ import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const dataDirOf = ({ directory }: LocalMember) => join(directory, "member");
 const backupOf = ({ directory }: LocalMember) => join(directory, "state.backup");
@@ -163,7 +164,7 @@ describeLife(
       );
       expect(await guacamole("recover", "compare", files[0] ?? "")).toMatchObject({
         exitCode: 3,
-        stderr: expect.stringContaining(`${ahead.name} was promoted or restored without guacamole`),
+        stderr: expect.stringContaining(wording("was-promoted-or-restored-without", ahead.name)),
       });
       await recover(
         "force-new-group",

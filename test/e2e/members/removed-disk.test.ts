@@ -7,6 +7,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { runAs } from "../../support/takeover/old-servers.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const SECRET = "s3cret-of-the-test";
 
@@ -79,7 +80,7 @@ describeLife(
       expect(await gone.process?.exited).toBe(77);
       expect(filesWith(gone, secrets)).toEqual([]);
       expect(existsSync(ownFile(gone, "guacamole.db"))).toBe(false);
-      await expect(life.cluster.start(gone)).rejects.toThrow("was removed from its cluster");
+      await expect(life.cluster.start(gone)).rejects.toThrow(wording("was-removed-from-its-cluster"));
 
       const released = await guacamole("release", "--config", gone.configPath, "--yes", "--output", "json");
       expect(released).toMatchObject({ exitCode: 0 });

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { LocalCluster } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { SECRET, SECRET_PATH, WebhookReceiver } from "../../support/monitoring/webhook-receiver.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const receiver = new WebhookReceiver();
 afterAll(() => receiver[Symbol.dispose]());
@@ -72,7 +73,7 @@ describeLife("three members with a webhook", makeNotifyingCluster, (part) => {
         `primary.promoted ${successor.name}`,
       ]);
       expect(receiver.accepted[0]?.id).toBe(receiver.headers[before]?.get("webhook-id") ?? "");
-      expect(await life.command("events")).toContain("The member m1 cannot be reached.");
+      expect(await life.command("events")).toContain(wording("member-cannot-be-reached", "m1"));
     },
   );
 

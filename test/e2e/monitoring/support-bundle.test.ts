@@ -6,6 +6,7 @@ import { join } from "node:path";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, socketOf } from "../../support/cluster-life.ts";
 import { guacamole, testedBinary } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const planted = new Set<string>();
 let bundles = 0;
@@ -130,7 +131,7 @@ describeLife("a support bundle", makePlantedCluster, (part) => {
     expect(readFileSync(`${m1.dataDirectory}.guacamole/postgresql.log`, "utf8")).toContain(secret("raised"));
 
     const { file, said, read } = await bundleAt(life, m2);
-    expect(said).toContain("with files of m1, m2, m3.");
+    expect(said).toContain(wording("with-files-of", "m1, m2, m3"));
     const roles = life.cluster.members.map(
       ({ name }) => JSON.parse(read(`members/${name}/consensus.json`)).role,
     );
@@ -163,7 +164,7 @@ describeLife("a support bundle", makePlantedCluster, (part) => {
     expect(read(`members/${successor.name}/failovers.json`)).toContain("evidence");
 
     const alone = await bundleAt(life, dead);
-    expect(alone.said).toContain("No member answers");
+    expect(alone.said).toContain(wording("no-member-answers"));
     expect(alone.read(`members/${dead.name}/postgresql.log`)).toContain("database system is ready");
     expect(alone.read(`members/${dead.name}/postgresql-control.txt`)).toContain("Database cluster state");
   });
@@ -177,7 +178,7 @@ describeLife("a support bundle", makePlantedCluster, (part) => {
         return (await life.ask(last, "consensus", "--linearizable")).exitCode === 4;
       });
       const { said, read } = await bundleAt(life, last);
-      expect(said).toContain(`with files of ${last.name}.`);
+      expect(said).toContain(wording("with-files-of", last.name));
       expect(said).toContain(`all of ${frozen.name}: it does not answer`);
       expect(read(`members/${last.name}/events.jsonl`)).toContain("primary.appointed");
     } finally {

@@ -6,6 +6,7 @@ import type { ParametersDocument } from "../../../src/api/parameters/parameter-d
 import type { SuggestionsDocument } from "../../../src/api/parameters/suggest-routes.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 async function shown(life: ClusterLife, member: LocalMember, name: string): Promise<string> {
   return life.sql(member, `SHOW ${name}`);
@@ -80,13 +81,13 @@ describeLife(
       expect(await refusal(life, "work_memory=1MB")).toContain("not a parameter of this PostgreSQL");
       expect(await refusal(life, "synchronous_standby_names=*")).toContain("guacamole topology set");
       expect(await refusal(life, "timezone=Mars/Olympus")).toContain(
-        "would not start with these parameters: invalid value",
+        wording("would-not-start-with-these", "invalid value"),
       );
       expect(await refusal(life, "shared_preload_libraries=no_such_library")).toContain(
         "could not access file",
       );
       expect(await refusal(life, "superuser_reserved_connections=500")).toContain("must be less than");
-      expect(await refusal(life, "shared_buffers=7TB")).toContain("of shared memory");
+      expect(await refusal(life, "shared_buffers=7TB")).toContain(wording("of-shared-memory"));
       expect(await refusal(life, "unix_socket_group=no_such_group")).toContain("does not exist");
       expect(await refusal(life, "session_preload_libraries=no_such_library")).toContain(
         "could not access file",
@@ -152,7 +153,7 @@ describeLife(
       await life.until("it is written over", async () => (await readFile(file, "utf8")) === before);
       await untilShown(life, "work_mem", ["64MB", "16MB", "32MB"]);
       expect(await config(life, m2, "diff")).toContain(
-        "m2: postgresql.conf was changed manually, and repaired",
+        wording("was-changed-manually-and-repaired", "m2", "postgresql.conf"),
       );
     });
 
@@ -170,9 +171,7 @@ describeLife(
       "that need a restart are shown as pending; a lowered value never keeps a standby from starting",
       async (life) => {
         const m1 = life.cluster.member("m1");
-        expect(await config(life, m1, "set", "max_connections=150")).toContain(
-          "a standby's value must not be lower than its primary's",
-        );
+        expect(await config(life, m1, "set", "max_connections=150")).toContain(wording("standby-value-must"));
         await life.seen("all three wait", ({ members }) =>
           members.every(({ pendingRestart }) => pendingRestart.includes("max_connections")),
         );

@@ -15,6 +15,7 @@ import {
   through,
 } from "../../support/pooler/pooled-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const ROLES = ["web", "jobs", "report"] as const;
 
@@ -67,7 +68,7 @@ describeLife(
         await life.until("the budget is used up", async () => (await heldBy(life, APP.user)) >= 78);
         const last = through(life, m1, "SELECT 1");
         await life.until("status warns", async () =>
-          (await life.ask(primary, "status")).stdout.includes("wait for the poolers' budget"),
+          (await life.ask(primary, "status")).stdout.includes(wording("for-poolers-budget", "wait")),
         );
         const { sessions, errors } = await more;
         // Another host may keep a connection of the test's start.

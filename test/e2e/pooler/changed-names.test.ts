@@ -7,6 +7,7 @@ import { type ClusterLife, describeLife, stateDirectoryOf } from "../../support/
 import { OpenSession } from "../../support/pooler/open-session.ts";
 import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { APP, bringUpPooled, makePooledCluster, through } from "../../support/pooler/pooled-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const m2 = (life: ClusterLife) => life.cluster.member("m2");
 const WHERE = "SELECT current_database() || ' ' || current_setting('transaction_read_only')";
@@ -79,7 +80,7 @@ describeLife(
       chmodSync(rules, 0o400);
       const set = life.ask(await life.primary(), "hba", "set", "--file", wanted, "--yes");
       await life.until("it is said", async () =>
-        String((await shown()).problem).includes("pooler has the old rules"),
+        String((await shown()).problem).includes(wording("pooler-has-old-rules")),
       );
       chmodSync(rules, 0o600);
       await set;

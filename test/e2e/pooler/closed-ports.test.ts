@@ -11,6 +11,7 @@ import { asContainer } from "../../support/pooler/as-container.ts";
 import { OpenSession } from "../../support/pooler/open-session.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { bringUpPooled, makePooledCluster, through, untilPooled } from "../../support/pooler/pooled-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const refusal = NamespaceNetwork.refusal() ?? whyNoPgBouncer();
 const network = refusal === null ? new NamespaceNetwork(3) : null;
@@ -97,7 +98,7 @@ describeLife(
         for (const other of [one, three]) network?.cutBothWays(two, other);
         await untilClosed(life, m2);
         await life.until("it says so", async () =>
-          (await life.ask(m2, "status")).stdout.includes("The pooler of m2 has closed its port"),
+          (await life.ask(m2, "status")).stdout.includes(wording("pooler-of-has-closed", "m2")),
         );
         network?.mend();
         await life.untilWhole();

@@ -18,6 +18,7 @@ import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer
 import { APP, type Login, through, untilPooled } from "../../support/pooler/pooled-life.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
 import { runBinary, testedBinary } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const WRONG = "SASL authentication failed";
 const REJECTED = "login rejected";
@@ -149,9 +150,11 @@ describeLife(
       const before = await verifier();
       expect(await setPassword(APP.password)).toMatchObject({ exitCode: 0, stderr: "" });
       expect(await verifier()).toBe(before);
-      expect((await setPassword("another")).stderr).toContain("has 2 connected clients on the poolers");
+      expect((await setPassword("another")).stderr).toContain(
+        wording("this-changes-password", "2 connected clients"),
+      );
       await life.until("the idle one is ended", async () => idle.hasEnded);
-      await untilWarned(life, "its password was set anew");
+      await untilWarned(life, wording("its-password-was-set-anew"));
       expect(await busy.ask("SELECT pg_backend_pid()")).toBe(String(pid));
       await Promise.all([idle.end(), busy.end()]);
       await setPassword(APP.password);
@@ -177,7 +180,7 @@ describeLife(
         ({ warnings }) => !warnings.some(({ text }) => text.includes("logins of app")),
       );
       expect((await life.ask(host(life), "pooler", "admit", "app", "--revoke")).stderr).toContain(
-        "This puts app out",
+        wording("this-puts-out", "app"),
       );
       expect(await attempt(life)).toContain(WRONG);
       await untilWarned(life, "logins of app");
@@ -211,7 +214,7 @@ describeLife(
       await run(life, "REVOKE between_them FROM app");
       await life.until("app comes", async () => (await attempt(life, { database: "orders_ro" })) === "in");
       const left = await life.ask(host(life), "role", "set", "app", "--not-member-of", "readers");
-      expect(left.stderr).toContain("no rule that a pooler can enforce admits it to orders, orders_ro");
+      expect(left.stderr).toContain(wording("no-rule-that-pooler-can", "orders, orders_ro"));
       await until({}, REJECTED);
       await setRules(life, "host all all all scram-sha-256");
     });
@@ -284,7 +287,7 @@ describeLife(
         "hostssl all app 127.0.9.0/24 cert",
         "host all all all reject",
       );
-      expect(said).toContain("a pooler cannot check 'cert', so it refuses these clients");
+      expect(said).toContain(wording("pooler-cannot-check", "cert"));
       const isRefused = ({ code }: { readonly code: string }) => code === "pooler-host-refused";
       const { warnings } = await life.seen("the host is warned of", (seen) => seen.warnings.some(isRefused));
       await followAdvice(host(life), warnings.find(isRefused)?.hint ?? "");

@@ -9,6 +9,7 @@ import {
   makePooledCluster,
   through,
 } from "../../support/pooler/pooled-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 function whyNoPhp(): string | null {
   if (Bun.which("php") === null) return "PHP is not installed";
@@ -118,7 +119,9 @@ describeLife(
         }
         await configure(life, "log_min_messages", "fatal");
         await life.until("it is said", async () =>
-          JSON.stringify((await life.seenByAny())?.advice).includes("log_min_messages leaves errors out"),
+          JSON.stringify((await life.seenByAny())?.advice).includes(
+            wording("log-min-messages-leaves-errors"),
+          ),
         );
       },
     );

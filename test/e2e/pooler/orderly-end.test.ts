@@ -14,6 +14,7 @@ import {
   untilPooled,
 } from "../../support/pooler/pooled-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const shutdown = ({ configPath }: LocalMember, ...more: readonly string[]) =>
   guacamole("shutdown", "--config", configPath, "--seconds", "3600", ...more);
@@ -244,7 +245,7 @@ describeLife(
           const { exitCode, stderr } = await shutdown(primary, "--seconds", "90");
           expect([exitCode, controlState(life, primary)]).toEqual([0, "shut down"]);
           if (durability === "quorum") {
-            expect(stderr).toContain("Nothing is handed over");
+            expect(stderr).toContain(wording("nothing-is-handed-over"));
             expect(stderr).not.toContain("no time left");
           }
           expect((await written).exitCode === 0).toBe(durability === "async");

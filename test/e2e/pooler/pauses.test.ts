@@ -16,6 +16,7 @@ import {
   untilPooled,
 } from "../../support/pooler/pooled-life.ts";
 import { NodeLoad } from "../../support/pooler/pooled-load.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const PAUSED = "supervisor.pooler.paused";
 
@@ -134,7 +135,7 @@ describeLife(
           "by hand",
         );
         expect(await life.command("operation", "list", "--output", "json")).toContain(
-          `pooler of ${away.name} may get errors`,
+          wording("pooler-of-may-get-errors", away.name),
         );
         await idle.end();
         await life.cluster.start(away);

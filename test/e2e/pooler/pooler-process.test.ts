@@ -8,6 +8,7 @@ import { type ClusterLife, describeLife, stateDirectoryOf } from "../../support/
 import { OpenSession } from "../../support/pooler/open-session.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { bringUpPooled, makePooledCluster, through, untilPooled } from "../../support/pooler/pooled-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 /** The member starts again with another file. */
 async function withFile(
@@ -92,16 +93,16 @@ describeLife(
       const m3 = life.cluster.member("m3");
       const pid = life.cluster.poolerPid(m3);
       await withFile(life, m3, withProgram("/nowhere/pgbouncer"));
-      await untilSaid(life, m3, "serving", "there is no program /nowhere/pgbouncer");
+      await untilSaid(life, m3, "serving", wording("there-is-no-program", "/nowhere/pgbouncer"));
       expect(life.cluster.poolerPid(m3)).toBe(pid);
       kill(pid);
-      await untilSaid(life, m3, "down", "apt install pgbouncer");
+      await untilSaid(life, m3, "down", wording("apt-install-pgbouncer"));
     });
 
     part("too old, or its port taken: the cluster switches over as ever", async (life) => {
       const m3 = life.cluster.member("m3");
       await withFile(life, m3, withProgram(pgBouncerProgram("bookworm")));
-      await untilSaid(life, m3, "down", "is PgBouncer 1.18.0, which is too old");
+      await untilSaid(life, m3, "down", wording("is-pgbouncer-which-is-too", "1.18.0"));
       await life.command("switchover", "m3", "--yes");
       await life.untilWhole();
       const other = Bun.listen({

@@ -18,6 +18,7 @@ import {
 } from "../../support/backup/clone-story.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
+import { regex, wordingLike } from "../../support/wording/wording.ts";
 
 /** The one file of the backups or the archive that fits. */
 function fileOf({ cluster }: ClusterLife, pattern: string): string {
@@ -84,7 +85,9 @@ for (const tool of BACKUP_TOOLS)
           symlinkSync(separate, link);
           await life.command("member", "start", standby.name);
           await tool.backUp(life);
-          expect(await reinit(life, standby)).toMatch(/ is cloned from backup \S+\n\S+ streams$/);
+          expect(await reinit(life, standby)).toMatch(
+            regex` ${wordingLike("is-cloned-from-backup", /\S+/)}\n\S+ streams$`,
+          );
           await expectEqual(life, standby);
           expect(readlinkSync(link)).toBe(separate);
         },
@@ -94,7 +97,8 @@ for (const tool of BACKUP_TOOLS)
         const [standby, sent] = [await aStandby(life), baseBackupsSent(life)];
         // A backup takes the place of another once later WAL is archived.
         await life.command("config", "set", "archive_timeout=3s");
-        const [, used = ""] = /clone from backup (\S+):/.exec(await beginHeldClone(life, standby)) ?? [];
+        const [, used = ""] =
+          wordingLike("clone-from-backup", /(\S+):/).exec(await beginHeldClone(life, standby)) ?? [];
         await tool.backUp(life);
         await life.command("backup", "set", "--keep-full", "1");
         const expiry = () => life.command("backup", "expire", "--dry-run");

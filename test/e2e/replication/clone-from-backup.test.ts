@@ -18,6 +18,7 @@ import {
 } from "../../support/backup/clone-story.ts";
 import { describeLife, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
+import { regex, wordingLike } from "../../support/wording/wording.ts";
 
 const WAL_FILES = 40;
 
@@ -52,7 +53,9 @@ for (const tool of BACKUP_TOOLS)
             members.some((each) => each.name === standby.name && each.isInCohort),
           );
 
-          expect(await reinit(life, standby)).toMatch(/ is cloned from backup 2\S+\n\S+ streams$/);
+          expect(await reinit(life, standby)).toMatch(
+            regex` ${wordingLike("is-cloned-from-backup", /2\S+/)}\n\S+ streams$`,
+          );
           await expectEqual(life, standby);
           // Its copy never had all that WAL at once.
           expect(Math.max(...readFileSync(countsOf(life), "utf8").trim().split("\n").map(Number))).toBeWithin(
@@ -85,7 +88,9 @@ for (const tool of BACKUP_TOOLS)
           rmSync(place, { recursive: true });
         makeOwned(join(standby.directory, "disk", "fast"));
         await life.cluster.start(standby);
-        expect(await beginHeldClone(life, standby)).toMatch(/clone from backup 2\S+: .*archive/);
+        expect(await beginHeldClone(life, standby)).toMatch(
+          regex`${wordingLike("clone-from-backup-has-not-streamed", /2\S+:/)}.*archive`,
+        );
         expect(await life.sql(standby, "select 1")).not.toBe("1");
 
         await life.cluster.killEverything(standby);

@@ -6,6 +6,7 @@ import { logsOf } from "../../../src/demo/failure-logs.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 describeLife(
   "a delayed standby",
@@ -32,7 +33,7 @@ describeLife(
       if (standby === undefined) throw new Error("there is a standby");
       late = standby;
       const early = await life.ask(late, "topology", "set", "--apply-delay", `${late.name}=1h`);
-      expect(early.stderr).toContain("set archive_command and restore_command first");
+      expect(early.stderr).toContain(wording("set-archive-command-and-restore"));
 
       const archive = join(life.cluster.root, "archive");
       mkdirSync(archive);
@@ -53,7 +54,7 @@ describeLife(
     part("refuses a moment that it has passed, and stays where it is if it could not tell", async (life) => {
       const before = rebuilds(life);
       const passed = ["member", "replay", late.name, "--until", "2020-01-01 00:00"];
-      expect((await life.ask(late, ...passed)).stderr).toContain("already, and cannot go back");
+      expect((await life.ask(late, ...passed)).stderr).toContain(wording("already-and-cannot-go-back"));
       // A clean stop records how far the replay has come.
       await life.command("member", "stop", late.name);
       expect((await life.ask(late, ...passed)).stderr).toBe("");

@@ -6,6 +6,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { LoneServer } from "../../support/replication/logical-consumers.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const { uid, gid } = postgresUser();
 /** Each has a table and a publication of its name. `late` is declared after the restored moment. */
@@ -48,7 +49,7 @@ async function expectPaused(life: ClusterLife): Promise<void> {
     return NAMES.every((name) => told.join().includes(`${name} in reports`));
   });
   await life.until("the primary has looked at the declaration", async () =>
-    (await life.command("subscription", "list")).includes("the restored data does not have it"),
+    (await life.command("subscription", "list")).includes(wording("restored-data-does")),
   );
   expect(await enabledOf(life)).toBe("by_sql false, copied false, resumed false");
 }
@@ -120,7 +121,7 @@ describeLife(
       expect(starts()).toBe(startsBefore);
       const listed = await life.command("subscription", "list");
       expect(listed).toContain("guacamole subscription resume reports resumed");
-      expect(listed).toContain('ALTER SUBSCRIPTION "by_sql" ENABLE');
+      expect(listed).toContain(wording("alter-subscription-enable", '"by_sql"'));
     });
 
     part("stay paused through a failover, and a change of their declaration", async (life) => {

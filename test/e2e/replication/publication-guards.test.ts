@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { LoneServer } from "../../support/replication/logical-consumers.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const inSales = async (life: ClusterLife, text: string) => life.sql(await life.primary(), text, "sales");
 const WRITES =
@@ -127,7 +128,7 @@ describeLife(
           );
           publisher.stop();
           publisher.start();
-          await untilWarned(life, "publisher-keeps-slot", "it may be somebody else's");
+          await untilWarned(life, "publisher-keeps-slot", wording("it-may-be-somebody-else"));
           expect(publisher.sql("SELECT slot_name FROM pg_replication_slots")).toBe("reused");
           await life.command("confirm", "left-slots");
           await untilWarned(life, "publisher-keeps-slot");

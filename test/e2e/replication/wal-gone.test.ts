@@ -7,6 +7,7 @@ import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 /** Several segments. */
 const FILL = "insert into filling select repeat('x', 1000) from generate_series(1, 40000)";
@@ -111,7 +112,7 @@ describeLife(
         return life.countEvents(standby, "supervisor.clone.started") === clones + 1;
       });
       await life.untilWhole();
-      expect(readFileSync(standby.logPath, "utf8")).toContain("which the primary no longer has");
+      expect(readFileSync(standby.logPath, "utf8")).toContain(wording("which-primary-no-longer-has"));
       await life.until("it has the rows that it missed", async () => {
         return (await life.sql(standby, "select count(*) > 80000 from filling")) === "t";
       });

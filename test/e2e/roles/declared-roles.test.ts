@@ -7,6 +7,7 @@ import type { RoleDocument, RolesDocument } from "../../../src/api/roles/role-do
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const PASSWORD = "only-for-this-test-of-roles";
 
@@ -117,7 +118,7 @@ describeLife(
       expect(await grant("--to", "readers")).toMatchObject({ exitCode: 0 });
       const nothing = await grant("--named", "nothing", "--to", "readers");
       expect(nothing).toMatchObject({ exitCode: 5 });
-      expect(nothing.stderr).toContain("There is no table nothing in schema reports.");
+      expect(nothing.stderr).toContain(wording("there-is-no-in-schema", "table", "nothing", "reports", ""));
       expect(await life.ask(standby, "database", "drop", "shop")).toMatchObject({ exitCode: 0 });
       expect(await life.sql(primary, shop)).toBe("");
 

@@ -7,6 +7,7 @@ import type { AuditRecordDocument } from "../../../src/api/history/event-documen
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const ONLY = "m1";
 
@@ -38,7 +39,7 @@ async function trail(life: ClusterLife): Promise<readonly string[]> {
     .split("\n")
     .filter((line) => line !== "")
     .map((line) => JSON.parse(line) as AuditRecordDocument)
-    .filter(({ request }) => request.startsWith("LOCAL break-glass"))
+    .filter(({ request }) => request.startsWith(wording("local-break-glass")))
     .map((record) => `${record.request}: ${/INC-\d/.exec(JSON.stringify(record))?.[0]}`);
 }
 

@@ -7,6 +7,7 @@ import type { RoleCertificatesDocument } from "../../../src/api/roles/role-certi
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording, wordingLike } from "../../support/wording/wording.ts";
 
 const filesIn = (life: ClusterLife) => join(life.cluster.root, "tls");
 
@@ -86,7 +87,7 @@ describeLife(
       await ask("role", "set", "app", "--login");
       await ask("role", "set", "other", "--login");
       const early = await ask("role", "certificate", "app", "--out", filesIn(life));
-      expect(early).toContain("No rule for connections accepts this certificate");
+      expect(early).toContain(wording("no-rule-for-connections-accepts"));
       await ask("hba", "add", "hostssl", "all", "app,other", "127.0.0.1/32", "cert", "--before", "1");
       const made = await ask("role", "certificate", "app", "--for", "90d", "--out", filesIn(life));
       expect(made).not.toContain("No rule");
@@ -184,7 +185,7 @@ describeLife(
       const resumed = await life.ask(primary, "certificates", "resume");
       expect([resumed.exitCode, resumed.stderr]).toEqual([
         0,
-        expect.stringContaining("END with the old CA: other."),
+        expect.stringContaining(wording("end-with-old-ca", "other")),
       ]);
       await life.until("the new one signs alone", async () => {
         const { trusted } = await primary.api.get<AuthorityDocument>("/v1/certificates/authority");
@@ -195,8 +196,10 @@ describeLife(
       expect(connect(life, primary, "app", "app")).toBe("app");
       expect(await certificatesOf(life, primary, "other")).toEqual([]);
       const warned = async () =>
-        (await life.ask(primary, "status")).stdout.match(/newest certificate of the role \w+/g);
-      expect(await warned()).toEqual(["newest certificate of the role other"]);
+        (await life.ask(primary, "status")).stdout.match(
+          new RegExp(wordingLike("newest-certificate-of-role", /\w+/), "g"),
+        );
+      expect(await warned()).toEqual([wording("newest-certificate-of-role", "other")]);
       await life.ask(primary, "role", "certificate", "revoke", "other", "--all", "--no-wait");
       expect(await warned()).toBeNull();
       await life.expectNothingLost();

@@ -8,6 +8,7 @@ import type { JoinTokenDocument } from "../../../src/api/members/setup-documents
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 describeLife(
   "a member that gets wrong requests",
@@ -48,7 +49,7 @@ describeLife(
       expect(torn.problem.detail).toContain("not valid JSON");
       const large = await post(JSON.stringify({ primary: "m".repeat(1024 * 1024) }));
       expect(large.problem).toMatchObject({ status: 413, code: "body-too-large" });
-      expect(large.problem.detail).toContain("larger than 1048576 bytes");
+      expect(large.problem.detail).toContain(wording("larger-than-bytes", "1048576"));
       const unknown = await post('{"primray":"m1"}');
       expect(unknown.problem).toMatchObject({ status: 422, code: "invalid-request" });
       expect(unknown.problem.detail).toBe("primray: there is no such field");
@@ -69,15 +70,13 @@ describeLife(
         const address = `127.0.0.1:${first.apiPort}`;
         const refused = await life.ask(second, "join", address, "--token", another);
         expect(refused.exitCode).toBe(3);
-        expect(refused.stderr).toContain(
-          "does not belong to the join token's cluster; nothing was sent to it",
-        );
+        expect(refused.stderr).toContain(wording("does-not-belong-to-join"));
         expect(refused.stderr).toContain("somebody may intercept the connection");
         expect(refused.stderr).not.toContain(token);
 
         const nonsense = await life.ask(second, "join", address, "--token", "gcm_join.nonsense");
         expect(nonsense.exitCode).toBe(3);
-        expect(nonsense.stderr).toContain("this is not a join token");
+        expect(nonsense.stderr).toContain(wording("this-is-not-join-token"));
         expect(nonsense.stderr).toContain("guacamole member add");
 
         expect((await life.ask(second, "join", address, "--token", token)).exitCode).toBe(0);
@@ -105,7 +104,7 @@ describeLife(
       await life.cluster.start(third);
       const used = await life.ask(third, "join", address, "--token", spentToken);
       expect(used.exitCode).toBe(3);
-      expect(used.stderr).toContain("This join token was used already. Each is valid for one member.");
+      expect(used.stderr).toContain(wording("this-join-token-was-used"));
       expect((await life.ask(third, "join", address, "--token", token)).exitCode).toBe(0);
       const seen = await life.seen("three vote", ({ raft }) => raft.voters.length === 3);
       expect(seen.members.map(({ name }) => name)).toEqual(["m1", "m2", "m3"]);
@@ -119,8 +118,8 @@ describeLife(
           const { file, bytes } = occupy(occupied);
           const refused = await untilForeign(life, occupied, () => life.ask(first, "init"));
           expect(refused.exitCode).toBe(3);
-          expect(refused.stderr).toContain(`PostgreSQL cannot be created on ${occupied.name}`);
-          expect(refused.stderr).toContain("has files, but no PostgreSQL data (precious.txt)");
+          expect(refused.stderr).toContain(wording("postgresql-cannot-be-created-on", occupied.name));
+          expect(refused.stderr).toContain(wording("has-files-but-no-postgresql", "precious.txt"));
           expect(refused.stderr).toContain(
             "Nothing was changed. Set postgres.data-dir of that member to another directory",
           );
@@ -165,14 +164,17 @@ describeLife(
     part("refuses a second initialization, and PostgreSQL keeps running", async (life) => {
       const [first] = membersOf(life);
       const initialised = await life.ask(first, "init", "--primary", "m1");
-      expect(initialised).toMatchObject({ exitCode: 0, stdout: "PostgreSQL runs, and m1 is primary.\n" });
+      expect(initialised).toMatchObject({
+        exitCode: 0,
+        stdout: `${wording("postgresql-runs-and-is-primary", "m1")}\n`,
+      });
       const before = await life.untilWhole();
       const postmaster = life.cluster.postmasterPid(first);
 
       for (const member of membersOf(life)) {
         const again = await life.ask(member, "init");
         expect(again.exitCode).toBe(3);
-        expect(again.stderr).toContain("PostgreSQL is initialized already; nothing was changed.");
+        expect(again.stderr).toContain(wording("postgresql-is-initialized-already-nothing"));
         expect(again.stderr).toContain("guacamole member reinit NAME");
       }
       const after = await life.now();

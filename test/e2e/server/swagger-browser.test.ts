@@ -8,6 +8,7 @@ import type { Locator, Page } from "playwright-core";
 import { listen, whyNoBrowser, withBrowser } from "../../support/browser.ts";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 describeLife(
   "Swagger UI in a browser",
@@ -25,7 +26,7 @@ describeLife(
         await page.waitForSelector(".opblock-tag");
         // The frame is the plugin's, which alone writes this tag.
         expect(await page.getAttribute("meta[name='og:description']", "content")).toBe(
-          "The API of this cluster",
+          wording("api-of-this-cluster"),
         );
         expect(await page.locator(".opblock").count()).toBe(0);
         // Of a long page only what is in sight exists.
@@ -43,7 +44,7 @@ describeLife(
 
         // The examples, as they stand: of a cluster that has more members than this one.
         const topology = operation(page, "patch", "/v1/topology");
-        expect(await execute(topology)).toContain("2 is more than the number of standbys (0)");
+        expect(await execute(topology)).toContain(wording("is-more-than-number", "2", "0"));
         const member = operation(page, "patch", "/v1/members/{name}");
         expect(await execute(member)).toContain("Members are: m1.");
         await member.getByPlaceholder("name").fill("m1");

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { makeOwned } from "../../support/backup/backup-tools.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const ROWS = "select string_agg(v, ',' order by v) from t";
 const LOGICAL_SLOTS =
@@ -102,7 +103,7 @@ describeStory(
       await second.command(...(await sites.invitation()));
       await sites.untilSettled();
       const check = await first.client.get("/v1/site/handover");
-      expect(check.objections.join()).toContain("wal_level = logical is not set there");
+      expect(check.objections.join()).toContain(wording("wal-level-logical"));
       expect(check.notices.join()).toContain("The archive of west would not do");
       await second.command("config", "set", "wal_level=logical", ...archiving(second), "--restart");
       await sites.until("nothing is lacking", async () => {
@@ -159,10 +160,10 @@ describeStory(
 
       const { members } = await first.now();
       expect(members.map(({ timeline }) => timeline)).toEqual([givenUp + 1, givenUp + 1]);
-      expect(await first.command("backup", "list")).toContain("No moment is known to be restorable");
+      expect(await first.command("backup", "list")).toContain(wording("no-moment-is-known"));
       expect((await first.run("restore", "begin", "--to", moment)).stderr).toContain(`--timeline ${givenUp}`);
       expect((await first.run("restore", "begin", "--latest")).stderr).toContain(
-        "could replay what it gave up",
+        wording("could-replay-what-it-gave"),
       );
 
       chmodSync(backups, 0o700);

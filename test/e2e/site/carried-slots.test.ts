@@ -7,6 +7,7 @@ import { describeStory, LOGIN } from "../../support/cluster-story.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { ChangeReader, LoneServer } from "../../support/replication/logical-consumers.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const SLOTS =
   "select string_agg(slot_name, ',' order by slot_name) from pg_replication_slots where slot_type = 'logical' and not temporary";
@@ -104,7 +105,7 @@ for (const installation of postgresMajors().filter(({ major }) => major >= 17)) 
         expect(refused.stderr).toContain("--leave-slots");
         expect((await first.now()).reign?.epoch).toBe(reign?.epoch);
         expect(await first.command("site", "handover", "--dry-run", "--leave-slots")).toMatch(
-          /no complete copy there and end.*batch/,
+          regex`${wording("no-complete-copy")}.*batch`,
         );
       });
 

@@ -15,6 +15,7 @@ import { commandOf, moveMembers } from "../../support/releases/upgrade-steps.ts"
 import { expectNewStream, passfileOf } from "../../support/site/member-streams.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
 import { testedBinary } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const installed = new InstalledBinary(testedBinary());
 afterAll(() => installed.remove());
@@ -92,7 +93,7 @@ describeStory(
         const removed = await second.ask(await second.primary(), "member", "remove", standby.name, "--yes");
         expect(removed).toMatchObject({
           exitCode: 0,
-          stderr: expect.stringContaining("No write has to wait"),
+          stderr: expect.stringContaining(wording("no-write-has-to-wait")),
         });
         await second.cluster.killEverything(standby);
       }

@@ -8,6 +8,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { stateDirectoryOf } from "../../support/cluster-life.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { besideOf, FollowingLife } from "../../support/site/following-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const CLONES = "supervisor.clone.started";
 const RULES = ["host all,replication postgres all trust", "host replication guacamole_replicator all trust"];
@@ -90,14 +91,14 @@ describeStory(
         life.setRules(two, [...RULES, "host postgres guacamole_replicator all trust"]);
         await life.seen(
           "it keeps its data",
-          ({ site }) => site?.problem?.includes("give this site's data up") === true,
+          ({ site }) => site?.problem?.includes(wording("give-this-site-data-up")) === true,
         );
         expect(life.counts(CLONES)).toEqual([2, 2, 2]);
         await life.succeed("site", "set", "--anew", "--yes");
         await life.untilFollows(two, "after the cut");
         expect(life.counts(CLONES)).toEqual([3, 3, 3]);
         const forks = JSON.parse(await life.succeed("member", "forks", "m1", "--output", "json"));
-        expect(JSON.stringify(forks)).toContain("removed before it could be kept");
+        expect(JSON.stringify(forks)).toContain(wording("removed-before-it-could"));
         expect(JSON.stringify(forks)).toContain('"kind":"commit"');
       },
     );
@@ -124,7 +125,7 @@ describeStory(
       plain.sql(one, "SELECT pg_promote()");
       await life.seen(
         "it keeps its data",
-        ({ site }) => site?.problem?.includes("to keep as a fork") === true,
+        ({ site }) => site?.problem?.includes(wording("to-keep-as-fork")) === true,
       );
       for (const member of life.cluster.members) expect(await life.hasNote(member, "only here")).toBe(true);
       expect(life.counts(CLONES)).toEqual([3, 3, 3]);
@@ -141,7 +142,7 @@ describeStory(
       chmodSync(directory, 0o500);
       life.setRules(one, RULES.slice(0, 1));
       const refused = await life.run("site", "set", `${life.hosts} user=postgres sslmode=disable`);
-      expect(refused.stderr.replace(/\s+/g, " ")).toContain("which this host cannot write");
+      expect(refused.stderr.replace(/\s+/g, " ")).toContain(wording("which-this-host-cannot-write"));
       chmodSync(directory, 0o700);
       plain.sql(one, "DROP TABLESPACE space");
       rmSync(directory, { recursive: true });
@@ -158,14 +159,14 @@ describeStory(
         const plan = () => life.succeed("site", "promote", "--dry-run");
         plain.stop(one);
         await life.until("nothing would be lost", async () =>
-          (await plan()).includes("has all that the source"),
+          (await plan()).includes(wording("has-all-that-source")),
         );
         writeFileSync(join(one.dataDirectory, "pg_hba.conf"), `${RULES[0]}\n`);
         start(life, one);
         plain.sql(one, "INSERT INTO notes VALUES ('unseen')");
         await life.seen("it is refused", ({ site }) => site?.problem?.includes("pg_hba.conf") === true);
         await life.source.cluster.killEverything(one);
-        expect(await plan()).toContain("was seen running after");
+        expect(await plan()).toContain(wording("was-seen-running-after"));
         expect((await life.run("site", "promote", "--yes")).exitCode).not.toBe(0);
       },
     );

@@ -7,6 +7,7 @@ import { describeStory } from "../../support/cluster-story.ts";
 import { SOURCE_PASSWORD } from "../../support/site/following-life.ts";
 import { whyNoPatroni } from "../../support/site/patroni-programs.ts";
 import { PATRONIS_SLOT, PatroniSource } from "../../support/site/patroni-source.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const CLONES = "supervisor.clone.started";
 const SLOT_IS_USED = `SELECT active FROM pg_replication_slots WHERE slot_name = '${PATRONIS_SLOT}'`;
@@ -65,7 +66,7 @@ describeStory(
       await life.stopPatroni(life.two);
       await life.stopPatroni(life.one);
       expect(await life.succeed("site", "promote", "--yes")).toContain(
-        "is the checkpoint of a clean shutdown",
+        wording("is-checkpoint-of-clean-shutdown", ""),
       );
       await life.untilWhole();
       await life.untilWritesGoOn();

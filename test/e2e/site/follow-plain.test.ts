@@ -8,6 +8,7 @@ import { stateDirectoryOf } from "../../support/cluster-life.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { CompanyCa } from "../../support/identity/company-ca.ts";
 import { besideOf, FollowingLife, SOURCE_PASSWORD } from "../../support/site/following-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const CLONES = "supervisor.clone.started";
 const REWINDS = "supervisor.rewind.started";
@@ -144,7 +145,7 @@ describeStory(
       await life.succeed("config", "set", "max_worker_processes=8");
       const other = `host=127.0.0.1 port=${one.postgresPort} user=postgres sslmode=disable`;
       const { stderr } = await life.run("site", "set", other);
-      expect(stderr).toContain("has the system identifier");
+      expect(stderr).toContain(wording("has-system-identifier"));
       expect(stderr).toContain("'guacamole config set max_worker_processes=12'");
       plain.stop(one);
       await life.untilFollows(life.two, "as before");
@@ -223,7 +224,7 @@ describeStory(
       life.setRules(two, RULES);
       await life.seen(
         "it says what it sees",
-        ({ site }) => site?.problem?.includes("has other WAL") === true,
+        ({ site }) => site?.problem?.includes(wording("has-other-wal")) === true,
       );
       for (const member of life.cluster.members)
         expect(await life.hasNote(member, "before the cut")).toBe(true);
@@ -257,7 +258,10 @@ describeStory(
       expect(checkpoint()).toBe(first);
       plain.sql(two, "INSERT INTO notes VALUES ('later')");
       life.setRules(two, RULES);
-      await life.seen("it has halted", ({ site }) => site?.problem?.includes("has other WAL") === true);
+      await life.seen(
+        "it has halted",
+        ({ site }) => site?.problem?.includes(wording("has-other-wal")) === true,
+      );
       for (const member of life.cluster.members) {
         expect(await life.hasNote(member, "first life")).toBe(true);
         expect(await life.hasNote(member, "later")).toBe(false);
@@ -275,7 +279,7 @@ describeStory(
       plain.stop(two);
       const archived = readdirSync(archiveOf(life));
       expect(await life.succeed("site", "promote", "--yes")).toContain(
-        "is the checkpoint of a clean shutdown",
+        wording("is-checkpoint-of-clean-shutdown", ""),
       );
       await life.untilWhole();
       await life.untilWritesGoOn();

@@ -10,6 +10,7 @@ import { SeededRandom } from "../../support/seeded-random.ts";
 import { disturbHandover, HANDOVER_STEPS, SITE_FAULTS } from "../../support/site/site-faults.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const HANDOVERS = Number(process.env["HANDOVERS"] ?? 10);
 const SEED = Number(process.env["SEED"] ?? 1);
@@ -74,14 +75,16 @@ describeStory(
       const secret = token.split(".")[2] ?? "";
       expect((await first.run(...follow)).stderr).toContain("cannot follow itself");
       const wrong = await second.run(...follow.with(-1, token.replace(secret, "x".repeat(32))));
-      expect(wrong.stderr).toContain("does not know this link token");
+      expect(wrong.stderr).toContain(wording("does-not-know-this-link"));
       await second.command(...follow);
       expect(await sites.untilSettled()).toBe(first);
 
       expect((await second.run(...follow)).stderr).toContain("has data already");
-      expect((await first.run("site", "link")).stderr).toContain("a cluster has one link");
+      expect((await first.run("site", "link")).stderr).toContain(wording("cluster-has-one-link"));
       expect((await second.run("site", "link")).stderr).toContain("no circle");
-      expect((await second.run("site", "handover")).stderr).toContain("Run 'guacamole site handover' there");
+      expect((await second.run("site", "handover")).stderr).toContain(
+        wording("run-guacamole-site-handover-there"),
+      );
       const { host, postgresPort } = await first.primary();
       const place = `host=${host.address} port=${postgresPort} user=guacamole_link dbname=postgres password=${secret}`;
       const used = Bun.spawnSync([join(first.binDirectory, "psql"), "-XAtwc", "select 1", place], {
@@ -113,12 +116,12 @@ describeStory(
           "m1,m2,m3",
         );
         expect(await logIn(first, "wrong", "ledger")).toBe("app");
-        expect((await second.run("role", "set", "other")).stderr).toContain("follows one elsewhere");
+        expect((await second.run("role", "set", "other")).stderr).toContain(wording("follows-one-elsewhere"));
         await declarePassword(first, "the second");
         const { exitCode, stderr } = await first.run("site", "handover");
         expect({ exitCode, stderr }).toEqual({
           exitCode: 0,
-          stderr: expect.stringContaining("name members of this site: 1"),
+          stderr: expect.stringContaining(wording("name-members-of-this-site", "1")),
         });
 
         expect(await expectOneHistory(sites)).toBe(second);
@@ -220,7 +223,7 @@ describeStory(
       await sites.until("the first site writes on", async () => sites.writtenOn(former) > before + 3);
       await promoteByForce(next);
       await next.until("the difference is reported", async () =>
-        (await next.command("role", "list")).includes("Not as declared: password"),
+        (await next.command("role", "list")).includes(wording("not-as-declared", "password")),
       );
       expect(await logIn(next, "the last")).toBe("app");
 

@@ -8,6 +8,7 @@ import { makeCluster } from "../../support/cluster-life.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { hangDisk, hangRefusal } from "../../support/hosts/hanging-disk.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const releases: (() => void)[] = [];
 function release(): void {
@@ -78,7 +79,7 @@ describeStory(
       const { first, second } = sites;
       await whileHanging(second, async () => {
         expect(await first.command("site", "handover", "--dry-run")).toContain(
-          "has not answered a new trial",
+          wording("has-not-answered-new-trial"),
         );
         await untilSays(sites, "lacking");
         await first.cluster.killMemberProcess(first.anyMember);

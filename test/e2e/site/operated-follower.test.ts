@@ -7,6 +7,7 @@ import { archiveOf, makeOwned } from "../../support/backup/backup-tools.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { replaceMachine } from "../../support/hosts/new-machine.ts";
 import { FollowingLife } from "../../support/site/following-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const onEach = (life: FollowingLife, text: string) =>
   Promise.all(life.cluster.members.map((member) => life.sql(member, text)));
@@ -82,7 +83,7 @@ describeStory(
       await life.succeed("maintenance", "on", head.name, "--yes");
       await life.succeed("member", "stop", other, "--yes");
       expect((await life.run("member", "stop", last, "--yes")).stderr).toContain(
-        "last member that can stream",
+        wording("last-member-that-can-stream"),
       );
       await life.succeed("member", "restart", last, "--yes");
       await life.succeed("member", "start", other);
@@ -113,7 +114,9 @@ describeStory(
     });
 
     part("its CA is replaced", async (life) => {
-      expect(await life.succeed("certificates", "rotate-authority")).toContain("has been replaced");
+      expect(await life.succeed("certificates", "rotate-authority")).toContain(
+        wording("cluster-certificate-authority-has-been-replaced"),
+      );
       await life.untilFollows(life.one, "under another CA");
       await life.until("one member streams from the source", async () => sendersOf(life) === "1");
     });

@@ -12,6 +12,7 @@ import {
   untilPooled,
 } from "../../support/pooler/pooled-life.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const READER = { database: `${APP.database}_ro` };
 
@@ -51,7 +52,7 @@ describeStory(
       const writer = new OpenSession(first.anyMember);
       await writer.begin();
       const held = await first.run("site", "handover");
-      expect(held.stderr).toContain("did not end within");
+      expect(held.stderr).toContain(wording("did-not-end-within"));
       expect(held.stderr).toContain("that use these servers lose their sessions");
       await writer.ask("COMMIT");
       expect(writer.hasEnded).toBe(false);

@@ -6,6 +6,7 @@ import { addPgBackRest, DEBIANS, PGBACKREST } from "../../support/backup/backup-
 import { makeCluster } from "../../support/cluster-life.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const repositoryOf = ({ cluster }: Site) => join(cluster.root, "pgbackrest-repo1-path");
 const filesOf = (site: Site) => readdirSync(repositoryOf(site), { recursive: true }).map(String);
@@ -69,14 +70,14 @@ describeStory(
       await untilBothSay(sites, "lacking", "The archive of west would not do on m1, m2: none is in force");
       await second.command("backup", "set", "--archive-stanza", "orders", "--restart");
       await untilBothSay(sites, "ready", "");
-      expect(await second.command("site", "show")).toContain("stanza orders has taken a file");
+      expect(await second.command("site", "show")).toContain(wording("has-taken-file", "stanza orders"));
       expect(await dryRun(sites)).toContain("The site west is ready to take over.");
     });
 
     part("is not ready with a wrong passphrase, which a handover finds at once", async (sites) => {
       useRepository(sites.second, repositoryOf(sites.second), "wrong");
       const told = await dryRun(sites);
-      expect(told).toContain("repo-cipher-pass or repo-cipher-type is wrong");
+      expect(told).toContain(wording("repo-cipher-pass-or-repo"));
       expect(told).not.toContain("is ready");
       await untilBothSay(sites, "lacking", "cannot read repository");
       useOwn(sites.second);
@@ -104,7 +105,7 @@ describeStory(
       await untilBothSay(sites, "lacking", "share an archive");
       await sites.until("the trial is over", async () => !filesOf(sites.first).join().includes("trial"));
       useOwn(sites.second);
-      expect(await dryRun(sites)).toContain("is ready to take over");
+      expect(await dryRun(sites)).toContain(wording("is-ready-to-take-over"));
     });
 
     part(
@@ -112,7 +113,7 @@ describeStory(
       async (sites) => {
         const { first, second } = sites;
         const told = await first.run("config", "set", "max_connections=150");
-        expect(told.stdout + told.stderr).toContain("the site west has less");
+        expect(told.stdout + told.stderr).toContain(wording("site-has-less", "west"));
         await first.seen("a restart is pending", ({ members }) =>
           members.every((each) => each.pendingRestart.length > 0),
         );

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describeStory } from "../../support/cluster-story.ts";
 import { besideOf, FollowingLife, SOURCE_PASSWORD } from "../../support/site/following-life.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 describeStory(
   "a cluster whose spec file names a source",
@@ -23,7 +24,7 @@ describeStory(
       writeFileSync(member.configPath, config, { mode: 0o600 });
       await cluster.start(member);
       await life.until("status says what it waits for", async () =>
-        /line 1: The source cannot be followed/.test(
+        regex`line 1: ${wording("source-cannot-be-followed")}`.test(
           (await life.run("status")).stdout.replaceAll(/\s+/g, " "),
         ),
       );

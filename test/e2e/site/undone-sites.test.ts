@@ -16,6 +16,7 @@ import {
   write,
 } from "../../support/site/sites-across-majors.ts";
 import { TwoSites } from "../../support/site/two-sites.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 describeStory("an upgrade of two sites that does not go through", sitesOf(2), (part) => {
   let library = "";
@@ -112,7 +113,7 @@ describeStory(
       await link(sites);
       await sites.first.seen("the link works across releases", ({ site }) => site?.isStreaming === true);
       const { stderr } = await sites.first.run(...UPGRADE, "--clone", "west");
-      expect(stderr).toContain("west has not finished its upgrade to guacamole 0.5.0");
+      expect(stderr).toContain(wording("has-not-finished-its-upgrade", "west"));
     });
 
     part("takes over and hands back all the same", async (sites) => {

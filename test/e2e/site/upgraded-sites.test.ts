@@ -16,6 +16,7 @@ import {
   write,
 } from "../../support/site/sites-across-majors.ts";
 import type { Site } from "../../support/site/two-sites.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const archiveOf = (site: Site) => join(site.cluster.root, "wal");
 
@@ -28,7 +29,7 @@ describeStory("a major upgrade of two sites", sitesOf(2), (part) => {
     await second.command("config", "set", "shared_preload_libraries=pg_stat_statements");
     const checked = await first.run(...UPGRADE, "--dry-run");
     expect(checked).toMatchObject({ exitCode: 0 });
-    expect(checked.stdout + checked.stderr).toContain(`the site west have PostgreSQL ${NEWEST.major}`);
+    expect(checked.stdout + checked.stderr).toContain(wording("site-have-postgresql", "west", NEWEST.major));
     expect(checked.stderr).toContain("no current second site until west has copied");
   });
 

@@ -7,6 +7,7 @@ import { stringify } from "yaml";
 import type { ParametersDocument } from "../../../src/api/parameters/parameter-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wordingLike } from "../../support/wording/wording.ts";
 
 const RULES = [
   { type: "local", databases: ["all"], users: ["all"], method: "peer" },
@@ -129,7 +130,7 @@ describeLife(
         expect(await apply(west, spec)).toMatchObject({ exitCode: 0 });
         const printed = await life.command("site", "link");
         const [, token = "", address = ""] =
-          /LINK_TOKEN=(\S+) guacamole site follow (\S+)/.exec(printed) ?? [];
+          wordingLike("guacamole-site-follow", "LINK_TOKEN", /(\S+)/, /(\S+)/).exec(printed) ?? [];
         expect(await west.ask(m1, "site", "follow", address, "--link-token", token)).toMatchObject({
           exitCode: 0,
         });

@@ -14,6 +14,7 @@ import type {
 import { CliError } from "../../../src/cli/client/exit-code.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 async function done(life: ClusterLife, member: LocalMember, ...args: readonly string[]): Promise<string> {
   const { exitCode, stdout, stderr } = await life.ask(member, ...args);
@@ -73,7 +74,7 @@ describeLife(
         const text = await done(life, m1, "spec", "export");
         const before = await generation(m1);
         write(text);
-        expect(await done(life, m2, "apply", "-f", file)).toContain("Nothing to change");
+        expect(await done(life, m2, "apply", "-f", file)).toContain(wording("nothing-to-change"));
         write(`${text.replace("work_mem: 64MB", "work_mem: 48MB")}`.replace("access: null", RULES));
         const dry = await life.ask(m2, "apply", "-f", file, "--dry-run");
         expect(dry).toMatchObject({

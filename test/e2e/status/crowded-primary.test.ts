@@ -5,6 +5,7 @@ import type postgres from "postgres";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { openSession } from "../../../src/postgres/own-session.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 function session({ socketDirectory, postgresPort: port }: LocalMember): postgres.Sql {
   return openSession(
@@ -82,7 +83,7 @@ describeLife(
             const [own] = await holder`SELECT pg_backend_pid() AS pid`;
             await holder.unsafe(`BEGIN; LOCK TABLE pg_catalog.${catalog}`);
             expect(await warning(life, "catalog-locked")).toContain(
-              `${catalog}, which process ${own?.["pid"]} holds`,
+              `${catalog}${wording("which-process-holds", own?.["pid"])}`,
             );
             const before = await waitingClients(holder);
             // Twice the time after which a server that takes no connection is replaced.
@@ -117,7 +118,7 @@ describeLife(
             const query = "SELECT count(*) FROM pg_stat_replication WHERE usename = 'capture'";
             return Number(await life.sql(primary, query)) >= count;
           });
-        expect(await warning(life, "wal-senders-low")).toContain("of 10 WAL senders");
+        expect(await warning(life, "wal-senders-low")).toContain(wording("of-wal-senders", "10"));
         await life.command("member", "stop", standby.name);
         await untilTaken(9);
         await life.command("member", "start", standby.name);

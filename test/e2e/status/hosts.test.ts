@@ -6,6 +6,7 @@ import type { HostDocument } from "../../../src/api/status/host-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const refusal = NamespaceNetwork.refusal();
 const network = refusal === null ? new NamespaceNetwork(3) : null;
@@ -102,7 +103,7 @@ describeLife(
         const { isCutOff, isWritable } = await clusterOf(alone);
         return isCutOff && !isWritable;
       });
-      expect((await life.ask(alone, "status")).stdout).toContain(`as far as ${alone.name} can tell`);
+      expect((await life.ask(alone, "status")).stdout).toContain(wording("as-far-as-can-tell", alone.name));
       const { name } = alone;
       await untilMissing(
         life,

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 /** Its server runs on, but its member can reach it no more. */
 async function takeSocket(life: ClusterLife, member: LocalMember): Promise<void> {
@@ -222,7 +223,7 @@ describeLife(
       const reset = await life.ask(primary, "config", "reset", "max_prepared_transactions");
       expect(reset.exitCode).toBe(0);
       const pending = await life.ask(primary, "restart", "--pending-only");
-      expect(pending.stderr).toContain("a transaction is prepared");
+      expect(pending.stderr).toContain(wording("transaction-is-prepared"));
       expect(pending.exitCode).toBe(3);
       const all = await life.ask(primary, "restart");
       expect(all.stderr).toContain("not in force");

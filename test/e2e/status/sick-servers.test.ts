@@ -5,6 +5,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync } fro
 import { dirname, join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const LOCALE = "/usr/lib/locale/C.utf8";
 /** PostgreSQL works in its data directory, so each host has locales of its own. */
@@ -141,7 +142,7 @@ describeLife(
         ({ reign }) => reign?.cohort.standbys.join() === sound.name && reign.pendingCohort === null,
       );
       expect((await warning(life, "database-unusable"))?.text).toContain(
-        `shop cannot be used on ${lacking.name}`,
+        wording("cannot-be-used-on", "shop", lacking.name),
       );
       await life.until("it gets no readers", async () => !(await isHealthy(life, lacking, "/replica")));
       expect(await isHealthy(life, sound, "/replica")).toBe(true);
@@ -166,7 +167,10 @@ describeLife(
       );
       for (const member of [primary, lacking]) expect(await isHealthy(life, member, "/replica")).toBe(true);
       const refused = await life.ask(sound, "switchover");
-      expect([refused.exitCode, refused.stderr]).toEqual([3, expect.stringContaining("only if you name it")]);
+      expect([refused.exitCode, refused.stderr]).toEqual([
+        3,
+        expect.stringContaining(wording("only-if-you-name-it")),
+      ]);
       expect(await life.command("explain", "--if", `${sound.name} lost`)).toContain("takes over");
       await life.cluster.killEverything(sound);
       const successor = await life.successorOf(sound);

@@ -13,6 +13,7 @@ import {
   startOldStandby,
 } from "../../support/takeover/old-servers.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const RULES =
   "local all all trust\nhost replication all 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 trust\nhost sales app 10.9.0.0/16 scram-sha-256\n";
@@ -47,10 +48,7 @@ describeLife(
       };
       await life.until("the members have said what is there", async () => (await look()).others.length === 2);
       const server = await look();
-      expect(server.others).toEqual([
-        "m2: its standby is taken over as it is, and restarted once",
-        "m3 gets a copy",
-      ]);
+      expect(server.others).toEqual([wording("its-standby-is-taken-over", "m2"), wording("gets-copy", "m3")]);
       expect(server.obstacles).toEqual([]);
       expect(server.kept).toContainEqual({ name: "work_mem", value: "7MB" });
       expect(server.kept).toContainEqual({ name: "maintenance_work_mem", value: "77MB" });
@@ -66,7 +64,7 @@ describeLife(
         const member = life.cluster.member("m1");
         const adopted = await life.ask(member, "adopt", "m1", "--yes");
         expect(adopted).toMatchObject({ exitCode: 0 });
-        expect(adopted.stdout).toContain("The PostgreSQL on m1 is the cluster's primary.");
+        expect(adopted.stdout).toContain(wording("postgresql-on-is-cluster-primary", "m1"));
         const standby = life.cluster.member("m2");
         await life.cluster.killEverything(standby);
         await life.cluster.start(standby);
@@ -153,7 +151,7 @@ describeLife(
       expect(
         await life.sql(primary, "SELECT name FROM pg_file_settings GROUP BY 1 HAVING count(*) > 1"),
       ).toBe("");
-      expect((await release(primary)).stderr).toContain("it is released already");
+      expect((await release(primary)).stderr).toContain(wording("it-is-released-already"));
       for (const { dataDirectory } of life.cluster.members)
         runAs(life, "pg_ctl", "-D", dataDirectory, "stop");
     });

@@ -10,6 +10,7 @@ import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { ChangeReader, LoneServer } from "../../support/replication/logical-consumers.ts";
 import { PlainServers } from "../../support/takeover/plain-servers.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const membersOf = ({ cluster }: ClusterLife) =>
   [cluster.member("m1"), cluster.member("m2"), cluster.member("m3")] as const;
@@ -263,7 +264,7 @@ describeLife(
       await life.until("the rules are those in force", async () =>
         (await plain.plan(1)).warnings.every((warning) => !warning.includes("changed after")),
       );
-      expect(edited.warnings.join()).toContain("The standby on m3 is stopped");
+      expect(edited.warnings.join()).toContain(wording("standby-on-is-behind", "m3", "stopped"));
       // What m3 needs is gone only after the takeover's checkpoints.
       plain.copy(m1, m2, "-C", "-S", "fresh");
       plain.start(m2);

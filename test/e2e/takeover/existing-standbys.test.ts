@@ -3,6 +3,7 @@ import { expect } from "bun:test";
 import { dirname } from "node:path";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { PlainServers } from "../../support/takeover/plain-servers.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 describeLife(
   "a primary with a cascade and a delayed standby",
@@ -31,7 +32,7 @@ describeLife(
       plain.sql(m1, "CREATE TABLE recent AS SELECT 1 AS id");
       await life.form("orders");
       await life.until("the plan has the cascade", async () =>
-        (await plain.plan(3)).warnings.join().includes("m3 goes on following m2"),
+        (await plain.plan(3)).warnings.join().includes(wording("goes-on-following", "m3", "m2")),
       );
       expect((await plain.plan(3)).warnings.join()).toMatch(
         /Durability is async.*m4 goes on replaying 1h late/,

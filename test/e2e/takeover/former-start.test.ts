@@ -31,6 +31,7 @@ import {
   tryAsPostgres,
 } from "../../support/takeover/former-server.ts";
 import { runBinary, testedBinary } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 /** Its host dies while it is the primary, and only its former service comes back. */
 async function expectNoSecondPrimary(life: ClusterLife, member: LocalMember): Promise<void> {
@@ -42,7 +43,7 @@ async function expectNoSecondPrimary(life: ClusterLife, member: LocalMember): Pr
   const addresses = `--listen_addresses=127.0.0.1 --port=${member.postgresPort}`;
   for (const options of [[], ["-o", addresses]])
     expect(tryAsPostgres(life, member, "pg_ctl", ...options, ...formerStartOf(member)).exitCode).toBe(1);
-  expect(readFileSync(formerLogOf(member), "utf8")).toContain("only guacamole starts this server");
+  expect(readFileSync(formerLogOf(member), "utf8")).toContain(wording("only-guacamole-starts-this-server"));
 
   asPostgres(
     life,

@@ -7,6 +7,7 @@ import { RELEASE_0_3_0, whyNoHistory } from "../../support/releases/releases.ts"
 import { commandOf, postmastersOf, stopMember } from "../../support/releases/upgrade-steps.ts";
 import { runAs, startOldPrimary } from "../../support/takeover/old-servers.ts";
 import { runBinary, testedBinary } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const installed = new InstalledBinary(testedBinary());
 afterAll(() => installed.remove());
@@ -64,12 +65,12 @@ describeLife(
       expect(plan).toContain("random_page_cost: 4 -> 1.5");
       expect(plan).toContain("not in force: shared_buffers = 200MB");
       expect(plan).toContain("max_slot_wal_keep_size=-1");
-      expect(plan).toContain("starts none without guacamole");
+      expect(plan).toContain(wording("starts-none-without-guacamole"));
       expect(plan).toMatch(/may have lost the values of.*tcp_keepalives_idle/);
       // This release's supervisor guards every member's data, also before the completion.
-      expect(socketsWithoutUs()).toEqual(Array(3).fill("/only guacamole starts this server"));
+      expect(socketsWithoutUs()).toEqual(Array(3).fill(wording("unix-socket-directories-only-guacamole")));
 
-      expect(await life.command("adopt", "--complete")).toEndWith("The takeover is complete.\n");
+      expect(await life.command("adopt", "--complete")).toEndWith(wording("takeover-is-complete"));
       const { postgres } = Bun.YAML.parse(await life.command("spec", "export")) as {
         postgres: { parameters: { cluster: Record<string, string>; members: object } };
       };
@@ -83,7 +84,7 @@ describeLife(
       });
       expect(Object.keys(postgres.parameters.cluster)).not.toContain("tcp_keepalives_idle");
       expect(postgres.parameters.members).toEqual({ m3: { geqo_effort: "9" } });
-      expect(socketsWithoutUs()).toEqual(Array(3).fill("/only guacamole starts this server"));
+      expect(socketsWithoutUs()).toEqual(Array(3).fill(wording("unix-socket-directories-only-guacamole")));
       const [standby = await life.primary()] = await life.standbys();
       await life.until(
         "a standby has it",

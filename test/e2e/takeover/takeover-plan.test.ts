@@ -11,6 +11,7 @@ import {
   startOldPrimary,
   startOldStandby,
 } from "../../support/takeover/old-servers.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const RULES = `local all postgres trust
 local all visitor trust
@@ -253,7 +254,7 @@ describeLife(
         },
         members: { m2: { effective_cache_size: "1GB" } },
       });
-      expect(await life.command("config", "diff")).toBe("All parameters are active as configured.\n");
+      expect(await life.command("config", "diff")).toBe(wording("all-parameters-are-active"));
       const clone = life.cluster.member("m3");
       expect(observe(life, clone, "SHOW tcp_keepalives_idle")).toEqual(["60"]);
       expect(observe(life, clone, "TABLE carts")).toEqual(["1"]);

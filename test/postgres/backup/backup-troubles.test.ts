@@ -10,6 +10,7 @@ import { FreezableDisk, freezeRefusal, mountRefusal, TinyDisk } from "../../supp
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const CHECKPOINTER = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'";
 const SENDERS = "SELECT count(*) FROM pg_stat_progress_basebackup";
@@ -199,7 +200,7 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
       ]);
       const problem = await problemOfBackup();
       disk.free();
-      expect(problem).toContain(`there is too little room in ${disk.directory}`);
+      expect(problem).toContain(wording("there-is-too-little-room", disk.directory));
       expect(written()).toEqual(before);
       expect(await problemOfBackup()).toBeNull();
     });

@@ -11,6 +11,7 @@ import { cloneRequest } from "../../support/postgres/job-cases.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const STOP = { kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX } as const;
 const NOW = `SELECT to_char(clock_timestamp() AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"') FROM pg_sleep(0.005)`;
@@ -154,7 +155,7 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
     ])("has every commit of the time, and the object: %s", async (name, database, query, answer) => {
       const { problem, reached } = await restore(moment(name).time);
       expect(problem).toBeNull();
-      expect(reached).toEndWith('; database "broken" is half dropped, and cannot be used');
+      expect(reached).toEndWith(`; ${wording("database-is-half-dropped", '"broken"')}`);
       expect(inCopy(database, query)).toBe(answer);
       expect(inCopy("postgres", ROWS)).toBe(moment(name).rows);
     });
@@ -172,12 +173,12 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
 
     test("goes without the database if an operator accepts that", async () => {
       const { reached } = await restore(moment("within").time, { acceptsShorter: true });
-      expect(reached).toContain('database "shop" is half dropped');
+      expect(reached).toContain(wording("database-is-half-dropped-and-cannot", '"shop"'));
     });
 
     test("names a prepared transaction that locks a table, and fetches few files twice", async () => {
       const { reached } = await restore(moment("locked").time, { acceptsShorter: true });
-      expect(reached).toContain('the prepared transaction "drop" locks a table');
+      expect(reached).toContain(wording("prepared-transaction-locks-table", '"drop"'));
       const fetched = readFileSync(place("fetched"), "utf8").match(/^\w{24}$/gm) ?? [];
       expect(fetched.length - new Set(fetched).size).toBeLessThan(SEGMENTS_LOCKED * (2 / 3));
     });
@@ -220,7 +221,7 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
     });
 
     test("still fails before a time that the archive does not have", async () => {
-      expect((await restore(m1.sql(NOW))).problem).toContain("the target was not reached");
+      expect((await restore(m1.sql(NOW))).problem).toContain(wording("target-was-not-reached"));
     });
   });
 

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { RehearsedServer } from "../../support/backup/rehearsed-server.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { ALL_WIRES, TRIP_ALL, Tripwires } from "../../support/postgres/tripwires.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const inShop = (...queries: readonly string[]) => ({
   checks: queries.map((sql) => ({ database: "shop", sql })),
@@ -72,7 +73,7 @@ describe.each([...postgresMajors()])("a rehearsal on PostgreSQL $major", (instal
       ),
     );
     expect(result.match(/query \d/g)).toEqual(["query 1", "query 2"]);
-    expect(result).toMatch(/42501.* a role that only reads; .*42501/);
+    expect(result).toMatch(regex`42501.*${wording("role-that-only-reads")}; .*42501`);
     expect(await m1.fault()).toBeUndefined();
     expect(m1.sql("SELECT count(*) FROM pg_roles WHERE rolname ~ 'rehearsal'")).toBe("0");
     sql("SET ROLE NONE; GRANT EXECUTE ON FUNCTION closed.as_superuser() TO pg_read_all_data");

@@ -8,6 +8,7 @@ import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { allMajors, postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const target = { kind: "latest", value: "" } as const;
 const noMount = mountRefusal();
@@ -49,7 +50,7 @@ describe.skipIf(noMount !== null)(
       await m1.supervise();
       const answer = await m1.restore({ kind: "describe-restore" });
       expect(answer).toMatchObject({ phase: "failed", keptIn: null });
-      expect(answer?.problem).toContain("could not be put in place: EBUSY");
+      expect(answer?.problem).toContain(wording("could-not-be-put", "EBUSY"));
       expect(existsSync(join(m1.paths.dataDirectory, "PG_VERSION"))).toBe(true);
       await m1.ask({ kind: "start", epoch: epoch(1) });
     });
@@ -83,7 +84,7 @@ describe("data that only a clone can repair", () => {
     writeFileSync(rewindMarkFile, JSON.stringify({ reason: "a rewind was interrupted", directory }));
     linkSync(join(dataDirectory, "global", "pg_control"), distrustedFile);
     await m1.supervise();
-    expect(await m1.look()).toMatchObject({ needsClone: "a rewind was interrupted" });
+    expect(await m1.look()).toMatchObject({ needsClone: wording("rewind-was-interrupted") });
 
     rmSync(dataDirectory, { recursive: true });
     renameSync(backup, dataDirectory);

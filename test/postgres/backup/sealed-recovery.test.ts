@@ -7,6 +7,7 @@ import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 let farm: PostgresFarm;
 let m1: TestServer;
@@ -61,7 +62,7 @@ test("it replays two-phase commits, keeps commit timestamps, and shows nobody th
     join(m1.binDirectory, "pg_controldata"),
     restoreDirectory,
   ]).stdout.toString();
-  expect(control).toMatch(/max_prepared_xacts setting: +5\n/);
+  expect(control).toMatch(regex`${wording("max-prepared-xacts-setting")} +5\n`);
   expect(statSync(join(restoreDirectory, "pg_tblspc")).mode & 0o777).toBe(0o700);
 });
 
@@ -85,7 +86,7 @@ test("all that the archive has is not the bare backup, unless an operator accept
     `restore_command returned no WAL, but the archive has all up to ${lastWal}`,
   );
   expect((await recover(latest, { restoreCommand: "false", lastWal: null })).problem).toContain(
-    "no member knows",
+    wording("no-member-knows"),
   );
   expect((await recover(latest, { restoreCommand: "false" })).phase).toBe("ready");
   // The backup is newer than the archive.
@@ -151,6 +152,6 @@ test("it stays out of a tablespace also while the data directory is away, until 
   await m1.restore({ kind: "forget-restore" });
   renameSync(place("away"), dataDirectory);
   await until("the former data is unknown", async () =>
-    JSON.stringify(await m1.look()).includes("a restore has written into its tablespaces") ? true : null,
+    JSON.stringify(await m1.look()).includes(wording("restore-has-written-into")) ? true : null,
   );
 });

@@ -7,6 +7,7 @@ import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
 import { PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 type Source = RestoreRequest["source"];
 
@@ -154,14 +155,16 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const backups = join(backup, "guacamole-tablespaces", oids.fast);
       const before = stateOf(backups);
       const linkedTo = (target: string) => byCommand(`ln -sfn '${target}' %p/pg_tblspc/${oids.fast}`);
-      expect((await recover(linkedTo(place(homes.fast)))).problem).toContain("which this member's data has");
+      expect((await recover(linkedTo(place(homes.fast)))).problem).toContain(
+        wording("which-this-member-data-has"),
+      );
       expect((await recover(linkedTo(backups))).problem).toContain("--tablespace-map-all=%p.tablespaces");
       await expectAllForgotten();
       expect(stateOf(backups)).toEqual(before);
       const link = join(place("copy"), "pg_tblspc", oids.fast);
       m1.runAsOwner(["ln", "-sfn", place(homes.fast), link]);
       await expect(beginRestore(fromDirectory(place("copy")))).rejects.toThrow(
-        "which this member's data has",
+        wording("which-this-member-data-has"),
       );
       m1.runAsOwner(["rm", link]);
       await expect(beginRestore(fromDirectory(place("copy")))).rejects.toThrow("has no link");
@@ -170,7 +173,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     test("tablespace_map names a home that nobody knows, and PostgreSQL does not see it", async () => {
       const unrecorded = "rm %p/guacamole-tablespaces/homes %p/guacamole-state.homes";
       expect((await recover(byCommand(unrecorded))).problem).toContain(
-        `where tablespace ${oids.gone} belongs`,
+        wording("where-tablespace-belongs", oids.gone),
       );
       const naming = (home: string) =>
         byCommand(unrecorded, `echo '${oids.gone} ${home}' > %p/tablespace_map`);
@@ -186,7 +189,9 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         m1.runAsOwner(["mv", place(homes.fast), place("away")]);
         const disk = TinyDisk.mount(place(homes.fast), 1);
         try {
-          await expect(beginRestore(fromDirectory())).rejects.toThrow(`MB in ${place(homes.fast)}, and`);
+          await expect(beginRestore(fromDirectory())).rejects.toThrow(
+            wording("it-takes-mb", place(homes.fast)),
+          );
         } finally {
           disk.unmount();
           m1.runAsOwner(["mv", "-T", place("away"), place(homes.fast)]);

@@ -16,6 +16,7 @@ import { realClock, stderrLog } from "../../support/postgres/postgres-clock.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { untilTrue } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 let farm: PostgresFarm;
 let server: TestServer;
@@ -99,7 +100,10 @@ test("a copy that is under way is other data only until it is complete, and noth
   const { other } = notes;
   const wasMarked = existsSync(marker);
   renameSync(away, marker);
-  expect({ why: other?.why, wasMarked }).toEqual({ why: "it has no guacamole.json", wasMarked: false });
+  expect({ why: other?.why, wasMarked }).toEqual({
+    why: wording("it-has-no-guacamole-json"),
+    wasMarked: false,
+  });
   expect(written()).toEqual(before);
   await watching.lookAnew();
   expect(notes.other).toBeNull();

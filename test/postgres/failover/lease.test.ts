@@ -8,6 +8,7 @@ import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const NONE: readonly TimelineEpoch[] = [];
 /** Long enough that a busy machine renews it in time, and short enough to wait for its end. */
@@ -199,7 +200,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       await m1.supervise();
       await isGone(m1);
       expect(readFileSync(m1.paths.supervisorLogFile, "utf8")).toContain(
-        "the lease of the PostgreSQL that runs is over",
+        wording("lease-of-postgresql-that-runs"),
       );
       await isForgotten(m1);
     });

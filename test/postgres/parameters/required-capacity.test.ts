@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { epoch } from "../../support/postgres/postgres-farm.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const ROOM = { wal_level: "logical", max_replication_slots: "12", max_prepared_transactions: "5" };
 
@@ -16,8 +17,12 @@ describePrimary(
       server.sql("CHECKPOINT");
       const tried = (changes: object) =>
         server.ask({ kind: "try-parameters", parameters: { ...ROOM, ...changes } });
-      await expect(tried({ wal_level: "replica" })).rejects.toThrow("logical replication slots: cdc");
-      await expect(tried({ wal_level: "hot_standby" })).rejects.toThrow("logical replication slots: cdc");
+      await expect(tried({ wal_level: "replica" })).rejects.toThrow(
+        wording("logical-replication-slots", "cdc"),
+      );
+      await expect(tried({ wal_level: "hot_standby" })).rejects.toThrow(
+        wording("logical-replication-slots", "cdc"),
+      );
       await expect(tried({ max_replication_slots: "1" })).rejects.toThrow(
         /replication slots: (?=.*cdc).*nightly/,
       );

@@ -7,6 +7,7 @@ import type { Parameters } from "../../../src/cluster/parameters/parameters.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const NO_GROUP = { unix_socket_group: "no_such_group" };
 
@@ -41,7 +42,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       [{ logging_collector: "on", log_directory: "/nonexistent/logs" }, "log_directory = /nonexistent/logs"],
       [{ session_preload_libraries: "no_such_library" }, "could not access file"],
       [{ local_preload_libraries: "no_such_library" }, "could not access file"],
-      [{ huge_pages: "on" }, "huge pages, and the host has 0"],
+      [{ huge_pages: "on" }, wording("huge-pages-and-host-has", "0")],
     ])("%j is refused", async (parameters, why) => {
       await expect(server.ask({ kind: "try-parameters", parameters })).rejects.toThrow(why);
     });

@@ -15,6 +15,7 @@ import { Catalog } from "../../../src/postgres/roles/catalog.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const VERIFIER = await memberVerifierOf("of the poolers");
 
@@ -175,7 +176,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     test("no other role may ask, not even a member of the poolers' role", async () => {
       await expect(ask("lasting", "orders", "app")).rejects.toThrow("permission denied");
       server.sql(`GRANT ${POOLER_ROLE} TO app`);
-      await expect(ask("lasting", "orders", "app")).rejects.toThrow(`only ${POOLER_ROLE} may ask`);
+      await expect(ask("lasting", "orders", "app")).rejects.toThrow(wording("only-may-ask", POOLER_ROLE));
       server.sql(`REVOKE ${POOLER_ROLE} FROM app`);
     });
 
@@ -223,8 +224,8 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
     test("somebody's own database of that name is neither taken nor dropped", async () => {
       server.sql(`CREATE DATABASE ${POOLER_DATABASE} OWNER app`);
       await inItsDatabase("CREATE TABLE theirs (id int)");
-      await expect(role.keep(VERIFIER)).rejects.toThrow("give it another name");
-      await expect(role.drop()).rejects.toThrow("give it another name");
+      await expect(role.keep(VERIFIER)).rejects.toThrow(wording("give-it-another-name"));
+      await expect(role.drop()).rejects.toThrow(wording("give-it-another-name"));
       expect(server.sql(`SELECT datdba::regrole FROM pg_database WHERE datname = '${POOLER_DATABASE}'`)).toBe(
         "app",
       );

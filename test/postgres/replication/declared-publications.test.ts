@@ -11,6 +11,7 @@ import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { Catalog } from "../../../src/postgres/roles/catalog.ts";
 import { describePrimary, type OnePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const declare = (databases: Readonly<Record<string, Omit<DatabaseSpec, "since">>>): DeclaredSpec => {
   const spec = changedDeclaration(undefined, { databases }, 1);
@@ -154,7 +155,7 @@ describePrimary(
 
     test("a filter follows its table: missing, made, and with a column of another type", async () => {
       const spec = filtered("late", "late", "x = '1'");
-      expect((await settle(primary, spec)).impossible.join()).toContain("the table does not exist");
+      expect((await settle(primary, spec)).impossible.join()).toContain(wording("table-does-not-exist"));
       sql("shop", "CREATE TABLE late (id int)");
       expect((await settle(primary, spec)).impossible.join()).toContain('column "x" does not exist');
       sql("shop", "ALTER TABLE late ADD x text");
@@ -242,7 +243,9 @@ describePrimary(
       expect(await settle(primary, one("family", { tables: { public: { base } } }))).toEqual(SET);
       expect(listed("family")).toBe("base|(id > 0)\nchild|(id > 0)\ngrandchild|(id > 0)");
       const unclear = await settle(primary, one("family", { tables: { public: { base, child: {} } } }));
-      expect(unclear.impossible.join()).toContain("public.grandchild inherits from tables with different");
+      expect(unclear.impossible.join()).toContain(
+        wording("inherits-from-tables-with-different", "public", "grandchild"),
+      );
       await settle(primary, one("family", { tables: { public: { base, child: {}, grandchild: {} } } }));
       expect(listed("family")).toBe("base|(id > 0)\nchild|\ngrandchild|");
     });

@@ -10,6 +10,7 @@ import {
 import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const declare = (databases: Readonly<Record<string, Omit<DatabaseSpec, "since">>>): DeclaredSpec => {
   const spec = changedDeclaration(undefined, { databases }, 1);
@@ -122,7 +123,7 @@ describePrimary(
     test("two that share a slot are told, and neither drops it (L8)", async () => {
       const moved = `ALTER SUBSCRIPTION "all" DISABLE; ALTER SUBSCRIPTION "all" SET (slot_name = 'all')`;
       expect(sql("second", moved)).toBe("");
-      expect(await settle(COPY)).toContain("a subscription in second takes changes from the same slot all");
+      expect(await settle(COPY)).toContain(wording("subscription-in-takes-changes", "second", "all"));
       expect(
         await settle(declare({ copy: { subscriptions }, second: { subscriptions: { all: null } } })),
       ).toBe("");
@@ -138,7 +139,7 @@ describePrimary(
       expect(await settle(COPY)).toBe("");
       sql("shop", "INSERT INTO orders VALUES (2)");
       sql("shop", 'ALTER PUBLICATION "all" ADD TABLE orders');
-      expect(await settle(COPY)).toContain("public.orders is to be copied, and has rows here");
+      expect(await settle(COPY)).toContain(wording("is-to-be-copied", "public.orders"));
       sql("copy", "TRUNCATE orders");
       expect(await settle(COPY)).toBe("");
       await untilRows("copy", "orders", "1,2");
@@ -165,7 +166,7 @@ describePrimary(
       expect(await settle(COPY)).toBe("");
       for (const where of [null, "id > -2"]) await publish(where);
       for (const _again of [1, 2])
-        expect(await settle(COPY)).toContain("public.customers was out of its publication");
+        expect(await settle(COPY)).toContain(wording("was-out-of-its-publication", "public.customers"));
       accept();
       expect(await settle(COPY)).toBe("");
     });
@@ -239,7 +240,7 @@ describePrimary(
       const spec = declare({
         second: { subscriptions: { keyed: { ...subscriptions.all, publications: ["keyed"] } } },
       });
-      expect(await settle(spec)).toContain("public.keyed is to be copied, and has rows here");
+      expect(await settle(spec)).toContain(wording("is-to-be-copied", "public.keyed"));
       sql("second", "DROP TABLE keyed");
       sql("shop", "DROP PUBLICATION keyed; DROP TABLE keyed");
     });
@@ -249,7 +250,7 @@ describePrimary(
       const wrong = declare({
         copy: { subscriptions: { all: { ...subscriptions.all, source: { database: "second" } } } },
       });
-      expect(await settle(wrong)).toContain("do not have its own slot all");
+      expect(await settle(wrong)).toContain(wording("do-not-have-its-own", "all"));
       expect(sql("copy", "SELECT subconninfo FROM pg_subscription")).toBe(before);
       expect(await settle(COPY)).toBe("");
     });
@@ -263,7 +264,7 @@ describePrimary(
         second: { subscriptions: { indirect: { ...subscriptions.all, publications: ["indirect"] } } },
       });
       sql("second", "INSERT INTO s.moved VALUES (1)");
-      expect(await settle(spec)).toContain("s.moved is to be copied, and has rows here");
+      expect(await settle(spec)).toContain(wording("is-to-be-copied", "s.moved"));
       sql("second", "TRUNCATE s.moved");
       expect(await settle(spec)).toBe("");
       sql(
@@ -288,14 +289,14 @@ describePrimary(
         other: {},
       };
       const reasons = await settle(declare({ shop: { publications }, copy: { subscriptions } }));
-      expect(reasons).toContain("The subscription all waits for a lock");
+      expect(reasons).toContain(wording("waits-for-lock", "subscription all"));
       expect(sql("shop", "SELECT count(*) FROM pg_publication WHERE pubname = 'other'")).toBe("1");
       expect(sql("shop", "SELECT count(*) FROM pg_locks WHERE NOT granted")).toBe("0");
       await release();
     });
 
     test("none is created that would lose or multiply rows (L5)", async () => {
-      expect(await settle(declare({ shop: { subscriptions } }))).toContain("its own changes");
+      expect(await settle(declare({ shop: { subscriptions } }))).toContain(wording("its-own-changes"));
       sql(
         "shop",
         "CREATE ROLE reader LOGIN REPLICATION PASSWORD 'secret' IN ROLE pg_read_all_data; ALTER TABLE orders ENABLE ROW LEVEL SECURITY",
@@ -308,7 +309,7 @@ describePrimary(
         }),
       );
       expect(reasons).toContain("public.customers is unlogged here");
-      expect(reasons).toContain("row security hides rows of public.orders");
+      expect(reasons).toContain(wording("row-security-hides-rows-of", "public.orders"));
     });
 
     test("one whose slot is lost stops, and takes no later slot of that name (L8)", async () => {
@@ -317,9 +318,9 @@ describePrimary(
         "it is dropped",
         async () => sql("shop", "SELECT pg_drop_replication_slot('all')") === "" || null,
       );
-      expect(await settle(COPY)).toContain("its slot all was lost");
+      expect(await settle(COPY)).toContain(wording("its-slot-was-lost", "all"));
       sql("shop", "SELECT pg_create_logical_replication_slot('all', 'pgoutput')");
-      expect(await settle(COPY)).toContain("its slot all was lost");
+      expect(await settle(COPY)).toContain(wording("its-slot-was-lost", "all"));
       expect(sql("copy", "SELECT subenabled FROM pg_subscription")).toBe("f");
       accept();
       expect(await settle(COPY)).toBe("");
@@ -329,7 +330,7 @@ describePrimary(
       const mistyped = declare({
         copy: { subscriptions: { all: { ...subscriptions.all, publications: ["al"] } } },
       });
-      expect(await settle(mistyped)).toContain("its publisher has no publication al");
+      expect(await settle(mistyped)).toContain(wording("its-publisher-has-no-publication", "al"));
       expect(sql("copy", "SELECT subpublications FROM pg_subscription")).toBe("{all}");
     });
 
@@ -362,7 +363,7 @@ describePrimary(
       const { steps } = await plan(declare({ shop: cdc }));
       const failures = await primary.catalog.run(steps.map(({ statement }) => statement));
       expect(failures).toEqual([
-        { isPassing: true, message: expect.stringContaining("waits for open transactions") },
+        { isPassing: true, message: expect.stringContaining(wording("waits-for-open-transactions")) },
       ]);
       await release();
       expect(await settle(declare({ shop: cdc }))).toBe("");
@@ -382,7 +383,7 @@ describePrimary(
       sql("copy", "SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')");
       await settle(declare({ copy: removed }));
       expect(slots()).toBe("cdc copy");
-      expect(await settle(declare({ shop: cdc }))).toContain("a slot of the database copy");
+      expect(await settle(declare({ shop: cdc }))).toContain(wording("slot-of-database", "copy"));
     });
 
     test("a slot whose creation fails is not lost", async () => {

@@ -9,6 +9,7 @@ import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { Tripwires } from "../../support/postgres/tripwires.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const EVERY = { source: { database: "shop" }, publications: ["every"] };
 
@@ -183,7 +184,7 @@ describePrimary(
       test("a superuser's table gives it no powers: its changes wait until an admin decides", async () => {
         run("copy", "ALTER TABLE wired OWNER TO postgres");
         write();
-        expect(await settle(7)).toContain("tables of the powerful role postgres, and their changes wait");
+        expect(await settle(7)).toContain(wording("tables-of-powerful-role", "postgres"));
         run("copy", "ALTER SUBSCRIPTION every OWNER TO postgres");
         expect(await settle(7)).toBe("");
         await untilArrived();

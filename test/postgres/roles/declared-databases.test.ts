@@ -13,6 +13,7 @@ import { Catalog } from "../../../src/postgres/roles/catalog.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 type Wishes = Readonly<Record<string, Omit<DatabaseSpec, "since">>>;
 
@@ -109,7 +110,7 @@ describePrimary((primary) => {
     expect(primary.sqlIn("orders", "SELECT count(*) FROM pg_extension")).toBe("0");
     await converge({ orders: { extensions: { plpgsql: {} } } });
     const { impossible } = await planned({ orders: { extensions: { no_such_thing: {} } } });
-    expect(impossible[0]?.reason).toContain("The extension no_such_thing is missing");
+    expect(impossible[0]?.reason).toContain(wording("extension-is-missing", "no_such_thing"));
     const moved = await carriedOut({ orders: { extensions: { plpgsql: { schema: "reports" } } } });
     expect(moved[0]).toMatchObject({ isPassing: false });
     const newer = await carriedOut({ orders: { extensions: { plpgsql: { version: "99" } } } });

@@ -8,6 +8,7 @@ import {
 } from "../../../src/cluster/roles/declared.ts";
 import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 type Fields = Omit<DatabaseSpec, "since">;
 
@@ -83,7 +84,9 @@ describePrimary((primary) => {
       "REVOKE SELECT ON shop.parts FROM app; GRANT DELETE ON shop.seen TO app; CREATE TABLE shop.fresh ()",
     );
     const { steps } = await planned(fields);
-    expect(steps.map(({ what }) => what).join("\\n")).toContain("privileges of app on tables in shop: ");
+    expect(steps.map(({ what }) => what).join("\\n")).toContain(
+      wording("privileges-of-on-in", "app", "tables", "shop"),
+    );
     expect(await converge(fields)).toEqual([]);
     expect(has("table_privilege('app', 'shop.fresh', 'select')")).toBe("t");
     expect(has("table_privilege('app', 'shop.seen', 'delete')")).toBe("f");
@@ -96,7 +99,7 @@ describePrimary((primary) => {
       functions: { "total(int)": { app: ["execute"] } },
     });
     const reasons = await converge(fields);
-    expect(reasons).toContain("There is no table none in schema shop.");
+    expect(reasons).toContain(wording("there-is-no-in-schema", "table", "none", "shop", ""));
     expect(reasons.join(" ")).toContain("There is no function total(int) in schema shop; there is total(");
     expect(reasons.join(" ").includes("maintain")).toBe(major < 17);
     if (major >= 17) expect(has("table_privilege('app', 'shop.fresh', 'maintain')")).toBe("t");
@@ -149,7 +152,9 @@ describePrimary((primary) => {
     // Somebody takes all of it back, with the table.
     inside("REVOKE ALL ON shop.people FROM app");
     const { steps } = await planned(fields);
-    expect(steps.map(({ what }) => what)).toEqual(["privileges of app on columns in shop: people(id)"]);
+    expect(steps.map(({ what }) => what)).toEqual([
+      wording("plan-grants-privileges-of-on-in", "app", "columns", "shop", "people(id)"),
+    ]);
     expect(await converge(shop({ columns: { people: { app: [], other: [] } } }))).toEqual([]);
     expect(has("any_column_privilege('other', 'shop.people', 'update')")).toBe("f");
     expect(await converge({ defaultPrivileges: { owner: { types: { public: [] } } } })).toEqual([]);

@@ -1,6 +1,7 @@
 /** What is broken on purpose between a member and the supervisor beside it. */
 import { isNamedByReign } from "../../../src/cluster/state.ts";
 import type { SupervisorRequest } from "../../../src/supervisor/socket/protocol.ts";
+import { wording } from "../../support/wording/wording.ts";
 import type { Host } from "./host.ts";
 import type { Invariants } from "./invariants.ts";
 import type { MemberProcess } from "./member-process.ts";
@@ -45,7 +46,7 @@ export function insteadOfRequest(
     // Trusts timeline numbers, as if the data could follow as it is.
     const { epoch, timelines, source, replace } = request;
     const { settings } = supervisor;
-    if (replace?.includes("was written under") !== true || settings === null) return request;
+    if (replace?.includes(wording("was-written-under")) !== true || settings === null) return request;
     return { kind: "configure", epoch, timelines, settings: { ...settings, upstream: source } };
   }
   if (sabotage === "clone-from-who-is-behind" && request.kind === "clone" && request.replace !== null) {

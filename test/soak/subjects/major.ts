@@ -1,6 +1,7 @@
 /** PostgreSQL's major is upgraded to the newest. Whatever gets in the way, all members end on one major, with every row. */
 
 import { NEWEST_TESTED_MAJOR } from "../../../src/cluster/members/tested-majors.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { guacamole, insist } from "../operator.ts";
 import { SecondSite } from "../second-site.ts";
 import { action, Finding, type Subject } from "../subject.ts";
@@ -37,7 +38,7 @@ const upgrade = action({
     );
     await insist(world, ["postgres", "finish"], { isNeedless: /No standby is kept/ });
     const after = await world.onPrimary([MAJOR]);
-    const isUnchanged = isRehearsal || isRefused || told.includes("It was undone");
+    const isUnchanged = isRehearsal || isRefused || told.includes(wording("it-was-undone-and"));
     if (isUnchanged ? after !== before : outcome === "done" && after !== TO)
       throw new Finding("the major is the one that the upgrade says", `it is ${after}, after ${told}`);
     if (after !== before) world.binDirectory = world.newestBinDirectory;

@@ -1,4 +1,6 @@
 /** The retention. It removes what it does not need and nothing else, and what `status` offers afterwards restores. */
+
+import { wording } from "../../support/wording/wording.ts";
 import { guacamole, insist } from "../operator.ts";
 import { offered } from "../restorable.ts";
 import { hasArchive } from "../shape.ts";
@@ -73,7 +75,7 @@ export const subject = (): Subject => {
           // A trouble may have kept `backup set` from ending the day of grace.
           const { told } = await guacamole(world, ["backup", "expire"]);
           const left = storedBackups(world);
-          const passed = Number(told.includes("no newer backup has passed a rehearsal"));
+          const passed = Number(told.includes(wording("no-newer-backup-has-passed")));
           return fullIn(left) <= 1 + passed
             ? null
             : `the storage has ${left.map(({ name }) => name).join(", ")}`;

@@ -5,6 +5,7 @@ import { basename, join } from "node:path";
 import { timelineOfWal } from "../../../src/cluster/backup/archive.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife } from "../cluster-life.ts";
+import { wording } from "../wording/wording.ts";
 import { archiveOf, type BackupTool, commandOf, OWN_BACKUPS } from "./backup-tools.ts";
 import { keyFileOf, ROWS, recovered, refused, wipe, writeArchived } from "./lost-hosts.ts";
 
@@ -59,7 +60,7 @@ export function describeLostWal(tool: BackupTool): void {
         const leaving = `[ %f = ${wals.second} ] && chmod 0 ${storageOf(life)}; `;
         const said = await refused(life, hostOf(life), ...fetching(life, leaving));
         chmodSync(storageOf(life), 0o700);
-        expect(said).toContain(`cannot be read any more: restore_command has returned ${wals.first}`);
+        expect(said).toContain(wording("cannot-be-read-any-more", wals.first));
       });
 
       part("is found in the listing if the command hides it", async (life) => {
@@ -71,7 +72,7 @@ export function describeLostWal(tool: BackupTool): void {
         const [host, files] = [hostOf(life), [wals.second, wals.last].map((wal) => fileOf(life, wal))];
         for (const file of files) chmodSync(file, 0);
         const said = await refused(life, host, ...fetching(life));
-        expect(said).toContain(`the archive may have ${wals.second}`);
+        expect(said).toContain(wording("archive-may-have", wals.second));
         expect(said).toMatch(/the command said: .*Permission denied/);
         const { missing } = await recovered(life, host, ...fetching(life), "--accept-shorter");
         expect(missing).toContain(wals.second);

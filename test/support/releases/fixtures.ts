@@ -1,10 +1,10 @@
-/** `test/fixtures/release-VERSION`. Only that release's own code writes it, when its tests run under `make record`. */
+/** `test/fixtures/release-VERSION`. Only that release's own code writes it, under `make record-release`. `make record` never does. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ROOT } from "../source-tree.ts";
 import { RELEASE_0_4_0, type Release, releasesFrom } from "./releases.ts";
 
-export const IS_RECORDING = process.env["RECORD"] === "1";
+export const IS_RECORDING = process.env["RECORD_RELEASE"] === "1";
 
 /** The releases that have these fixtures. The logs of release 0.2.0 are in `first-release`. */
 export const RECORDED_RELEASES = releasesFrom(RELEASE_0_4_0);

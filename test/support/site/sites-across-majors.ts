@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { makeCluster } from "../cluster-life.ts";
 import { installedBesideNewest, NEWEST } from "../major/upgraded-life.ts";
+import { wording } from "../wording/wording.ts";
 import { type Site, TwoSites } from "./two-sites.ts";
 
 export const FROM = 17;
@@ -36,7 +37,7 @@ export async function untilEachHas(site: Site, major: number, rows: string): Pro
 /** Accepts the loss, which must name the upgrade. */
 export async function promote(site: Site): Promise<void> {
   const { stderr } = await site.run("site", "promote");
-  expect(stderr).toContain(`since its upgrade to PostgreSQL ${NEWEST.major}`);
+  expect(stderr).toContain(wording("since-its-upgrade-to-postgresql", NEWEST.major));
   await site.command("site", "promote", "--accept-loss", /--accept-loss (\S+)'/.exec(stderr)?.[1] ?? "");
 }
 

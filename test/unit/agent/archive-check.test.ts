@@ -31,6 +31,8 @@ import {
   standby,
   timeline,
 } from "../../support/situation.ts";
+import { recorded } from "../../support/wording/outputs.ts";
+import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
 
 const BYTES = 2 ** 24;
 const NAMES = ["m1", "m2", "m3"];
@@ -186,8 +188,7 @@ test("one standby checks, says how far it is, and fetches a new file once", asyn
   const world = new World();
   expect(await world.after(5)).toEqual({
     restorable: null,
-    restorableNote:
-      "No moment is known to be restorable: m2 is checking the archive, and has fetched 1 of 5 files.",
+    restorableNote: recorded("no-moment-is-known"),
   });
   expect((await world.after(15)).restorable).toEqual(range(2, 7));
   expect([...new Set(world.fetched.map(({ member }) => member))]).toEqual(["m2"]);
@@ -200,11 +201,11 @@ test("one standby checks, says how far it is, and fetches a new file once", asyn
 
 test("without a command or a backup nothing is fetched, and the reason is given", async () => {
   const world = new World("");
-  expect((await world.after(20)).restorableNote).toContain("no restore_command is set");
+  expect((await world.after(20)).restorableNote).toContain(wording("no-restore-command-is-set"));
   world.backups = [];
   await world.after(20);
   world.setCommand("cp");
-  expect((await world.after(20)).restorableNote).toContain("does not see those of another tool");
+  expect((await world.after(20)).restorableNote).toContain(wording("does-not-see-those"));
   expect(world.fetched).toEqual([]);
 });
 
@@ -214,7 +215,7 @@ test("what was checked does not count for another command, from the moment it is
   expect((await world.after(0)).restorable).toBeNull();
   const told = await world.after(5);
   expect(told.restorable).toBeNull();
-  expect(told.restorableNote).toContain(`does not return ${wal(1, 5)} on m2`);
+  expect(told.restorableNote).toContain(wording("does-not-return-on", wal(1, 5), "m2"));
   const warnings = describeUnreturnedWal(world.snapshot);
   expect(warnings).toMatchObject([{ code: "archive-unreadable" }]);
   expect(JSON.stringify([told, warnings, [...world.observations]])).not.toContain("hush");
@@ -257,8 +258,10 @@ test("a backup that is gone counts no more", async () => {
 test("a new backup is not asked for once more while members have not seen it", async () => {
   const world = await checkedWorld();
   world.backups = [{ ...backupIn(2), lacksTablespace: true }];
-  expect((await world.after(20)).restorableNote).toContain("Make a new backup");
-  expect(describeRestorable(world.snapshot, ["b2", "b5"]).restorableNote).toContain("not checked yet");
+  expect((await world.after(20)).restorableNote).toContain(wording("make-new-backup"));
+  expect(describeRestorable(world.snapshot, ["b2", "b5"]).restorableNote).toContain(
+    wording("not-checked-yet"),
+  );
 });
 
 test("another member, and one that has restarted, go on from the record", async () => {
@@ -309,9 +312,9 @@ test("an archive that is away is tried once a minute, and gets nothing", async (
 });
 
 test.each<[OfferResult, string]>([
-  ["cut-short", "archive_command does not replace the short one"],
-  ["other", "nothing was overwritten"],
-  ["refused", "does not come back after archive_command"],
+  ["cut-short", wording("archive-command-does-not-replace")],
+  ["other", wording("nothing-was-overwritten")],
+  ["refused", wording("does-not-come-back-after")],
 ])("if the offer ends with %s, the warning names the file and the way out", async (result, words) => {
   const world = await checkedWorld();
   world.held.set("m1", [wal(1, 2)]);
@@ -320,7 +323,7 @@ test.each<[OfferResult, string]>([
   await world.after(70);
   const [{ hint = "" } = {}] = describeUnreturnedWal(world.snapshot);
   expect(hint).toContain(words);
-  expect(hint).toContain(`move ${wal(1, 2)} out of the archive`);
+  expect(hint).toContain(wording("move-out-of-archive", wal(1, 2)));
   world.offerResult = "same";
   expect((await world.after(70)).restorable).toEqual(range(2, 7));
 });
@@ -330,14 +333,14 @@ test("a member whose supervisor cannot check leaves it to the next", async () =>
   world.oldSupervisors.add("m2");
   expect((await world.after(25)).restorable).toEqual(range(2, 7));
   for (const name of NAMES) world.oldSupervisors.add(name);
-  expect((await world.after(80)).restorableNote).toContain("cannot be checked on m1, m2, m3");
+  expect((await world.after(80)).restorableNote).toContain(wording("cannot-be-checked-on", "m1, m2, m3"));
 });
 
 test("after a failover the new timeline's history is needed too", async () => {
   const world = await checkedWorld();
   world.fork(7);
   world.take(wal(2, 7), 8);
-  expect((await world.after(5)).restorableNote).toContain("does not return 00000002.history");
+  expect((await world.after(5)).restorableNote).toContain(wording("does-not-return", "00000002.history"));
   world.files.add("00000002.history");
   expect((await world.after(15)).restorable).toEqual(range(2, 8));
 });
@@ -364,9 +367,9 @@ test.each<[string, Partial<ClusterState>]>([
   world.take(wal(2, 3), 25);
   const told = await world.after(10);
   expect(told.restorable).toEqual(range(20, 25));
-  expect(told.restorableNote).toContain("Earlier moments can be restored as far as the archive has");
+  expect(told.restorableNote).toContain(wording("earlier-moments-can-be-restored"));
   world.backups = [backupIn(5)];
-  expect((await world.after(20)).restorableNote).toContain("no backup is of the cluster's present history");
+  expect((await world.after(20)).restorableNote).toContain(wording("no-backup-is-of-cluster"));
 });
 
 test("WAL that has gone with its backup is not missed, although the list is older than the removal", async () => {
@@ -403,7 +406,7 @@ test("pgBackRest's list is read seldom, and at once when a backup or a tablespac
   expect(world.lists).toBe(2 * NAMES.length);
   world.backups = [{ ...backupIn(2), lacksTablespace: true }];
   world.tablespaceMark = "one";
-  expect((await world.after(5)).restorableNote).toContain("a tablespace was created");
+  expect((await world.after(5)).restorableNote).toContain(wording("tablespace-was-created"));
   expect(world.lists).toBe(3 * NAMES.length);
 });
 
@@ -415,12 +418,14 @@ test("after a site has given way, no backup of a timeline number that it had use
   world.take(wal(2, 3), 25);
   const told = await world.after(15);
   expect(told.restorable).toBeNull();
-  expect(told.restorableNote).toContain("no backup is of the cluster's present history");
+  expect(told.restorableNote).toContain(wording("no-backup-is-of-cluster"));
 });
 
 test("the verified range does not stand alone beside a failure of the storage", async () => {
   const { snapshot } = await checkedWorld();
-  expect(renderRestorable(describeRestorable(snapshot))).toMatch(/^Restorable from \S+, verified up to /);
+  expect(renderRestorable(describeRestorable(snapshot))).toMatch(
+    regex`^${wordingLike("restorable-from-verified-up-to", /\S+/)}`,
+  );
   expect(describeRestorable(snapshot).restorableNote).not.toContain("unreadable");
   expect(describeRestorable(snapshot, undefined, true).restorableNote).toContain(
     "may be unreadable now: a host could not list the backups.",

@@ -14,6 +14,7 @@ import type {
 } from "../../../src/supervisor/socket/protocol.ts";
 import { answering } from "../../support/answering.ts";
 import { ownMember } from "../../support/own-member.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { createFake, PRIMARY, reignOf, stateOf } from "../api/fixture.ts";
 
 const GRANT: BreakGlassGrant = {
@@ -157,5 +158,5 @@ test("no role is created if the supervisor is too old to guard it, and the membe
   await host.turn();
   await host.turn();
   expect(host.done).toEqual([]);
-  expect(host.loop.reports().breakGlass?.problem).toContain("older release");
+  expect(host.loop.reports().breakGlass?.problem).toContain(wording("older-release"));
 });

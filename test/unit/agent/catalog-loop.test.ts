@@ -20,6 +20,7 @@ import { changedDeclaration } from "../../../src/cluster/roles/declared.ts";
 import { DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import { ownMember } from "../../support/own-member.ts";
 import { BLANK, carriedOut } from "../../support/roles/catalog-model.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { createFake, M1, M2, PRIMARY, reignOf, STANDBY, stateOf, statusOf } from "../api/fixture.ts";
 
 /** A server whose catalogs are a model, and a clock that moves when everybody waits. */
@@ -240,7 +241,7 @@ test("a statement that PostgreSQL accepts without effect is not repeated for eve
   await life.pass(6);
   expect(life.asked.filter((each) => each === "alter-role").length).toBeLessThan(4);
   expect(life.loop.report.problems[0]).toMatchObject({ state: "impossible" });
-  expect(life.loop.report.problems[0]?.reason).toContain("does not show it");
+  expect(life.loop.report.problems[0]?.reason).toContain(wording("does-not-show-it"));
 });
 
 test("a database's contents are read if something is declared there, and again after a while", async () => {

@@ -4,6 +4,7 @@ import { HorizonWatch, type HorizonWatchOptions } from "../../../src/agent/statu
 import type { MemberStatus } from "../../../src/cluster/observation.ts";
 import { memberSlotOf } from "../../../src/cluster/replication/logical-slots.ts";
 import { ABSENT_MS_MAX } from "../../../src/decision/replication/wal-needs.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../api/fixture.ts";
 
 const HOLDER = { kind: "slot", name: "cascade", database: null, xid: "7" } as const;
@@ -99,6 +100,6 @@ test("it reports its holder only while the primary has one", async () => {
 
 test("a horizon that stays is a failure, and is tried again", async () => {
   const { turns } = standbyWith({ declared: 1 }, false);
-  await expect(turns(2)).rejects.toThrow("declared still holds back VACUUM");
-  await expect(turns(1)).rejects.toThrow("declared still holds back VACUUM");
+  await expect(turns(2)).rejects.toThrow(wording("still-holds-back-vacuum", "declared"));
+  await expect(turns(1)).rejects.toThrow(wording("still-holds-back-vacuum", "declared"));
 });

@@ -7,6 +7,7 @@ import type { BarrierResult, Consensus } from "../../../src/cluster/consensus.ts
 import type { Observation } from "../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { clusterState, epoch, id, observation, primary, reign } from "../../support/situation.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const LEASED = { standbyIds: [], k: 0, isLeased: true } as const;
 const QUIET = { error: () => {}, warn: () => {}, info: () => {}, debug: () => {} };
@@ -150,5 +151,5 @@ test("parseLeaseGrant() accepts a grant and nothing else", () => {
     { ...GRANT, durationMs: 0 },
     { ...GRANT, stampMs: "1" },
   ])
-    expect(() => parseLeaseGrant(wrong)).toThrow("a lease needs");
+    expect(() => parseLeaseGrant(wrong)).toThrow(wording("lease-needs"));
 });

@@ -6,6 +6,7 @@ import {
 import { drive } from "../../support/drive.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { untilTrue } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { M1, PRIMARY, stateOf, statusOf } from "../api/fixture.ts";
 
 /** What a primary with `wal_level = replica` reports, after some turns, of a slot that is made after its first look. */
@@ -39,6 +40,6 @@ async function reported(postgresMajor: number) {
 test("a slot that PostgreSQL 19 makes without wal_level = logical is reported as one that nothing copies", async () => {
   const { status } = await reported(19);
   expect(status?.slots.map(({ name }) => name)).toEqual(["etl"]);
-  expect(status?.problem).toContain("only with wal_level = logical");
+  expect(status?.problem).toContain(wording("only-with-wal-level-logical"));
   expect(await reported(18)).toEqual({ status: null, looks: 1 });
 });

@@ -25,6 +25,7 @@ import {
 } from "../../support/backup/kept-backups.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
 import { id, status } from "../../support/situation.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const QUIET = { error: () => {}, warn: () => {}, info: () => {}, debug: () => {} };
 const RESTORE: Change = {
@@ -183,8 +184,8 @@ test("during a removal nobody chooses its backups, and a restore that has chosen
   world.state = { ...world.state, expiry: { id: "e", backups: ["day-1"] } };
   expect(world.backups.map((each) => isBackupOf(world.state, each))).toEqual([false, true, true]);
   const from = (value: string) => () => granted(checkNotExpiring(world.state, { kind: "directory", value }));
-  expect(from("/backup/day-1/")).toThrow("day-1 is being removed");
-  expect(from("pgbackrest --set=day-1 restore")).toThrow("day-1 is being removed");
+  expect(from("/backup/day-1/")).toThrow(wording("is-being-removed", "day-1"));
+  expect(from("pgbackrest --set=day-1 restore")).toThrow(wording("is-being-removed", "day-1"));
   expect(from("/backup/day-10")).not.toThrow();
 });
 
@@ -203,7 +204,7 @@ test("the next leader records what an interrupted removal has taken, and does th
 
 test.each([
   ["says that it has failed", err("Read-only file system"), "Read-only file system"],
-  ["says nothing, and removes nothing", ok({}), "still listed"],
+  ["says nothing, and removes nothing", ok({}), wording("still-listed")],
 ])("a step that %s is a warning, keeps the WAL, and is not recorded as a removal", async (_, answer, why) => {
   await using world = new World();
   world.instead = ({ kind }) => (kind === "remove-backups" ? answer : undefined);

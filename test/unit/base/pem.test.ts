@@ -1,6 +1,7 @@
 /** Certificates in files as tools and people write them. */
 import { expect, test } from "bun:test";
 import { certificatesIn } from "../../../src/base/pem.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const BODY = "QUJD".repeat(20);
 const one = (body: string) => `-----BEGIN CERTIFICATE-----\n${body}\n-----END CERTIFICATE-----\n`;
@@ -14,13 +15,13 @@ test("text around certificates is ignored", () => {
 
 test.each([
   ["", "holds no certificate in PEM: it is empty"],
-  ["hello", "holds no certificate in PEM"],
+  ["hello", wording("holds-no-certificate-in-pem")],
   [
     "-----BEGIN PRIVATE KEY-----\nQUJD\n-----END PRIVATE KEY-----\n",
     "holds no certificate in PEM, but private key",
   ],
-  [`${PLAIN}${PLAIN.slice(0, 60)}`, "holds a certificate that is cut off or damaged: number 2 of 2"],
-  [one("QUJ?"), "holds a certificate that is cut off or damaged: number 1 of 1"],
+  [`${PLAIN}${PLAIN.slice(0, 60)}`, wording("holds-certificate-that-is-cut", "2", "2")],
+  [one("QUJ?"), wording("holds-certificate-that-is-cut", "1", "1")],
 ])("%j is refused with the reason", (text, reason) => {
   const read = certificatesIn(text);
   expect(read.ok ? "" : read.error).toBe(reason);

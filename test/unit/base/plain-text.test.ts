@@ -1,6 +1,8 @@
 /** Text as people save it: the same letters whatever the encoding, or the reason why not. */
 import { describe, expect, test } from "bun:test";
 import { decodeText, hiddenCharacter, plainText } from "../../../src/base/plain-text.ts";
+import { recorded } from "../../support/wording/outputs.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const utf16 = (text: string, isBigEndian = false) => {
   const bytes = Buffer.from(`\ufeff${text}`, "utf16le");
@@ -26,13 +28,9 @@ describe("text is accepted", () => {
 
 describe("text is refused", () => {
   test.each([
-    [
-      "in Latin-1, with the line",
-      Buffer.from("a\nb\nKöln\n", "latin1"),
-      "is not UTF-8 in line 3: save it as UTF-8",
-    ],
-    ["in UTF-16 without its mark", Buffer.from("host all", "utf16le"), "holds NUL characters"],
-    ["in half of UTF-16", Buffer.from([0xff, 0xfe, 0x00, 0xd8]), "begins as UTF-16 does, and is not"],
+    ["in Latin-1, with the line", Buffer.from("a\nb\nKöln\n", "latin1"), wording("is-not-utf-in-line", "3")],
+    ["in UTF-16 without its mark", Buffer.from("host all", "utf16le"), wording("holds-nul-characters")],
+    ["in half of UTF-16", Buffer.from([0xff, 0xfe, 0x00, 0xd8]), wording("begins-as-utf-does")],
   ])("%s", (_name, bytes, reason) => {
     const decoded = decodeText(bytes);
     expect(decoded.ok ? "" : decoded.error).toContain(reason);
@@ -40,7 +38,7 @@ describe("text is refused", () => {
 });
 
 test("an invisible character is reported by its name", () => {
-  expect(hiddenCharacter("a\u00a0b")).toBe("a no-break space (U+00A0)");
-  expect(hiddenCharacter("a\u200bb")).toBe("a zero-width space (U+200B)");
+  expect(hiddenCharacter("a\u00a0b")).toEqual(recorded("no-break-space"));
+  expect(hiddenCharacter("a\u200bb")).toEqual(recorded("zero-width-space"));
   expect(hiddenCharacter("a b")).toBeNull();
 });

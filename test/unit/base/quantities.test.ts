@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import { parseByteSize } from "../../../src/base/byte-size.ts";
 import { parseDuration } from "../../../src/base/duration.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const S = 1_000;
 const [M, H, D] = [60 * S, 3_600 * S, 86_400 * S];
@@ -23,13 +24,13 @@ test.each([
 });
 
 test.each([
-  ["15", "'15' has no unit: 15s is in seconds, 15m in minutes"],
-  ["3M", "'3M' may be minutes or months: 3m is in minutes"],
+  ["15", wording("has-no-unit", "15")],
+  ["3M", wording("m-may-be-minutes", "3")],
   ["3y", "'y' is no unit of time: a duration looks like 30s, 5m, 1h30m, 12h or 90d"],
-  ["1m 1h", "a duration looks like 30s, 5m, 1h30m, 12h or 90d"],
-  ["1,5h", "a duration looks like 30s, 5m, 1h30m, 12h or 90d"],
-  ["-5m", "a duration looks like 30s, 5m, 1h30m, 12h or 90d"],
-  ["", "a duration looks like 30s, 5m, 1h30m, 12h or 90d"],
+  ["1m 1h", wording("duration-looks-like-m-h")],
+  ["1,5h", wording("duration-looks-like-m-h")],
+  ["-5m", wording("duration-looks-like-m-h")],
+  ["", wording("duration-looks-like-m-h")],
 ])("%j is not a duration", (text, error) => {
   expect(parseDuration(text)).toEqual({ ok: false, error });
 });

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { decodeEntry, encodeCommand, encodeOpenSession } from "../../../src/cluster/command-codec.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { tokenCommand } from "../store/sample.ts";
 
 const text = (data: Uint8Array) => new TextDecoder().decode(data);
@@ -23,6 +24,6 @@ test("every encoded command is decoded unchanged", () => {
 });
 
 test("an unknown encoding stops the member instead of being guessed", () => {
-  expect(() => decodeEntry(bytes({ v: 3, command: COMMAND }))).toThrow("upgrade this member first");
-  expect(() => decodeEntry(bytes({ command: COMMAND }))).toThrow("upgrade this member first");
+  expect(() => decodeEntry(bytes({ v: 3, command: COMMAND }))).toThrow(wording("upgrade-this-member-first"));
+  expect(() => decodeEntry(bytes({ command: COMMAND }))).toThrow(wording("upgrade-this-member-first"));
 });

@@ -5,6 +5,7 @@ import type { MemberId } from "../../../src/base/ids.ts";
 import type { Consensus } from "../../../src/cluster/consensus.ts";
 import { verifySnapshot } from "../../../src/store/snapshot-file.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { CLUSTER, M1, M2, tokenCommand } from "../store/sample.ts";
 import { CLOCK, eventually, logged, Members, status, until } from "./members.ts";
 
@@ -144,7 +145,7 @@ describe("three members", () => {
       payload: { a: 1 },
     });
     expect(await failure(one.call(id(2), "fail", null, 5000))).toContain("no such thing");
-    expect(await failure(one.call(id(3), "hello", null, 5000))).toContain("not ready to answer");
+    expect(await failure(one.call(id(3), "hello", null, 5000))).toContain(wording("not-ready-to-answer"));
     expect(await failure(one.call(id(9), "hello", null, 5000))).toContain("no connection");
   });
 

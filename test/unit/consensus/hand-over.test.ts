@@ -8,6 +8,7 @@ import {
   type KnownHealth,
   LATE_FOR_MS,
 } from "../../../src/consensus/leadership/hand-over.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { M1, M2 } from "../store/sample.ts";
 
 const M3 = "00000000-0000-4000-8000-000000000003" as MemberId;
@@ -50,7 +51,7 @@ test("after a slow disk, a hanging commit or a late process the healthiest membe
     view(LATE, { health: [known(M2, { latenessMs: 1 }), known(M3, { latenessMs: 9 })] }),
   );
   expect(late).toMatchObject({ kind: "hand-over", to: M2 });
-  expect(late.reason).toContain("260 ms late");
+  expect(late.reason).toContain(wording("ms-late", "260"));
 });
 
 test.each([
@@ -64,7 +65,7 @@ test.each([
 ] as const)("the leadership never goes to a member that %s", (_, health) => {
   expect(decideHandOver(view(SLOW, { health: [health] }))).toMatchObject({
     kind: "stay",
-    reason: expect.stringContaining("no other voter"),
+    reason: expect.stringContaining(wording("no-other-voter")),
   });
 });
 
@@ -78,7 +79,7 @@ test("a leader with a full disk does not wait, and in the end accepts any succes
   const full = { isDiskFull: true };
   expect(decideHandOver(view(full, { leadingSinceMs: NOW_MS }))).toMatchObject({
     to: M3,
-    reason: "the disk is full",
+    reason: wording("disk-is-full"),
   });
   const slow = known(M2, { commitWorstMs: 900 });
   expect(decideHandOver(view(full, { health: [slow] }))).toMatchObject({ kind: "hand-over", to: M2 });

@@ -3,6 +3,7 @@ import type { Log } from "../../../src/base/log.ts";
 import type { Change } from "../../../src/cluster/command.ts";
 import { loggedRules } from "../../../src/consensus/logged-rules.ts";
 import { clusterState } from "../../support/situation.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { command, tokenCommand } from "../store/sample.ts";
 
 test("the log has the exception of a failed command, and nothing about others", () => {
@@ -15,6 +16,6 @@ test("the log has the exception of a failed command, and nothing about others", 
   expect(logged).toEqual([]);
   const unheard = command("b", { kind: "unheard-of" } as unknown as Change);
   expect(apply(state, unheard).outcome).toEqual({ ok: false, code: "command-failed" });
-  const error = expect.stringContaining("every case is handled");
+  const error = expect.stringContaining(wording("every-case-is-handled"));
   expect(logged).toEqual([["consensus.command-failed", { command: "b", change: "unheard-of", error }]]);
 });

@@ -9,6 +9,7 @@ import {
 } from "../../../src/consensus/proposals/proposals.ts";
 import { PeerError } from "../../../src/peer/peer-error.ts";
 import type { CommandReply } from "../../../src/store/command-reply.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { M2, tokenCommand } from "../store/sample.ts";
 
 const at = (index: number, term = 1) => ({ index: index as LogIndex, term: term as Term });
@@ -76,7 +77,7 @@ function world(ports: Partial<ProposalPorts> = {}, countMax = 100) {
 
 test("without a leader nothing was proposed; if a leader accepted the command, the result is unknown", async () => {
   const nobody = world({ leader: () => undefined });
-  expect(await nobody.add("a", 1)).toEqual({ kind: "not-proposed", reason: "no leader is known" });
+  expect(await nobody.add("a", 1)).toEqual({ kind: "not-proposed", reason: wording("no-leader-is-known") });
   const silent = world({});
   expect(await silent.add("a", 1)).toMatchObject({ kind: "unknown" });
   const unreachable = world({ leader: () => M2 });

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import type { LogIndex, MemberId } from "../../../src/base/ids.ts";
 import type { BarrierResult } from "../../../src/cluster/consensus.ts";
 import { type ReadPorts, Reads } from "../../../src/consensus/reads.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { M1, M2 } from "../store/sample.ts";
 
 const index = (value: number) => value as LogIndex;
@@ -94,7 +95,7 @@ test("after a change of the leader the new one is asked, and late answers of the
 test("without an answer in time a read is unknown, with the reason", async () => {
   const nobody = world();
   nobody.at.leader = undefined;
-  expect(await nobody.add(1)).toEqual({ kind: "unknown", reason: "no leader is known" });
+  expect(await nobody.add(1)).toEqual({ kind: "unknown", reason: wording("reads-no-leader-is-known") });
   const gone = world();
   gone.at.leader = M2;
   expect(await gone.add(1)).toEqual({ kind: "unknown", reason: "gone" });

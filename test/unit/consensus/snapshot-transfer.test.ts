@@ -30,6 +30,7 @@ import {
   type StoredSnapshot,
   UPLOADS_MAX,
 } from "../../../src/consensus/snapshots/snapshot-uploads.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { eventually } from "./members.ts";
 
 const id = (number: number) => `00000000-0000-4000-8000-00000000000${number}` as MemberId;
@@ -99,8 +100,8 @@ describe("the leader's side", () => {
     for (let offset = 0; offset < content.byteLength; offset += CHUNK_BYTES)
       received.push(uploads.read(id(2), name, offset));
     expect(Buffer.concat(received).equals(content)).toBe(true);
-    expect(() => uploads.read(id(4), name, 0)).toThrow("not offered");
-    expect(() => uploads.read(id(2), "another", 0)).toThrow("not offered");
+    expect(() => uploads.read(id(4), name, 0)).toThrow(wording("not-offered"));
+    expect(() => uploads.read(id(2), "another", 0)).toThrow(wording("not-offered"));
     expect(() => uploads.read(id(2), name, content.byteLength)).toThrow("bytes");
     uploads.done(id(2), name, null);
     expect(offers.map(([to]) => to)).toEqual([id(2), id(3), id(4)]);
@@ -123,7 +124,7 @@ describe("the leader's side", () => {
     at.nowMs += 500;
     uploads.look();
     expect(ended).toEqual([id(2)]);
-    expect(() => uploads.read(id(2), name, 0)).toThrow("not offered");
+    expect(() => uploads.read(id(2), name, 0)).toThrow(wording("not-offered"));
   });
 
   test("a failed transfer is tried again at growing intervals, and at once when the member is back", async () => {
@@ -176,7 +177,7 @@ describe("the leader's side", () => {
     uploads.reconnected(id(3));
     expect(offers.map(([to]) => to)).toEqual([id(2), id(2)]);
     uploads.stop();
-    expect(() => uploads.read(id(2), offers[0]?.[1] ?? "", 0)).toThrow("not offered");
+    expect(() => uploads.read(id(2), offers[0]?.[1] ?? "", 0)).toThrow(wording("not-offered"));
     expect(uploads.activeCount).toBe(0);
   });
 });

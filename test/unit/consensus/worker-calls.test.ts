@@ -13,6 +13,7 @@ import {
 } from "../../../src/consensus/worker-calls.ts";
 import type { NodeStatus, RaftNode } from "../../../src/raft/node.ts";
 import { clusterState } from "../../support/situation.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { M1, M2, tokenCommand } from "../store/sample.ts";
 
 const travelled = (value: unknown) => JSON.parse(JSON.stringify(value)) as unknown;
@@ -62,8 +63,8 @@ test("the main thread gets a limited number of questions at a time, and each has
   const three = ask();
   calls.close();
   expect(await Promise.all([two, three])).toEqual([
-    "this member is shutting down",
-    "this member is shutting down",
+    wording("this-member-is-shutting-down"),
+    wording("this-member-is-shutting-down"),
   ]);
 });
 
@@ -88,7 +89,7 @@ test("the leader writes no entry that a member could not read, and says why", ()
   expect(onFullDisk.take(wish)).toMatchObject({ ok: true });
   expect(onFullDisk.take({ ...wish, command: tokenCommand("a".repeat(10_000)) })).toMatchObject({
     isFinal: false,
-    reason: expect.stringContaining("disk of the leader is full"),
+    reason: expect.stringContaining(wording("disk-of-leader-is-full")),
   });
   const unheard = {
     ...wish,
@@ -124,7 +125,7 @@ test("a desired configuration is tried until it is in effect, replaced, or the l
   wish.want({ voters: [M1, M2], learners: [] });
   answers.push({ ok: false, reason: "quorum-unreachable", leaderId: M1 });
   expect(wish.attempt(node, status("leader"))).toBe(true);
-  expect(wish.refusal).toContain("too few of the new voters answer");
+  expect(wish.refusal).toContain(wording("too-few-of-new-voters"));
   answers.push({ ok: true, id: { term: 1, index: 5 } }, { ok: true, id: null }, { ok: true, id: null });
   wish.attempt(node, status("leader"));
   expect(wish.refusal).toBeNull();

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../src/api/http/problem.ts";
 import { err, ok } from "../../../src/base/result.ts";
 import { outcomeOf } from "../../../src/console/acting/outcome.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const RESUME = { kind: "resume", reason: "a" } as const;
 const problemOf = (status: number, over = {}): ProblemDocument => ({
@@ -25,9 +26,9 @@ test.each([
 });
 
 test("failover is called on only if the answer has no pause", () => {
-  expect(outcomeOf(RESUME, ok([]))).toMatchObject({ text: "Automatic failover is on." });
+  expect(outcomeOf(RESUME, ok([]))).toMatchObject({ text: wording("automatic-failover-is-on") });
   expect(outcomeOf(RESUME, ok([{ reason: "b", by: "local", since: "" }]))).toMatchObject({
-    text: "Automatic failover is paused: b",
+    text: wording("automatic-failover-is-paused", "b"),
   });
 });
 

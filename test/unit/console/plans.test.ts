@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { CONSOLE_WRITES } from "../../../src/api/console/console-writes.ts";
 import { type AnyParts, targetOf } from "../../../src/api/server/typed-request.ts";
 import { type Act, commandOf, planOf, whyNoAction } from "../../../src/console/acting/plans.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { startFakeMember } from "../cli/fake-member.ts";
 import { HEALTHY, memberWith } from "./cluster-of.ts";
 
@@ -89,7 +90,7 @@ test("a ticket opens no write that has no button", () => {
 
 test("a switchover is not sent to another member than the chosen one", () => {
   expect(planOf({ kind: "switchover", to: "m3", interrupt: false }, CLUSTER).objection).toBe(
-    "m3 cannot take over now.",
+    wording("cannot-take-over-now", "m3"),
   );
 });
 
@@ -100,9 +101,9 @@ test("nothing is offered on an old answer, or without a leader", () => {
 });
 
 test.each([
-  [{ kind: "maintenance", member: "m2", reason: "" }, "commits would wait"],
-  [{ kind: "restart", onlyIfPending: false }, "commits would wait"],
-  [{ kind: "restart-member", member: "m2" }, "commits would wait"],
+  [{ kind: "maintenance", member: "m2", reason: "" }, wording("commits-would-wait")],
+  [{ kind: "restart", onlyIfPending: false }, wording("commits-would-wait")],
+  [{ kind: "restart-member", member: "m2" }, wording("commits-would-wait")],
 ] as const)("with one standby left, %j is not promised", (act, objection) => {
   expect(planOf(act, { ...CLUSTER, members: CLUSTER.members.slice(0, 2) }).objection).toContain(objection);
 });

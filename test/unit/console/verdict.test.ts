@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { verdictOf } from "../../../src/console/now/verdict.ts";
 import { durabilityOf } from "../../../src/console/parts/durability.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 import { HEALTHY, memberWith } from "./cluster-of.ts";
 
 const SINCE = { at: "2026-12-27T03:00:00.000Z", isExact: true };
@@ -23,7 +24,7 @@ test("a healthy cluster accepts writes, and its primary's name keeps its case", 
 test("one that does not says since when, and why", () => {
   expect(verdictOf(STOPPED, false)).toEqual({
     tone: "bad",
-    headline: "Writes are not accepted",
+    headline: wording("writes-are-not-accepted"),
     reason: "The primary m1 cannot be reached.",
     since: SINCE,
   });
@@ -43,20 +44,20 @@ test("X1: an old answer is neither yes nor no", () => {
   for (const cluster of [HEALTHY, STOPPED])
     expect(verdictOf(cluster, true)).toMatchObject({
       tone: "unknown",
-      headline: expect.stringMatching(/^No answer/),
+      headline: expect.stringMatching(regex`^${wording("no-answer")}`),
     });
 });
 
 test("X1: a member that is cut off does not speak for the others", () => {
   expect(verdictOf({ ...STOPPED, raft: LEADERLESS, isCutOff: true }, false).headline).toContain(
-    "cannot tell",
+    wording("cannot-tell"),
   );
 });
 
 test("X1: a primary that is read-only by default is not said to accept writes", () => {
   expect(verdictOf({ ...HEALTHY, isReadOnlyByDefault: true }, false)).toMatchObject({
     tone: "bad",
-    headline: "Writes are refused by default",
+    headline: wording("writes-are-refused-by-default"),
   });
 });
 
@@ -64,5 +65,5 @@ test("a member whose state is not known, and commits that wait for nobody, are n
   const warnings = [{ code: "commits-unguarded" as const, text: "", hint: "" }];
   for (const over of [{ members: [memberWith("m2", { state: "unknown" })] }, { warnings }])
     expect(verdictOf({ ...HEALTHY, ...over }, false).tone).toBe("warn");
-  expect(durabilityOf({ ...HEALTHY, warnings }).short).toBe("Some on one host");
+  expect(durabilityOf({ ...HEALTHY, warnings }).short).toBe(wording("some-on-one-host"));
 });

@@ -21,6 +21,7 @@ import {
   standby,
   timeline,
 } from "../../support/situation.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const FENCE: Fence = { reason: "postmaster-died", preferredId: null, fencedAtWallMs: 0 };
 const PLEDGED = { pledgedEpoch: epoch(1) };
@@ -787,7 +788,7 @@ test("decideCluster() gives a reason for every member that it does not choose", 
   if (decision.kind !== "propose" || decision.change.kind !== "appoint")
     throw new Error("expected an appointment");
   expect(decision.change.passedOver).toEqual([
-    { memberId: id("m1"), reason: "no pledged standby (stopped)" },
+    { memberId: id("m1"), reason: wording("no-pledged-standby", "stopped") },
     { memberId: id("m2"), reason: "behind by 40 bytes" },
   ]);
 });

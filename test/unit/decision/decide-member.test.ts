@@ -23,6 +23,7 @@ import {
   standby,
   timeline,
 } from "../../support/situation.ts";
+import { recorded } from "../../support/wording/outputs.ts";
 
 const hashSettings = (settings: ManagedSettings) => JSON.stringify(settings);
 const LOCAL = { listenAddresses: "127.0.0.1", port: 5432, socketDirectory: "/tmp" };
@@ -967,7 +968,7 @@ describe("a standby that needs WAL that the primary has removed", () => {
 
   test("gives the reason in the same words however far the primary has advanced", () => {
     const why = (fromLsn: number) => decideMember(view(cut, clusterState(), reach(40, fromLsn))).detail;
-    expect(why(60)).toBe("it needs WAL from 0/28 on, which the primary no longer has");
+    expect(why(60)).toEqual(recorded("it-needs-wal"));
     expect(why(90)).toBe(why(60));
   });
 

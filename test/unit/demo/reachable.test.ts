@@ -13,6 +13,7 @@ import {
 import { dirname, join } from "node:path";
 import { postgresUser, succeedsAs } from "../../../src/demo/postgres-user.ts";
 import { makeReachablePlace, reachableBinDirectory, reachableCommand } from "../../../src/demo/reachable.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const IS_ROOT = process.getuid?.() === 0;
 const user = postgresUser();
@@ -65,7 +66,7 @@ describe("the directory of a demo cluster", () => {
     const comma = directory("a,b", 0o777);
     const missing = join(root, "missing");
     const make = (): string => makeReachablePlace(user, "trial-", [comma, missing]);
-    expect(make).toThrow(`${comma}: a comma`);
+    expect(make).toThrow(`${comma}: ${wording("comma-in-path-of-unix")}`);
     expect(make).toThrow(`${missing}: ENOENT`);
     expect(make).toThrow("set TMPDIR");
     expect(readdirSync(comma)).toEqual([]);

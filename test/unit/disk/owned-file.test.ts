@@ -14,6 +14,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { writeDurably } from "../../../src/disk/durable-file.ts";
 import { makeOwned, openOwned } from "../../../src/disk/owned-file.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const isRoot = process.getuid?.() === 0;
 const OTHER = { uid: 65_534, gid: 65_534 };
@@ -32,11 +33,13 @@ test("a link to another file is neither written through nor given a new owner", 
   writeFileSync(secret, "of root\n", { mode: 0o600 });
   const before = statSync(secret);
   symlinkSync(secret, join(theirs, "log"));
-  expect(() => openOwned(join(theirs, "log"), OTHER)).toThrow("is a symbolic link, and is not followed");
+  expect(() => openOwned(join(theirs, "log"), OTHER)).toThrow(wording("is-symbolic-link"));
   linkSync(secret, join(theirs, "other"));
-  expect(() => openOwned(join(theirs, "other"), OTHER)).toThrow("has other names");
+  expect(() => openOwned(join(theirs, "other"), OTHER)).toThrow(wording("has-other-names"));
   symlinkSync(directory, join(theirs, "state"));
-  expect(() => makeOwned(join(theirs, "state"), OTHER, 0o777)).toThrow("is a symbolic link");
+  expect(() => makeOwned(join(theirs, "state"), OTHER, 0o777)).toThrow(
+    wording("is-symbolic-link-and-is-not-followed"),
+  );
   expect(readFileSync(secret, "utf8")).toBe("of root\n");
   expect(statSync(secret)).toMatchObject({ uid: before.uid, mode: before.mode });
 });

@@ -5,6 +5,7 @@ import { decideAdmission } from "../../../src/founding/decide-admission.ts";
 import { decideFounding, type FoundingView, type Heard } from "../../../src/founding/decide-founding.ts";
 import { decideInitialization } from "../../../src/founding/decide-initialization.ts";
 import type { Presence, Standing } from "../../../src/founding/presence.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { stateOf } from "../api/fixture.ts";
 
 function presence(name: string, standing: Standing = { kind: "empty", appoints: "i1" }): Presence {
@@ -39,7 +40,7 @@ describe("an empty member", () => {
     expect(decide(ALL)).toEqual({ kind: "form" });
     expect(decide(ALL, { instance: "i2" })).toEqual({
       kind: "wait",
-      why: "m1 forms the cluster",
+      why: wording("forms-cluster", "m1"),
       appoints: "i1",
     });
     const [, ...others] = ALL;
@@ -76,7 +77,7 @@ describe("an empty member", () => {
       "two have the same name",
       [...ALL, heard({ ...presence("m1"), instance: "i9" })],
       {},
-      { kind: "ask", why: "two hosts have the name m1: change one of them" },
+      { kind: "ask", why: wording("two-hosts-have-name-change", "m1") },
     ],
     ["another cluster is looked for there", ALL, { clusterName: "billing" }, { kind: "ask" }],
     [
@@ -104,7 +105,10 @@ describe("a member of a cluster", () => {
     const back = { instance: "i1", name: "m1", address: former?.apiAddress ?? "" };
     expect(decideAdmission(stateOf(), back, ok(presence("m1")))).toEqual(ok("m1"));
     const elsewhere = decideAdmission(stateOf(), { ...back, address: "m9.test:8008" }, ok(presence("m1")));
-    expect(elsewhere).toMatchObject({ ok: false, error: expect.stringContaining("member remove m1") });
+    expect(elsewhere).toMatchObject({
+      ok: false,
+      error: expect.stringContaining(wording("member-remove", "m1")),
+    });
   });
 
   test("has data made once all have joined, and none has data", () => {

@@ -12,6 +12,7 @@ import { StorageLook } from "../../../src/main/members/storage-look.ts";
 import { findFormerData } from "../../../src/supervisor/backup/former-data.ts";
 import { findPostgres } from "../../support/postgres/find-postgres.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const planOf = (sections: object, follow: SitePlan["follow"] = null) => ({ sections, follow }) as SitePlan;
 const BASEBACKUP = { kind: "pg_basebackup", directory: "/b/base", walDirectory: null } as const;
@@ -90,7 +91,7 @@ describe("a look into the storage", () => {
 
   test("does not take the place of a disk for an empty one", async () => {
     expect(await look("late", "late")).toMatchObject([
-      { problem: expect.stringContaining("is not mounted") },
+      { problem: expect.stringContaining(wording("is-not-mounted")) },
     ]);
     expect(await look("bare", "bare/base")).toMatchObject([
       { problem: expect.stringContaining("mount its disk") },
@@ -106,11 +107,11 @@ describe("a look into the storage", () => {
     symlinkSync(join(root, "late"), join(root, "to-late"));
     symlinkSync(join(root, "late/orders"), join(root, "into-late"));
     expect(await look("late", "to-late")).toMatchObject([
-      { problem: expect.stringContaining("is not mounted") },
+      { problem: expect.stringContaining(wording("is-not-mounted")) },
     ]);
     for (const directory of ["into-late", "into-late/", "into-late/base"])
       expect(await look("late", directory)).toMatchObject([
-        { problem: expect.stringContaining("leads to nothing") },
+        { problem: expect.stringContaining(wording("leads-to-nothing")) },
       ]);
   });
 

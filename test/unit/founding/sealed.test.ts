@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { answerSealed, resolveAddresses } from "../../../src/founding/question-line.ts";
 import { Seal } from "../../../src/founding/sealed.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const SECRET = "a secret that all hosts share";
 
@@ -36,7 +37,7 @@ describe("sealed text", () => {
   test("of another release is answered with what is wrong", async () => {
     const asked = seal.close('{"kind":"later"}', "question");
     const answered = await answerSealed(seal, asked, async () => ({ kind: "join-token", token: "t" }));
-    expect(seal.open(answered ?? "", asked)).toContain("another release");
+    expect(seal.open(answered ?? "", asked)).toContain(wording("another-release"));
   });
 });
 
@@ -45,6 +46,6 @@ test("an address stands for itself, and a name that nobody knows says so", async
   expect(await resolveAddresses("::1", 8008)).toEqual({ ok: true, value: ["[::1]:8008"] });
   expect(await resolveAddresses("nobody.invalid", 8008)).toMatchObject({
     ok: false,
-    error: expect.stringContaining("the name cannot be resolved"),
+    error: expect.stringContaining(wording("name-cannot-be-resolved")),
   });
 });

@@ -20,6 +20,7 @@ import { readPlan } from "../../../src/main/members/read-plan.ts";
 import { commandOf } from "../../support/applied-commands.ts";
 import { after as changed, linkedStates } from "../../support/site/linked-states.ts";
 import { clusterState, clusterView, id, observation } from "../../support/situation.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { reignOf, stateOf } from "../api/fixture.ts";
 
 const WEST = { site: "west", secret: "the-secret-of-the-link" };
@@ -64,9 +65,9 @@ describe("the leader of a cluster without data", () => {
     expect(decide(host("m2"), { plan: err("line 7") })).toMatchObject(holds("on m1, line 7"));
     expect(decide(host("m2", { mark: null }))).toMatchObject(holds("on m2, line 3"));
     expect(decide(host("m2", { mark: "b" }))).toMatchObject(holds("m1 and m2 differ"));
-    expect(decide(host("m2", null))).toMatchObject(holds("m2 has no spec file"));
+    expect(decide(host("m2", null))).toMatchObject(holds(wording("has-no-spec-file", "m2")));
     expect(decide(host("m2"), { plan: ok(null), own: host("m1", null) })).toMatchObject(
-      holds("m1 has no spec file"),
+      holds(wording("has-no-spec-file", "m1")),
     );
     expect(decide(null)).toMatchObject(holds("m2:8008: silent"));
   });
@@ -74,7 +75,7 @@ describe("the leader of a cluster without data", () => {
   test("follows instead, and waits for a follower's word that it is empty", () => {
     expect(decide(host("m2"), { plan: ok({ ...PLAN, follow: { source: {} } }) }).kind).toBe("follow");
     const plan = ok({ ...PLAN, followers: [WEST] });
-    expect(decide(host("m2"), { plan })).toMatchObject(holds("must not begin empty"));
+    expect(decide(host("m2"), { plan })).toMatchObject(holds(wording("must-not-begin-empty")));
     expect(decide(host("m2", { emptySites: ["west"] }), { plan }).kind).toBe("initialize");
   });
 });
@@ -198,8 +199,8 @@ describe("a host's spec file", () => {
   test.each([
     ["east", 'follow: { source: "host=a password=b" }', "", "line 1: a spec cannot contain a password"],
     ["east", '# a source\nfollow: { source: "port=1" }', "", "line 2: The source's"],
-    ["east", SITES, founding.secret, "line 4: the link's secret is also [cluster] secret"],
-    ["north", SITES, WEST.secret, "this cluster is called north"],
+    ["east", SITES, founding.secret, wording("link-secret-is-also-cluster", "line 4")],
+    ["north", SITES, WEST.secret, wording("this-cluster-is-called", "north")],
     ["east", "timing: {}\ninitialize: { local: C }", WEST.secret, "line 2"],
   ])("is refused for %s: %j", async (cluster, text, secret, words) => {
     expect(await read(cluster, text, secret)).toEqual(err(expect.stringContaining(words)));

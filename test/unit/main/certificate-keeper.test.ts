@@ -16,6 +16,7 @@ import {
   selfSigned,
 } from "../../../src/peer/certificates.ts";
 import { revocationListsIn, serialsRevokedBy } from "../../../src/peer/revocation-list.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { identityFor } from "../peer/identities.ts";
 import { CLUSTER, M1 } from "../store/sample.ts";
 
@@ -123,7 +124,7 @@ describe("a member's own certificate", () => {
     const kept = await keeper([postgres]);
     nowMs = NOW + 300 * DAY;
     await kept.look();
-    expect(kept.status?.problems).toEqual(["PostgreSQL has not taken the new certificate yet"]);
+    expect(kept.status?.problems).toEqual([wording("has-not-taken-new-certificate", "PostgreSQL")]);
     await kept.look();
     expect(postgres.taken).toHaveLength(1);
     expect(kept.status?.problems).toEqual([]);
@@ -136,7 +137,7 @@ describe("a member's own certificate", () => {
     writeFileSync(join(directory, "tls"), "in the way");
     nowMs = NOW + 300 * DAY;
     await kept.look();
-    expect(kept.status?.problems.join()).toContain("its certificate was not renewed");
+    expect(kept.status?.problems.join()).toContain(wording("its-certificate-was-not-renewed"));
     rmSync(join(directory, "tls"));
     await kept.look();
     expect(kept.status?.problems).toEqual([]);
@@ -415,13 +416,13 @@ describe("the owner's certificate for the API", () => {
   };
 
   test("is refused at start with the file's name, whatever is wrong with it", async () => {
-    expect(whyNot()).toContain("own.crt cannot be read");
+    expect(whyNot()).toContain(wording("read-text-cannot-be-read", "own.crt"));
     await put();
     expect(whyNot()).toBe("");
     writeFileSync(place().keyFile, (await selfSigned("other", [], NOW)).privateKeyPem);
-    expect(whyNot()).toContain("does not belong to the certificate");
+    expect(whyNot()).toContain(wording("does-not-belong-to-certificate"));
     writeFileSync(place().keyFile, "no key");
-    expect(whyNot()).toContain("own.key has no private key");
+    expect(whyNot()).toContain(wording("has-no-private-key", "own.key"));
     writeFileSync(place().certificateFile, "no certificate");
     expect(whyNot()).toContain("own.crt holds no certificate");
     expect(whyNot()).toContain("[api] certificate-file");
@@ -458,7 +459,7 @@ describe("the owner's certificate for the API", () => {
     writeFileSync(place().keyFile, "half a ke");
     await kept.look();
     expect(api.taken).toEqual([]);
-    expect(kept.status?.problems.join()).toContain("own.key has no private key");
+    expect(kept.status?.problems.join()).toContain(wording("has-no-private-key", "own.key"));
     const next = await put();
     await kept.look();
     expect(api.taken).toEqual([next]);

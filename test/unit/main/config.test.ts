@@ -8,6 +8,8 @@ import { findKeyLine, nearest } from "../../../src/main/config/config-diagnostic
 import { dataDirIn, loadMemberConfig, socketPathIn } from "../../../src/main/config/config-file.ts";
 import { parseHostPort } from "../../../src/main/config/host-port.ts";
 import { keysInData } from "../../../src/main/config/paths-in-data.ts";
+import { recorded } from "../../support/wording/outputs.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const FACTS = { hostName: "m7.example.org", firstAddress: "10.0.0.7" };
 
@@ -205,7 +207,7 @@ describe("a valid configuration", () => {
       GUACAMOLE_PORT: "tcp://1",
     };
     expect(accept(MINIMAL, env).warnings).toEqual([
-      "unknown environment variable GUACAMOLE_POSTGRES_DATADIR: did you mean GUACAMOLE_POSTGRES_DATA_DIR?",
+      recorded("unknown-environment-variable-guacamole-postgres"),
     ]);
   });
 });
@@ -326,7 +328,7 @@ describe("an invalid configuration", () => {
 
   test("with a variable of the wrong type is refused by its name", () => {
     expect(refuse(MINIMAL, { GUACAMOLE_TAGS_WITNESS: "maybe" })).toEqual([
-      "the environment variable GUACAMOLE_TAGS_WITNESS must be true or false",
+      recorded("environment-variable-guacamole-tags-witness"),
     ]);
   });
 
@@ -361,12 +363,12 @@ describe("values with typing errors", () => {
 
   test("are refused if letters were lost in another encoding", () => {
     expect(refuse(MINIMAL, { GUACAMOLE_POSTGRES_DATA_DIR: "/K\ufffdln" })).toEqual([
-      "the environment variable GUACAMOLE_POSTGRES_DATA_DIR is not UTF-8",
+      recorded("environment-variable-guacamole-postgres-data"),
     ]);
   });
 
   test.each([
-    ["name = m1", "text stands in double quotes"],
+    ["name = m1", wording("text-stands-in-double-quotes")],
     ['name\u00a0= "m1"', "a no-break space (U+00A0) is in that line, type a blank instead"],
     [
       `${'name = "m1"'}\n[api]\nlisten = "8008"`,
@@ -381,7 +383,7 @@ describe("the configuration file", () => {
   test.each([
     ["that is not there", null, "cannot be read"],
     ["that is a folder", undefined, "cannot be read"],
-    ["in Latin-1", Buffer.from('data-dir = "/Köln"', "latin1"), "is not UTF-8 in line 1"],
+    ["in Latin-1", Buffer.from('data-dir = "/Köln"', "latin1"), wording("is-not-utf-in-line-save", "1")],
     ["with a mistake", Buffer.from("data-dir = 5"), ": line 1: 'data-dir' must be a string"],
   ])("%s is refused by its name", (_name, contents, reason) => {
     const directory = mkdtempSync(join(tmpdir(), "config-"));
@@ -453,7 +455,7 @@ test("the API's own certificate needs both files, and they must exist", () => {
   expect(accept(MINIMAL, env).apiCertificate).toEqual({ certificateFile: "/c", keyFile: "/k" });
   expect(refuse(`[api]\ncertificate-file = "/c"\n${MINIMAL}`).join()).toContain("'api.key-file'");
   expect(refuse(`[api]\nkey-file = "/k"\n${MINIMAL}`).join()).toContain("'api.certificate-file'");
-  expect(refuse(MINIMAL, { ...env, GUACAMOLE_API_KEY_FILE: "k" }).join()).toContain("absolute path");
+  expect(refuse(MINIMAL, { ...env, GUACAMOLE_API_KEY_FILE: "k" }).join()).toContain(wording("absolute-path"));
 });
 
 test("paths inside PostgreSQL's data directory are found, and those beside it are not", () => {

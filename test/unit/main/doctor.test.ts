@@ -11,6 +11,8 @@ import { examineSupervisor } from "../../../src/main/doctor/network.ts";
 import { selfSigned } from "../../../src/peer/certificates.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
+import { recorded } from "../../support/wording/outputs.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const PROGRAMS = ["initdb", "pg_basebackup", "pg_rewind", "pg_controldata"];
 
@@ -88,8 +90,8 @@ describe("doctor on a host", () => {
     );
     const findings = (await examine()).filter(({ subject }) => subject === "archive");
     expect(findings).toMatchObject([
-      { state: "doubtful", hint: expect.stringContaining("backup set --archive-dir /backup/wal") },
-      { state: "doubtful", detail: expect.stringContaining("restore_command seems to hold a key") },
+      { state: "doubtful", hint: expect.stringContaining(wording("backup-set-archive-dir", "/backup/wal")) },
+      { state: "doubtful", detail: expect.stringContaining(wording("seems-to-hold-key", "restore_command")) },
     ]);
     expect(JSON.stringify(findings)).not.toContain("hush");
   });
@@ -120,7 +122,7 @@ describe("doctor on a host", () => {
     chmodSync(join(root, "pg"), 0o777);
     const findings = await examine();
     expect(told(findings, "PostgreSQL's data")).toBe(
-      `wrong: ${root}/pg/data has files, but no PostgreSQL data (photos)`,
+      `wrong: ${wording("has-files-but-no-postgresql-data", `${root}/pg/data`, "photos")}`,
     );
     const { hint } = findings.find(({ subject }) => subject === "PostgreSQL's data") ?? {};
     expect(hint).toStartWith(
@@ -137,14 +139,20 @@ describe("doctor on a host", () => {
     markDataDirectory(data, "11111111-2222-4333-8444-555555555555" as ClusterId);
     const found = (await examine()).filter(({ subject }) => subject === "PostgreSQL's data");
     expect(found).toMatchObject([
-      { state: "wrong", detail: expect.stringContaining("install PostgreSQL 98 as well"), hint: null },
+      {
+        state: "wrong",
+        detail: expect.stringContaining(wording("install-postgresql-as-well", "98")),
+        hint: null,
+      },
     ]);
   });
 
   test("reports a directory that PostgreSQL's user cannot write to", async () => {
     mkdirSync(join(root, "pg"), { mode: 0o555 });
     const findings = await examine();
-    expect(told(findings, "PostgreSQL's data")).toStartWith(`wrong: ${root}/pg is not writable by `);
+    expect(told(findings, "PostgreSQL's data")).toStartWith(
+      `wrong: ${wording("is-not-writable-by", `${root}/pg`)}`,
+    );
   });
 
   test("reports an unknown address, and a missing watchdog device", async () => {
@@ -154,7 +162,9 @@ describe("doctor on a host", () => {
       GUACAMOLE_WATCHDOG_MODE: "required",
       GUACAMOLE_WATCHDOG_DEVICE: join(root, "watchdog"),
     });
-    expect(told(findings, "addresses")).toStartWith("wrong: nowhere.invalid cannot be resolved on this host");
+    expect(told(findings, "addresses")).toStartWith(
+      `wrong: ${wording("cannot-be-resolved", "nowhere.invalid")}`,
+    );
     expect(told(findings, "watchdog")).toBe(`wrong: there is no ${root}/watchdog`);
   });
 
@@ -175,7 +185,9 @@ describe("doctor on a host", () => {
       GUACAMOLE_AUDIT_SYSLOG_CA_FILE: join(root, "ca.pem"),
     };
     const findings = await examine(named);
-    expect(told(findings, "API's certificate")).toStartWith(`wrong: the key in ${key} does not belong to`);
+    expect(told(findings, "API's certificate")).toStartWith(
+      `wrong: ${wording("key-in-does-not-belong", key)}`,
+    );
     expect(told(findings, "hook")).toBe(
       `doubtful: ${root}/hook is not a program that postgres can run\ndoubtful: there is no ${root}/nothing`,
     );
@@ -200,7 +212,9 @@ describe("doctor on a host", () => {
   test("reports a missing system user", async () => {
     if (process.getuid?.() !== 0) return;
     const findings = await examine({ GUACAMOLE_POSTGRES_USER: "nobody-at-all" });
-    expect(told(findings, "PostgreSQL's data")).toStartWith("wrong: there is no system user 'nobody-at-all'");
+    expect(told(findings, "PostgreSQL's data")).toStartWith(
+      `wrong: ${wording("there-is-no-system-user", "nobody-at-all")}`,
+    );
   });
 
   test("asks only for a supervisor where PostgreSQL is in another container", async () => {
@@ -224,7 +238,7 @@ describe("doctor on a disk", () => {
   test("uses the median duration of a sync, not the longest", () => {
     expect(states({})).toEqual({
       state: "good",
-      detail: "/data: 50.0 GB free, a sync takes 2.0 ms (the slowest 9.0)",
+      detail: recorded("data-gb-free-sync-takes"),
       hint: null,
     });
     expect(states({ syncsMs: [1, 30, 30] }).state).toBe("doubtful");
@@ -232,7 +246,7 @@ describe("doctor on a disk", () => {
 
   test("warns if there is none, or if it is full", () => {
     expect(states({ type: 0x01021994 }).hint).toContain("tmpfs");
-    expect(states({ freeBytes: 1_000_000 }).hint).toContain("little space");
+    expect(states({ freeBytes: 1_000_000 }).hint).toContain(wording("little-space"));
     expect(states({ syncsMs: [] }).detail).toBe("/data: 50.0 GB free");
   });
 });

@@ -11,6 +11,7 @@ import { Hooks } from "../../../src/main/failover/hooks.ts";
 import { TEST_MS_MAX, WAIT_MS_MAX } from "../../support/limits.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { until, untilTrue } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 let directory: string;
 /** Of the last `hooksWith`: hooks of a test before may still end. */
@@ -146,7 +147,7 @@ describe("the hook on-role-change on a host that had the primary", () => {
     await untilTrue("both have ended", () => results.length === 2);
     expect(said()).toBe(expected);
     expect(results).toMatchObject([
-      { isOk: false, attempts: 1, detail: expect.stringContaining("role has changed") },
+      { isOk: false, attempts: 1, detail: expect.stringContaining(wording("role-has-changed")) },
       { isOk: true },
     ]);
   });
@@ -192,7 +193,7 @@ describe("the hook before-switchover", () => {
     const late = join(directory, "late");
     const hangs = script("before", `(sleep 3; touch ${late}) & wait`);
     const asked = await hooksWith({ beforeSwitchover: hangs, timeoutMs: 100 }).beforeSwitchover("m2");
-    expect(asked).toEqual({ ok: false, error: `${hangs} took longer than 0.1 s and was stopped` });
+    expect(asked).toEqual({ ok: false, error: `${hangs} ${wording("took-longer", "0.1")}` });
     expect(Bun.spawnSync(["pgrep", "-f", late]).stdout.toString()).toBe("");
     expect(existsSync(late)).toBe(false);
   });

@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beginIncarnation } from "../../../src/main/members/incarnation.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "life-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -25,7 +26,7 @@ test("a damaged file is reported and replaced, and the wall clock then decides w
   const life = beginIncarnation(directory, 20_000);
   expect(life).toMatchObject({
     number: 20_000,
-    problem: expect.stringContaining("'12x', which is no number"),
+    problem: expect.stringContaining(wording("which-is-no-number", "12x")),
   });
   expect(readFileSync(join(directory, "life"), "utf8")).toBe("20000\n");
 });

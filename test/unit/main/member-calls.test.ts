@@ -4,6 +4,7 @@ import { BEFORE_SWITCHOVER, LIST_FORKS } from "../../../src/cluster/failover/cal
 import { HOST_CALLS } from "../../../src/cluster/host-calls.ts";
 import { answerMember, askFrom, type CalledMember } from "../../../src/main/member-calls.ts";
 import { ownMember } from "../../support/own-member.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { M1, M2, stateOf } from "../api/fixture.ts";
 
 const witness: CalledMember = {
@@ -31,18 +32,18 @@ test.each([
   ["backups", { isNew: false }, { backups: null }],
   ["restore", { kind: "describe-restore" }, { restore: null }],
   ["before-switchover", { to: "m2" }, { why: null }],
-  ["try-access", { lines: {} }, { trial: { kind: "untried", why: "there is no PostgreSQL" } }],
+  ["try-access", { lines: {} }, { trial: { kind: "untried", why: wording("there-is-no-postgresql") } }],
 ])("the answer to %s has the form that released members read", async (method, request, answer) => {
   expect(await answerMember(witness, method, request)).toEqual(answer);
 });
 
 test("an unknown method is refused", async () => {
-  await expect(answerMember(witness, "dance", null)).rejects.toThrow("no member answers 'dance'");
+  await expect(answerMember(witness, "dance", null)).rejects.toThrow(
+    wording("member-calls-no-member-answers", "dance"),
+  );
 });
 
 test.each([M1, M2])("a call to %s has its request checked, and its answer unwrapped", async (id) => {
   expect(await ask(id, LIST_FORKS, null)).toEqual(ok([]));
-  expect(await ask(id, BEFORE_SWITCHOVER, { to: "$(x)" })).toEqual(
-    err("a switchover goes to a member that has a name"),
-  );
+  expect(await ask(id, BEFORE_SWITCHOVER, { to: "$(x)" })).toEqual(err(wording("switchover-goes-to-member")));
 });

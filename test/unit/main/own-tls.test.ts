@@ -16,6 +16,7 @@ import { memberPasswordOf } from "../../../src/postgres/member-password.ts";
 import { memberFilesOf, TlsFiles } from "../../../src/supervisor/identity/tls-files.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import { CompanyCa } from "../../support/identity/company-ca.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "own-tls-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -38,22 +39,24 @@ describe("the owner's certificate for PostgreSQL", () => {
     expect(errorOf(readShown(ca.issue("db", { key: ["rsa:1024"] })))).toContain("1024 bits");
     expect(errorOf(readShown(ca.issue("db", { signature: ["-sha1"] })))).toContain("SHA-1");
     const edwards = new CompanyCa(join(directory, "edwards"), ["ed25519"]);
-    expect(errorOf(readShown(edwards.issue("db")))).toContain("cannot bind the members' password");
+    expect(errorOf(readShown(edwards.issue("db")))).toContain(wording("cannot-bind-members-password"));
   });
 
   test("is refused if PostgreSQL would load it, and no handshake would succeed", () => {
     const onCurve = (curve: string) =>
       ca.issue("db", { key: ["ec", "-pkeyopt", `ec_paramgen_curve:${curve}`] });
-    expect(errorOf(readShown(onCurve("P-224")))).toContain("kind of key");
+    expect(errorOf(readShown(onCurve("P-224")))).toContain(wording("kind-of-key"));
     for (const curve of ["P-384", "P-521"]) expect(errorOf(readShown(onCurve(curve)))).toBe("");
     const parameters = fileWith("dsa", Bun.spawnSync(["openssl", "dsaparam", "2048"]).stdout.toString());
-    expect(errorOf(readShown(ca.issue("db", { key: [`dsa:${parameters}`] })))).toContain("kind of key");
+    expect(errorOf(readShown(ca.issue("db", { key: [`dsa:${parameters}`] })))).toContain(
+      wording("kind-of-key"),
+    );
     const issued = ca.issue("db");
     const certificateFile = fileWith(
       "bundle.crt",
       read(issued.certificateFile) + read(ca.rootFile).repeat(200),
     );
-    expect(errorOf(readShown({ ...issued, certificateFile }))).toContain("too much for a handshake");
+    expect(errorOf(readShown({ ...issued, certificateFile }))).toContain(wording("too-much-for-handshake"));
   });
 
   test("is refused with a key that has a passphrase", () => {
@@ -75,10 +78,10 @@ describe("the owner's certificate for PostgreSQL", () => {
 describe("the owner's CAs for clients", () => {
   test("need a root, and whole lists", () => {
     expect(errorOf(readClients({ caFile: ca.issue("db").certificateFile, crlFile: null }))).toContain(
-      "no root",
+      wording("no-root"),
     );
     const crlFile = fileWith("cut.crl", ca.lists().slice(0, -60));
-    expect(errorOf(readClients({ caFile: ca.rootFile, crlFile }))).toContain("cut off");
+    expect(errorOf(readClients({ caFile: ca.rootFile, crlFile }))).toContain(wording("cut-off"));
   });
 
   test("are refused if a handshake cannot name them all", () => {
@@ -86,7 +89,7 @@ describe("the owner's CAs for clients", () => {
       "many.crt",
       read(ca.rootFile) + read(ca.issue(`a${`/OU=${"b".repeat(60)}`.repeat(20)}`).certificateFile).repeat(50),
     );
-    expect(errorOf(readClients({ caFile, crlFile: null }))).toContain("more CAs than a handshake can name");
+    expect(errorOf(readClients({ caFile, crlFile: null }))).toContain(wording("more-cas-than-handshake-can"));
   });
 
   test("are reported without a list, or with one that has expired", () => {
@@ -126,7 +129,7 @@ describe("dates", () => {
   test("keep a certificate waiting until it is valid, and an expired one while the old one is valid", () => {
     const next = shownFor(1);
     const { startsAtMs } = next.path;
-    expect(whyShownWaits(next, using(9), startsAtMs - 1)).toContain("valid only from");
+    expect(whyShownWaits(next, using(9), startsAtMs - 1)).toContain(wording("valid-only-from"));
     expect(whyShownWaits(next, using(9), startsAtMs)).toBeNull();
     expect(whyShownWaits(next, using(9), startsAtMs + 5 * DAY_MS)).toContain("expired at");
     expect(whyShownWaits(next, using(2), startsAtMs + 5 * DAY_MS)).toBeNull();
@@ -136,7 +139,9 @@ describe("dates", () => {
     const next = valueIn(readClients({ caFile: ca.rootFile, crlFile: fileWith("dated.crl", ca.lists()) }));
     const endsAtMs = next.listsEndAtMs ?? 0;
     const until = (listsEndAtMs: number) => ({ ...NO_OWN_TLS, hasClientRevocations: true, listsEndAtMs });
-    expect(whyClientsWait(next, until(endsAtMs), endsAtMs - 31 * DAY_MS)).toContain("valid only from");
+    expect(whyClientsWait(next, until(endsAtMs), endsAtMs - 31 * DAY_MS)).toContain(
+      wording("valid-only-from"),
+    );
     expect(whyClientsWait(next, until(endsAtMs), endsAtMs - 1)).toBeNull();
     expect(whyClientsWait(next, until(endsAtMs + 1), endsAtMs)).toContain("expired at");
     expect(whyClientsWait(next, until(endsAtMs), endsAtMs)).toBeNull();
@@ -148,7 +153,7 @@ describe("dates", () => {
     const { startsAtMs } = inUse.shown.path;
     expect(ownTlsProblems(situation, startsAtMs)).toEqual([]);
     expect(ownTlsProblems(situation, startsAtMs + 80 * DAY_MS)).toEqual([
-      expect.stringContaining("an intermediate CA"),
+      expect.stringContaining(wording("intermediate-ca")),
     ]);
   });
 });
@@ -164,7 +169,7 @@ describe.each([
     const caFile = fileWith("both.crt", read(old.rootFile) + read(renewed.rootFile));
     const problemsWith = (lists: string) =>
       listProblems(valueIn(readClients({ caFile, crlFile: fileWith("both.crl", lists) })), 0);
-    expect(problemsWith(old.lists())).toEqual([expect.stringContaining("another key")]);
+    expect(problemsWith(old.lists())).toEqual([expect.stringContaining(wording("another-key"))]);
     expect(problemsWith(old.lists() + renewed.lists())).toEqual([]);
   });
 
@@ -181,7 +186,7 @@ describe.each([
 test.each([
   ['certificate-file = "/etc/db.crt"', "'postgres.key-file'"],
   ['client-crl-file = "/etc/db.crl"', "'postgres.client-ca-file'"],
-  ['client-ca-file = "/data/root.crt"', "outside PostgreSQL's data directory"],
+  ['client-ca-file = "/data/root.crt"', wording("outside-postgresqls-data-directory")],
 ])("%s is refused", (line, said) => {
   const host = { hostName: "db1", firstAddress: "10.0.0.1" };
   expect(errorOf(parseMemberConfig(`[postgres]\ndata-dir = "/data"\n${line}\n`, {}, host))).toContain(said);

@@ -24,6 +24,7 @@ import { storePaths } from "../../../src/store/marker.ts";
 import { INITIAL_FENCING_STATE } from "../../../src/supervisor/failover/fencing-state.ts";
 import { tryLock } from "../../../src/supervisor/process/libc.ts";
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
+import { wording } from "../../support/wording/wording.ts";
 import {
   CLUSTER,
   command,
@@ -108,7 +109,7 @@ describe("recover inspect", () => {
       const store = openStore(storePaths(await stoppedMember(directory)).database);
       try {
         const running = await inspect({ dataDir: directory });
-        expect(running.ok ? "" : running.error).toContain("stop that member first");
+        expect(running.ok ? "" : running.error).toContain(wording("stop-that-member-first"));
       } finally {
         store.close();
       }
@@ -124,11 +125,9 @@ describe("recover force-new-group", () => {
       expect(planned.kept[0]).toContain(
         "entry 5 of term 1, including 1 entry that may not have been committed",
       );
-      expect(planned.dropped[0]).toContain("m2 is removed");
-      expect(planned.elsewhere[0]).toContain("m2: if it boots with its old data, it stops");
-      expect(planned.elsewhere[0]).toContain(
-        "/var/lib/guacamole by default, not the data-dir under [postgres]",
-      );
+      expect(planned.dropped[0]).toContain(wording("is-removed-and-its-id", "m2"));
+      expect(planned.elsewhere[0]).toContain(wording("if-it-boots", "m2"));
+      expect(planned.elsewhere[0]).toContain(wording("var-lib-guacamole-by-default"));
       expect(loadIdentity(storePaths(directory).database)?.clusterId).toBe(CLUSTER);
       expect(stateIn(directory)?.members).toHaveLength(2);
     }));
@@ -160,7 +159,7 @@ describe("recover force-new-group", () => {
       const lock = openSync(join(directory, "lock"), "a");
       expect(tryLock(lock)).toBe(true);
       const held = await forceNewGroup({ dataDir: directory, makePrimary: false });
-      expect(held.ok ? "" : held.error).toContain("stop it first");
+      expect(held.ok ? "" : held.error).toContain(wording("stop-it-first"));
       expect(stateIn(directory)?.clusterId).toBe(CLUSTER);
     }));
 });
@@ -249,7 +248,9 @@ describe("recover force-new-group --make-primary looks at the data", () => {
       for (const refused of [await plan(request), await forceNewGroup(request)])
         expect(refused.ok ? "" : refused.error).toContain(words);
       expect(stateIn(request.dataDir)?.clusterId).toBe(CLUSTER);
-      expect(unwrap(await plan({ ...request, makePrimary: false })).kept.join()).toContain("no primary");
+      expect(unwrap(await plan({ ...request, makePrimary: false })).kept.join()).toContain(
+        wording("no-primary"),
+      );
     }),
   );
 
@@ -273,7 +274,9 @@ describe("recover force-new-group --make-primary looks at the data", () => {
   test("or says that it has not", () =>
     inDirectory(async (directory) => {
       const { dataDir } = (await hostIn(directory)).request;
-      expect(unwrap(await plan({ dataDir, makePrimary: true })).kept.join()).toContain("not checked");
+      expect(unwrap(await plan({ dataDir, makePrimary: true })).kept.join()).toContain(
+        wording("not-checked"),
+      );
     }));
 });
 
@@ -292,7 +295,7 @@ describe("recover restore", () => {
       const before = readFileSync(backup);
       const request = { file: backup, dataDir: to, makePrimary: false };
       const stranger = await restore({ ...request, memberName: "m9" });
-      expect(stranger.ok ? "" : stranger.error).toContain("its members are m1, m2");
+      expect(stranger.ok ? "" : stranger.error).toContain(wording("backup-knows-no-member", "m1, m2"));
       const made = unwrap(await restore({ ...request, memberName: "m2" }));
       expect(made.memberName).toBe("m2");
       expect(stateIn(to)?.members.map(({ name }) => name)).toEqual(["m2"]);

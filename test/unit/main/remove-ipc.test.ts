@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { judgeRemoveIpc } from "../../../src/main/doctor/remove-ipc.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 let root: string;
 beforeEach(() => {
@@ -49,7 +50,9 @@ test.each([
 
 test("the finding names the file, unless that is masked", () => {
   const file = dropIn("usr/lib", "10.conf");
-  expect(judge({ [MAIN]: OFF, [file]: ON })?.detail).toContain(`RemoveIPC is on (${join(root, file)})`);
+  expect(judge({ [MAIN]: OFF, [file]: ON })?.detail).toContain(
+    wording("removeipc-is-on-and-uid", join(root, file)),
+  );
   mkdirSync(join(root, dropIn("etc", "")));
   symlinkSync("/dev/null", join(root, dropIn("etc", "10.conf")));
   expect(judge({})?.state).toBe("good");

@@ -10,6 +10,7 @@ import type { ClusterState } from "../../../src/cluster/state.ts";
 import { reportFor } from "../../../src/main/members/report-addresses.ts";
 import { ownMember } from "../../support/own-member.ts";
 import { clusterState, id, member } from "../../support/situation.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const MOVED: MemberAddresses = {
   apiAddress: "10.0.1.2:8008",
@@ -72,9 +73,9 @@ test("what the cluster knows already is not reported again", async () => {
 });
 
 test.each([
-  ["without a leader", null, MOVED, "no leader either"],
-  ["without addresses", id("m1"), { apiAddress: "10.0.1.2:8008" }, "without addresses"],
-  ["with what is no address", id("m1"), { ...MOVED, peerAddress: "10.0.1.2" }, "without addresses"],
+  ["without a leader", null, MOVED, wording("no-leader-either")],
+  ["without addresses", id("m1"), { apiAddress: "10.0.1.2:8008" }, wording("without-addresses")],
+  ["with what is no address", id("m1"), { ...MOVED, peerAddress: "10.0.1.2" }, wording("without-addresses")],
 ])("a report %s is refused", async (_, leaderId, payload, why) => {
   const { consensus, proposed } = consensusOf(leaderId);
   await expect(reportFor(ownMember(consensus), id("m2"), payload)).rejects.toThrow(why);

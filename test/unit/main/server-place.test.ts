@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { parseMemberConfig } from "../../../src/main/config/config.ts";
 import { namedAddressesOf } from "../../../src/main/members/membership.ts";
 import { ServerPlaces, whyNotMoved } from "../../../src/main/members/server-place.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const KNOWN = { apiAddress: "10.0.0.1:8008", peerAddress: "10.0.0.1:8009", postgresAddress: "10.0.0.1:5432" };
 const RUNNING = { listenAddresses: "0.0.0.0", port: 5432, socketDirectory: "/run/postgresql" };
@@ -42,7 +43,7 @@ test("the server that was found at the start counts while an older supervisor do
 
 test("a server does not move away from the port that its file still advertises", () => {
   const { postgres } = configOf('listen = "0.0.0.0:5433"\nadvertise = "10.0.0.1:5432"');
-  expect(whyNotMoved(postgres, RUNNING)).toContain("advertise still 5432");
+  expect(whyNotMoved(postgres, RUNNING)).toContain(wording("advertise-still", "5432"));
 });
 
 test("an address that is guessed keeps its host, and takes the port of listen", () => {

@@ -8,6 +8,7 @@ import { setAddresses } from "../../../src/main/members/set-address-command.ts";
 import { createAuthority } from "../../../src/peer/certificates.ts";
 import { formStore, loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
+import { wording } from "../../support/wording/wording.ts";
 import {
   CLUSTER,
   command,
@@ -98,6 +99,6 @@ test("an unknown member is refused with the names of all, and an invalid address
       const answer = await setAddresses({ dataDir, addresses: new Map([[name, address]]) });
       return answer.ok ? "" : answer.error;
     };
-    expect(await said("m4", "10.0.1.4")).toContain("the members are m1, m2");
-    expect(await said("m2", "10.0.1.2:99999")).toContain("not an address");
+    expect(await said("m4", "10.0.1.4")).toContain(wording("there-is-no-member-members", "m1, m2"));
+    expect(await said("m2", "10.0.1.2:99999")).toContain(wording("not-address"));
   }));

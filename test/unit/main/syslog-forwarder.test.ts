@@ -26,6 +26,7 @@ import {
 } from "../../support/history/syslog-receivers.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { selfSigned } from "../api/certificates.ts";
 import { ADMIN, checkedApi, createFake, type Fake, M1, M2, OPERATOR, stateOf } from "../api/fixture.ts";
 
@@ -256,7 +257,11 @@ describe("a syslog daemon that does not answer", () => {
     expect(await ask("POST", "/v1/pause", pause("a"))).toBe(201);
     await ask("POST", "/v1/tokens", { scope: "admin" }, { asked: forwarder });
     await when("it is told", () => forwarder.status.problem !== null);
-    expect(forwarder.status).toMatchObject({ problem: "there is no such socket", waiting: 1, lost: 0 });
+    expect(forwarder.status).toMatchObject({
+      problem: wording("there-is-no-such-socket"),
+      waiting: 1,
+      lost: 0,
+    });
     expect(fake.logged).toContain("audit.syslog-away");
     const receiver = kept(receiveUnix(path));
     await gets(receiver, 2);
@@ -317,13 +322,13 @@ describe("over TLS nothing is sent", () => {
     const strange = forwarderTo(configFor(receiver.target, other.caFile));
     await ask("POST", "/v1/pause", pause("a"));
     await when("it is refused", () => strange.status.problem !== null);
-    expect(strange.status.problem).toContain("its certificate is not trusted");
+    expect(strange.status.problem).toContain(wording("its-certificate-is-not-trusted"));
     await drivers.get(strange)?.stop();
     const named = await certified("127.0.0.2");
     const misnamed = kept(receiveStream(named.tls));
     const wrong = forwarderTo(configFor(misnamed.target, named.caFile));
     await when("it is refused", () => wrong.status.problem !== null);
-    expect(wrong.status.problem).toContain("its certificate is not trusted");
+    expect(wrong.status.problem).toContain(wording("its-certificate-is-not-trusted"));
     expect([...receiver.messages, ...misnamed.messages]).toEqual([]);
   });
 });

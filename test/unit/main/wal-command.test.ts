@@ -9,6 +9,7 @@ import { runsWal, runWal } from "../../../src/main/backup/wal-command.ts";
 import { markArchive, unmarkArchive } from "../../../src/postgres/backup/directory-archive.ts";
 import { shellCommands } from "../../../src/postgres/backup/shell-archive.ts";
 import { linkOwnProgram, pathWithOwnProgram } from "../../../src/supervisor/process/own-program.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const NAME = "000000010000000000000007";
 const MB = 1024 * 1024;
@@ -76,7 +77,7 @@ describe.each(["with", "without"])("archiving %s hard links", (links) => {
   ])("keeps a file that %s", (_name, other) => {
     fs.writeFileSync(at("wal", NAME), other);
     expect([archive(), listed(), archived().equals(other)]).toEqual([1, [NAME], true]);
-    expect(said).toContain("other contents");
+    expect(said).toContain(wording("other-contents"));
   });
 
   test.each([
@@ -151,7 +152,7 @@ test("the archive of another cluster takes nothing, unless it has WAL of this on
   };
   fs.writeFileSync(at(NAME), segmentOf(1n));
   fs.writeFileSync(at("wal", "000000010000000000000006"), segmentOf(2n));
-  expect([archive(), said]).toEqual([1, expect.stringContaining("another cluster")]);
+  expect([archive(), said]).toEqual([1, expect.stringContaining(wording("another-cluster"))]);
   fs.writeFileSync(at("wal", "000000010000000000000002"), segmentOf(1n));
   expect(archive()).toBe(0);
 });

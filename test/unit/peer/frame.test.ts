@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { encodeFrame, FRAME_BYTES_MAX, FrameReader } from "../../../src/peer/frame.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 test("frames are found wherever the stream is cut", () => {
   const payloads = [new Uint8Array(), new Uint8Array([1, 2, 3]), new Uint8Array(1000).fill(7)];
@@ -20,8 +21,10 @@ test("an impossible length or kind is refused before anything is stored", () => 
     bytes[4] = kind;
     return bytes;
   };
-  expect(() => new FrameReader().push(head(FRAME_BYTES_MAX + 1))).toThrow("are allowed");
-  expect(() => new FrameReader().push(head(0))).toThrow("are allowed");
-  expect(() => new FrameReader().push(head(1, 200))).toThrow("unknown kind 200");
-  expect(() => encodeFrame("raft", new Uint8Array(FRAME_BYTES_MAX))).toThrow("larger than");
+  expect(() => new FrameReader().push(head(FRAME_BYTES_MAX + 1))).toThrow(wording("frame-of-bytes-where"));
+  expect(() => new FrameReader().push(head(0))).toThrow(wording("frame-of-bytes-where"));
+  expect(() => new FrameReader().push(head(1, 200))).toThrow(wording("unknown-kind", "200"));
+  expect(() => encodeFrame("raft", new Uint8Array(FRAME_BYTES_MAX))).toThrow(
+    wording("frame-of-bytes-is-larger"),
+  );
 });

@@ -3,6 +3,7 @@ import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import { MalformedError } from "../../../src/peer/malformed.ts";
 import { decodeMessage, encodeMessage } from "../../../src/peer/message-codec.ts";
 import type { Message } from "../../../src/raft/engine/message.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { entry, M1, M2 } from "../store/sample.ts";
 
 const head = { from: M1, to: M2, term: 7 as Term };
@@ -55,7 +56,7 @@ test("bytes that are cut short, too long or changed are malformed or another mes
 test("entries with a gap, or with a term that goes back or is newer than the message, are malformed", () => {
   const append = (found: Message & { type: "append" }) => () => decodeMessage(encodeMessage(found), M1, M2);
   const base = { ...head, type: "append", previous: at(4), commit: 4 as LogIndex } as const;
-  expect(append({ ...base, entries: [entry(6, 3, "noop")] })).toThrow("entry 6 after entry 4");
-  expect(append({ ...base, entries: [entry(5, 2, "noop")] })).toThrow("of term 2");
-  expect(append({ ...base, entries: [entry(5, 8, "noop")] })).toThrow("of term 8");
+  expect(append({ ...base, entries: [entry(6, 3, "noop")] })).toThrow(wording("entry-after-entry", "6", "4"));
+  expect(append({ ...base, entries: [entry(5, 2, "noop")] })).toThrow(wording("entry-of-term-after", "2"));
+  expect(append({ ...base, entries: [entry(5, 8, "noop")] })).toThrow(wording("entry-of-term-after", "8"));
 });

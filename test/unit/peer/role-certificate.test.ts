@@ -15,6 +15,7 @@ import {
 import { whoIs } from "../../../src/peer/dial-member.ts";
 import { signRole } from "../../../src/peer/role-certificate.ts";
 import type { SecureSocket } from "../../../src/peer/secure-socket.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const CLUSTER = "00000000-0000-4000-8000-0000000000aa" as ClusterId;
 const MEMBER = "00000000-0000-4000-8000-000000000001" as MemberId;
@@ -106,7 +107,7 @@ describe("a role's certificate", () => {
     await signed("app", await requestBy({ name: "ECDSA", namedCurve: "P-384" }));
     expect(await signRole(authority, await requestBy(rsa(1024)), "app", now + DAY)).toMatchObject({
       ok: false,
-      error: "an RSA key has 2048 bits at least",
+      error: wording("rsa-key-has-bits", "2048"),
     });
     const lines = (await createKeyAndRequest("app")).csrPem.split("\n");
     const altered = lines.with(1, (lines[1] ?? "").replace(/.{4}$/, "AAAA")).join("\n");

@@ -12,6 +12,7 @@ import {
 } from "../../../src/peer/secure-socket.ts";
 import { ROOT } from "../../support/source-tree.ts";
 import { untilTrue } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { CLUSTER, M1, M2 } from "../store/sample.ts";
 import { identityFor } from "./identities.ts";
 
@@ -85,7 +86,7 @@ test("a client that does not finish the handshake is disconnected", async () => 
   const socket = connectPlainly({ host, port: server.port });
   socket.on("error", () => undefined);
   await new Promise<void>((resolve) => socket.once("close", () => resolve()));
-  expect(server.refused).toEqual(["no handshake within 20 ms"]);
+  expect(server.refused).toEqual([wording("no-handshake-within-ms", "20")]);
 });
 
 test("too many handshakes at a time are refused", async () => {
@@ -97,8 +98,8 @@ test("too many handshakes at a time are refused", async () => {
   });
   await Promise.all(closed);
   expect(server.refused.toSorted()).toEqual([
-    ...Array.from({ length: 2 }, () => "3 others have not shown a certificate yet"),
-    ...Array.from({ length: 3 }, () => "no handshake within 200 ms"),
+    ...Array.from({ length: 2 }, () => wording("others-have-not-shown-certificate", "3")),
+    ...Array.from({ length: 3 }, () => wording("no-handshake-within-ms", "200")),
   ]);
 });
 

@@ -15,6 +15,7 @@ import { PeerTransport } from "../../../src/peer/transport.ts";
 import type { PeerIdentity, TransportEvents } from "../../../src/peer/transport-options.ts";
 import type { Message } from "../../../src/raft/engine/message.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { CLUSTER, M1, M2 } from "../store/sample.ts";
 import { identityFor } from "./identities.ts";
 
@@ -312,10 +313,12 @@ describe("a bulk connection", () => {
   test("does not exist for an unknown or absent member", async () => {
     const [one, two] = await pair();
     const stranger = "00000000-0000-4000-8000-000000000009" as MemberId;
-    expect(await kindOf(one.transport.openBulk(stranger))).toContain("no address");
+    expect(await kindOf(one.transport.openBulk(stranger))).toContain(wording("no-address"));
     two.transport.close();
     await one.journal.saw(/^disconnected/);
-    expect(await kindOf(one.transport.openBulk(M2))).toStartWith("unreachable: no bulk connection");
+    expect(await kindOf(one.transport.openBulk(M2))).toStartWith(
+      `unreachable: ${wording("no-bulk-connection")}`,
+    );
   });
 });
 
@@ -389,7 +392,7 @@ describe("a member that was removed", () => {
     const two = await start(await identityFor(authority, CLUSTER, M2));
     two.transport.setPeers([{ id: M1, address: one.address }]);
     expect(await two.journal.saw(/^removed/)).toBe(`removed ${M1} 17`);
-    expect(await one.journal.saw(/^peer.refused/)).toContain("removed from the cluster by entry 17");
+    expect(await one.journal.saw(/^peer.refused/)).toContain(wording("removed-from-cluster-by-entry", "17"));
     await two.journal.saw(/^disconnected/);
     expect(await kindOf(one.transport.call(M2, "echo", 1, 5000))).toStartWith("unreachable");
   });
@@ -422,7 +425,7 @@ describe("a member that is not its own disk", () => {
     await copy.journal.saw(/^connected/);
     copy.transport.send({ ...heartbeat, from: M2, to: M1 });
     expect(await copy.journal.saw(/^other disk/)).toBe("other disk null");
-    expect(await one.journal.saw(/^peer.refused/)).toContain("this one is a copy");
+    expect(await one.journal.saw(/^peer.refused/)).toContain(wording("this-one-is-copy"));
     expect(one.messages).toEqual([]);
     expect(await original.transport.call(M1, "echo", 1, 5000)).toBe(1);
   });
@@ -497,9 +500,7 @@ describe("another CA", () => {
     const late = await start(await identityFor(authority, CLUSTER, M1));
     const two = await start(await identityFor(next, CLUSTER, M2));
     late.transport.setPeers([{ id: M2, address: two.address }]);
-    expect(await late.journal.saw(/^peer.unreachable/)).toContain(
-      "join as a new member, with an empty data-dir",
-    );
+    expect(await late.journal.saw(/^peer.unreachable/)).toContain(wording("join-as-new-member"));
   });
 });
 
@@ -621,7 +622,7 @@ describe("strangers", () => {
     const identity = await identityFor(authority, CLUSTER, M1);
     const one = await start(identity);
     await expect(start(identity, Number(one.address.split(":")[1]))).rejects.toThrow(
-      `listen for other members on ${one.address}`,
+      wording("listen-for-other-members-on", one.address),
     );
   });
 });

@@ -10,6 +10,7 @@ import {
 } from "../../../src/postgres/backup/archived-wal.ts";
 import { lsn, SYSTEM, timeline } from "../../support/situation.ts";
 import { WalStream } from "../../support/wal-stream.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const FORM = { segmentBytes: 4 * 8192, pageBytes: 8192 };
 const SEGMENT = FORM.segmentBytes;
@@ -77,10 +78,10 @@ describe("a file from the archive", () => {
   });
 
   test("is refused if it is another one", () => {
-    expect(why({ system: "1" })).toContain("another system");
-    expect(why({ at: 3 * SEGMENT })).toContain("other WAL than its name says");
-    expect(why({ writtenOn: 4 })).toContain("other WAL than its name says");
-    expect(why({}, { pages: 3, fill: 8 })).toContain("other WAL than this member has");
+    expect(why({ system: "1" })).toContain(wording("another-system"));
+    expect(why({ at: 3 * SEGMENT })).toContain(wording("other-wal-than-its-name"));
+    expect(why({ writtenOn: 4 })).toContain(wording("other-wal-than-its-name"));
+    expect(why({}, { pages: 3, fill: 8 })).toContain(wording("other-wal-than-this-member"));
     writeFileSync(join(directory, "short"), "");
     expect(whyNotSegment(join(directory, "short"), segment, SYSTEM, null, FORM)).toContain("bytes");
   });

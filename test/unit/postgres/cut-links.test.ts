@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { cutLinks } from "../../../src/postgres/backup/cut-links.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-links-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -18,9 +19,9 @@ test("only a copy whose tablespaces have places of their own is recovered", asyn
   const data = dataWith("data", join(root, "fast"));
   await expect(cutLinks(dataWith("own", join(root, "fast", "guacamole-1")), data)).resolves.toBeUndefined();
   await expect(cutLinks(dataWith("shared", join(root, "fast")), data)).rejects.toThrow(
-    "share with the present data",
+    wording("share-with-present-data"),
   );
   await expect(cutLinks(dataWith("inside", "../guacamole-tablespaces/16384"), data)).rejects.toThrow(
-    "lies inside the data",
+    wording("lies-inside-data"),
   );
 });

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BRIEF_MS_MAX } from "../../../src/outside/program.ts";
 import { readControlData } from "../../../src/postgres/control-data.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 test("a pg_controldata that hangs gives no verdict on the data, as one that fails does", async () => {
   const directory = mkdtempSync(join(tmpdir(), "guacamole-control-"));
@@ -17,7 +18,7 @@ test("a pg_controldata that hangs gives no verdict on the data, as one that fail
     const read = readControlData(directory, directory);
     jest.advanceTimersByTime(BRIEF_MS_MAX);
     jest.useRealTimers();
-    await expect(read).rejects.toThrow("took longer than 60 s");
+    await expect(read).rejects.toThrow(wording("took-longer-than", "60"));
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

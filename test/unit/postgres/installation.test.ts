@@ -6,6 +6,7 @@ import type { ClusterId } from "../../../src/base/ids.ts";
 import { NEWEST_TESTED_MAJOR } from "../../../src/cluster/members/tested-majors.ts";
 import { inspectDataDirectory, markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { inspectInstallation, installationOf } from "../../../src/postgres/versions.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const CLUSTER_ID = "11111111-2222-4333-8444-555555555555" as ClusterId;
 
@@ -85,7 +86,7 @@ test("a data directory counts as guacamole's only with guacamole's mark, and wit
   expect(inspectDataDirectory(data, 15)).toEqual({ kind: "ours", clusterId: CLUSTER_ID });
   expect(inspectDataDirectory(data, 17)).toMatchObject({
     kind: "foreign",
-    detail: expect.stringContaining("install PostgreSQL 15 as well, or set postgres.bin-dir"),
+    detail: expect.stringContaining(wording("install-postgresql-as-well-or-set-postgres", "15")),
     isOfOtherMajor: true,
   });
   writeFileSync(join(data, "guacamole.json"), "{");

@@ -9,6 +9,7 @@ import { samplesOf } from "../../../src/postgres/site/compare-with-source.ts";
 import { segmentName } from "../../../src/postgres/wal/wal-segments.ts";
 import { history } from "../../support/site/site-situation.ts";
 import { lsn, timeline } from "../../support/situation.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const FORM = { segmentBytes: 1024, pageBytes: 256 };
 const dataDirectory = mkdtempSync(join(tmpdir(), "guacamole-kept-wal-"));
@@ -50,7 +51,7 @@ test("later forks do not push a lasting one out, and one without its beginning s
   for (const at of [1, 2, 3, 4]) await archiveFork({ ...place, forkLsn: lsn(at), isLasting: at === 1 });
   expect(readdirSync(forkedDirectory)).toHaveLength(2);
   expect(readdirSync(forkedDirectory)).toContain("9-0_1");
-  expect((await listForks(forkedDirectory, ""))[0]?.problem).toContain("removed before it could be kept");
+  expect((await listForks(forkedDirectory, ""))[0]?.problem).toContain(wording("removed-before-it-could"));
 });
 
 test("a fork has the segments that were written, and no spare ones", async () => {

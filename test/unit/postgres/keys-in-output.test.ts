@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { logWithoutKeys } from "../../../src/postgres/backup/log-without-keys.ts";
 import { runArchiveCommand } from "../../../src/postgres/backup/run-archive-command.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 test("what a failed archive_command says is in PostgreSQL's log only", async () => {
   const dataDirectory = mkdtempSync(join(tmpdir(), "archive-"));
@@ -11,7 +12,7 @@ test("what a failed archive_command says is in PostgreSQL's log only", async () 
     const logFile = join(dataDirectory, "log");
     const archiveCommand = "set -x; KEY=hush false %p";
     const failure = await runArchiveCommand({ dataDirectory, archiveCommand, wal: "0001", logFile });
-    expect(failure).toBe(`archive_command failed for 0001 (${logFile} has what it said)`);
+    expect(failure).toBe(wording("archive-command-failed", "0001", logFile));
     expect(readFileSync(logFile, "utf8")).toContain("KEY=hush");
   } finally {
     rmSync(dataDirectory, { recursive: true });

@@ -12,6 +12,7 @@ import {
   renderPostgresqlConf,
   settledSettings,
 } from "../../../src/postgres/parameters/render-config.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const SETTINGS: ManagedSettings = {
   memberName: "m1",
@@ -54,7 +55,7 @@ describe("the parameters of the spec", () => {
     expect(at("app.motto = 'it''s\\\\me'")).toBeGreaterThan(at("include_if_exists"));
     expect(at("work_mem = '64MB'")).toBe(at("app.motto") + 2);
     expect(lines.lastIndexOf("fsync = 'on'")).toBeGreaterThan(at("fsync = 'off'"));
-    expect(conf()).not.toContain("Configured for");
+    expect(conf()).not.toContain(wording("configured-for-cluster-role"));
   });
 
   test("are part of the hash, which is unchanged if there are none", () => {

@@ -20,6 +20,7 @@ import { mayGoElsewhere } from "../../../src/postgres/replication/rewind.ts";
 import { parseServerVersion } from "../../../src/postgres/versions.ts";
 import { parseTimelineHistory } from "../../../src/postgres/wal/timeline-history.ts";
 import { parseWalSegment, segmentsFrom } from "../../../src/postgres/wal/wal-segments.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 
@@ -161,7 +162,7 @@ test("a configuration check reports PostgreSQL's own words, and refuses more sha
   );
   expect(fitsMemory(2 ** 30, 2 ** 31)).toEqual({ ok: true, value: null });
   expect(fitsHugePages(80, 80)).toBeNull();
-  expect(fitsHugePages(81, 80)).toContain("needs 81 huge pages, and the host has 80");
+  expect(fitsHugePages(81, 80)).toContain(wording("needs-huge-pages-and-host", "81", "80"));
   expect(fitsMemory(2 ** 31, 2 ** 30)).toMatchObject({ ok: false });
   // A number that PostgreSQL did not say in the form that is known is no reason to refuse.
   expect(fitsMemory(Number.NaN, 2 ** 30).ok).toBe(true);

@@ -19,6 +19,7 @@ import type { ControlData } from "../../../src/postgres/control-data.ts";
 import { describeUpgraded, writeBundle } from "../../../src/postgres/major/bundle.ts";
 import { lendEntries, moveEntries, removeLent } from "../../../src/postgres/major/own-entries.ts";
 import { relink } from "../../../src/postgres/major/relink.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-bundle-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -86,13 +87,13 @@ test("equal files are linked, others are the primary's, and a server's own are l
 });
 
 test("a bundle with another checksum is refused", async () => {
-  await expect(relinkTo("refused", "0".repeat(64))).rejects.toThrow("another checksum");
+  await expect(relinkTo("refused", "0".repeat(64))).rejects.toThrow(wording("another-checksum"));
 });
 
 test("a file that was written after the shutdown is no standby's to link", async () => {
   const later = await describeUpgraded(old, made, CONTROL as ControlData, 0n);
   await later.synced;
-  expect(new Set(later.manifest.links.map(({ mark }) => mark))).toEqual(new Set(["written since"]));
+  expect(new Set(later.manifest.links.map(({ mark }) => mark))).toEqual(new Set([wording("written-since")]));
 });
 
 test("new WAL inside the old WAL directory is copied, and not linked", async () => {

@@ -29,6 +29,7 @@ import {
 } from "../../support/consensus/raft-bench.ts";
 import { RaftGroup } from "../../support/consensus/raft-group.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const { electionTicksMin, electionTicksMax } = TIMING;
 /** Does not campaign because a test takes its time. */
@@ -409,11 +410,11 @@ describe("in each role", () => {
     const leading = stateOf();
     leading.role = { kind: "candidate", votes };
     becomeLeader(leading);
-    expect(() => becomePreCandidate(leading)).toThrow("a leader does not campaign");
-    expect(() => becomeCandidate(leading)).toThrow("a leader does not campaign");
-    expect(() => becomeLeader(leading)).toThrow("only a candidate becomes leader");
-    expect(() => becomeLeader(state({ kind: "follower" }))).toThrow("only a candidate becomes leader");
-    expect(() => becomeLeader(state({ kind: "pre-candidate", votes }))).toThrow("only a candidate");
+    expect(() => becomePreCandidate(leading)).toThrow(wording("leader-does-not-campaign"));
+    expect(() => becomeCandidate(leading)).toThrow(wording("leader-does-not-campaign"));
+    expect(() => becomeLeader(leading)).toThrow(wording("only-candidate-becomes-leader"));
+    expect(() => becomeLeader(state({ kind: "follower" }))).toThrow(wording("only-candidate-becomes-leader"));
+    expect(() => becomeLeader(state({ kind: "pre-candidate", votes }))).toThrow(wording("only-candidate"));
     expect(() => becomeFollower(leading, -1 as Term, null)).toThrow("terms never go back");
   });
 });

@@ -6,6 +6,7 @@ import type { Entry } from "../../../src/raft/engine/message.ts";
 import type { LogStore, StagedSnapshot } from "../../../src/raft/ports.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
+import { wording } from "../../support/wording/wording.ts";
 import {
   commandEntry,
   configEntry,
@@ -251,7 +252,7 @@ describe.each(KINDS)("a log store $name", ({ withDisk }) => {
     withDisk((disk) => {
       const store = disk.open();
       fill(store, noops(3, 1, 1), 3);
-      expect(() => store.compact(at(4))).toThrow("only what is applied is compacted away");
+      expect(() => store.compact(at(4))).toThrow(wording("only-what-is-applied"));
     }));
 
   test("installs a snapshot in place of the whole log, and appends the next entries after it", () =>
@@ -287,7 +288,7 @@ describe.each(KINDS)("a log store $name", ({ withDisk }) => {
   test("syncs everything that other members rely on", () =>
     withDisk((disk) => {
       const batch = { hard: hard(9, 2), mustSync: false };
-      expect(() => write(disk.open(), batch)).toThrow("entries, promises and snapshots wait for the disk");
+      expect(() => write(disk.open(), batch)).toThrow(wording("entries-promises-and-snapshots-wait"));
     }));
 
   test.each([

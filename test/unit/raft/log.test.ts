@@ -4,6 +4,7 @@ import { RaftLog } from "../../../src/raft/engine/log.ts";
 import type { Entry } from "../../../src/raft/engine/message.ts";
 import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
 import { entry, id, logOf, termsOf } from "../../support/consensus/raft-bench.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const MUCH = 1_000_000;
 
@@ -154,10 +155,10 @@ describe("appending", () => {
 
   test("never overwrites committed entries, leaves no gap, and accepts no decreasing terms", () => {
     const log = halfStored({ commit: 3 });
-    expect(() => log.append([entry(3, 4)])).toThrow("a committed entry is never overwritten");
-    expect(() => log.append([entry(8, 4)])).toThrow("the log has no gap");
-    expect(() => log.append([entry(7, 4), entry(9, 4)])).toThrow("appended entries have no gap");
-    expect(() => log.append([entry(7, 2)])).toThrow("terms never go back in the log");
+    expect(() => log.append([entry(3, 4)])).toThrow(wording("committed-entry-is-never-overwritten"));
+    expect(() => log.append([entry(8, 4)])).toThrow(wording("log-has-no-gap"));
+    expect(() => log.append([entry(7, 4), entry(9, 4)])).toThrow(wording("appended-entries-have-no-gap"));
+    expect(() => log.append([entry(7, 2)])).toThrow(wording("terms-never-go-back"));
   });
 });
 
@@ -233,8 +234,8 @@ describe("committing and applying", () => {
   test("only committed entries are applied, each once", () => {
     const log = halfStored({ commit: 3 });
     log.markApplied(at(2));
-    expect(() => log.markApplied(at(1))).toThrow("only committed entries are applied, in order");
-    expect(() => log.markApplied(at(4))).toThrow("only committed entries are applied, in order");
+    expect(() => log.markApplied(at(1))).toThrow(wording("only-committed-entries-are-applied"));
+    expect(() => log.markApplied(at(4))).toThrow(wording("only-committed-entries-are-applied"));
   });
 });
 
@@ -269,7 +270,7 @@ describe("reading a range of entries", () => {
     "never reads outside the log: $first",
     ({ first }) => {
       expect(() => halfStored({ floor: 2, commit: 2 }).slice(at(first), 1, MUCH)).toThrow(
-        "only entries that exist",
+        wording("only-entries-that-exist"),
       );
     },
   );
@@ -310,10 +311,10 @@ describe("compaction", () => {
 
   test("never removes entries that are not applied, never goes back, and needs the right entry", () => {
     const log = compactable();
-    expect(() => log.compactedTo(id(5, 3))).toThrow("only what is applied is compacted away");
-    expect(() => log.compactedTo(id(3, 1))).toThrow("the floor is an entry of this log");
+    expect(() => log.compactedTo(id(5, 3))).toThrow(wording("only-what-is-applied-is-compacted-away"));
+    expect(() => log.compactedTo(id(3, 1))).toThrow(wording("floor-is-entry"));
     log.compactedTo(id(3, 2));
-    expect(() => log.compactedTo(id(2, 1))).toThrow("the floor never sinks");
+    expect(() => log.compactedTo(id(2, 1))).toThrow(wording("floor-never-sinks"));
   });
 
   test("of all entries leaves a log that continues from there", () => {

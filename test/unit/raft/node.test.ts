@@ -6,6 +6,7 @@ import { bootstrapEntries, type NodeStatus, RaftNode } from "../../../src/raft/n
 import type { Applied, LogStore } from "../../../src/raft/ports.ts";
 import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
 import { config, entry, id, logOf, M1, M2, M3, TIMING } from "../../support/consensus/raft-bench.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const FROM_M2 = { from: M2, to: M1, term: 2 as Term };
 const BOOT = new TextEncoder().encode("boot");
@@ -179,7 +180,7 @@ describe("the driver", () => {
     const { node, story } = setUp(store);
     node.campaign();
     expect(() => node.process()).toThrow("disk I/O error");
-    expect(() => node.process()).toThrow("a member whose disk failed does not go on");
+    expect(() => node.process()).toThrow(wording("member-whose-disk-failed-does"));
     expect(story).toEqual(["commit 0+0"]);
   });
 
@@ -286,7 +287,7 @@ describe("a follower's driver", () => {
       const { node, story, statuses } = setUp(disk);
       node.receive(message as Message);
       expect(() => node.process()).toThrow("database or disk is full");
-      expect(() => node.process()).toThrow("a member whose disk failed does not go on");
+      expect(() => node.process()).toThrow(wording("member-whose-disk-failed-does"));
       expect(story.filter((line) => line.startsWith("send"))).toEqual([]);
       expect(statuses).toEqual([]);
     }
@@ -435,7 +436,7 @@ describe("compaction", () => {
       return commit(batch);
     };
     node.campaign();
-    expect(() => node.process()).toThrow("the log is compacted between two turns");
+    expect(() => node.process()).toThrow(wording("log-is-compacted-between-two"));
   });
 
   test("whose disk fails ends the member", () => {
@@ -445,6 +446,6 @@ describe("compaction", () => {
     };
     node.propose([BOOT]);
     expect(() => node.process()).toThrow("disk I/O error");
-    expect(() => node.process()).toThrow("a member whose disk failed does not go on");
+    expect(() => node.process()).toThrow(wording("member-whose-disk-failed-does"));
   });
 });

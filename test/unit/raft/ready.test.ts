@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { LogIndex, Term } from "../../../src/base/ids.ts";
 import type { Engine, Ready } from "../../../src/raft/engine/engine.ts";
 import { Bench, id, M1, M2, M3 } from "../../support/consensus/raft-bench.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const LATE = "what was handed out is durable before anything else happens";
 
@@ -49,7 +50,7 @@ describe("the work that the engine returns", () => {
   test("is confirmed once, and nothing else can be confirmed", () => {
     const { bench, ready } = leaderWithWork();
     bench.persist(ready);
-    expect(() => bench.engine.persisted()).toThrow("only what was handed out comes back");
+    expect(() => bench.engine.persisted()).toThrow(wording("only-what-was-handed-out"));
   });
 
   test("marks a leader's appends as sendable before the write, and everything else as not", () => {

@@ -15,6 +15,7 @@ import {
   termsOf,
 } from "../../support/consensus/raft-bench.ts";
 import { RaftGroup } from "../../support/consensus/raft-group.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const { electionTicksMin, electionTicksMax } = TIMING;
 
@@ -190,7 +191,7 @@ describe("a disk that returns wrong data", () => {
   test("is refused at start: an entry is newer than the stored term", () => {
     const hard = { term: 1 as Term, vote: null, commit: 0 as LogIndex };
     expect(() => new Bench({ store: new MemoryLogStore({ entries: logOf(1, 2), hard }) })).toThrow(
-      "no entry is newer than the stored term",
+      wording("no-entry-is-newer"),
     );
   });
 

@@ -12,6 +12,7 @@ import { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { StoreError } from "../../../src/store/store-error.ts";
 import { storeKeyPathOf } from "../../../src/store/store-key.ts";
 import { UNSYNCED_COMMITS_MAX } from "../../../src/store/wal-check.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { historyOf, live } from "./history.ts";
 import { entry, formIn, inMemory, openStore, RULES, write } from "./sample.ts";
 
@@ -44,7 +45,7 @@ function open(path: string): ReturnType<typeof look> | null {
     store = openStore(path);
   } catch (error) {
     expect(error).toBeInstanceOf(StoreError);
-    expect((error as Error).message).not.toContain("in use");
+    expect((error as Error).message).not.toContain(wording("database-is-in-use"));
     return null;
   }
   try {
@@ -169,10 +170,10 @@ test.each([
   [
     "an entry of another type",
     "UPDATE raft_log SET data = CAST(data AS TEXT) WHERE idx = 40",
-    "entry 40 is not",
+    wording("entry-is-not", "40"),
   ],
-  ["an older schema", "PRAGMA user_version = 2", "it says that it is of a release before the first"],
-  ["a table that is gone", "DROP TABLE sm_session", "its tables are not as guacamole made them"],
+  ["an older schema", "PRAGMA user_version = 2", wording("it-says")],
+  ["a table that is gone", "DROP TABLE sm_session", wording("its-tables")],
   ["another hash", "UPDATE raft_applied SET state_hash = zeroblob(32)", "a row of raft_applied"],
 ])("%s is refused at start", (_, statement, reason) =>
   inMemory((directory) => {

@@ -21,6 +21,8 @@ import { storePaths } from "../../../src/store/marker.ts";
 import { RESERVE_BYTES } from "../../../src/store/reserve.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { DiskFullError, isDiskFull, StoreError } from "../../../src/store/store-error.ts";
+import { recorded } from "../../support/wording/outputs.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { commandEntry, entry, formIn, inDirectory, M1, noteCommand, openStore, write } from "./sample.ts";
 import { canMount, canMountImages, onLyingDisk, onTinyDisk } from "./tiny-disk.ts";
 
@@ -294,8 +296,8 @@ describe("after an error of the disk", () => {
         });
         expect(failure).not.toBeInstanceOf(DiskFullError);
         expect(failure).toMatchObject({ code: "SQLITE_IOERR_FSYNC" });
-        expect(() => append(store, 1)).toThrow("after a failed commit");
-        expect(() => store.compact(store.appliedIndex)).toThrow("after a failed commit");
+        expect(() => append(store, 1)).toThrow(wording("after-failed-commit"));
+        expect(() => store.compact(store.appliedIndex)).toThrow(wording("after-failed-commit"));
         store.close();
         mend();
         const again = openStore(path);
@@ -327,7 +329,7 @@ describe("after an error of the disk", () => {
       expect(await child.exited).toBe(0);
       const [code, after] = lines.slice(-2);
       expect(code).toStartWith("SQLITE_IOERR");
-      expect(after).toBe("broken promise: nothing is written after a failed commit");
+      expect(after).toEqual(recorded("broken-promise-nothing-is-written"));
       const acknowledged = Number(lines.findLast((line) => /^\d+$/.test(line)));
       expect(acknowledged).toBeGreaterThan(2);
       const store = openStore(path);

@@ -21,6 +21,7 @@ import { storePaths } from "../../../src/store/marker.ts";
 import { inspectStore } from "../../../src/store/recover.ts";
 import { RowCipher } from "../../../src/store/row-cipher.ts";
 import { closeKeyToGroup, keyKeptElsewhere, storeKeyPathOf } from "../../../src/store/store-key.ts";
+import { wording } from "../../support/wording/wording.ts";
 import {
   CLUSTER,
   commandEntry,
@@ -123,8 +124,8 @@ describe("an encryption key", () => {
       const path = formIn(directory);
       const key = storeKeyPathOf(path);
       renameSync(key, `${key}.away`);
-      expect(() => openStore(path)).toThrow(`${key} is gone, and without it ${path} cannot be read`);
-      expect(inspectStore(path).flaws.join()).toContain("is gone");
+      expect(() => openStore(path)).toThrow(wording("is-gone-and-without", key, path));
+      expect(inspectStore(path).flaws.join()).toContain(wording("is-gone-and-without-it-cannot"));
       expect(readdirSync(directory)).not.toContain("store.key");
       renameSync(`${key}.away`, key);
       openStore(path).close();
@@ -141,7 +142,7 @@ describe("an encryption key", () => {
       const lent = keyKeptElsewhere(key);
       expect(lent).toMatch(/^[0-9a-f]{64}$/);
       rmSync(elsewhere);
-      expect(() => openStore(path)).toThrow("is gone");
+      expect(() => openStore(path)).toThrow(wording("is-gone-and-without-it-cannot"));
       process.env["GUACAMOLE_STORE_KEY"] = lent ?? "";
       try {
         openStore(path).close();
@@ -157,7 +158,7 @@ describe("an encryption key", () => {
       openStore(path).close();
       expect(closeKeyToGroup(storeKeyPathOf(path))).toBe(false);
       chownSync(storeKeyPathOf(path), 1, 1);
-      expect(() => openStore(path)).toThrow("can be read by other users");
+      expect(() => openStore(path)).toThrow(wording("can-be-read-by-other-users"));
       expect(closeKeyToGroup(storeKeyPathOf(path))).toBe(false);
       // Root reads for the member.
       chownSync(directory, 1, 1);
@@ -183,7 +184,7 @@ describe("an encryption key", () => {
       rmSync(key);
       // Root may look everywhere, but not at a link that leads to itself.
       symlinkSync(key, key);
-      expect(() => openStore(path)).toThrow(`cannot read ${key}`);
+      expect(() => openStore(path)).toThrow(wording("cannot-read", key));
     }));
 
   test("is created for an empty database", () =>
@@ -194,19 +195,14 @@ describe("an encryption key", () => {
       raw.run("DELETE FROM sm_state");
       raw.close();
       rmSync(storeKeyPathOf(path));
-      expect(() => openStore(path)).toThrow("is damaged");
+      expect(() => openStore(path)).toThrow(wording("log-in-is-damaged-do"));
       expect(readdirSync(directory)).toContain("store.key");
     }));
 
   test.each([
-    ["of another member", `${"ab".repeat(32)}\n`, 0o600, "was written with another key"],
-    ["that is none", "secret\n", 0o600, "is not a key of guacamole"],
-    [
-      "that others may read",
-      `${"ab".repeat(32)}\n`,
-      0o644,
-      "can be read by other users of this host: chmod 600",
-    ],
+    ["of another member", `${"ab".repeat(32)}\n`, 0o600, wording("was-written-with-another-key")],
+    ["that is none", "secret\n", 0o600, wording("is-not-key-of-guacamole")],
+    ["that others may read", `${"ab".repeat(32)}\n`, 0o644, wording("store-key-can-be-read-by-other")],
   ])("%s is refused with a clear message", (_, text, mode, message) =>
     inDirectory((directory) => {
       const path = formIn(directory);
@@ -228,7 +224,7 @@ describe("an encryption key", () => {
       expect(keyOf(store.state)).toBe(SECRET);
       store.close();
       rmSync(elsewhere);
-      expect(() => openStore(path)).toThrow("is gone");
+      expect(() => openStore(path)).toThrow(wording("is-gone-and-without-it-cannot"));
       expect(readFileSync(path).byteLength).toBeGreaterThan(0);
     }));
 });

@@ -5,6 +5,7 @@ import type { ClusterId, LogIndex } from "../../../src/base/ids.ts";
 import { isOlder, openDatabase } from "../../../src/store/database.ts";
 import { formStore, loadIdentity } from "../../../src/store/identity.ts";
 import { storePaths } from "../../../src/store/marker.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { CLUSTER, firstEntries, formIn, inDirectory, joinIn, M1, M2, openStore, RULES } from "./sample.ts";
 
 const OTHER = "22222222-2222-4222-8222-222222222222" as ClusterId;
@@ -21,8 +22,8 @@ test("a data directory is free, then formed, and cannot form or join again", () 
       peers: [],
       recoveryEpoch: 0,
     });
-    expect(() => formIn(directory)).toThrow("forms or joins once");
-    expect(() => joinIn(directory)).toThrow("forms or joins once");
+    expect(() => formIn(directory)).toThrow(wording("forms-or-joins-once"));
+    expect(() => joinIn(directory)).toThrow(wording("forms-or-joins-once"));
     expect(statSync(storePaths(directory).marker).mode & 0o777).toBe(0o600);
     const store = openStore(path);
     expect(store.state?.members.map((member) => member.name)).toEqual(["m1"]);
@@ -43,13 +44,13 @@ test("a member with a missing or empty database never forms, joins or starts aga
   inDirectory((directory) => {
     const path = formIn(directory);
     rmSync(path);
-    expect(() => loadIdentity(path)).toThrow("its promises are lost");
-    expect(() => formIn(directory)).toThrow("its promises are lost");
-    expect(() => joinIn(directory)).toThrow("its promises are lost");
+    expect(() => loadIdentity(path)).toThrow(wording("its-promises-are-lost"));
+    expect(() => formIn(directory)).toThrow(wording("its-promises-are-lost"));
+    expect(() => joinIn(directory)).toThrow(wording("its-promises-are-lost"));
     writeFileSync(path, "");
-    expect(() => loadIdentity(path)).toThrow("its promises are lost");
+    expect(() => loadIdentity(path)).toThrow(wording("its-promises-are-lost"));
     openDatabase(path).close();
-    expect(() => loadIdentity(path)).toThrow("its promises are lost");
+    expect(() => loadIdentity(path)).toThrow(wording("its-promises-are-lost"));
   }));
 
 test("a crash between the database and the marker file is repaired", () =>
@@ -70,11 +71,11 @@ test("the database of another cluster or member is refused", () =>
       writeFileSync(marker, JSON.stringify({ clusterId: CLUSTER, memberId: M1, origin: "form", ...change }));
     };
     write({ clusterId: OTHER });
-    expect(() => loadIdentity(path)).toThrow("taken from another cluster");
+    expect(() => loadIdentity(path)).toThrow(wording("taken-from-another-cluster"));
     write({ memberId: M2 });
-    expect(() => loadIdentity(path)).toThrow("copied from another member");
+    expect(() => loadIdentity(path)).toThrow(wording("copied-from-another-member"));
     writeFileSync(marker, "{");
-    expect(() => loadIdentity(path)).toThrow("is damaged");
+    expect(() => loadIdentity(path)).toThrow(wording("is-damaged-restore"));
   }));
 
 test("a database that is in use, of a newer version, or not a database is refused with what to do", () =>
@@ -91,21 +92,23 @@ test("a database that is in use, of a newer version, or not a database is refuse
       { stdout: "pipe", stderr: "inherit" },
     );
     for await (const _ of holder.stdout) break;
-    expect(() => openDatabase(path)).toThrow("in use by another guacamole process");
+    expect(() => openDatabase(path)).toThrow(wording("in-use-by-another-guacamole"));
     holder.kill("SIGKILL");
     await holder.exited;
 
     const database = openDatabase(path);
     database.raw.run("PRAGMA user_version = 99");
     database.close();
-    expect(() => openDatabase(path)).toThrow("newer version of guacamole");
+    expect(() => openDatabase(path)).toThrow(wording("newer-version-of-guacamole"));
 
     const text = join(directory, "text.db");
     writeFileSync(text, "this is not a database, however long one looks at it".repeat(30));
-    expect(() => openDatabase(text)).toThrow("cannot use the database");
+    expect(() => openDatabase(text)).toThrow(wording("cannot-use-database"));
     copyFileSync(text, join(directory, "other"));
     chmodSync(text, 0o600);
-    expect(() => openDatabase(join(directory, "other", "x.db"))).toThrow("Make the data directory writable");
+    expect(() => openDatabase(join(directory, "other", "x.db"))).toThrow(
+      wording("make-data-directory-writable"),
+    );
   }));
 
 test("a failed forming leaves the directory free", () =>

@@ -9,6 +9,7 @@ import { loadIdentity } from "../../../src/store/identity.ts";
 import { readMarker, storePaths, writeMarker } from "../../../src/store/marker.ts";
 import { type FollowUp, inspectStore, recoverGroup, restoreGroup } from "../../../src/store/recover.ts";
 import { storeKeyPathOf } from "../../../src/store/store-key.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { historyOf, live } from "./history.ts";
 import {
   CLUSTER,
@@ -157,14 +158,14 @@ describe("inspecting a stopped member", () => {
       const middle = wal.byteLength >> 1;
       wal[middle] = (wal[middle] ?? 0) ^ 1;
       writeFileSync(`${copy}-wal`, wal);
-      expect(() => openStore(copy)).toThrow("commits follow it");
+      expect(() => openStore(copy)).toThrow(wording("commits-follow-it"));
       const { flaws, last, brokenAt, applied } = inspectStore(copy);
-      expect(flaws).toEqual([expect.stringContaining(`the write-ahead log ${copy}-wal is damaged: frame`)]);
+      expect(flaws).toEqual([expect.stringContaining(wording("write-ahead-log-wal", copy))]);
       expect(last?.index as number).toBeGreaterThan(2);
       expect(last?.index as number).toBeLessThan(30);
       expect(applied).toBe(last?.index as LogIndex);
       expect(brokenAt).toBeNull();
-      expect(() => recoverGroup(input(copy))).toThrow("commits follow it");
+      expect(() => recoverGroup(input(copy))).toThrow(wording("commits-follow-it"));
       expect(readFileSync(`${copy}-wal`).equals(wal)).toBe(true);
     }));
 
@@ -173,11 +174,11 @@ describe("inspecting a stopped member", () => {
       const path = survivorIn(directory);
       writeMarker(storePaths(directory).marker, { clusterId: NEXT, memberId: M1, origin: "form" });
       expect(inspectStore(path).flaws).toEqual([
-        expect.stringContaining(`${path} belongs to cluster ${CLUSTER}`),
+        expect.stringContaining(wording("belongs-to-cluster", path, CLUSTER)),
       ]);
       writeFileSync(path, "rubbish, and a good deal of it".repeat(100));
       const { flaws, marker, ...rest } = inspectStore(path);
-      expect(flaws).toEqual([expect.stringContaining(`cannot use the database ${path}`)]);
+      expect(flaws).toEqual([expect.stringContaining(wording("database-cannot-use-database", path))]);
       expect(marker?.clusterId).toBe(NEXT);
       expect(Object.values(rest).filter((value) => value !== null)).toEqual([path]);
     }));
@@ -185,13 +186,13 @@ describe("inspecting a stopped member", () => {
   test("is refused if there is no member, and while it runs", () =>
     inDirectory((directory) => {
       const path = storePaths(directory).database;
-      expect(() => inspectStore(path)).toThrow("there is no member in");
+      expect(() => inspectStore(path)).toThrow(wording("there-is-no-member-in"));
       writeFileSync(path, "");
-      expect(() => inspectStore(path)).toThrow("there is no member in");
+      expect(() => inspectStore(path)).toThrow(wording("there-is-no-member-in"));
       rmSync(path);
       const store = openStore(survivorIn(directory));
-      expect(() => inspectStore(path)).toThrow("is in use by a running guacamole");
-      expect(() => recoverGroup(input(path))).toThrow("is in use by a running guacamole");
+      expect(() => inspectStore(path)).toThrow(wording("is-in-use-by-running"));
+      expect(() => recoverGroup(input(path))).toThrow(wording("is-in-use-by-running"));
       store.close();
       expect(inspectStore(path).flaws).toEqual([]);
     }));
@@ -273,16 +274,18 @@ describe("recovering a group from one member", () => {
       const joined = join(directory, "joined");
       mkdirSync(joined);
       const fresh = joinIn(joined);
-      expect(() => recoverGroup(input(fresh))).toThrow("there is no member in");
+      expect(() => recoverGroup(input(fresh))).toThrow(wording("there-is-no-member-in"));
       const path = survivorIn(directory);
       const raw = new Database(path);
       raw.run("DELETE FROM raft_log WHERE idx = 21");
       raw.close();
       const before = readFileSync(storePaths(directory).marker, "utf8");
-      expect(() => recoverGroup(input(path))).toThrow("entry 21 is missing");
+      expect(() => recoverGroup(input(path))).toThrow(wording("entry-is-missing", "21"));
       expect(readFileSync(storePaths(directory).marker, "utf8")).toBe(before);
       expect(loadIdentity(path)?.clusterId).toBe(CLUSTER);
-      expect(() => recoverGroup({ ...input(path), clusterId: CLUSTER })).toThrow("a cluster id of its own");
+      expect(() => recoverGroup({ ...input(path), clusterId: CLUSTER })).toThrow(
+        wording("cluster-id-of-its-own"),
+      );
     }));
 
   test("changes nothing if it fails half way", () =>
@@ -342,9 +345,9 @@ describe("recovering a group from one member", () => {
       // A recovery to yet another cluster id is not ours.
       const other = "55555555-5555-4555-8555-555555555555" as ClusterId;
       writeMarker(marker, { clusterId: CLUSTER, memberId: M1, origin: "form", recoveringTo: other });
-      expect(() => loadIdentity(path)).toThrow("taken from another cluster");
+      expect(() => loadIdentity(path)).toThrow(wording("taken-from-another-cluster"));
       writeMarker(marker, { clusterId: CLUSTER, memberId: M9, origin: "form", recoveringTo: NEXT });
-      expect(() => loadIdentity(path)).toThrow("taken from another cluster");
+      expect(() => loadIdentity(path)).toThrow(wording("taken-from-another-cluster"));
     }));
 });
 
@@ -383,7 +386,7 @@ describe("restoring a group from a backup", () => {
       expect(store.state?.tokens).toHaveLength((old.state?.tokens.length ?? 0) + 1);
       store.close();
       old.close();
-      expect(() => restoreGroup(request)).toThrow("forms or joins once");
+      expect(() => restoreGroup(request)).toThrow(wording("forms-or-joins-once"));
     }));
 
   test("leaves the data directory free if the backup is damaged", () =>

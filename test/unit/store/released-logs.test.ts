@@ -1,6 +1,6 @@
 /**
  * At a release's feature level this build answers every command as that release does, however its rules are arranged or worded: a member
- * that answers otherwise than the majority ends itself. `make record TESTS=test/unit/store/released-logs.test.ts` has each release's own
+ * that answers otherwise than the majority ends itself. `make record-release TESTS=test/unit/store/released-logs.test.ts` has each release's own
  * code write the fixtures.
  */
 import { beforeAll, describe, expect, test } from "bun:test";

@@ -5,6 +5,7 @@ import type { ClusterId, LogIndex, Term } from "../../../src/base/ids.ts";
 import type { Entry } from "../../../src/raft/engine/message.ts";
 import { type SnapshotFile, verifySnapshot } from "../../../src/store/snapshot-file.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { historyOf, live } from "./history.ts";
 import {
   CLUSTER,
@@ -133,7 +134,7 @@ describe("a snapshot", () => {
     inDirectory((directory) => {
       const { store, file } = sourceIn(directory, historyOf(7, 20));
       const before = store.writeSnapshot(join(directory, "before"));
-      expect(() => install(store, file)).toThrow("never takes the state back");
+      expect(() => install(store, file)).toThrow(wording("never-takes-state-back"));
       store.close();
       const again = openStore(join(directory, "source", "guacamole.db"));
       expect(again.writeSnapshot(join(directory, "after")).sha256).toBe(before.sha256);
@@ -244,7 +245,7 @@ describe("an invalid snapshot is refused, and nothing changes", () => {
   test("one that does not exist", () =>
     inDirectory((directory) => {
       const path = join(directory, "nowhere");
-      expect(() => verifySnapshot(path, "x" as ClusterId)).toThrow(`cannot read the snapshot ${path}`);
+      expect(() => verifySnapshot(path, "x" as ClusterId)).toThrow(wording("cannot-read-snapshot", path));
       expect(existsSync(path)).toBe(false);
     }));
 });

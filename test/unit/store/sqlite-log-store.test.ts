@@ -7,6 +7,7 @@ import { openDatabase } from "../../../src/store/database.ts";
 import { sealRows } from "../../../src/store/row-checksum.ts";
 import { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { REPLIES_MAX } from "../../../src/store/state-machine.ts";
+import { wording } from "../../support/wording/wording.ts";
 import {
   commandEntry,
   configEntry,
@@ -90,9 +91,11 @@ describe("the log", () => {
       const path = formIn(directory);
       const store = openStore(path);
       expect(() => write(store, { entries: [entry(5, 1, "noop")], hard: null, committed: [] })).toThrow(
-        "no gap",
+        wording("no-gap"),
       );
-      expect(() => write(store, { entries: [], hard: null, committed: [] })).toThrow("after a failed commit");
+      expect(() => write(store, { entries: [], hard: null, committed: [] })).toThrow(
+        wording("after-failed-commit"),
+      );
       store.close();
       const again = openStore(path);
       expect(again.load().last.index as number).toBe(2);
@@ -159,7 +162,7 @@ describe("compaction", () => {
       expect(store.load().last).toEqual({ index: index(33), term: 1 as Term });
       write(store, { entries: [entry(34, 2, "noop")], hard: hard(2, 33) });
       expect(store.termAt(index(34)) as number | null).toBe(2);
-      expect(() => store.compact(index(34))).toThrow("only what is applied");
+      expect(() => store.compact(index(34))).toThrow(wording("sqlite-log-store-only-what-is-applied"));
       store.close();
     }));
 });
@@ -195,13 +198,13 @@ describe("the sync mode", () => {
       write(store, { hard: { ...hard(2, 3), vote: M2 } });
       expect(level()).toBe(2);
       expect(() => write(store, { hard: { ...hard(3, 3), vote: M2 }, mustSync: false })).toThrow(
-        "wait for the disk",
+        wording("wait-for-disk"),
       );
       expect(() => write(store, { hard: { ...hard(2, 3), vote: M1 }, mustSync: false })).toThrow(
-        "wait for the disk",
+        wording("wait-for-disk"),
       );
       expect(() => write(store, { entries: [entry(4, 2, "noop")], mustSync: false })).toThrow(
-        "wait for the disk",
+        wording("wait-for-disk"),
       );
       // That was refused before anything was written: the store goes on.
       write(store, { entries: [entry(4, 2, "noop")] });

@@ -5,6 +5,7 @@ import { STATE_PLACE } from "../../../src/store/encrypted-places.ts";
 import { sealRows } from "../../../src/store/row-checksum.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { readStateText } from "../../../src/store/state-row.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { live } from "./history.ts";
 import { command, commandEntry, formIn, inMemory, openStore, tokenCommand } from "./sample.ts";
 
@@ -110,6 +111,6 @@ test("a long part of another state, or an incomplete one, is refused", () =>
         raw.run(`UPDATE sm_part SET ${damage}`);
         sealRows(raw);
       });
-      expect(() => openStore(path)).toThrow("a row of sm_part is not what was written");
+      expect(() => openStore(path)).toThrow(wording("database-is-damaged-row", "sm_part"));
     }
   }));

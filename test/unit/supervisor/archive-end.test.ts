@@ -11,6 +11,7 @@ import {
   whyMoreTimelines,
   whyNotTheEnd,
 } from "../../../src/supervisor/backup/archive-end.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const segmentBytes = 2 ** 24;
 const timeline = (number: number) => number as TimelineId;
@@ -48,13 +49,34 @@ test.each<[string, Lineage, readonly string[], string | null, number, string | n
   ["the last file", FIRST, [], wal(1, 5), 6, null],
   ["a record that the last file cuts", FIRST, [], wal(1, 5), 5.999, null],
   ["a replaced timeline that goes on", SECOND, [wal(1, 9), wal(1, 10)], wal(2, 8), 9, null],
-  ["no file at all", FIRST, [], null, 6, "returned no WAL"],
-  ["the middle of the last file", FIRST, [], wal(1, 5), 5.25, "may be damaged"],
+  ["no file at all", FIRST, [], null, 6, wording("returned-no-wal")],
+  ["the middle of the last file", FIRST, [], wal(1, 5), 5.25, wording("may-be-damaged")],
   ["a file that came later", FIRST, [wal(1, 6)], wal(1, 5), 6, `now returns ${wal(1, 6)}`],
-  ["a missing file", FIRST, [wal(1, 7)], wal(1, 5), 6, `lacks ${wal(1, 6)}, but has ${wal(1, 7)}`],
-  ["a long gap", FIRST, [wal(1, 261)], wal(1, 5), 6, `but has ${wal(1, 261)}`],
-  ["a gap across a failover", SECOND, [wal(2, 7)], wal(1, 5), 6, `lacks ${wal(1, 6)}, but has ${wal(2, 7)}`],
-  ["a timeline without WAL", SECOND, [], wal(1, 6), 7, `began at 0/7800000: the archive lacks ${wal(2, 7)}`],
+  ["a missing file", FIRST, [wal(1, 7)], wal(1, 5), 6, wording("lacks-but-has", wal(1, 6), wal(1, 7))],
+  [
+    "a long gap",
+    FIRST,
+    [wal(1, 261)],
+    wal(1, 5),
+    6,
+    wording("archive-has-gap-it-lacks-but-has", wal(1, 261)),
+  ],
+  [
+    "a gap across a failover",
+    SECOND,
+    [wal(2, 7)],
+    wal(1, 5),
+    6,
+    wording("lacks-but-has", wal(1, 6), wal(2, 7)),
+  ],
+  [
+    "a timeline without WAL",
+    SECOND,
+    [],
+    wal(1, 6),
+    7,
+    wording("began-at-archive-lacks", "0/7800000", wal(2, 7)),
+  ],
   ["a missing history", FIRST, [wal(2, 6)], wal(1, 5), 6, "lacks 00000002.history"],
 ])("replay that ends at %s", async (_what, history, files, highestWal, end, why) => {
   const replayed = { highestWal, endLsn: Math.floor(at(end)) as Lsn };
@@ -71,16 +93,20 @@ const answering = (fetch: Archive["fetch"]) => ({ ...archiveOf([]), fetch });
 const returnedOnce = [LAST];
 
 test.each<[string, Archive, string | null]>([
-  ["is away", archiveOf([]), "cannot be read any more"],
+  ["is away", archiveOf([]), wording("archive-cannot-be-read-any")],
   [
     "goes away during the search",
     answering(async (name) => (returnedOnce.pop() === name ? "" : failure(name))),
-    "cannot be read any more",
+    wording("archive-cannot-be-read-any"),
   ],
-  ["has other words for the next file", failing(NEXT, "404 No Access"), `may have ${NEXT}`],
-  ["has another status for it", failing(NEXT, "403 Not Found"), `may have ${NEXT}`],
-  ["has another exit code for it", failing(NEXT, undefined, 42), "exit code 42"],
-  ["fails for a later file", failing(wal(1, 9), "denied"), `may have ${wal(1, 9)}`],
+  [
+    "has other words for the next file",
+    failing(NEXT, "404 No Access"),
+    wording("archive-may-have-damaged", NEXT),
+  ],
+  ["has another status for it", failing(NEXT, "403 Not Found"), wording("archive-may-have-damaged", NEXT)],
+  ["has another exit code for it", failing(NEXT, undefined, 42), wording("exit-code", "42")],
+  ["fails for a later file", failing(wal(1, 9), "denied"), wording("archive-may-have-damaged", wal(1, 9))],
   ["fails for a history", failing("00000003.history", "denied"), "may have 00000003.history"],
   [
     "hangs for every other name",
@@ -89,9 +115,13 @@ test.each<[string, Archive, string | null]>([
   ],
   ["has a history that it did not return before", archiveOf([LAST, "00000004.history"]), "now returns"],
   ["lists what was replayed", listing(wal(1, 4), LAST), null],
-  ["lists a later file", listing(LAST, wal(1, 50)), `listing has ${wal(1, 50)}`],
-  ["lists a later timeline", listing(wal(30, 2)), `listing has ${wal(30, 2)}`],
-  ["cannot be listed", { ...listing(), list: () => Promise.reject(new Error("EIO")) }, "not known: EIO"],
+  ["lists a later file", listing(LAST, wal(1, 50)), wording("but-archive-listing-has", wal(1, 50))],
+  ["lists a later timeline", listing(wal(30, 2)), wording("but-archive-listing-has", wal(30, 2))],
+  [
+    "cannot be listed",
+    { ...listing(), list: () => Promise.reject(new Error("EIO")) },
+    wording("not-known", "EIO"),
+  ],
 ])("the end of an archive that %s", async (_what, archive, why) => {
   const timelines = { highest: timeline(1), taken: timeline(1) };
   const found = await whyNotTheEnd(archive, FIRST, timelines, { highestWal: LAST, endLsn: at(6) });
@@ -111,7 +141,7 @@ test.each([32, 33, 100, 1_000, 50_000])(
   async (gap) => {
     const behind = Array.from({ length: Math.ceil(gap / 8) }, (_, index) => wal(1, 6 + gap + index));
     const doubt = await endOf({ ...archiveOf([LAST, ...behind]), list: null });
-    expect(doubt?.why).toContain(`the archive has a gap: it lacks ${NEXT}`);
+    expect(doubt?.why).toContain(wording("archive-end-archive-has-gap-it-lacks", NEXT));
   },
 );
 
@@ -130,5 +160,5 @@ test("a target that is reached counts only if no later timeline is unreadable or
     (await whyMoreTimelines(archive, { highest: timeline(1), taken: timeline(1) }))?.why;
   expect(await why(listing(LAST, NEXT))).toBeUndefined();
   expect(await why(failing("00000002.history", "Permission denied"))).toContain("may have 00000002.history");
-  expect(await why(listing(wal(2, 6)))).toContain(`listing has ${wal(2, 6)}`);
+  expect(await why(listing(wal(2, 6)))).toContain(wording("but-archive-listing-has", wal(2, 6)));
 });

@@ -12,6 +12,7 @@ import {
 import type { BackupJob } from "../../../src/supervisor/backup/backup-driver.ts";
 import { type BackupOrder, BackupRun } from "../../../src/supervisor/backup/backup-run.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const TOOL: PgBackRest = {
   kind: "pgbackrest",
@@ -66,8 +67,8 @@ test("only the backups of one repository are listed, with every digit of the sys
 test("only a stanza without backups is an empty list", () => {
   expect(listed(info([2, 99], []))).toEqual([]);
   for (const code of [1, 3]) expect(() => listed(info([code], []))).toThrow(StanzaMissing);
-  expect(() => listed(info([99], []))).toThrow("cannot read repository 1: code 99");
-  expect(() => listed("[]")).toThrow("says nothing");
+  expect(() => listed(info([99], []))).toThrow(wording("cannot-read-repository", "1", "code 99"));
+  expect(() => listed("[]")).toThrow(wording("says-nothing"));
 });
 
 test.each([

@@ -7,6 +7,7 @@ import { basebackupExpirer } from "../../../src/supervisor/backup/basebackup-exp
 import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import { backupAt, DAY, MINUTE, walAt } from "../../support/backup/kept-backups.ts";
 import { SYSTEM, timeline } from "../../support/situation.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-expirer-"));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -73,9 +74,9 @@ test("this cluster's old WAL goes in each of its forms, and nothing else does", 
 test("no WAL goes from a directory that lacks the evidence, or has another cluster's file under its name", async () => {
   const { expirer, archive, walDirectory } = storage();
   archive(wal(1));
-  await expect(expirer.removeOldWal(CUT)).rejects.toThrow(`does not have ${CUT.evidence}`);
+  await expect(expirer.removeOldWal(CUT)).rejects.toThrow(wording("does-not-have", CUT.evidence));
   archive(CUT.evidence, "1");
-  await expect(expirer.removeOldWal(CUT)).rejects.toThrow("cannot be read as WAL of this cluster");
+  await expect(expirer.removeOldWal(CUT)).rejects.toThrow(wording("cannot-be-read-as-wal"));
   expect(readdirSync(walDirectory)).toHaveLength(2);
 });
 
@@ -100,7 +101,7 @@ test("an empty directory may be unmounted if this host has written there, unless
   const { expirer, backUp, directory, paths } = storage();
   expect((await expirer.describe([])).backups).toEqual([]);
   writeFileSync(paths.begunBackupFile, JSON.stringify(join(directory, "day-1")));
-  await expect(expirer.describe([])).rejects.toThrow("may not be mounted");
+  await expect(expirer.describe([])).rejects.toThrow(wording("may-not-be-mounted"));
   await expirer.removeBackups([backUp(1)]);
   expect((await expirer.describe([])).backups).toEqual([]);
 });

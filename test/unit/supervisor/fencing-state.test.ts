@@ -16,6 +16,7 @@ import {
   withWal,
 } from "../../../src/supervisor/failover/fencing-state.ts";
 import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const epoch = (value: number): Epoch => value as Epoch;
 
@@ -103,6 +104,6 @@ describe("pledges on disk", () => {
   ])("that are damaged (%p) never count as none", (text) => {
     const file = join(directory, "promises.json");
     writeFileSync(file, text);
-    expect(() => new FencingStore(file)).toThrow("is damaged");
+    expect(() => new FencingStore(file)).toThrow(wording("is-damaged-it-contains-promises"));
   });
 });

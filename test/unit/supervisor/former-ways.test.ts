@@ -36,6 +36,7 @@ import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
 import { realClock, stderrLog } from "../../support/postgres/postgres-clock.ts";
 import { NO_FORMER_WAYS } from "../../support/takeover/host-facts.ts";
 import { takeoverOf } from "../../support/takeover/takeover.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { stateOf } from "../api/fixture.ts";
 
 const ROOT = mkdtempSync(join(tmpdir(), "guacamole-former-"));
@@ -186,7 +187,7 @@ describe("a unit of systemd", () => {
     const stopped = { ActiveState: "inactive" };
     expect(remedies(`/usr/bin/patroni ${OURS}`, stopped)).toEqual(DISABLE);
     expect(remedies(`/usr/bin/patroni ${OURS}`, DISABLED)).toEqual([
-      "systemctl disable db.service && systemctl stop db.service",
+      wording("systemctl-disable-systemctl-stop", "db.service"),
     ]);
     expect(remedies(`/usr/bin/patroni ${OTHER}`, stopped)).toEqual([]);
     expect(remedies(`/usr/bin/patroni ${ROOT}/missing.yml`, stopped)).toEqual([]);

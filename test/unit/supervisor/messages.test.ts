@@ -21,6 +21,7 @@ import { readRecording } from "../../support/released-supervisor/recording.ts";
 import { RECORDED_RELEASES } from "../../support/releases/fixtures.ts";
 import { loadRelease } from "../../support/releases/released-source.ts";
 import { LAST_RELEASE, RELEASES, type Release, whyNoHistory } from "../../support/releases/releases.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 type Parse = (line: string) => Result<Envelope, MalformedRequest>;
 
@@ -170,6 +171,6 @@ describe("a member's client", () => {
     const { client } = await connect(parseEnvelope, null, hasty);
     const missed = await ask(client, { kind: "pledge", epoch: 1 as Epoch }).catch((error: unknown) => error);
     expect(missed).not.toBeInstanceOf(RequestRefused);
-    expect(String(missed)).toContain("did not answer 'pledge' within 10000 ms");
+    expect(String(missed)).toContain(wording("did-not-answer-within-ms", "pledge", "10000"));
   });
 });

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HEALTH_CHECKS } from "../../../src/cluster/status/health.ts";
 import { readPatroni, withPatroni } from "../../../src/supervisor/takeover/patroni-files.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { M1, stateOf, statusOf } from "../api/fixture.ts";
 
 const roots: string[] = [];
@@ -32,11 +33,11 @@ function makeHost() {
 test("a file counts only if it names the data directory, and that of the unit comes first", () => {
   const { root, write, file, read, said } = makeHost();
   write("etc/other.yml", file("other", root));
-  expect(said()).toContain("names this data directory");
+  expect(said()).toContain(wording("names-this-data-directory"));
   write("etc/config.yml", file("usual"));
   expect(read()).toMatchObject({ name: "pg-1", memberSlot: "pg_1", slots: [{ name: "barman" }] });
   write("etc/old.yml", file("old"));
-  expect(said()).toContain("and differ");
+  expect(said()).toContain(wording("name-this-data-directory"));
   write("own.yml", file("unit"));
   write("units/patroni.service", `[Service]\nExecStart=/opt/patroni/bin/patroni ${root}/own.yml\n`);
   expect(said()).toBe("unit");

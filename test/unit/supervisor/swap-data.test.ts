@@ -15,6 +15,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { removeData } from "../../../src/supervisor/replication/clone-room.ts";
 import { type Swap, swapData } from "../../../src/supervisor/swap-data.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const durable = await import("../../../src/disk/durable-file.ts");
 const { renameDurably, syncDirectory } = durable;
@@ -137,7 +138,7 @@ test("a swap that is continued before the WAL disk is mounted waits for it, at a
     const swap = prepare(home, [".restored", ".before-restore"], "disk/wal", "disk/wal");
     isDone = swapFor(steps, swap);
     renameSync(join(home, "disk"), join(home, "away"));
-    expect(() => swapData({ ...swap, beforeOldLeaves: () => undefined })).toThrow("Mount its disk");
+    expect(() => swapData({ ...swap, beforeOldLeaves: () => undefined })).toThrow(wording("mount-its-disk"));
     renameSync(join(home, "away"), join(home, "disk"));
     swapData(swap);
     expect([namesIn(swap.dataDirectory), namesIn(swap.keepOldAt)]).toEqual(["new new new", "old old old"]);

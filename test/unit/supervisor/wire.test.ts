@@ -3,6 +3,7 @@ import { parsePidFile } from "../../../src/supervisor/postmaster.ts";
 import { supervisorEnvironment } from "../../../src/supervisor/process/spawn.ts";
 import { LineFraming, SEALED_CHARACTERS_MAX } from "../../../src/supervisor/socket/line-framing.ts";
 import { parseEnvelope } from "../../../src/supervisor/socket/parse-request.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -89,10 +90,10 @@ describe("requests to the supervisor", () => {
   });
 
   test.each([
-    [{ "x = 1 #": "1" }, "is no name of a parameter"],
-    [{ Work_Mem: "1" }, "is no name of a parameter"],
-    [{ "some.pem": "1\nfsync = off" }, "must be one line"],
-    [{ work_mem: 64 }, "must be a string"],
+    [{ "x = 1 #": "1" }, wording("is-no-name-of-parameter")],
+    [{ Work_Mem: "1" }, wording("is-no-name-of-parameter")],
+    [{ "some.pem": "1\nfsync = off" }, wording("must-be-one-line")],
+    [{ work_mem: 64 }, wording("fields-must-be-string")],
   ])("a parameter cannot add another line: %j", (parameters, says) => {
     const request = { kind: "configure", epoch: 1, timelines: [], settings: { ...settings, parameters } };
     const parsed = parseEnvelope(JSON.stringify({ id: 1, request }));
@@ -102,9 +103,12 @@ describe("requests to the supervisor", () => {
 
   test.each([
     ["not json", "JSON"],
-    [JSON.stringify({ id: 1, request: { kind: "dance" } }), "'dance' is not a request"],
-    [JSON.stringify({ id: 1, request: { kind: "constructor" } }), "is not a request"],
-    [JSON.stringify({ id: 1, request: { kind: "forget-wal", wal: "../x" } }), "no name of a WAL file"],
+    [JSON.stringify({ id: 1, request: { kind: "dance" } }), wording("is-not-request", "dance")],
+    [
+      JSON.stringify({ id: 1, request: { kind: "constructor" } }),
+      wording("is-not-request-that-this-supervisor-knows"),
+    ],
+    [JSON.stringify({ id: 1, request: { kind: "forget-wal", wal: "../x" } }), wording("no-name-of-wal-file")],
     [JSON.stringify({ id: 1, request: { kind: "pledge", epoch: "3" } }), "epoch"],
     [JSON.stringify({ id: 1, request: { kind: "stop", mode: "smart", deadlineMs: 1 } }), "mode"],
     [
@@ -117,7 +121,7 @@ describe("requests to the supervisor", () => {
           settings: { ...settings, memberName: "m\nx" },
         },
       }),
-      "memberName must be one line",
+      wording("fields-must-be-one-line", "memberName"),
     ],
   ])("%s is invalid", (line, says) => {
     const parsed = parseEnvelope(line);

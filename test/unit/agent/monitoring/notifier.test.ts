@@ -17,6 +17,7 @@ import { CountingClock } from "../../../support/counting-clock.ts";
 import { drive } from "../../../support/drive.ts";
 import { WatchedCluster } from "../../../support/monitoring/watched-cluster.ts";
 import { NOW_MS } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
 
 const USUAL: Choice = { events: [], minSeverity: "info" };
 const ID = "webhook-1";
@@ -120,7 +121,7 @@ test("a host that does not reach the receiver is passed over, and if none does t
   pause("b");
   pause("c");
   await cluster.pass(90);
-  expect(warnings()).toEqual(["Notifications from m1, m3 do not reach the webhook: HTTP 503."]);
+  expect(warnings()).toEqual([recorded("notifications-from-do-not-reach")]);
   failing.clear();
   await cluster.pass(40);
   expect([accepted.map(({ details }) => details["reason"]), warnings()]).toEqual([["a", "b", "c"], []]);

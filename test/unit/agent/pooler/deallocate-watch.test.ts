@@ -24,6 +24,7 @@ import { statePaths } from "../../../../src/supervisor/state-directory.ts";
 import type { CountingClock } from "../../../support/counting-clock.ts";
 import { WatchedCluster } from "../../../support/monitoring/watched-cluster.ts";
 import { id, primary, reign, status } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-deallocate-"));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -130,7 +131,7 @@ test("a server connection that is closed for its age right after the failure is 
 test("a new server connection that is closed with its transaction is a warning without a role", async () => {
   const { look, roles, warnings } = await watching();
   await look(linesOf(GONE));
-  expect([roles(), warnings()]).toEqual([undefined, [expect.stringContaining("the role is not known")]]);
+  expect([roles(), warnings()]).toEqual([undefined, [expect.stringContaining(wording("role-is-not-known"))]]);
 });
 
 test("a failure just before the choice of session pooling is a warning", async () => {
@@ -149,7 +150,7 @@ test("direct clients and sessions fail by their own fault", async () => {
 });
 
 test.each<[string, Partial<PoolerSpec>, number, string]>([
-  ["the cluster's mode is chosen", { isChosen: true }, APP, "was chosen"],
+  ["the cluster's mode is chosen", { isChosen: true }, APP, wording("transaction-pooling-was-chosen")],
   [
     "its own is",
     { mode: "session", roles: { app: { mode: "transaction" } } },
@@ -172,14 +173,14 @@ test("a role with too many clients stays, also in a quiet moment, and its failur
   given.clients = 1;
   for (let second = 0; second < 25; second += 1) await look(linesOf(APP));
   expect([roles(), cluster.entries, cluster.events.length]).toEqual([undefined, 3, 1]);
-  expect(warnings()).toEqual([expect.stringContaining("its 120 clients do not fit")]);
+  expect(warnings()).toEqual([expect.stringContaining(wording("its-clients-do-not-fit", "120"))]);
 });
 
 test("a former primary reads the rest of its log when it is back, and blames no later session", async () => {
   const { cluster, look, restart, roles, warnings, dataDir } = await watching();
   restart();
   await look(linesOf(APP), 600_000);
-  expect([roles(), warnings()]).toEqual([undefined, [expect.stringContaining("the role is not known")]]);
+  expect([roles(), warnings()]).toEqual([undefined, [expect.stringContaining(wording("role-is-not-known"))]]);
   cluster.commit({ kind: "confirm", subjects: ["lost-commits"] });
   cluster.state = { ...cluster.state, reign: reign({ primaryId: id("m2") }) };
   restart();
@@ -213,9 +214,9 @@ test("of a flood the newest lines are read, and the gap is told", async () => {
   expect(unwatched()).toBeNull();
   await look(`${linesOf(ODD)}[9] LOG:  ${"x".repeat(READ_BYTES_MAX)}\n${linesOf(APP)}`);
   expect(warnings()).toEqual([expect.stringContaining("role app")]);
-  expect(unwatched()).toContain("faster than it is read");
+  expect(unwatched()).toContain(wording("faster-than-it-is-read"));
   cluster.state = { ...cluster.state, featureLevel: 6 };
-  expect(advice()).toEqual([expect.stringContaining("until the upgrade is finished")]);
+  expect(advice()).toEqual([expect.stringContaining(wording("until-upgrade-is-finished"))]);
 });
 
 test("a log that somebody has removed is told of", async () => {

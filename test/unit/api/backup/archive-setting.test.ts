@@ -10,6 +10,7 @@ import {
 } from "../../../../src/cluster/backup/archive-setting.ts";
 import type { Parameters } from "../../../../src/cluster/parameters/parameters.ts";
 import { withAbsolutePath } from "../../../../src/postgres/backup/recover-backup.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { type Fake, living, OPERATOR, read, request, stateOf, WORK_MEM } from "../fixture.ts";
 
 const DEFAULTS = { archive_mode: "on", archive_timeout: "1min" };
@@ -172,7 +173,7 @@ describe("is refused", () => {
       expect((await request(fake, "PUT", "/v1/spec?dryRun=true", wal)).status).toBe(isShared ? 200 : 409);
       expect(marks).toBe(0);
       expect(await applied(fake, wal)).toEqual(
-        isShared ? IN_WAL : expect.stringContaining("Mount the same storage"),
+        isShared ? IN_WAL : expect.stringContaining(wording("mount-same-storage")),
       );
       expect(marks).toBe(isShared ? 1 : 0);
     }

@@ -9,6 +9,7 @@ import { holderOf } from "../../../../src/cluster/history/admit.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { Operation } from "../../../../src/cluster/state.ts";
 import { followHostOperation } from "../../../../src/decision/backup/follow-host-operation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   applyCommands,
@@ -64,9 +65,9 @@ function cluster(featureLevel = 6) {
 }
 
 test.each([
-  ["2027-02-30 25:61", "is not a valid time"],
-  ["31.01.2027 14:03", "is not a time"],
-  ["2027-02-01 00:01", "is in the future"],
+  ["2027-02-30 25:61", wording("is-not-valid-time")],
+  ["31.01.2027 14:03", wording("is-not-time")],
+  ["2027-02-01 00:01", wording("target-is-in-future")],
 ])("the target %s is refused before anything is copied", async (to, why) => {
   const { fake, asked } = cluster();
   const answer = await request(fake, "POST", "/v1/restore", { to, from: "/backup" });
@@ -175,7 +176,7 @@ test("a backup has succeeded only if it is there, and work that nobody reports f
       silentForMs: 0,
       ...over,
     });
-  expect(step({})).toMatchObject({ status: "failed", message: "b is not in /backup" });
+  expect(step({})).toMatchObject({ status: "failed", message: wording("is-not-in", "b", "/backup") });
   expect(
     step({ backups: { ...report, begun: { name: "b", operationId: "op", isComplete: true } } }),
   ).toMatchObject({ status: "succeeded" });

@@ -24,6 +24,7 @@ import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { LocalIssuer } from "../../../support/identity/local-issuer.ts";
 import { operationsOf } from "../../../support/openapi-requests.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   applyCommands,
@@ -161,7 +162,7 @@ describe("a link", () => {
     const code = await newCode(null);
     expect(await (await redeem(code, otherMember())).json()).toMatchObject({
       status: 401,
-      detail: "This link works only on m1, and this is m2.",
+      detail: wording("this-link-works-only", "m1", "m2"),
     });
     expect(await outcome(redeem(code))).toBe("201");
   });
@@ -307,7 +308,7 @@ describe("a ticket", () => {
     for (const asked of [stream, ask("POST /v1/failover", ticket), ask("GET /v1/audit", ticket)])
       expect(await (await asked).json()).toMatchObject({
         code: "terminal-only",
-        hint: "Use the command line in a terminal.",
+        hint: wording("use-command-line-in-terminal"),
       });
   });
 });

@@ -8,6 +8,7 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { Epoch, TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   type Fake,
@@ -51,7 +52,7 @@ describe("POST /v1/failover", () => {
       number: 1,
       kind: "manual",
       by: "operator-1",
-      reasonText: "An operator started the failover.",
+      reasonText: wording("operator-started-failover"),
     });
     expect((await ask(fake, "GET", "/v1/history/1")).status).toBe(200);
     const again = await ask(fake, "POST", "/v1/failover", {});
@@ -85,7 +86,7 @@ describe("POST /v1/failover", () => {
     const refused = await ask(fake, "POST", "/v1/failover", {});
     const { code, detail } = await read<ProblemDocument>(refused);
     expect([refused.status, code]).toEqual([409, "primary-still-runs"]);
-    expect(detail).toContain("m2, m3 received WAL from it just now");
+    expect(detail).toContain(wording("received-wal-from-it-just", "m2, m3"));
     expect(fake.commands).toEqual([]);
     // Once nothing comes from it any more there is nothing that says that it runs.
     fake.local = statusOf(M2, { ...STANDBY, walReceiver: null });
@@ -121,7 +122,7 @@ describe("POST /v1/failover", () => {
     const explained = await read<ExplanationDocument>(await ask(fake, "GET", "/v1/explain"));
     expect(lossOffer).toEqual(explained.lossOffer ?? undefined);
     expect(lossOffer).toMatchObject({ member: "m2", epoch: epoch ?? 0, position: "3:0/4C4758" });
-    expect(lossOffer?.wouldLose).not.toContain("accepts writes until");
+    expect(lossOffer?.wouldLose).not.toContain(wording("accepts-writes-until"));
     const taken = await ask(fake, "POST", "/v1/failover", { acceptLoss: lossOffer?.token });
     expect(taken.status).toBe(202);
     expect(fake.state.acceptedLoss).toMatchObject({ memberId: M2 });
@@ -137,15 +138,13 @@ describe("POST /v1/failover", () => {
     fake.selfId = M2;
     const shown = async () =>
       (await read<ExplanationDocument>(await ask(fake, "GET", "/v1/explain"))).lossOffer?.wouldLose;
-    expect(await shown()).toContain(
-      "m1 needs no standby to acknowledge commits, and accepts writes until it learns of the failover",
-    );
+    expect(await shown()).toContain(wording("needs-no-standby-to-acknowledge", "m1"));
     const ended = statusOf(M1, PRIMARY);
     fake.observations.set(
       M1,
       observed({ ...ended, promises: { ...ended.promises, pledgedEpoch: reign.epoch } }),
     );
-    expect((await shown()) ?? "").not.toContain("accepts writes until");
+    expect((await shown()) ?? "").not.toContain(wording("accepts-writes-until"));
   });
 
   test("is refused for the primary itself, for an unknown name, and for a viewer", async () => {
@@ -181,7 +180,7 @@ describe("POST /v1/failover", () => {
     const longer = token(1).replace(/:1:([0-9a-f]{32})$/, ":9000000000000:$1");
     const changed = await ask(fake, "POST", "/v1/failover", { acceptLoss: longer });
     expect(changed.status).toBe(422);
-    expect((await read<ProblemDocument>(changed)).detail).toContain("was changed");
+    expect((await read<ProblemDocument>(changed)).detail).toContain(wording("was-not-created"));
     expect((await ask(fake, "POST", "/v1/failover", { acceptLoss: "all of it" })).status).toBe(422);
     const late = await ask(fake, "POST", "/v1/failover", { acceptLoss: token(1) });
     expect((await read<ProblemDocument>(late)).code).toBe("stale-loss");
@@ -206,7 +205,7 @@ describe("GET /v1/explain", () => {
   test("advises no change of settings where no majority is left to make it", async () => {
     const explained = await read<ExplanationDocument>(await ask(living(), "GET", "/v1/explain?lost=m2,m3"));
     expect(explained.outcome).toBe("commits-wait");
-    expect(explained.wayOut).toStartWith("Start members until more than half of the voters run");
+    expect(explained.wayOut).toStartWith(wording("start-members-until-more"));
   });
 
   test("answers for members and zones, and names unknown ones", async () => {

@@ -3,6 +3,7 @@ import type { PausesDocument, TopologyDocument } from "../../../../src/api/failo
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { reign, standby } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { request as ask, living, M3, OPERATOR, observed, read, statusOf, VIEWER } from "../fixture.ts";
 
 describe("PATCH /v1/topology", () => {
@@ -20,7 +21,7 @@ describe("PATCH /v1/topology", () => {
     expect(after.durability).toEqual({ mode: "async", maxLagBytes: 1_000 });
     expect(after.timing).toMatchObject({ suspectMs: 600, leaseMs: 2_400 });
     expect(after.failover).toEqual({ ...before.failover, onCrash: "failover" });
-    expect(after.notice).toContain("may lose acknowledged commits");
+    expect(after.notice).toContain(wording("may-lose-acknowledged-commits"));
     expect(changed.headers.get("etag")).toBe(`"${after.generation}"`);
   });
 
@@ -46,7 +47,7 @@ describe("PATCH /v1/topology", () => {
     const change = { durability: { mode: "async" }, timing };
     const changed = await ask(living({ featureLevel: 7 }), "PATCH", "/v1/topology", change);
     expect((await read<TopologyDocument>(changed)).notice).toContain(
-      "The lease (4000 ms) stops the primary sooner",
+      wording("lease-ms-stops-primary-sooner", "4000"),
     );
     expect((await ask(living({ featureLevel: 6 }), "PATCH", "/v1/topology", change)).status).toBe(409);
   });
@@ -57,7 +58,7 @@ describe("PATCH /v1/topology", () => {
       (await read<TopologyDocument>(await ask(fake, "PATCH", "/v1/topology", { durability }))).notice;
     const quorum = { mode: "quorum", synchronousStandbys: 2 };
     expect(await notice({ ...quorum, onQuorumLoss: "block" })).toStartWith(
-      "Each commit waits for all 2 standbys: if one fails, writes stop",
+      wording("each-commit-waits-for-if", "all 2 standbys"),
     );
     expect(await notice({ ...quorum, onQuorumLoss: "degrade" })).not.toContain("writes stop");
     expect(await notice({ mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "block" })).toBeNull();
@@ -81,7 +82,9 @@ describe("PATCH /v1/topology", () => {
     expect((await ask(fake, "PUT", "/v1/spec", { replication })).status).toBe(200);
     expect(fake.state?.spec.replication).toEqual(replication);
     const wrong = await ask(fake, "PUT", "/v1/spec", { replication: { upstreams: { m3: "m9" } } });
-    expect((await read<ProblemDocument>(wrong)).detail).toStartWith("upstreams: there is no member 'm9'");
+    expect((await read<ProblemDocument>(wrong)).detail).toStartWith(
+      `upstreams: ${wording("there-is-no-member", "m9")}`,
+    );
   });
 
   test("refuses a moment that a delayed standby has passed", async () => {
@@ -99,7 +102,7 @@ describe("PATCH /v1/topology", () => {
     ]) {
       expect(refused.status).toBe(422);
       expect((await read<ProblemDocument>(refused)).detail).toContain(
-        "m3 has replayed up to 2027-01-31T14:03:00.000Z already",
+        wording("has-replayed-up-to-already", "m3", "2027-01-31T14:03:00.000Z"),
       );
     }
     expect((await ask(fake, "PATCH", "/v1/topology", delays("2027-01-31T14:04:00Z"))).status).toBe(200);
@@ -119,25 +122,25 @@ describe("PATCH /v1/topology", () => {
     };
     const delays = { m3: { ms: 3_600_000 } };
     const cloneRateMax = 1_048_576;
-    expect(await set({ delays }, living({ featureLevel: 5 }))).toContain("set archive_command");
+    expect(await set({ delays }, living({ featureLevel: 5 }))).toContain(wording("set-archive-command"));
     expect(await set({ delays, cloneRateMax })).toEqual({ delay: delays.m3, cloneRateMax });
     const fence = { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 } as const;
     const spec = { ...DEFAULT_SPEC, postgres: archive };
     const failing = living({ featureLevel: 5, spec, reign: reign({ fence }) });
-    expect(await set({ delays }, failing)).toContain("a failover is running");
+    expect(await set({ delays }, failing)).toContain(wording("failover-is-running"));
     const declared = await ask(failing, "PUT", "/v1/spec", { replication: { delays } });
-    expect((await read<ProblemDocument>(declared)).detail).toContain("a failover is running");
+    expect((await read<ProblemDocument>(declared)).detail).toContain(wording("failover-is-running"));
     const until = { m3: { ms: 3_600_000, until: "2027-01-31 14:03+01" } };
     expect(await set({ delays: until })).toMatchObject({ delay: { until: "2027-01-31T13:03:00.000Z" } });
     const noTime = { m3: { ms: 1_000, until: "14:03" } };
     expect(await set({ delays: noTime })).toContain("delays.m3.until: it is not a time");
-    expect(await set({ upstreams: { m2: "m3" } })).toContain("m3 replays WAL with a delay, and sends none");
-    expect(await set({ delays: { m2: { ms: 3_600_000 } } })).toContain("no standby would be left");
+    expect(await set({ upstreams: { m2: "m3" } })).toContain(wording("replays-wal-with-delay", "m3"));
+    expect(await set({ delays: { m2: { ms: 3_600_000 } } })).toContain(wording("no-standby-would-be-left"));
     const durability = { mode: "quorum", synchronousStandbys: 2, onQuorumLoss: "block" };
-    expect(await set({ durability })).toContain("a commit waits for 2 standbys, and only 1");
+    expect(await set({ durability })).toContain(wording("commit-waits-for-and-only", "2", "standbys", "1"));
     const raised = await ask(fake, "PUT", "/v1/spec", { durability });
     expect((await read<ProblemDocument>(raised)).detail).toContain(
-      "a commit waits for 2 standbys, and only 1",
+      wording("commit-waits-for-and-only", "2", "standbys", "1"),
     );
     expect(await set({ delays: { m3: null }, cloneRateMax: null })).toEqual({
       delay: null,
@@ -151,7 +154,7 @@ describe("PATCH /v1/topology", () => {
     const durability = { mode: "quorum", synchronousStandbys: 2 };
     const answer = await ask(fake, "PATCH", "/v1/topology", { durability, upstreams: { m3: "m2" } });
     expect(answer.status).toBe(422);
-    expect((await read<ProblemDocument>(answer)).detail).toContain("only 1 would follow the primary");
+    expect((await read<ProblemDocument>(answer)).detail).toContain(wording("only-would-follow-primary", "1"));
   });
 
   test("is refused with an outdated version, and changes nothing", async () => {
@@ -190,16 +193,16 @@ describe("PATCH /v1/topology", () => {
       { durability: { mode: "async", maxLagBytes: -1 } },
       "durability.maxLagBytes: must be an integer from 0 to ",
     ],
-    [{ durability: 3 }, "durability: is of another type"],
+    [{ durability: 3 }, `durability: ${wording("is-of-another-type")}`],
     [
       { durability: { mode: "quorum", synchronousStandbys: 9, onQuorumLoss: "block" } },
-      "is more than the number of standbys",
+      wording("is-more-than-number-of-standbys"),
     ],
     [{ timing: { suspectMs: 110 } }, "suspectMs"],
     [{ timing: { electionMsMin: 100 } }, "electionMsMin"],
     [{ timing: { leaseMs: 600 } }, "leaseMs"],
     [{ timing: { leaseMs: 100 } }, "timing.leaseMs: must be an integer from 500 to 3600000 (How long"],
-    [{ durability: { mode: "quorum", acrossZones: true } }, "all members are in one zone"],
+    [{ durability: { mode: "quorum", acrossZones: true } }, wording("all-members-are-in-one")],
     [{ returnAfterMs: 0 }, "returnAfterMs: must be an integer from 1000 to "],
     [{ failover: { onCrash: "dance" } }, ""],
     [{ weather: "fine" }, ""],

@@ -6,6 +6,7 @@ import type {
   ScheduledSwitchoverDocument,
 } from "../../../../src/api/status/cluster-documents.ts";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   applyCommands,
@@ -108,8 +109,8 @@ describe("a scheduled switchover", () => {
     expect(await problem("1970-01-01T00:00:05Z")).toMatchObject({ status: 422, code: "time-passed" });
     const zoneless = await problem("2027-01-31T03:00:00");
     expect([zoneless.status, zoneless.code]).toEqual([422, "invalid-request"]);
-    expect(zoneless.detail).toContain("has no time zone");
-    expect((await problem("tomorrow")).detail).toContain("is not a time");
+    expect(zoneless.detail).toContain(wording("has-no-time-zone"));
+    expect((await problem("tomorrow")).detail).toContain(wording("is-not-time"));
     expect(fake.commands).toEqual([]);
   });
 
@@ -168,16 +169,16 @@ test("a time is read with its zone, to the millisecond, and never guessed", () =
   expect(msOf("1970-01-01t00:00:01.25z")).toBe(1_250);
   expect(msOf("1970-01-01T00:00:01.123456789Z")).toBe(1_123);
   for (const none of ["2027-02-30T00:00:00Z", "2027-13-01T00:00:00Z", "2027-01-01T25:00:00Z"])
-    expect(msOf(none), none).toBe("is not a valid time");
-  for (const none of ["", "now", "1769828400"]) expect(msOf(none), none).toBe("is not a time");
-  expect(msOf("2027-01-31")).toBe("has no time of day");
+    expect(msOf(none), none).toBe(wording("is-not-valid-time"));
+  for (const none of ["", "now", "1769828400"]) expect(msOf(none), none).toBe(wording("is-not-time"));
+  expect(msOf("2027-01-31")).toBe(wording("has-no-time-of-day"));
   // As PostgreSQL shows it, as `date` writes it, and as people add the zone.
   for (const text of ["2027-03-01 10:00:00+01", "2027-03-01T10:00:00+0100", "2027-03-01 09:00 UTC"])
     expect(msOf(text), text).toBe(Date.parse("2027-03-01T09:00:00Z"));
   expect(msOf("01/03/2027 10:00Z")).toBe("could be 1 March or 3 January 2027");
   expect(msOf("12.01.2026")).toBe("could be 12 January or 1 December 2026");
-  expect(msOf("13.01.2026")).toBe("is not a time");
-  expect(msOf("2027-01-31T03:00:00")).toStartWith("has no time zone");
+  expect(msOf("13.01.2026")).toBe(wording("is-not-time"));
+  expect(msOf("2027-01-31T03:00:00")).toStartWith(wording("has-no-time-zone"));
 });
 
 describe("a preferred zone", () => {
@@ -199,7 +200,7 @@ describe("a preferred zone", () => {
 
   test("is set and removed with its return, and needs a member there and feature level 6", async () => {
     const fake = zoned();
-    expect(await detailOf(set(fake, { returnAfterMs: 5_000 }))).toContain("no preferred zone");
+    expect(await detailOf(set(fake, { returnAfterMs: 5_000 }))).toContain(wording("no-preferred-zone"));
     expect(await detailOf(set(fake, { preferredZone: "c" }))).toContain("in zone c, only in a, b");
     expect((await set(fake, { preferredZone: "a b" })).status).toBe(422);
     expect((await set(zoned(5), { preferredZone: "a" })).status).toBe(409);
@@ -229,10 +230,10 @@ describe("a preferred zone", () => {
   });
 
   test.each([
-    [{ zone: "b" }, "the primary m1 is there already"],
-    [{ zone: "c" }, "no member with PostgreSQL is in zone c"],
-    [{ zone: "a", to: "m2" }, "not both"],
-    [{ zone: "a", at: SOON }, "a scheduled switchover goes to a named member"],
+    [{ zone: "b" }, wording("primary-is-there-already", "m1")],
+    [{ zone: "c" }, wording("no-member-with-postgresql", "c")],
+    [{ zone: "a", to: "m2" }, wording("not-both")],
+    [{ zone: "a", at: SOON }, wording("scheduled-switchover-goes-to-named")],
   ])("refuses a switchover with %j", async (body, why) => {
     expect(await detailOf(ask(zoned(), "POST", body))).toContain(why);
   });

@@ -3,6 +3,7 @@ import type { HbaDocument, HbaExplanationDocument } from "../../../../src/api/hb
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import type { AccessLines } from "../../../../src/cluster/managed-settings.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   type Fake,
@@ -133,7 +134,7 @@ describe("PUT /v1/access/hba", () => {
 
   test.each([
     ["", "text: it is empty"],
-    ["# local all all peer\n", "text: it contains only comments"],
+    ["# local all all peer\n", `text: ${wording("it-contains-only-comments")}`],
   ])("removes no rule for a text without rules: %j", async (text, reason) => {
     const fake = living();
     const refused = await ask(fake, "PUT", PATH, { text });

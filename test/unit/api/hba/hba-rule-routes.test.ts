@@ -3,6 +3,7 @@ import type { HbaDocument } from "../../../../src/api/hba/access-documents.ts";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { ok } from "../../../../src/base/result.ts";
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { type Fake, living as livingAt, read, request, SECRET, VIEWER } from "../fixture.ts";
 
 const ACCESS = `gcm_access-1_${SECRET}`;
@@ -72,7 +73,7 @@ describe("single rules for connections", () => {
     const refused = await read<HbaDocument>(await ask(fake, "POST", PATH, backup));
     expect(refused.rules.at(-1)?.name).toBe("backup");
     expect(refused.warnings.map(({ message }) => message)).toEqual([
-      "it never matches: rule 2 comes first, and matches the same connections",
+      wording("it-never-matches-rule-comes", "2"),
     ]);
   });
 

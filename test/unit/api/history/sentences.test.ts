@@ -3,6 +3,8 @@ import { describeEvent } from "../../../../src/api/history/describe-event.ts";
 import { lineText } from "../../../../src/api/http/line-sentences.ts";
 import { outcomeProblem } from "../../../../src/api/http/problem.ts";
 import type { RefusalCode } from "../../../../src/cluster/command.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const AT = { id: 7, atMs: 0 };
 const cohort = { epoch: 1, standbys: "m2, m3", k: 1, isLeased: false };
@@ -18,8 +20,8 @@ describe("a code in the cluster state", () => {
       fields: { ...cohort, cohort: "any 1 of m2, m3", by: "leader" },
     });
     const { message, fields } = describeEvent({ ...AT, name: "switchover.scheduled", fields: scheduled });
-    expect(message).toBe("ann scheduled a switchover from m1 to the best standby at that time");
-    expect(fields["to"]).toBe("the best standby at that time");
+    expect(message).toEqual(recorded("ann-scheduled-switchover"));
+    expect(fields["to"]).toBe(wording("best-standby-at-that-time"));
     const changed = { generation: 2, durability: "sync", changed: "timing.leaseMs", unnamed: 3, by: "ann" };
     expect(describeEvent({ ...AT, name: "spec.changed", fields: changed }).fields["changed"]).toBe(
       "timing.leaseMs and 3 more",
@@ -53,7 +55,7 @@ describe("a code in the cluster state", () => {
     expect({ status, code, hint }).toEqual({
       status: 500,
       code: "command-failed",
-      hint: expect.stringContaining("each member's log"),
+      hint: expect.stringContaining(wording("each-member-log")),
     });
   });
 });

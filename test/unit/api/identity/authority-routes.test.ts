@@ -5,6 +5,8 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { AuthorityDocument } from "../../../../src/api/identity/authority-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import type { CertificatesStatus } from "../../../../src/cluster/identity/certificates-status.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   type Fake,
   living,
@@ -72,7 +74,7 @@ describe("the cluster's CA", () => {
           member: "m2",
           trusted: [PRESENT],
           issuer: PRESENT,
-          waitsFor: "it does not trust both authorities yet",
+          waitsFor: wording("it-does-not-trust-both"),
         },
         { member: "m3", trusted: [], issuer: null, waitsFor: "it does not answer" },
       ],
@@ -82,7 +84,7 @@ describe("the cluster's CA", () => {
     expect(warnings).toMatchObject([
       {
         code: "authority-changing",
-        text: "The cluster's certificate authority is being replaced, trusting; it waits for m2 (it does not trust both authorities yet), m3 (it does not answer)",
+        text: recorded("clusters-certificate-authority-is-being"),
       },
     ]);
   });

@@ -12,6 +12,7 @@ import {
   type Issued,
   type IssueOptions,
 } from "../../../support/identity/client-authority.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { ADMIN, applyCommands, checkedApi, createFake, type Fake, stateOf, VIEWER } from "../fixture.ts";
 
 const PATH = "/v1/access/client-certificates";
@@ -150,7 +151,7 @@ describe("a client certificate", () => {
     expect(records.flatMap(({ why }) => (why == null ? [] : [why])).sort()).toEqual([
       "certificate blocked",
       "certificate expired",
-      "client certificates are no longer accepted",
+      wording("client-certificates-are-no-longer"),
     ]);
   });
 
@@ -204,11 +205,11 @@ describe("the settings for client certificates", () => {
   });
 
   test.each([
-    ["no PEM", "nonsense", "must be one or more certificates in PEM"],
+    ["no PEM", "nonsense", wording("must-be-one-or-more")],
     [
       "not a valid certificate",
       "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----",
-      "not a valid certificate",
+      wording("not-valid-certificate"),
     ],
   ])("are refused: %s", async (_what, authorities, why) => {
     const answer = await ask("PUT", PATH, null, { token: ADMIN, body: wish({ authorities }) });

@@ -11,6 +11,7 @@ import type {
 } from "../../../../src/api/identity/identity-documents.ts";
 import type { SpecHistoryDocument } from "../../../../src/api/spec/spec-documents.ts";
 import { LocalIssuer, type SignOptions } from "../../../support/identity/local-issuer.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { selfSigned } from "../certificates.ts";
 import { ADMIN, applyCommands, checkedApi, createFake, type Fake, stateOf, VIEWER } from "../fixture.ts";
 
@@ -394,7 +395,10 @@ describe("the keys of an identity provider", () => {
     wait(86_399_000);
     expect(await outcomeOf(await sign())).toBe(200);
     const [known] = ((await (await ask("GET", PATH)).json()) as IdentityDocument).providers;
-    expect(known?.keys).toMatchObject({ count: 1, problem: expect.stringContaining("cannot be reached") });
+    expect(known?.keys).toMatchObject({
+      count: 1,
+      problem: expect.stringContaining(wording("cannot-be-reached")),
+    });
     wait(1_000);
     expect(await outcomeOf(await sign())).toBe("503 identity-provider-unavailable");
     // Guacamole's own tokens need nobody.
@@ -482,7 +486,7 @@ describe("the keys of an identity provider", () => {
       };
       expect(await put(said)).toMatchObject({
         count: 0,
-        problem: expect.stringContaining("cannot be reached"),
+        problem: expect.stringContaining(wording("cannot-be-reached")),
       });
       expect(await put({ ...said, jwksUri: secure.jwksUri, caCertificate: tls.cert })).toMatchObject({
         count: 1,
@@ -552,7 +556,7 @@ describe("the settings for identity providers", () => {
     expect(await explain(await sign({ claims: { groups: ["x"] } }))).toMatchObject({
       isGood: false,
       scopes: [],
-      why: "no rule of corp gives it a scope",
+      why: wording("no-rule-of-gives", "corp"),
     });
   });
 });

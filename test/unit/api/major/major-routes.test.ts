@@ -9,6 +9,7 @@ import { directoryCommands } from "../../../../src/cluster/backup/archive-settin
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   type Fake,
   living,
@@ -61,11 +62,11 @@ test("a standby that commits can do without, and that may become primary, keeps 
 });
 
 test.each([
-  [{ to: 16 }, "16 is not newer"],
-  [{ to: 99 }, "not with 99"],
-  [{ to: 18, clone: ["m1"] }, "names the primary"],
-  [{ to: 18, clone: ["m2", "m3"] }, "commits need 1 standby"],
-  [{ to: 18, dryRun: true, rehearse: true }, "cannot be given with dryRun"],
+  [{ to: 16 }, wording("it-runs-postgresql", "16")],
+  [{ to: 99 }, wording("this-release-of-guacamole", "99")],
+  [{ to: 18, clone: ["m1"] }, wording("names-primary")],
+  [{ to: 18, clone: ["m2", "m3"] }, wording("commits-need-standby", "1")],
+  [{ to: 18, dryRun: true, rehearse: true }, wording("cannot-be-given-with-dryrun")],
   [{ to: 18, restoreCommand: "cp" }, "archiveCommand"],
 ])("%j is refused", async (body, said) => {
   expect(await refusalOf(on16(), body)).toContain(said);
@@ -83,10 +84,12 @@ test("the new archive needs both commands, and another place", async () => {
   const cluster = { archive_command: "cp %p /old/%f", restore_command: "cp /old/%f %p" };
   const fake = on16({ spec: { ...DEFAULT_SPEC, postgres: { parameters: { cluster } } } });
   const archiveCommand = "cp %p /new/%f";
-  expect(await refusalOf(fake, { to: 18, archiveCommand })).toContain("whether the new archive is empty");
+  expect(await refusalOf(fake, { to: 18, archiveCommand })).toContain(
+    wording("whether-new-archive-is-empty"),
+  );
   expect(
     await refusalOf(fake, { to: 18, archiveCommand, restoreCommand: cluster.restore_command }),
-  ).toContain("another place");
+  ).toContain(wording("another-place"));
 });
 
 test.each([
@@ -117,5 +120,5 @@ test("a new archive_command that does nothing is announced", async () => {
 
 test("without a way back there is nothing to finish or to roll back", async () => {
   for (const path of ["/v1/postgres/major/finish", "/v1/postgres/major/rollback"])
-    expect(await refusalOf(on16(), {}, path)).toContain("No standby is kept");
+    expect(await refusalOf(on16(), {}, path)).toContain(wording("no-standby-is-kept"));
 });

@@ -3,6 +3,7 @@ import type { OperationDocument } from "../../../../src/api/http/operation-docum
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { MemberStatus, PostgresStatus } from "../../../../src/cluster/observation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
 import {
   ADMIN,
   applyCommands,
@@ -92,7 +93,7 @@ describe("POST /v1/restart", () => {
     const proposed = fake.commands.length;
     expect((await ask(fake, "/restart", { members: ["m2"], allowStall: true })).body).toMatchObject({
       code: "operation-running",
-      detail: `Nothing was changed: the stop is running (operation op-stop, on m3).`,
+      detail: recorded("nothing-was-changed-stop"),
       hint: expect.stringContaining("'guacamole member start m3' ends it"),
     });
     expect(fake.commands.length).toBe(proposed);

@@ -3,6 +3,7 @@ import type { OperationDocument } from "../../../../src/api/http/operation-docum
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
 import {
   type Fake,
   living,
@@ -57,7 +58,7 @@ describe("POST /v1/members/{name}/stop and start", () => {
     });
     expect(shown.warnings.find(({ code }) => code === "member-stopped")).toMatchObject({
       text: expect.stringContaining("The host of m2 is out of service, by operator-1"),
-      hint: "'guacamole maintenance off m2' brings it back.",
+      hint: recorded("guacamole-maintenance-off-brings"),
     });
     const started = await read<OperationDocument>(await post(fake, "m2/start"));
     expect(started).toMatchObject({ kind: "start", member: "m2" });

@@ -3,6 +3,7 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { UpgradeDocument } from "../../../../src/api/members/upgrade-routes.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   type Fake,
   living,
@@ -53,8 +54,8 @@ test("an operator can finish an upgrade now", async () => {
 });
 
 test.each([
-  ["one member runs the former release", { featureLevel: 4 }, "still runs the old release"],
-  ["one member cannot be asked", null, "release of these members is unknown: m3"],
+  ["one member runs the former release", { featureLevel: 4 }, wording("still-runs-old-release")],
+  ["one member cannot be asked", null, wording("release-of-these-members", "m3")],
 ])("an upgrade is not finished while %s", async (_why, third, reason) => {
   const fake = upgrading(third);
   const { code, detail } = await read<ProblemDocument>(await request(fake, "POST", `${PATH}/finish`, {}));

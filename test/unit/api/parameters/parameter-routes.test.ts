@@ -11,6 +11,7 @@ import type {
   TriedParameters,
 } from "../../../../src/cluster/parameters/server-settings.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   applyCommands,
@@ -119,7 +120,7 @@ describe("PATCH /v1/parameters", () => {
       ["m3", "standby", "32MB", "role"],
     ]);
     expect(workMem?.members[0]).toMatchObject({ effective: "4MB", source: "default", isDrifting: true });
-    expect(after.notices.join(" ")).toContain("a standby's value must not be lower than its primary's");
+    expect(after.notices.join(" ")).toContain(wording("standby-value-must"));
 
     const emptied = await change(of, { cluster: { work_mem: null }, standby: { work_mem: null } });
     expect((await read<ParametersDocument>(emptied)).desired).toMatchObject({
@@ -199,7 +200,7 @@ describe("PATCH /v1/parameters", () => {
     ]);
     const answer = await change(of, { cluster: { work_mem: "1MB" } });
     expect((await read<ParametersDocument>(answer)).notices.join(" ")).toContain(
-      "m2: its PostgreSQL has not checked the parameters",
+      wording("its-postgresql-has-not-checked", "m2"),
     );
     of.silent = [];
     of.trial = { kind: "unknown", why: "too old" };
@@ -217,7 +218,7 @@ describe("PATCH /v1/parameters", () => {
       cluster: { archive_command: "AWS_SECRET_ACCESS_KEY=hush push %p" },
     });
     const { notices } = await read<ParametersDocument>(answer);
-    expect(notices.join()).toContain("archive_command seems to hold a key");
+    expect(notices.join()).toContain(wording("seems-to-hold-key", "archive_command"));
     expect(notices.join()).not.toContain("hush");
   });
 

@@ -6,6 +6,8 @@ import type { ClusterDocument } from "../../../../src/api/status/cluster-documen
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { SlotStatus } from "../../../../src/cluster/replication/replication-slots.ts";
 import { retentionSlotOf } from "../../../../src/cluster/replication/retention-slots.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   type Fake,
   living,
@@ -83,8 +85,8 @@ describe("/v1/replication/slots", () => {
     expect(await warnings()).toEqual([]);
     report(fake, { keptBytes: 2 ** 31 }, { problem: "all replication slots are in use" });
     expect(await warnings()).toEqual([
-      "The replication slot backup is missing on m2: all replication slots are in use.",
-      "The replication slot backup keeps 2048 MB of WAL on the primary m1: whatever uses it is behind, or away.",
+      recorded("replication-slot-backup-is-missing"),
+      recorded("replication-slot-backup-keeps-mb"),
     ]);
   });
 
@@ -101,7 +103,7 @@ describe("/v1/replication/slots", () => {
     ]);
     const { warnings } = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
     expect(warnings.map(({ text }) => text)).toContain(
-      "The replication slot for m2 keeps 2048 MB of WAL on the primary m1: m2 is behind, or away.",
+      wording("replication-slot-keeps-mb", "for m2", "2048", "m1", "m2"),
     );
     report(fake, { name: retentionSlotOf(M2), restartLsn: (2 ** 40) as Lsn }, {});
     const tooLate = await read<SlotsDocument>(await ask(fake, "GET"));
@@ -112,9 +114,9 @@ describe("/v1/replication/slots", () => {
 
   test.each([
     [{ behindBytes: 2 ** 31 }, false, undefined],
-    [{ behindBytes: 6 * 2 ** 30 }, false, "m2 needs the last 6.0 GB of WAL, and m1 can keep 10.0 GB for it."],
-    [{ behindBytes: 2 ** 31 }, true, "m2 needs the last 2.0 GB of WAL, and m1 can keep 10.0 GB for it."],
-    [{ behindBytes: 1, isGone: true }, true, "m2 is stopped, and m1 has removed WAL that it needs."],
+    [{ behindBytes: 6 * 2 ** 30 }, false, wording("needs-last-of-wal", "m2", "6.0 GB", "m1", "10.0 GB")],
+    [{ behindBytes: 2 ** 31 }, true, wording("needs-last-of-wal", "m2", "2.0 GB", "m1", "10.0 GB")],
+    [{ behindBytes: 1, isGone: true }, true, wording("is-stopped-and-has-removed", "m2", "m1")],
   ] as const)("warns of a member that is far behind: %j, stopped: %p", async (far, isStopped, text) => {
     const fake = ready();
     const stopped = isStopped ? { stopped: { by: "ann", atMs: 0 } } : {};
@@ -150,7 +152,7 @@ describe("/v1/replication/slots", () => {
       await ask(fake, "PUT", "/guacamole_backup"),
       await request(fake, "PUT", "/v1/spec", reserved),
     ])
-      expect((await read<ProblemDocument>(answer)).detail).toContain("are those of members");
+      expect((await read<ProblemDocument>(answer)).detail).toContain(wording("are-those-of-members"));
     expect(await problem(fake, "DELETE", "/backup")).toEqual([404, "slot-unknown"]);
     expect(await problem(fake, "PUT", "/backup", VIEWER)).toEqual([403, "scope-insufficient"]);
     expect(await problem(living({ featureLevel: 4 }), "PUT", "/backup")).toEqual([409, "feature-level-low"]);

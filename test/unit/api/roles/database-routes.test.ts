@@ -3,6 +3,7 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { DatabaseDocument, DatabasesDocument } from "../../../../src/api/roles/database-documents.ts";
 import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import { ok } from "../../../../src/base/result.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { type Fake, living, read, request, SECRET } from "../fixture.ts";
 
 const PATH = "/v1/access/databases";
@@ -126,21 +127,21 @@ describe("a database", () => {
 });
 
 test.each([
-  ["template0", {}, "PostgreSQL's own template"],
+  ["template0", {}, wording("postgresqls-own-template")],
   ["postgres", { state: "absent" }, "needs it"],
-  ["orders", { state: "absent", owner: "app" }, "no other fields"],
+  ["orders", { state: "absent", owner: "app" }, wording("no-other-fields")],
   ["orders", { owner: "guacamole_replicator" }, "guacamole's own"],
   ["orders", { encoding: "UTF 8" }, "encoding"],
   ["orders", { locale: "C; DROP" }, "locale"],
-  ["orders", { schemas: { pg_toast: {} } }, "belongs to PostgreSQL"],
+  ["orders", { schemas: { pg_toast: {} } }, wording("belongs-to-postgresql")],
   ["orders", { schemas: { s: { privileges: { guacamole_x: ["usage"] } } } }, "guacamole's own"],
-  ["orders", { settings: { session_authorization: "x" } }, "change the sessions' role"],
+  ["orders", { settings: { session_authorization: "x" } }, wording("change-sessions-role")],
   ["orders", { privileges: { app: ["superuser"] } }, "privileges"],
   ["orders", { schemas: { s: { tables: { t: { app: ["execute"] } } } } }, "tables"],
   ["orders", { schemas: { s: { tables: { "a\nb": { app: [] } } } } }, "control characters"],
   ["orders", { schemas: { s: { functions: { "f(\u0000)": { app: [] } } } } }, "control characters"],
   ["orders", { schemas: { s: { sequences: { "*": { guacamole_x: [] } } } } }, "guacamole's own"],
-  ["orders", { defaultPrivileges: { pg_monitor: { tables: { app: [] } } } }, "are PostgreSQL's own"],
+  ["orders", { defaultPrivileges: { pg_monitor: { tables: { app: [] } } } }, wording("are-postgresqls-own")],
 ])("refused: %s %j", async (name, body, sentence) => {
   const fake = declaring();
   const answer = await request(fake, "PUT", `${PATH}/${name}`, body);

@@ -9,6 +9,7 @@ import { err, ok, type Result } from "../../../../src/base/result.ts";
 import type { Observation } from "../../../../src/cluster/observation.ts";
 import type { DeclaredReport } from "../../../../src/cluster/roles/catalog.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   AUTHORITY,
@@ -65,7 +66,7 @@ describe("a certificate of a role", () => {
       certificatePem: "CERT app",
       expiresAt: "1970-01-01T01:00:05.000Z",
     });
-    expect(made.caPem).toContain("BEGIN CERTIFICATE");
+    expect(made.caPem).toContain(wording("begin-certificate"));
     expect(kept()).toEqual([
       {
         serial: "4d",
@@ -91,7 +92,9 @@ describe("a certificate of a role", () => {
 
   test("comes with the reasons why it may not work yet", async () => {
     const noticesOf = async (name: string) => (await read<RoleCertificateDocument>(await ask(name))).notices;
-    expect(await noticesOf("app")).toEqual([expect.stringContaining("hba add hostssl all app all cert")]);
+    expect(await noticesOf("app")).toEqual([
+      expect.stringContaining(wording("hba-add-hostssl-all-all", "app")),
+    ]);
     expect(await noticesOf("locked")).toEqual([expect.any(String), expect.stringContaining("--login")]);
     const { spec } = fake.state as ClusterState;
     const rule = (users: readonly string[], method: string, options?: Record<string, string>) => {
@@ -115,7 +118,7 @@ describe("a certificate of a role", () => {
     const fingerprints = { fingerprint: "aa", otherFingerprint: AUTHORITY };
     fake.state = { ...state, authority: NEXT_AUTHORITY, authorityChange: { ...change, ...fingerprints } };
     const made = await read<RoleCertificateDocument>(await ask("app"));
-    expect(made.notices[0]).toContain("this certificate ends with the old one");
+    expect(made.notices[0]).toContain(wording("this-certificate-ends-with-old"));
     expect(made.caPem).toBe(NEXT_AUTHORITY.certificatePem + state.authority.certificatePem);
   });
 

@@ -6,6 +6,7 @@ import { ok } from "../../../../src/base/result.ts";
 import { isScramVerifier } from "../../../../src/base/scram.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { DeclaredProblem } from "../../../../src/cluster/roles/catalog.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { CONNECTIONS, type Fake, living, read, request, SECRET, stateOf, WORK_MEM } from "../fixture.ts";
 
 const PATH = "/v1/access/roles";
@@ -40,7 +41,7 @@ describe("settings of a role", () => {
         const refused = await request(fake, "PATCH", `${PATH}/app`, body);
         expect([refused.status, (await read<ProblemDocument>(refused)).detail]).toEqual([
           422,
-          `The role 'app' cannot be declared: ${why}. Nothing was changed.`,
+          wording("cannot-be-declared-nothing", "role", "app", why),
         ]);
       }
       const database = await request(fake, "PATCH", "/v1/access/databases/sales", { settings });
@@ -157,7 +158,7 @@ describe("a role's password", () => {
     const fake = declaring();
     const refused = await request(fake, "PUT", `${PATH}/app`, { password: `md5${"0f".repeat(16)}` });
     expect(refused.status).toBe(422);
-    expect(await refused.text()).toContain("send the password, or a verifier");
+    expect(await refused.text()).toContain(wording("send-password-or-verifier"));
     expect(wishOf(fake, "app")).toBeUndefined();
   });
 
@@ -187,20 +188,20 @@ describe("refused declarations of roles", () => {
   test.each([
     ["postgres", { login: true }, "guacamole itself connects"],
     ["guacamole_replicator", {}, "guacamole's own"],
-    ["pg_monitor", {}, "are PostgreSQL's own"],
-    ["public", {}, "SQL keyword"],
+    ["pg_monitor", {}, wording("are-postgresqls-own")],
+    ["public", {}, wording("sql-keyword")],
     ["x".repeat(64), {}, "63 bytes"],
-    ["app", { state: "absent", login: true }, "no other fields"],
+    ["app", { state: "absent", login: true }, wording("role-that")],
     ["app", { memberOf: { postgres: "member" } }, "guacamole itself connects"],
     ["app", { validUntil: "tomorrow" }, "validUntil is not a time"],
     ["app", { validUntil: "2027-01-01T00:00:00" }, "validUntil has no time zone"],
     ["app", { validUntil: "2027-02-30T10:00:00Z" }, "validUntil is not a valid time"],
     ["app", { validUntil: "01/03/2027 10:00Z" }, "could be 1 March or 3 January 2027"],
-    ["app", { settings: { "Work Mem": "1" } }, "not the name of a parameter"],
-    ["app", { settings: { role: "postgres" } }, "change the sessions' role"],
-    ["app", { settings: { work_mem: "1\n2" } }, "control characters"],
+    ["app", { settings: { "Work Mem": "1" } }, wording("not-name-of-parameter")],
+    ["app", { settings: { role: "postgres" } }, wording("change-sessions-role")],
+    ["app", { settings: { work_mem: "1\n2" } }, wording("control-characters")],
     ["app", { password: "a\u0000b" }, "NUL"],
-    ["app", { unknown: 1 }, "no such field"],
+    ["app", { unknown: 1 }, wording("no-such-field")],
   ])("%s %j", async (name, body, sentence) => {
     const fake = declaring();
     const answer = await request(fake, "PUT", `${PATH}/${name}`, body);

@@ -6,6 +6,7 @@ import type { RoleDocument, RotatedDocument } from "../../../../src/api/roles/ro
 import type { SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { parseHba } from "../../../../src/cluster/hba/hba-text.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { type Fake, living, read, request, SECRET } from "../fixture.ts";
 
 const PATH = "/v1/access/roles";
@@ -165,9 +166,7 @@ describe("a rotation of a password", () => {
       return (await read<RotatedDocument>(await request(fake, "POST", ROTATION, body))).notices;
     };
     await request(fake, "PUT", `${PATH}/app`, {});
-    expect(await rotate(["app"])).toEqual([
-      "Rules for connections that name app do not match the login app_a: write +app in them instead.",
-    ]);
+    expect(await rotate(["app"])).toEqual([wording("rules-for-connections-that-name", "app", "app_a")]);
     expect(await rotate(["app", "+app"])).toEqual([]);
     expect(await rotate(["others"])).toEqual([]);
   });

@@ -8,6 +8,8 @@ import type { Api } from "../../../../src/api/server/create-api.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import type { Epoch } from "../../../../src/base/ids.ts";
 import { err, ok } from "../../../../src/base/result.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   beginOperation,
@@ -163,8 +165,8 @@ describe("bad requests", () => {
     const problem = await problemOf(
       await ask(createFake(), "/v1/cluster/initialize", { body: '{"primray":"m1"}' }),
     );
-    expect(problem.errors).toEqual([{ field: "primray", message: "there is no such field" }]);
-    expect(problem.detail).toBe("primray: there is no such field");
+    expect(problem.errors).toEqual([{ field: "primray", message: wording("there-is-no-such-field") }]);
+    expect(problem.detail).toBe(`primray: ${wording("there-is-no-such-field")}`);
   });
 
   test("the answer describes the error and the limit in plain words", async () => {
@@ -381,7 +383,7 @@ describe("write requests", () => {
     fake.answer = { kind: "unknown", reason: "no answer" };
     const problem = await problemOf(await ask(fake, "/v1/switchover", { body: "{}" }));
     expect(problem).toMatchObject({ status: 504, code: "unknown-outcome" });
-    expect(problem.detail).toContain("now or later");
+    expect(problem.detail).toContain(wording("now-or-later"));
   });
 
   test("a hook of the primary's host can refuse a switchover before anything changes", async () => {
@@ -394,8 +396,7 @@ describe("write requests", () => {
     expect(await problemOf(await ask(fake, "/v1/switchover", { body: '{"to":"m3"}' }))).toMatchObject({
       status: 409,
       code: "hook-refused",
-      detail:
-        "The hook before-switchover of m1 refuses the switchover: the batch run is not over. Nothing was changed.",
+      detail: recorded("hook-before-switchover-of-refuses"),
     });
     expect(fake.commands).toEqual([]);
     await ask(fake, "/v1/switchover", { body: '{"to":"m2"}' });
@@ -425,7 +426,7 @@ describe("write requests", () => {
     fake.state = stateOf({ reign: reignOf({ cohort: { standbyIds: [M2], k: 1 } }) });
     const problem = await problemOf(await post());
     expect(problem).toMatchObject({ status: 409, code: "member-unsuitable" });
-    expect(problem.detail).toBe("m3 is not a synchronous standby, so it cannot take over now.");
+    expect(problem.detail).toEqual(recorded("is-not-synchronous-standby"));
     expect(fake.commands).toEqual([]);
     fake.state = stateOf();
     expect((await post()).status).toBe(202);
@@ -457,7 +458,7 @@ describe("write requests", () => {
     }));
     fake.state = stateOf({ members: barred });
     const refused = await problemOf(await ask(fake, "/v1/switchover", { body: '{"to":"m3"}' }));
-    expect(refused.detail).toBe("m3 has the tag no-failover, so it cannot take over now.");
+    expect(refused.detail).toEqual(recorded("has-tag-no-failover"));
     expect(sleeps).toBe(3);
   });
 
@@ -517,7 +518,11 @@ describe("write requests", () => {
     const fake = createFake();
     expect((await ask(fake, "/v1/members/m9")).status).toBe(404);
     const problem = await problemOf(await ask(fake, "/v1/members/m9/reinitialize", { method: "POST" }));
-    expect(problem).toMatchObject({ status: 409, code: "member-unknown", hint: "Members are: m1, m2, m3." });
+    expect(problem).toMatchObject({
+      status: 409,
+      code: "member-unknown",
+      hint: wording("problem-schema-members-are-m-m-m"),
+    });
     expect(fake.commands).toEqual([]);
   });
 
@@ -525,7 +530,7 @@ describe("write requests", () => {
     const fake = createFake();
     const problem = await problemOf(await ask(fake, "/v1/members/m1/reinitialize", { method: "POST" }));
     expect(problem).toMatchObject({ status: 409, code: "member-unsuitable" });
-    expect(problem.detail).toStartWith("m1 is the primary, which the others are cloned from");
+    expect(problem.detail).toStartWith(wording("is-primary-which-others-are-cloned-from", "m1"));
     expect(fake.commands).toEqual([]);
   });
 });
@@ -589,7 +594,7 @@ describe("forming and joining", () => {
 
   test("the CA's certificate is public", async () => {
     const response = await ask(createFake(), "/v1/ca", { token: null });
-    expect(await response.text()).toContain("BEGIN CERTIFICATE");
+    expect(await response.text()).toContain(wording("begin-certificate"));
   });
 });
 
@@ -704,8 +709,8 @@ describe("read requests", () => {
     const { warnings, members } = (await (await ask(fake, "/v1/cluster")).json()) as ClusterDocument;
     expect(members[0]?.syslog).toEqual(syslog);
     expect(warnings.map(({ code, text }) => [code, text])).toEqual([
-      ["audit-syslog", "m1: the audit trail is not sent to unix:/dev/log: nobody listens there"],
-      ["audit-syslog", "m1: up to 3 entries of the audit trail did not reach unix:/dev/log"],
+      ["audit-syslog", recorded("audit-trail-is-not-sent")],
+      ["audit-syslog", wording("up-to-entries-of-audit", "m1", "3", "unix:/dev/log")],
     ]);
   });
 
@@ -718,11 +723,8 @@ describe("read requests", () => {
     expect(members[0]).toMatchObject({ release: "1.1 (b)", supervisor });
     expect(members[1]).toMatchObject({ release: null, supervisor: null });
     expect(warnings.map(({ code, text }) => [code, text])).toEqual([
-      ["releases-differ", "Members run different releases: m1 1.1 (b); m2 1.0; m3 0.1.0."],
-      [
-        "releases-differ",
-        "m1: its supervisor runs release 1.0 (a), the member 1.1 (b): it came with a container.",
-      ],
+      ["releases-differ", recorded("members-run-different-releases")],
+      ["releases-differ", recorded("its-supervisor-runs-release-member")],
     ]);
   });
 
@@ -735,7 +737,7 @@ describe("read requests", () => {
     expect(await warnings()).toEqual([]);
     fake.local = statusOf(fake.selfId, PRIMARY, { declared: { ...declared, impossible: 2 } });
     expect(await warnings()).toMatchObject([
-      { code: "declared-otherwise", text: expect.stringContaining("2 could not be applied") },
+      { code: "declared-otherwise", text: expect.stringContaining(wording("could-not-be-applied", "2")) },
     ]);
   });
 

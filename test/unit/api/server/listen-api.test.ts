@@ -12,6 +12,7 @@ import {
   serveBehind,
 } from "../../../../src/api/server/listen-api.ts";
 import { nextPort } from "../../../support/ports-in-turn.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { selfSigned } from "../certificates.ts";
 import { ADMIN, checkedApi, createFake, type Fake, living } from "../fixture.ts";
 
@@ -195,11 +196,11 @@ describe("the Unix socket", () => {
     await listen(null);
     const api = checkedApi(createFake().ports);
     const second = await listenApi(api, { tcp: null, unixPath });
-    expect(second.ok ? "" : second.error).toContain("two members cannot share a data-dir");
+    expect(second.ok ? "" : second.error).toContain(wording("two-members-cannot-share-data"));
     const filePath = join(directory, "file");
     await writeFile(filePath, "precious");
     const third = await listenApi(api, { tcp: null, unixPath: filePath });
-    expect(third.ok ? "" : third.error).toContain("is not a socket");
+    expect(third.ok ? "" : third.error).toContain(wording("is-not-socket"));
     expect(await Bun.file(filePath).text()).toBe("precious");
   });
 
@@ -290,7 +291,9 @@ describe("the HTTPS port", () => {
     const other = join(directory, "other.sock");
     const tcp = { hostname: "127.0.0.1", port, tls: await selfSigned("m2") };
     const result = await listenApi(checkedApi(createFake().ports), { tcp, unixPath: other });
-    expect(result.ok ? "" : result.error).toContain(`port ${port} on 127.0.0.1 is in use`);
+    expect(result.ok ? "" : result.error).toContain(
+      wording("port-on-is-in-use-by-another", port, "127.0.0.1"),
+    );
     expect(result.ok ? "" : result.error).toContain("[api] listen");
     expect(await readdir(directory)).toEqual(["api.sock"]);
   });

@@ -6,6 +6,7 @@ import { Components } from "../../../../src/api/server/openapi-schema.ts";
 import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { AnswerCheck } from "../../../support/openapi-answers.ts";
 import { examplePath, operationsOf } from "../../../support/openapi-requests.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   checkedApi,
   createFake,
@@ -137,7 +138,9 @@ describe("the OpenAPI document", () => {
     expect(orNull(t.Object({}, { title: "A" }))).toEqual({
       anyOf: [{ $ref: "#/components/schemas/A" }, { type: "string", nullable: true, enum: [null] }],
     });
-    expect(() => schemas.translate(t.String({ title: "A" }))).toThrow("have the title 'A'");
+    expect(() => schemas.translate(t.String({ title: "A" }))).toThrow(
+      wording("two-different-schemas-have-title", "A"),
+    );
   });
 
   test.each([

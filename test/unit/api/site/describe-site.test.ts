@@ -7,6 +7,8 @@ import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import type { LinkStatus } from "../../../../src/cluster/site/link.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { linkedStates } from "../../../support/site/linked-states.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { living, M1, PRIMARY, STANDBY, statusOf } from "../fixture.ts";
 
 const { first, second } = linkedStates();
@@ -36,7 +38,7 @@ test("a head whose source has fallen silent does not stream", () => {
   expect(seen({})).toMatchObject({ isStreaming: true, problem: null });
   expect(seen({ silentMs: 7_000 })).toMatchObject({
     isStreaming: false,
-    problem: "m1 does not stream: the source has fallen silent",
+    problem: recorded("does-not-stream-source"),
   });
 });
 
@@ -47,7 +49,7 @@ test("a site that follows gives no advice about a declared slot, and says where 
   } as never;
   const snapshot = snapshotOf({ ...second, spec: { ...second.spec, declared } }, statusOf(M1, STANDBY));
   expect(describeConsumers(snapshot).map(({ problem }) => problem)).toEqual([
-    "this site follows, and only the one that accepts writes has it",
+    wording("this-site-follows-and-only"),
   ]);
   expect(JSON.stringify(describeAdvice(snapshot))).not.toContain("cdc");
 });

@@ -8,6 +8,7 @@ import type { Lsn, Position } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import type { Following, SourceHost } from "../../../../src/cluster/site/following.ts";
 import type { Sightings } from "../../../../src/cluster/site/sightings.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   applyCommands,
   createFake,
@@ -105,12 +106,12 @@ test.each([
   [
     "ran after the last record had come",
     { ranAfter: { address: "b", timeline, lsn: 4_096 } },
-    "b was seen running",
+    wording("was-seen-running", "b"),
   ],
   [
     "has WAL beyond the end of its timeline",
     { lastPositions: [{ address: "b", timeline: timeline - 1, lsn: 2_048 }] },
-    "b was seen with WAL",
+    wording("was-seen-with-wal", "b"),
   ],
   ["ran before that record", { ranAfter: { address: "b", timeline, lsn: 4_000 } }, null],
   ["has stayed behind", { lastPositions: [{ address: "b", timeline: timeline - 1, lsn: 1_024 }] }, null],

@@ -7,6 +7,7 @@ import { scramVerifier } from "../../../../src/base/scram.ts";
 import { planTakeover } from "../../../../src/cluster/takeover/plan.ts";
 import { after, linkedStates } from "../../../support/site/linked-states.ts";
 import { takeoverOf } from "../../../support/takeover/takeover.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { type Fake, living, M1, OPERATOR, read, request, stateOf, statusOf, VIEWER } from "../fixture.ts";
 
 const FOLLOWING = { ...linkedStates().second, tokens: stateOf().tokens };
@@ -66,7 +67,7 @@ describe("the section members", () => {
     const fake = living({ featureLevel: 7 });
     const { notices } = await applied(fake, { members: { m1: { zone: "a" }, m9: { zone: "c" } } });
     expect(notices).toEqual([
-      expect.stringContaining('"m9" was skipped, because the members are m1, m2, m3'),
+      expect.stringContaining(wording("was-skipped-because-members-are", '"m9"', "m1, m2, m3")),
     ]);
     expect(tagsOf(fake)).toEqual([["a", 0], UNTAGGED, UNTAGGED]);
   });
@@ -107,7 +108,9 @@ describe("a site that follows a linked one", () => {
     const noticesFor = async (password: string) =>
       (await applied(fake, { declared: { roles: { app: { password } } } }, "?passwords=true")).notices;
     expect(await noticesFor("the same")).toEqual([]);
-    expect(await noticesFor("another")).toEqual([expect.stringContaining("this site has: declared.")]);
+    expect(await noticesFor("another")).toEqual([
+      expect.stringContaining(wording("skipped-and-different", "declared")),
+    ]);
   });
 
   test("refuses their own routes, also in a dry run", async () => {

@@ -3,6 +3,7 @@ import { describe, expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { DEFAULT_QUORUM, DEFAULT_SPEC, TIMING_PROFILES } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { living, read, request } from "../fixture.ts";
 
 type Sent = readonly [method: string, path: string, body: object];
@@ -61,7 +62,7 @@ describe("a section's own route and the whole spec", () => {
       ["PUT", "/v1/spec", { declared: { databases: { sales: withSlot, shop: withSlot } } }],
     );
     for (const each of found)
-      expect(each).toStartWith("409 The slot feed is declared for the database sales");
+      expect(each).toStartWith(`409 ${wording("slot-is-declared-for-database", "feed", "sales")}`);
   });
 
   test("accept other changes beside two such slots that are stored", async () => {

@@ -4,6 +4,7 @@ import { describe, expect, test } from "bun:test";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { SpecAppliedDocument, SpecDocument } from "../../../../src/api/spec/spec-documents.ts";
 import { DECLARED_MAX } from "../../../../src/cluster/roles/declared.ts";
+import { wording, wordingLike } from "../../../support/wording/wording.ts";
 import { checkedApi, living, read, request, SECRET, stateOf } from "../fixture.ts";
 
 const tokenOf = (scope: string): string => `gcm_${scope}-1_${SECRET}`;
@@ -30,8 +31,8 @@ describe.each(["viewer", "operator"])("a token of scope %s", (scope) => {
     expect(await refusal(scope, unfinished)).toMatchObject({
       status: 403,
       code: "scope-insufficient",
-      detail: expect.stringMatching(/more than \d+ entries/),
-      hint: expect.stringContaining("scope 'access'"),
+      detail: expect.stringMatching(wordingLike("more-than-entries", /\d+/)),
+      hint: expect.stringContaining(wording("scope-access")),
     });
   });
 
@@ -50,7 +51,7 @@ describe.each(["viewer", "operator"])("a token of scope %s", (scope) => {
     const body = { user: Array.from({ length: 10_000 }, () => 1) };
     expect(await refusal(scope, body, "/v1/access/hba/explain", "POST")).toMatchObject({
       status: 413,
-      detail: expect.stringContaining("more than 10000 entries"),
+      detail: expect.stringContaining(wording("more-than-entries", "10000")),
     });
   });
 });

@@ -4,6 +4,7 @@ import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { type Crowd, crowdingOf } from "../../../../src/cluster/status/crowding.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { claimsOn, decideEvictions } from "../../../../src/decision/replication/make-room.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 /** Of ten senders m3 has one. The consumer with the process id 1 is the newest. */
@@ -52,9 +53,9 @@ test("poolers that fill the server are named, and one is advised only where ther
   const hint = (pooled: number, more: Partial<MemberStatus> = {}) =>
     warningsOf({ crowding: crowdingOf(crowd(0, { ...FULL, pooled }), 2) ?? {}, ...more })[0]?.hint;
   const pooler = { state: "serving", address: "m1:6432", clients: 0, waiting: 0 } as const;
-  expect(hint(0)).toContain("use a pooler");
-  expect(hint(5, { pooler })).not.toContain("use a pooler");
-  expect(hint(87, { pooler })).toStartWith("The poolers hold 87 of its 97 connections");
+  expect(hint(0)).toContain(wording("use-pooler"));
+  expect(hint(5, { pooler })).not.toContain(wording("use-pooler"));
+  expect(hint(87, { pooler })).toStartWith(wording("poolers-hold-of-its-connections", "87", "97"));
 });
 
 test("the newest consumers go for a member that finds no sender, and no more than it needs", () => {
@@ -88,6 +89,6 @@ test("a lock's holder is named where it is known", () => {
   const textOf = (catalog: string | null, holderPid: number | null) =>
     warningsOf({ checks: { ...checks, lockWait: { catalog, holderPid } } })[0]?.text;
   expect(textOf("pg_class", 42)).toContain("on pg_class, which process 42 holds.");
-  expect(textOf(null, null)).toContain("on a catalog.");
+  expect(textOf(null, null)).toContain(wording("logins-on-primary-wait"));
   expect(warningsOf({ checks })).toEqual([]);
 });

@@ -3,6 +3,8 @@ import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import type { LowDisk } from "../../../../src/cluster/status/disk-room.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { M1, M2, M3, observed, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 const GB = 2 ** 30;
@@ -45,8 +47,8 @@ test("a disk that is nearly full is a warning, with what takes the room and why 
   });
   expect(warning).toEqual({
     code: "disk-low",
-    text: "The disk of m2 with PostgreSQL's data, WAL (/srv/pg) is nearly full: 2.0 GB of 100 GB free. Taken by: WAL 60.0 GB, tables and indexes 38.0 GB. When it is full, PostgreSQL cannot write there.",
-    hint: "Enlarge the disk, or free space on it. Never delete files in pg_wal: WAL is kept until the archive accepts it again, and the replication slot etl keeps 4.0 GB.",
+    text: recorded("disk-of-with-postgresqls-data"),
+    hint: recorded("enlarge-disk-or-free-space"),
   });
   expect(warningsOf({})).toEqual([]);
 });
@@ -55,7 +57,7 @@ test("a low WAL disk says that guacamole has raised wal_keep_size", () => {
   const lowDisks = [{ ...LOW, takers: [{ by: "wal", path: "/srv/pg/pg_wal", amount: 60 * GB }] as const }];
   const keptWal = { limitBytes: 64 * GB, limitedBy: "disk", members: [], raisedBytes: 64 * GB } as const;
   expect(warningsOf({ lowDisks, keptWal })[0]?.hint).toContain(
-    "guacamole has raised wal_keep_size to 64.0 GB",
+    wording("guacamole-has-raised-wal-keep", "64.0 GB"),
   );
   expect(warningsOf({ lowDisks })[0]?.hint).not.toContain("raised");
 });
@@ -68,8 +70,8 @@ test("a disk without inodes is full, whatever bytes it has", () => {
 
 test("a lost majority names the members whose own disk was full, and blames no other disk", () => {
   const [lost, disk] = warningsOf({ lowDisks: [{ ...LOW, places: ["member"], freeBytes: 0 }] }, false);
-  expect(lost?.text).toContain("guacamole's own disk had no room left on m2, m3.");
-  expect(lost?.hint).toStartWith("Free space on m2, m3, and start guacamole there.");
+  expect(lost?.text).toContain(wording("guacamole-own-disk-had", "m2, m3"));
+  expect(lost?.hint).toStartWith(wording("free-space-on-and-start", "m2, m3"));
   expect(disk?.text).toContain("was full at its last report");
   for (const other of [{ places: ["backups"], freeBytes: 0 }, { places: ["member"] }] as const)
     expect(warningsOf({ lowDisks: [{ ...LOW, ...other }] }, false)[0]?.text).not.toContain("disk");

@@ -12,6 +12,7 @@ import {
   seeStandstill,
 } from "../../../../src/cluster/status/obstacles.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 const HOUR_MS = 3_600_000;
@@ -63,13 +64,14 @@ test("the warning names the holder, also behind a member's feedback", () => {
   expect(told(held(FEEDBACK), behind)).toEqual(one(/pg_terminate_backend\(4711\) on m2/));
   expect(told(held({ ...SLOT, name: memberSlotOf(M2) }), behind)).toEqual(one(/4711 on m2/));
   expect(told(held({ ...FEEDBACK, name: "outside" }), behind)).toEqual(
-    one(/standby outside, which streams from m1/),
+    one(regex`${wording("standby-which-streams-from", "outside", "m1")}`),
   );
 });
 
 test("a standby of an older release, or one whose holders are younger, is named itself", () => {
   const younger = { obstacles: { holder: { ...SESSION, xid: "900" } } };
-  for (const m2 of [{}, younger]) expect(told(held(FEEDBACK), m2)).toEqual(one(/the standby m2 has asked/));
+  for (const m2 of [{}, younger])
+    expect(told(held(FEEDBACK), m2)).toEqual(one(regex`${wording("standby-has-asked", "m2")}`));
 });
 
 test("a holder that another warning names gets no second one", () => {

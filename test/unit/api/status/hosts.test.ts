@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import type { HostDocument } from "../../../../src/api/status/host-documents.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { renderHosts } from "../../../../src/cli/members/render-hosts.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { createFake, type Fake, M1, M2, M3, read, request, VIEWER } from "../fixture.ts";
 
 const DISK = {
@@ -28,7 +29,7 @@ test("each host has its own disks and links, or the reason why it has none", asy
   ];
   expect(hosts).toEqual([
     { member: "m1", problem: null, disks: [{ ...DISK, places: ["data", "wal"] }], links },
-    { member: "m2", problem: expect.stringContaining("a release before 0.4.0"), disks: [], links: [] },
+    { member: "m2", problem: expect.stringContaining(wording("release-before")), disks: [], links: [] },
     { member: "m3", problem: expect.stringContaining("not answer m1 (m3 did not"), disks: [], links: [] },
   ]);
   const shown = renderHosts(hosts);

@@ -6,6 +6,7 @@ import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { type IdAges, wraparoundOf } from "../../../../src/cluster/status/obstacles.ts";
 import { type ClusterSnapshot, writability } from "../../../../src/decision/cluster-snapshot.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 /** m1 is primary, and m3 answers. */
@@ -25,11 +26,13 @@ test("where commits wait for standbys, what keeps these away is the way out, and
   expect(wayPastObstacles(seeing({}), "quorum-lost", "usual")).toBe("usual");
   const refused = seeing({}, { obstacles: { upstream } });
   expect(describeObstacles(refused)[0]?.text).toContain("certificate has expired");
-  expect(wayPastObstacles(refused, "commits-stalled", "usual")).toContain("Let the standbys connect to m1");
+  expect(wayPastObstacles(refused, "commits-stalled", "usual")).toContain(
+    wording("let-standbys-connect-to", "m1"),
+  );
   expect(wayPastObstacles(refused, "paused", "usual")).toBe("usual");
   const unresolved = seeing({}, { obstacles: { upstream, names } });
   expect(codesOf(unresolved)).toEqual(["name-unresolved"]);
-  expect(wayPastObstacles(unresolved, "quorum-lost", "usual")).toContain("host name of m1");
+  expect(wayPastObstacles(unresolved, "quorum-lost", "usual")).toContain(wording("host-name-of", "m1"));
 });
 
 test("nothing is said by an old report, or of a primary that does not run", () => {
@@ -41,7 +44,9 @@ test("nothing is said by an old report, or of a primary that does not run", () =
 test("a long recovery is named before the advice to start members, and a paused one is not", () => {
   const way = (postgres: MemberStatus["postgres"], isConnected = true) =>
     wayPastObstacles(seeing({}, { postgres }, isConnected), "waiting-for-pledges", "usual");
-  expect(way({ ...STANDBY, isReplayingOwnWal: true })).toMatch(/^Wait: PostgreSQL on m2 .* usual$/);
+  expect(way({ ...STANDBY, isReplayingOwnWal: true })).toMatch(
+    regex`^${wording("wait-postgresql-on", "m2")}.* usual$`,
+  );
   expect(way({ kind: "starting", detail: "" })).toStartWith("Wait");
   expect(way({ kind: "starting", detail: "" }, false)).toBe("usual");
   expect(way({ ...STANDBY, isReplayingOwnWal: true, isPaused: true })).toBe("usual");
@@ -51,7 +56,9 @@ test("a start that fails by ALTER SYSTEM is not blamed on the cluster's paramete
   const startProblem = 'unrecognized configuration parameter "x" in file "/d/postgresql.auto.conf" line 3';
   const snapshot = { ...seeing({}, { startProblem }), raft: createFake().ports.consensus()?.raft };
   const warnings = describeWarnings(snapshot as ClusterSnapshot, "2027-01-01T00:00:00Z");
-  expect(warnings.find(({ code }) => code === "start-refused")?.hint).toStartWith("Remove that line");
+  expect(warnings.find(({ code }) => code === "start-refused")?.hint).toStartWith(
+    wording("remove-that-line"),
+  );
 });
 
 test("a configuration file that PostgreSQL rejects is a warning about its member", () => {
@@ -107,9 +114,9 @@ test("a full disk chooses the hint of a start that fails, and the way out where 
     "free space",
   );
   expect(hintOf({ ...ofWal, startProblem: "in another language" })).toContain("free space");
-  expect(hintOf({ ...ofBackups, startProblem: "no huge pages" })).toStartWith("Correct the parameter");
+  expect(hintOf({ ...ofBackups, startProblem: "no huge pages" })).toStartWith(wording("correct-parameter"));
   const way = (snapshot: ClusterSnapshot) => wayPastObstacles(snapshot, "quorum-lost", "usual");
-  expect(way(seeing({}, ofWal))).toBe("Enlarge the full disk of m2, or free space on it. Otherwise: usual");
+  expect(way(seeing({}, ofWal))).toBe(wording("enlarge-full-disk", "m2", " Otherwise: usual"));
   expect([way(seeing({}, ofBackups)), way(seeing({}, ofWal, false))]).toEqual(["usual", "usual"]);
 });
 
@@ -130,7 +137,7 @@ function near(of: IdAges): ClusterSnapshot {
 
 test("a wraparound is told before it stops writes, with what is to blame", () => {
   expect(codesOf(near(ages(200e6)))).toEqual([]);
-  expect(describeObstacles(near(ages(2e9)))[0]?.hint).toContain("ROLLBACK PREPARED 'it''s'");
+  expect(describeObstacles(near(ages(2e9)))[0]?.hint).toContain(wording("rollback-prepared", "'it''s'"));
   expect(describeObstacles(near(ages(2e9, 0, 50)))[0]?.hint).not.toContain("PREPARED");
   expect(describeObstacles(near(ages(0, 2e9)))[0]?.text).toMatch(/multixact IDs.*queue/);
   expect(writability(near(ages(2e9))).reason).not.toContain("wraparound");

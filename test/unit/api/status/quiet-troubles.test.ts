@@ -4,6 +4,7 @@ import { describeWarnings } from "../../../../src/api/status/warnings.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
 /** As the primary m1 sees it, where it and m2 report this. */
@@ -24,7 +25,9 @@ test("guacamole's own file warns once if it is configured so, and not for standb
   const on = { default_transaction_read_only: "on" };
   const warned = (parameters: object) =>
     warningsOf("read-only-by-default", told, { postgres: { parameters } });
-  expect(warned({ cluster: on })).toMatchObject([{ text: expect.stringContaining("the primary refuses") }]);
+  expect(warned({ cluster: on })).toMatchObject([
+    { text: expect.stringContaining(wording("primary-refuses")) },
+  ]);
   expect(warned({ standby: on })).toEqual([]);
   expect(warned({})).toEqual([]);
 });
@@ -32,8 +35,8 @@ test("guacamole's own file warns once if it is configured so, and not for standb
 test("lost slots that were made by hand are told", () => {
   const lostSlots = [{ name: "barman" }, { name: "cdc", database: "shop" }];
   expect(warningsOf("slot-lost", { lostSlots }).map(({ text }) => text)).toEqual([
-    expect.stringContaining("the replication slot barman"),
-    expect.stringContaining("the logical replication slot cdc"),
+    expect.stringContaining(wording("replication-slot", "barman")),
+    expect.stringContaining(wording("logical-replication-slot", "cdc")),
   ]);
 });
 
@@ -42,6 +45,6 @@ test("nobody is advised to declare a slot that is declared", () => {
   const declared = { revision: 1, databases: { shop: { since: 1, logicalSlots: { cdc: {} } } } };
   expect(warningsOf("slot-unused", { idleSlots }, { declared }).map(({ hint }) => hint)).toEqual([
     expect.stringContaining("'guacamole slot remove cdc'"),
-    expect.stringMatching(/on m2\. It is declared, so each primary gets its own\.$/),
+    expect.stringMatching(regex`${wording("it-is-declared-so-each", "on m2.")}$`),
   ]);
 });

@@ -6,6 +6,7 @@ import type { LogIndex } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   createFake,
   M1,
@@ -36,7 +37,9 @@ test("a lost majority is reported with the way out, and an election is not", () 
     };
     return describeWarnings(snapshot, "2027-01-01T00:00:00Z").filter(({ code }) => code === "majority-lost");
   };
-  expect(seen([], null)).toMatchObject([{ hint: expect.stringContaining("recover set-address m1=ADDRESS") }]);
+  expect(seen([], null)).toMatchObject([
+    { hint: expect.stringContaining(wording("recover-set-address", "m1=ADDRESS")) },
+  ]);
   expect(seen([M2], null)).toEqual([]);
   expect(seen([], M2)).toEqual([]);
 });
@@ -48,7 +51,9 @@ test("of a cluster that does not require TLS let in clients without TLS, and sta
       text.includes("TLS"),
     );
   // Not `toMatchObject`: it writes its matchers into the object, which all answers share.
-  expect(advice(state).map(({ hint }) => hint)).toEqual([expect.stringContaining("hba change 3 hostssl")]);
+  expect(advice(state).map(({ hint }) => hint)).toEqual([
+    expect.stringContaining(wording("hba-change-hostssl")),
+  ]);
   expect(advice({ ...state, requiresTls: true })).toEqual([]);
   expect(advice({ ...state, spec: { ...state.spec, access: { revision: 2, hba: [] } } })).toEqual([]);
 });
@@ -69,10 +74,12 @@ test("another server's timeline in the archive is reported with the files to mov
     "stop it, and move all files whose names begin with 00000004",
   );
   expect(foreign("00000003.history")).toContain("alone, move all files whose names begin with 00000003");
-  expect(foreign("000000030000000000000007")).toContain("move 000000030000000000000007 and all later");
+  expect(foreign("000000030000000000000007")).toContain(
+    wording("and-all-later", "move 000000030000000000000007"),
+  );
   // A primary that is cut off sees its successor's timeline.
   expect(hints({ archive: { lastWal: null, foreignFrom: "00000004.history" } }, null)).toBe("");
-  expect(refused("00000003.history")).toContain("If the archive has 00000003.history already");
+  expect(refused("00000003.history")).toContain(wording("if-archive-has-already", "00000003.history"));
   expect([refused("00000002.history"), refused("000000030000000000000007"), hints({})]).toEqual(["", "", ""]);
 });
 

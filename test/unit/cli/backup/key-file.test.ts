@@ -10,6 +10,7 @@ import {
 } from "../../../../src/api/backup/sealed-state.ts";
 import { readKeyFile, writeKeyFile, writeKeyPair } from "../../../../src/cli/backup/key-file.ts";
 import { keyIdsOfFile, stateFileName } from "../../../../src/cluster/backup/state-keys.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "guacamole-key-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -33,7 +34,7 @@ test("each key of the spec opens the state alone, and no other does", async () =
 test("a key file is never replaced", async () => {
   const file = join(directory, "orders.key");
   await writeKeyFile(file, one, "orders");
-  await expect(writeKeyFile(file, other, "orders")).rejects.toThrow("already exists");
+  await expect(writeKeyFile(file, other, "orders")).rejects.toThrow(wording("already-exists"));
   expect(await readKeyFile(file)).toEqual([one]);
   expect(readFileSync(file, "utf8")).toContain(publicKeyOf(one));
 });
@@ -53,18 +54,18 @@ test("a key is read as mail, Windows and people hand it back", async () => {
 test("a wrong or missing digit, and a public key, are named", async () => {
   for (const at of [30, 120]) {
     const mistyped = `${one.slice(0, at)}${one[at] === "0" ? "1" : "0"}${one.slice(at + 1)}`;
-    await expect(read(mistyped)).rejects.toThrow("has a damaged key");
+    await expect(read(mistyped)).rejects.toThrow(wording("has-damaged-key"));
   }
-  await expect(read(one.slice(0, -1))).rejects.toThrow("has a damaged key");
-  await expect(read(publicKeyOf(one))).rejects.toThrow("has only a public key");
-  await expect(read("")).rejects.toThrow("has no key");
+  await expect(read(one.slice(0, -1))).rejects.toThrow(wording("has-damaged-key"));
+  await expect(read(publicKeyOf(one))).rejects.toThrow(wording("has-only-public-key"));
+  await expect(read("")).rejects.toThrow(wording("has-no-key"));
 });
 
 test("a key for a spec is two files that fit, or none", async () => {
   const path = (name: string) => join(directory, name);
   const publicKey = await writeKeyPair(path("pair.key"), path("pair.pub"));
   expect((await readKeyFile(path("pair.key"))).map(publicKeyOf)).toEqual([publicKey]);
-  await expect(writeKeyPair(path("next.key"), path("pair.pub"))).rejects.toThrow("already exists");
+  await expect(writeKeyPair(path("next.key"), path("pair.pub"))).rejects.toThrow(wording("already-exists"));
   expect(existsSync(path("next.key"))).toBe(false);
   expect(readFileSync(path("pair.pub"), "utf8")).toBe(`${publicKey}\n`);
 });

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -69,22 +70,26 @@ test("a retention can be tried, and says what it removes before it is set", asyn
 });
 
 test("clones begin with a backup until that is taken out, whatever else is set", async () => {
-  expect((await set("--clone-from", "backup")).out).toMatch(/clone from +backup\n/);
+  expect((await set("--clone-from", "backup")).out).toMatch(
+    regex`${wording("clone-from-backup-is-being")} +backup\n`,
+  );
   await set("--keep-full", "2");
   expect(stored()).toEqual({ cloneFrom: "backup", retention: { fullBackups: 2 } });
-  expect((await member.guacamole(["backup", "show"])).out).toMatch(/clone from +backup\n/);
+  expect((await member.guacamole(["backup", "show"])).out).toMatch(
+    regex`${wording("clone-from-backup-is-being")} +backup\n`,
+  );
   expect((await set("--clone-from", "off")).out).not.toContain("clone from");
   expect(stored()).toEqual({ retention: { fullBackups: 2 } });
 });
 
 test.each([
-  [[], "Name a setting"],
-  [["--full", "0 2 * *"], "'0 2 * * *' is each day at 02:00"],
-  [["--incremental", "@hourly"], "it needs 'full'"],
-  [["--keep", "14"], "has no unit"],
+  [[], wording("name-setting")],
+  [["--full", "0 2 * *"], wording("is-each-day-at")],
+  [["--incremental", "@hourly"], wording("it-needs-full")],
+  [["--keep", "14"], wording("has-no-unit-is-in-seconds-m")],
   [["--clone-from", "m2"], "backup, primary, off"],
   [["--keep-full", "0"], "--keep-full"],
-  [["--full", "@daily", "--time-zone", "Berlin"], "name one like UTC or Europe/Berlin"],
+  [["--full", "@daily", "--time-zone", "Berlin"], wording("name-one-like-utc")],
 ])("%j is refused", async (args, why) => {
   const { code, err } = await set(...args);
   expect({ isRefused: code !== 0, err, stored: stored() }).toEqual({
@@ -125,14 +130,14 @@ test("a retention whose effect is not known says so", async () => {
       isComplete: false,
       isRunning: false,
     });
-  expect((await set("--keep", "14d")).err).toContain(
-    "not known whether the new retention removes any backup",
-  );
+  expect((await set("--keep", "14d")).err).toContain(wording("not-known-whether-new-retention"));
 });
 
 test("restore forget says what it has done, and restore status only what members report", async () => {
   expect((await member.guacamole(["restore", "forget", "m2", "--yes"])).out).toStartWith(
-    "Whatever m2 had kept from a restore is removed.",
+    wording("whatever-had-kept-from-restore", "m2"),
   );
-  expect((await member.guacamole(["restore", "status"])).out).toStartWith("No member reports a restore");
+  expect((await member.guacamole(["restore", "status"])).out).toStartWith(
+    wording("no-member-reports-restore"),
+  );
 });

@@ -7,6 +7,7 @@ import type { BackupsSpec } from "../../../../src/cluster/backup/backups-spec.ts
 import { keyIdOf } from "../../../../src/cluster/backup/state-keys.ts";
 import type { Parameters } from "../../../../src/cluster/parameters/parameters.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, read, request, stateOf, WORK_MEM } from "../../api/fixture.ts";
 import { startFakeMember } from "../fake-member.ts";
 
@@ -64,7 +65,7 @@ describe.each([
 ])("%j", (argv, name, subject) => {
   test("says it in a script, and the warning stays until it is confirmed", async () => {
     const ran = await member.guacamole(argv);
-    expect(ran).toMatchObject({ code: 0, out: expect.stringContaining(`This ENDS ${name}`) });
+    expect(ran).toMatchObject({ code: 0, out: expect.stringContaining(wording("this-ends", name)) });
     expect(await warned()).toEqual([expect.stringContaining(`'guacamole confirm ${subject}'`)]);
     expect((await member.guacamole(["confirm", subject])).code).toBe(0);
     expect(await warned()).toEqual([]);
@@ -98,7 +99,7 @@ test("an edit, a rollback and the removal of the last key ask too, and other cha
   expect(await onTerminal(["backup", "set", "--full", "@weekly"], "n")).toMatchObject({ code: 0, asked: [] });
   const rollback = ["spec", "rollback", String(defined(fake.state, "it is formed").generation)];
   await member.guacamole(["backup", "set", "--rehearse", "@weekly"]);
-  expect((await onTerminal(rollback, "n")).asked[0]).toContain("the schedule of rehearsals");
+  expect((await onTerminal(rollback, "n")).asked[0]).toContain(wording("schedule-of-rehearsals"));
   expect((await member.guacamole(rollback)).out).toContain("This ENDS the schedule of rehearsals");
 });
 
@@ -116,14 +117,18 @@ test("a dry run says it, and an answer without notices says it in a header", asy
 test("below feature level 7 it is said and asked, and nothing new is written", async () => {
   begin(ON, BACKUPS, { featureLevel: 6 });
   const ran = await onTerminal(["backup", "set", "--full", "off"], "yes");
-  expect(ran).toMatchObject({ code: 0, said: expect.stringContaining("This ENDS") });
+  expect(ran).toMatchObject({ code: 0, said: expect.stringContaining(wording("announce-ends-this-ends")) });
   expect(fake.commands.map(({ change }) => change.kind)).toEqual(["change-spec"]);
 });
 
 test.each<[Parameters, BackupsSpec, string | null]>([
-  [{}, { retention: { windowMs: 60_000 } }, "the primary archives no WAL"],
-  [{ ...ON, archive_command: "true" }, { rehearsal: { schedule: "@weekly" } }, "turns archiving off"],
-  [{ ...ON, restore_command: "" }, { retention: { windowMs: 60_000 } }, "no restore_command"],
+  [{}, { retention: { windowMs: 60_000 } }, wording("primary-archives-no-wal")],
+  [
+    { ...ON, archive_command: "true" },
+    { rehearsal: { schedule: "@weekly" } },
+    wording("turns-archiving-off"),
+  ],
+  [{ ...ON, restore_command: "" }, { retention: { windowMs: 60_000 } }, wording("no-restore-command")],
   [ON, { retention: { windowMs: 60_000 } }, null],
   [{}, BACKUPS, null],
 ])("a promise of restores without an archive is a warning: %j %j", async (parameters, backups, why) => {
@@ -134,9 +139,9 @@ test.each<[Parameters, BackupsSpec, string | null]>([
 test("status says that no backup is known, without a warning, until one has succeeded", async () => {
   begin({}, {});
   expect((await status()).warnings).toEqual([]);
-  expect((await member.guacamole(["status"])).out).toContain("knows of no backup");
+  expect((await member.guacamole(["status"])).out).toContain(wording("knows-of-no-backup"));
   const line = { atMs: 2, message: "done" };
   const succeeded = { operationId: "op", member: "m1", startedAtMs: 1, endedAtMs: 2, line };
   begin({}, {}, { jobs: { backup: { succeeded } } });
-  expect((await member.guacamole(["status"])).out).not.toContain("knows of no backup");
+  expect((await member.guacamole(["status"])).out).not.toContain(wording("knows-of-no-backup"));
 });

@@ -6,6 +6,7 @@ import { ApiProblem, inSteps } from "../../../../src/api/http/problem.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { isChange } from "../../../../src/cli/client/after-change.ts";
 import { ApiClient } from "../../../../src/cli/client/client.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -35,7 +36,7 @@ describe("config set --restart", () => {
   test("succeeds, and announces no restart, if the servers run with the value already", async () => {
     const argv = ["config", "set", `max_connections=${CONNECTIONS.setting}`, "--restart"];
     for (const { code, out, err } of [await member.guacamole(argv), await member.guacamole(argv)]) {
-      expect({ code, err }).toEqual({ code: 0, err: "No restart is needed.\n" });
+      expect({ code, err }).toEqual({ code: 0, err: wording("no-restart-is-needed") });
       expect(out).not.toContain("pending");
     }
   });
@@ -44,7 +45,7 @@ describe("config set --restart", () => {
     isPending = true;
     const { code, err } = await member.guacamole(["config", "set", "max_connections=200", "--restart"]);
     expect(code).toBe(5);
-    expect(err).toContain("An earlier step was carried out, and stays.");
+    expect(err).toContain(wording("earlier-step-was-carried-out-and-stays"));
   });
 
   test("3: the value itself is refused", async () => {

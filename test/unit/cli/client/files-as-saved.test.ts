@@ -10,6 +10,7 @@ import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import { parseSpecFile } from "../../../../src/cli/spec/read-spec.ts";
 import { socketPathIn } from "../../../../src/main/config/config-file.ts";
 import { ClientAuthority } from "../../../support/identity/client-authority.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -65,7 +66,9 @@ describe("pg_hba.conf", () => {
   });
 
   test("that is far too large is refused before it is read completely", async () => {
-    expect(await usersAfter(Buffer.alloc(2 ** 21, "# x\n"))).toContain("hba is larger than 1 MiB");
+    expect(await usersAfter(Buffer.alloc(2 ** 21, "# x\n"))).toContain(
+      wording("is-larger-than-mib", "hba", "1"),
+    );
   });
 
   test("with addresses that PostgreSQL never compares with a client's is accepted with a warning", async () => {
@@ -120,9 +123,7 @@ describe("a spec", () => {
 
   test("has its errors reported in words for people", () => {
     expect(() => read("a: !vault x")).toThrow("spec.yaml: ");
-    expect(() => read("a: &n 5\nb: {<<: *n}")).toThrow(
-      "line 2, column 5: '<<' takes what *n holds, which is not a map",
-    );
+    expect(() => read("a: &n 5\nb: {<<: *n}")).toThrow(wording("takes-what-holds", "line 2, column 5:", "n"));
     expect(() => read("timing:\n  leaseMs: 5\n\u00a0 suspectMs: 2")).toThrow(
       "spec.yaml: line 3, column 1: a no-break space (U+00A0) stands there",
     );
@@ -135,7 +136,7 @@ describe("a spec", () => {
   ])("%s is applied like the clean one", async (_name, write) => {
     const exported = await guacamole("spec", "export");
     const applied = await guacamole("apply", "-f", save("spec.yaml", write(exported.out)));
-    expect(applied).toEqual({ code: 0, out: "Nothing to change (generation 1).\n", err: "" });
+    expect(applied).toEqual({ code: 0, out: wording("nothing-to-change-generation", "1"), err: "" });
   });
 
   test("in Latin-1 is refused with its line", async () => {
@@ -188,7 +189,7 @@ describe("a client command with --config", () => {
     const over = { socketPathOf: async (path: string) => socketPathIn(path, {}) };
     const { code, out, err } = await member.guacamole(["status", "--config", config], over);
     expect([code, out]).toEqual([2, ""]);
-    expect(err).toStartWith(`guacamole: ${config} cannot be read: `);
+    expect(err).toStartWith(`guacamole: ${wording("cannot-be-read", config)}`);
     expect(err.trimEnd().split("\n")).toHaveLength(1);
   });
 });
@@ -198,7 +199,7 @@ test("a request that the server refuses as too large was not answered by somebod
   const server = Bun.serve({ unix, fetch: () => new Response(null, { status: 413 }) });
   try {
     const { err } = await member.guacamole(["switchover", "--yes"], { env: { GUACAMOLE_SOCKET: unix } });
-    expect(err).toContain("(HTTP 413); nothing was changed");
+    expect(err).toContain(wording("http-nothing-was-changed"));
   } finally {
     await server.stop(true);
   }
@@ -210,14 +211,14 @@ describe("values", () => {
 
   test("a token loses characters that were copied with it, and is refused if others remain", async () => {
     expect((await connection({}, { GUACAMOLE_TOKEN: " gcm_abc\r" })).token).toBe("gcm_abc");
-    expect(connection({ token: "gcm_…" })).rejects.toThrow("character 5 of the token is '…'");
+    expect(connection({ token: "gcm_…" })).rejects.toThrow(wording("character-of-token-is", "5", "'…'"));
     expect(connection({ token: "gcm\u200b_x" })).rejects.toThrow("a zero-width space (U+200B)");
   });
 
   test.each([
-    ["--calm", "15", "15s is in seconds, 15ms in milliseconds"],
-    ["--restart-max", "30", "30s is in seconds, 30ms in milliseconds"],
-    ["--disk-stall", "3", "3s is in seconds, 3ms in milliseconds"],
+    ["--calm", "15", wording("is-in-seconds-ms", "15")],
+    ["--restart-max", "30", wording("is-in-seconds-ms", "30")],
+    ["--disk-stall", "3", wording("is-in-seconds-ms", "3")],
   ])("topology set %s %s is refused with its possible meanings", async (option, value, reason) => {
     const { code, err } = await guacamole("topology", "set", option, value);
     expect([code, err.includes(reason)]).toEqual([2, true]);
@@ -231,8 +232,8 @@ describe("values", () => {
 
   test.each([
     ["12.01.2026", "could be 12 January or 1 December 2026"],
-    ["90", "'90' has no unit"],
-    ["2026-02-30", "'2026-02-30' is not a valid date"],
+    ["90", wording("duration-has-no-unit", "90")],
+    ["2026-02-30", `'2026-02-30' ${wording("is-not-valid-date")}`],
   ])("audit --since %s is refused", async (since, reason) => {
     const { code, err } = await guacamole("audit", "--since", since);
     expect([code, err]).toEqual([2, expect.stringContaining(reason)]);

@@ -6,6 +6,7 @@ import { type ConnectionOptions, resolveConnection } from "../../../../src/cli/c
 import { CliError } from "../../../../src/cli/client/exit-code.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import { readClusters } from "../../../../src/main/config/clusters-file.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { selfSigned } from "../../api/certificates.ts";
 
 let directory: string;
@@ -51,11 +52,11 @@ describe("a file of clusters", () => {
     expect(await refusal("[a]\nendpoints = 'x'\n", { cluster: "a" })).toContain(
       "endpoints of [a] is unknown",
     );
-    expect(await refusal("[a]\ntoken = 'x'\n", { cluster: "a" })).toContain("[a] has no endpoint");
-    expect(await refusal("[a]\nendpoint = 3\n", { cluster: "a" })).toContain("must be text");
+    expect(await refusal("[a]\ntoken = 'x'\n", { cluster: "a" })).toContain(wording("has-no-endpoint", "a"));
+    expect(await refusal("[a]\nendpoint = 3\n", { cluster: "a" })).toContain(wording("must-be-text"));
     expect(await refusal("[a\n", { cluster: "a" })).toContain("line 1");
     expect(await refusal(ORDERS, { cluster: "orders", socket: "/s" })).toContain(
-      "cannot be combined with --socket",
+      wording("cannot-be-combined-with-socket"),
     );
   });
 
@@ -64,7 +65,7 @@ describe("a file of clusters", () => {
     await chmod(file, 0o644);
     expect(readClusters({ GUACAMOLE_CLUSTERS: file })).toEqual({
       ok: false,
-      error: `${file} can be read by other users of this host, and may hold tokens: chmod 600 ${file}`,
+      error: wording("can-be-read-by-other", file, file),
     });
   });
 });

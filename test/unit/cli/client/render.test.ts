@@ -3,6 +3,7 @@ import { renderBytes } from "../../../../src/base/byte-size.ts";
 import { parseEndpoint } from "../../../../src/cli/client/connection.ts";
 import { renderTable } from "../../../../src/cli/client/render-table.ts";
 import { readServerSentEvents } from "../../../../src/cli/client/server-sent-events.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 test("a table has no lines, no trailing blanks, and nothing that moves the cursor", () => {
   expect(
@@ -42,7 +43,7 @@ test.each([
 test.each(["http://m1:8008", "m1:8008/v1", "https://user@m1", "m 1", "m1:port"])(
   "%s is not an endpoint",
   (text) => {
-    expect(() => parseEndpoint(text)).toThrow("is not an endpoint");
+    expect(() => parseEndpoint(text)).toThrow(wording("is-not-endpoint"));
   },
 );
 

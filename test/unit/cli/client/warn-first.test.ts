@@ -4,6 +4,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -78,7 +79,7 @@ describe("on a terminal", () => {
       const before = generation();
       member.onSleep = () => member.interrupt.abort();
       expect((await member.guacamole(["apply", "-f", file], onTerminal)).code).toBe(3);
-      expect(said).toContain("This drops databases with everything in them: sales.\n");
+      expect(said).toContain(`${wording("this-drops-databases-with-everything", "sales")}\n`);
       expect(generation()).toBe(before);
     } finally {
       await rm(directory, { recursive: true, force: true });

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -33,14 +34,14 @@ test.each(["localhost", "https://m1:8008", "m1:99999", "m1:0", "a@m1:8008", "m1:
   async (address) => {
     const { code, err } = await member.guacamole(["console", "--address", address]);
     expect([code, member.fake.commands]).toEqual([2, []]);
-    expect(err).toContain("like localhost:8008");
+    expect(err).toContain(wording("like-localhost"));
   },
 );
 
 test("--sign-out-all ends all sessions, and takes no option of a link", async () => {
   expect((await member.guacamole(["console", "--sign-out-all", "--read-only"])).code).toBe(2);
   const { code, out } = await member.guacamole(["console", "--sign-out-all"]);
-  expect([code, out]).toEqual([0, "All sessions and links of the console have ended.\n"]);
+  expect([code, out]).toEqual([0, wording("all-sessions-and-links")]);
   expect(member.fake.state?.signOutAllCount).toBe(1);
 });
 
@@ -56,7 +57,7 @@ test("a member of an earlier release is named as the cause", async () => {
   const older = Bun.serve({ unix, fetch: () => Response.json(problem, { status: 404 }) });
   try {
     const { code, err } = await member.guacamole(["console", "--socket", unix]);
-    expect([code, err.includes("This member's release has no console.")]).toEqual([3, true]);
+    expect([code, err.includes(wording("this-member-release"))]).toEqual([3, true]);
   } finally {
     await older.stop(true);
   }

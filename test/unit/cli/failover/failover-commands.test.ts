@@ -7,6 +7,7 @@ import type {
 } from "../../../../src/api/failover/failover-documents.ts";
 import type { TopologyDocument } from "../../../../src/api/failover/policy-documents.ts";
 import { DEFAULT_TAGS } from "../../../../src/cluster/member.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   applyCommands,
   M1,
@@ -106,8 +107,8 @@ test("a refused guacamole failover shows which loss could be accepted, and how",
   fake.selfId = M2;
   const { code, out, err } = await member.guacamole(["failover"]);
   expect([code, out]).toEqual([3, ""]);
-  expect(err).toContain("guacamole: The primary is being replaced already.");
-  expect(err).toContain("You can accept a loss: m2 would become primary at 3:0/4C4758");
+  expect(err).toContain(`guacamole: ${wording("primary-is-being-replaced-already")}`);
+  expect(err).toContain(wording("you-can-accept-loss", "m2", "3:0/4C4758"));
   const asJson = await member.guacamole(["failover", "--output", "json"]);
   const { lossOffer } = JSON.parse(asJson.err) as { lossOffer: LossOfferDocument };
   expect(lossOffer).toMatchObject({ epoch: 3, member: "m2" });
@@ -139,7 +140,7 @@ describe("while a failover is held, --accept-loss is printed only where it works
 
   test("none is left", async () => {
     for (const text of await held({ isLeaving: true }, "waiting-for-pledges")) {
-      expect(text).toContain("not even with a loss");
+      expect(text).toContain(wording("not-even-with-loss"));
       expect(text).not.toContain("--accept-loss");
     }
   });
@@ -175,7 +176,7 @@ describe("guacamole topology set", () => {
     expect(shown.out).toContain(
       "on crash   PostgreSQL is restarted; failover if that takes more than 20 s (restart)\n",
     );
-    expect(shown.out).toContain("delayed if 3 primaries in a row crash within 1500 ms");
+    expect(shown.out).toContain(wording("delayed-if-primaries-in-row", "3", "1500 ms"));
   });
 
   describe("with more synchronous standbys", () => {
@@ -194,7 +195,7 @@ describe("guacamole topology set", () => {
     test("says so if they do not", async () => {
       expect(await raise()).toMatchObject({
         code: 6,
-        err: expect.stringContaining("still wait for 1 of the standbys"),
+        err: expect.stringContaining(wording("still-wait-for-of-standbys", "1")),
       });
     });
 
@@ -226,8 +227,8 @@ describe("guacamole topology set", () => {
 
   test.each([
     [["--lease", "soon"], 2, "A duration looks like"],
-    [["--crash-loop-count", "few"], 2, "Must be a whole number"],
-    [["--timing", "wan", "--lease", "20s"], 2, "--timing and --lease cannot be combined"],
+    [["--crash-loop-count", "few"], 2, wording("must-be-whole-number")],
+    [["--timing", "wan", "--lease", "20s"], 2, wording("timing-and-cannot-be-combined", "--lease")],
     [["--lease", "600ms"], 3, "at least twice suspectMs"],
     [["--disk-stall", "10ms"], 3, ""],
     [["--crash-loop-count", "1"], 3, ""],

@@ -7,6 +7,7 @@ import type { Lsn } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { renderExplanation } from "../../../../src/cli/failover/render-explanation.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   applyCommands,
   M1,
@@ -141,7 +142,9 @@ test("slots are lost where the next primary lacks them", async () => {
   expect(await lost("change=handover")).toEqual(["barman", "warehouse"]);
   expect(await lost("change=upgrade")).toEqual(["barman"]);
   expect(await lost("change=restart")).toEqual([]);
-  expect((await member.guacamole(["explain"])).out).toContain("copy everything anew: warehouse (on m3).");
+  expect((await member.guacamole(["explain"])).out).toContain(
+    wording("copy-everything-anew", "warehouse (on m3)"),
+  );
 });
 
 test("explain names the losses that a member of an older release tells", async () => {
@@ -149,7 +152,7 @@ test("explain names the losses that a member of an older release tells", async (
     await request(member.fake, "GET", "/v1/explain"),
   );
   const said = renderExplanation({ ...older, consumersLost: [{ member: "m3", slots: ["warehouse"] }] });
-  expect(said).toContain("empties these unlogged tables: shop.public.carts");
+  expect(said).toContain(wording("empties-these-unlogged-tables", "shop.public.carts"));
   expect(said).toContain("warehouse (on m3)");
 });
 
@@ -171,7 +174,7 @@ test("the stop of a standby that commits need stops writes, and its removal does
   member.fake.state = { ...state, reign: { ...state.reign, cohort: { standbyIds: [M2, M3], k: 2 } } };
   expect((await price("change=stop&members=m3")).pause.basis).toBe("unknown");
   const { out, err } = await member.guacamole(["member", "remove", "m3", "--no-wait", "--output", "json"]);
-  expect(err).toContain("No write has to wait.");
+  expect(err).toContain(wording("price-no-write-has-to-wait"));
   expect(JSON.parse(out).price.pause.basis).toBe("none");
 });
 
@@ -181,7 +184,7 @@ test("a removal while commits wait already says whether it frees them", async ()
   report({ postgres: { ...PRIMARY, standbys: [] } });
   const stays = await price("change=remove&members=m2");
   expect(stays.pause).toMatchObject({ basis: "unknown", endsWait: false });
-  expect(stays.sentences.at(-1)).toContain("the removal does not end that");
+  expect(stays.sentences.at(-1)).toContain(wording("removal-does-not-end-that"));
 
   const members = state.members.map((each) =>
     each.id === M3 ? { ...each, kind: "witness" as const } : each,
@@ -189,7 +192,7 @@ test("a removal while commits wait already says whether it frees them", async ()
   member.fake.state = { ...state, members, reign: { ...state.reign, cohort: { standbyIds: [M2], k: 1 } } };
   const frees = await price("change=remove&members=m2");
   expect(frees.pause).toMatchObject({ basis: "none", endsWait: true });
-  expect(frees.sentences.at(-1)).toContain("The removal lets them go on");
+  expect(frees.sentences.at(-1)).toContain(wording("removal-lets-them-go-on"));
   expect((await price("change=remove&members=m3")).pause.endsWait).toBe(false);
 });
 
@@ -202,12 +205,12 @@ test("a window, a return and a zone that leads to one tell today's price", async
   expect(await said("member set m1 --zone a")).toBe("");
   expect(await said("topology set --preferred-zone a --return-after 5m")).toContain(EMPTIES);
   expect(await said("member set m2 --zone a")).toBe("");
-  expect(await said("member set m1 --zone b")).toContain("It waits for as long as it would lose");
+  expect(await said("member set m1 --zone b")).toContain(wording("it-for-as-long", "waits"));
 });
 
 test.each([
-  [7, "It fails for as long as it would lose"],
-  [6, "it may go on at that price"],
+  [7, wording("it-for-as-long", "fails")],
+  [6, wording("it-may-go")],
 ])("a window that cannot restart in place promises no wait, at level %d", async (featureLevel, words) => {
   member.fake.state = stateOf({ ...member.fake.state, featureLevel });
   report({ mayStartAlone: true }, { featureLevel });

@@ -2,6 +2,8 @@ import { expect, test } from "bun:test";
 import type { FailoverDocument } from "../../../../src/api/failover/failover-documents.ts";
 import { renderFailover, renderFailovers } from "../../../../src/cli/failover/render-history.ts";
 import { RESTORED_LOSS } from "../../../../src/cluster/backup/restore.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const FAILOVER: FailoverDocument = {
   number: 3,
@@ -36,26 +38,7 @@ const FAILOVER: FailoverDocument = {
 };
 
 test("a change of the primary is drawn as a timeline, also if a member rejoined much later", () => {
-  expect(renderFailover(FAILOVER)).toBe(`automatic no. 3: m1 -> m3, epoch 7 -> 8
-2026-11-25T10:00:00.000Z
-postmaster-died: The primary's postmaster is gone.
-
-Evidence:
-  the supervisor of m1 says that its PostgreSQL is stopped
-
-  detected                  ###                                +10 ms  10 ms
-  revoked, successor chosen    ######                          +20 ms  30 ms
-  out of recovery                    ############              +40 ms  70 ms
-  commits acknowledged                           #########     +30 ms  100 ms
-  everybody streams                                    ...   +1400 ms  1500 ms
-
-  MEMBER  POSITION     PLEDGED
-  m1      -            no       silent
-  m2      3:0/4000060  yes      behind by 104 bytes
-  m3      3:0/40000C8  yes      appointed
-
-No acknowledged commit was lost.
-`);
+  expect(renderFailover(FAILOVER)).toEqual(recorded("automatic-no-epoch-postmaster-died"));
 });
 
 test("a timeline fits 80 columns, however late a member rejoined", () => {
@@ -76,7 +59,7 @@ test("a change that is in progress, or that lost something, says so", () => {
     positions: [],
   });
   expect(begun).toContain("m1 -> not chosen yet, epoch 7 -> ?");
-  expect(begun).toContain("no times yet");
+  expect(begun).toContain(wording("no-times-yet"));
   expect(renderFailover({ ...FAILOVER, loss: "m2 may hold more", by: "ann" })).toContain(
     "Possible loss: m2 may hold more.",
   );
@@ -93,8 +76,8 @@ No acknowledged commit to a logged table was lost.
 `);
   expect(renderFailovers([costly])).toEndWith("unlogged, slots\n");
   const { lost: _, ...untold } = FAILOVER;
-  expect(renderFailover(untold)).toContain("It is not known whether unlogged tables were emptied");
-  expect(renderFailovers([untold])).toEndWith("no commit\n");
+  expect(renderFailover(untold)).toContain(wording("it-is-not-known-whether-unlogged-tables"));
+  expect(renderFailovers([untold])).toEndWith(`${wording("no-commit")}\n`);
 });
 
 test("text from a server cannot move the cursor", () => {
@@ -111,15 +94,7 @@ test("the list fits the terminal: the least important columns are left out, and 
   expect(widthOf(all)).toBeGreaterThan(80);
   expect(all).not.toContain("Left out");
   expect(renderFailovers(many, 200)).toBe(all);
-  expect(
-    renderFailovers(many, 80),
-  ).toBe(`NO   WHEN                  KIND        FROM  TO  REASON       WRITABLE IN  LOSS
-100  2026-11-25T10:00:00Z  automatic   m1    m3  member-lost  100 ms       none
-99   2026-11-25T10:00:00Z  switchover  m1    m3  switchover   90 ms        none
-
-The terminal is too narrow for: epoch, all back in.
-To see them: 'guacamole history show NO', or --output json.
-`);
+  expect(renderFailovers(many, 80)).toEqual(recorded("no-when-kind"));
   const lossy = renderFailovers([{ ...FAILOVER, reason: "not-taking-connections", loss: "a few" }], 80);
   expect(widthOf(lossy)).toBeLessThanOrEqual(80);
   expect(lossy).toContain("possible");
@@ -128,7 +103,7 @@ To see them: 'guacamole history show NO', or --output json.
 });
 
 test("the list has one row per change, or says that there is none", () => {
-  expect(renderFailovers([])).toBe("The primary has not changed yet.\n");
+  expect(renderFailovers([])).toBe(wording("primary-has-not-changed-yet"));
   const rows = renderFailovers([FAILOVER, { ...FAILOVER, number: 2, loss: "something" }])
     .trim()
     .split("\n");

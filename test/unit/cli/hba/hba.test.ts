@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { HbaDocument } from "../../../../src/api/hba/access-documents.ts";
 import { describePoolerRules } from "../../../../src/api/pooler/describe-pooler-rules.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   applyCommands,
   M1,
@@ -53,7 +54,7 @@ const rules = async () =>
   );
 
 test("the default rules follow guacamole's own", async () =>
-  expect((await guacamole(["hba", "show"])).out).toContain("Then the default rules:"));
+  expect((await guacamole(["hba", "show"])).out).toContain(wording("then-default-rules")));
 
 test("a rule that a former pooler's host has left is to be removed, not widened", async () => {
   const rule = ["hostssl", "all", "all", "192.0.2.9/32", "scram-sha-256", "clientcert=verify-ca"];
@@ -82,7 +83,7 @@ test("guacamole hba: set, add, remove, show, explain, reset", async () => {
     code: 0,
   });
   expect(await rules()).toEqual([
-    "hostssl sales app 10.0.0.0/8 scram-sha-256",
+    wording("hostssl-sales-app-scram-sha"),
     "hostssl sales bert 10.0.0.0/8 scram-sha-256",
     "host all all all reject",
   ]);
@@ -108,12 +109,12 @@ test("guacamole hba set: an empty file removes no rule; to have none needs --non
     const refused = await guacamole(["hba", "set", "--file", file]);
     expect(refused.code).toBe(2);
     expect(refused.err).toContain(reason);
-    expect(refused.err).toContain("hba set --none");
+    expect(refused.err).toContain(wording("hba-set-none"));
   }
   expect((await rules()).length).toBe(3);
   expect(await guacamole(["hba", "set"])).toMatchObject({ code: 2 });
   expect(await guacamole(["hba", "set", "--none", "--file", file])).toMatchObject({ code: 2 });
-  expect((await guacamole(["hba", "set", "--none"])).out).toContain("no rules: no application can connect");
+  expect((await guacamole(["hba", "set", "--none"])).out).toContain(wording("no-rules-no-application-can"));
   expect(await guacamole(["hba", "reset"])).toMatchObject({ code: 0 });
 });
 

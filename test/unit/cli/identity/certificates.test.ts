@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { certificateFingerprint } from "../../../../src/api/http/credential.ts";
 import type { CertificatesStatus } from "../../../../src/cluster/identity/certificates-status.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   applyCommands,
   M1,
@@ -44,7 +45,7 @@ describe("certificates", () => {
     expect(out).toMatch(new RegExp(`^m1 +${P} ${N} +${P} +ready$`, "m"));
     expect(out).toMatch(/^m2 +- +it does not answer$/m);
     expect((await member.guacamole(["status"])).out).toContain(
-      "certificate authority is being replaced, held",
+      wording("certificate-authority-is-being-replaced", "held"),
     );
   });
 
@@ -68,7 +69,7 @@ describe("certificates", () => {
       member.fake.onCommand({ id: `a-${steps}`, atMs: 1, by: "leader", change });
     };
     const { code, out, err } = await member.guacamole(["certificates", "rotate-authority"]);
-    expect([code, out]).toEqual([0, "The cluster's certificate authority has been replaced.\n"]);
+    expect([code, out]).toEqual([0, wording("cluster-certificate-authority")]);
     expect(err).toContain("every member trusts both");
     expect(member.fake.state?.authority.certificatePem).toBe(NEXT_AUTHORITY.certificatePem);
   });
@@ -88,7 +89,7 @@ describe("certificates", () => {
     });
     await member.guacamole(["certificates", "rotate-authority", "--hold"]);
     const { code, err } = await member.guacamole(["certificates", "cancel"]);
-    expect([code, err]).toEqual([0, expect.stringContaining("END with the new CA: app.")]);
+    expect([code, err]).toEqual([0, expect.stringContaining(wording("end-with-new-ca", "app"))]);
   });
 
   test("hold, resume and cancel control the replacement, and fail if there is none", async () => {

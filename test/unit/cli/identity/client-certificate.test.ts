@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ClientAuthority } from "../../../support/identity/client-authority.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -25,7 +26,7 @@ const guacamole = (...argv: string[]) =>
 const agreed = () => member.fake.state?.spec.identity?.clientCertificates;
 
 test("trusted CAs are added, changed value by value, and removed", async () => {
-  expect((await guacamole()).out).toBe("No client certificates are accepted.\n");
+  expect((await guacamole()).out).toBe(wording("no-client-certificates-are-accepted"));
   expect((await guacamole("set", "--map", "ou=dba:admin")).err).toContain("add --ca-file");
   const file = join(directory, "ca.pem");
   writeFileSync(file, authority.pem);
@@ -39,7 +40,7 @@ test("trusted CAs are added, changed value by value, and removed", async () => {
     "uri=spiffe://a/b=c:viewer",
   );
   expect(set.err).toBe("");
-  expect(set.out).toContain("accepts none: [api] certificate-listen is missing in its guacamole.toml");
+  expect(set.out).toContain(wording("accepts-none-api-certificate-listen"));
   expect(set.out).toContain("authority: CN=Corp CA, until 2120-01-01");
   const scopes = [
     { attribute: "ou", value: "dba", scope: "admin" },
@@ -54,9 +55,9 @@ test("trusted CAs are added, changed value by value, and removed", async () => {
     authorities: authority.pem,
     scopes: [{ attribute: "cn", value: "ann", scope: "dba" }],
   });
-  expect((await guacamole("set", "--block", "abc")).err).toContain("is not a SHA-256 fingerprint");
+  expect((await guacamole("set", "--block", "abc")).err).toContain(wording("is-not-sha-fingerprint"));
   expect((await guacamole("set", "--map", "colour=red:admin")).err).toContain("attribute=value:scope");
-  expect((await guacamole("remove")).out).toBe("No client certificates are accepted.\n");
+  expect((await guacamole("remove")).out).toBe(wording("no-client-certificates-are-accepted"));
   expect(agreed()).toBeUndefined();
 });
 

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { LocalIssuer } from "../../../support/identity/local-issuer.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -21,7 +22,7 @@ const guacamole = (...argv: string[]) =>
 const agreed = () => member.fake.state?.spec.identity?.providers ?? [];
 
 test("an identity provider is added, changed value by value, explained and removed", async () => {
-  expect((await guacamole("list")).out).toContain("No identity provider is trusted");
+  expect((await guacamole("list")).out).toContain(wording("no-identity-provider-is-trusted"));
   const about = ["--issuer", issuer.url, "--audience", "guacamole"];
   const map = ["--map", "groups=dba:admin", "--map", "https://x/roles=a=b:c:operator"];
   const set = await guacamole("set", "corp", ...about, ...map, "--name-claim", "email", "--block", "bob");
@@ -46,7 +47,7 @@ test("an identity provider is added, changed value by value, explained and remov
   const token = await issuer.sign({ atSeconds: 5 });
   const ask = () => Promise.resolve(token);
   const explained = await member.guacamole(["identity-provider", "explain"], { readSecret: ask });
-  expect(explained.out).toContain("The token is accepted, with the scope admin");
+  expect(explained.out).toContain(wording("token-is-accepted-with-scope", "admin"));
   expect(explained.out).toContain(`${issuer.url}#ann`);
   const wrong = await issuer.sign({ atSeconds: 5, claims: { aud: "wiki" } });
   const refused = await member.guacamole(["identity-provider", "explain"], {
@@ -59,8 +60,12 @@ test("an identity provider is added, changed value by value, explained and remov
 });
 
 test("invalid settings are refused before a request, or by the API with the reason", async () => {
-  expect((await guacamole("set", "corp", "--audience", "x")).err).toContain("add --issuer and --audience");
-  expect((await guacamole("set", "corp", "--map", "groups=dba")).err).toContain("Must be claim=value:scope");
+  expect((await guacamole("set", "corp", "--audience", "x")).err).toContain(
+    wording("add-issuer-and-audience"),
+  );
+  expect((await guacamole("set", "corp", "--map", "groups=dba")).err).toContain(
+    wording("must-be-claim-value-scope"),
+  );
   const plain = await guacamole("set", "corp", "--issuer", "http://id.example.org", "--audience", "x");
   expect([plain.code, plain.err.includes("providers.corp.issuer: must begin with https://")]).toEqual([
     3,

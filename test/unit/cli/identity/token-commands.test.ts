@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -29,11 +30,11 @@ test("a token is created, listed and revoked by its name", async () => {
   const revoked = await member.guacamole(["token", "revoke", "ann"]);
   expect([revoked.code, /^ann/m.test(revoked.out)]).toEqual([0, false]);
   const gone = await member.guacamole(["token", "revoke", "ann"]);
-  expect([gone.code, gone.err.includes("No token has this name or id")]).toEqual([3, true]);
+  expect([gone.code, gone.err.includes(wording("no-token-has-this-name"))]).toEqual([3, true]);
 });
 
 test("the scope is required, and a duration must be valid", async () => {
   expect((await member.guacamole(["token", "create", "ann"])).code).toBe(2);
   const argv = ["token", "create", "ann", "--scope", "viewer", "--expires", "soon"];
-  expect((await member.guacamole(argv)).err).toContain("30m, 12h or 90d");
+  expect((await member.guacamole(argv)).err).toContain(wording("duration-looks-like-m-h-m-h"));
 });

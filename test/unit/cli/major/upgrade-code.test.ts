@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { EXIT } from "../../../../src/cli/client/exit-code.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   applyCommands,
   M1,
@@ -88,5 +89,5 @@ test("without such code nothing is said of it", async () => {
 test("a primary that does not answer is no proof that there is none", async () => {
   member.fake.hosts["code-authors"] = () => err("no member answers 'code-authors'");
   const { before, isBegun } = await upgrade(["--rehearse"], "n");
-  expect([before.includes("it is not known which roles"), isBegun]).toEqual([true, false]);
+  expect([before.includes(wording("it-is-not-known")), isBegun]).toEqual([true, false]);
 });

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { HostFinding } from "../../../../src/cli/members/host-finding.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -37,7 +38,7 @@ test("lists what is good and what to check, and says that the host is suitable",
       "!      disk   /data: 1 MB free",
       "              Mind: room.",
       "",
-      "A member can run on this host.",
+      wording("member-can-run"),
       "",
     ].join("\n"),
     err: "",
@@ -48,7 +49,7 @@ test("exits with 5 if something is wrong", async () => {
   const { code, out, err } = await doctor([GOOD, WRONG]);
   expect(code).toBe(5);
   expect(out).toEndWith("WRONG  ports  8008 is taken\n");
-  expect(err).toBe("guacamole: 1 of 2 checks failed\n");
+  expect(err).toBe(`guacamole: ${wording("of-checks-failed", "1", "2")}\n`);
 });
 
 test("prints everything for programs", async () => {

@@ -4,6 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, PRIMARY, statusOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -49,8 +51,8 @@ describe("member list", () => {
 describe("member remove", () => {
   test.each([
     [false, "guacamole certificates rotate-authority"],
-    [true, "m3 has erased the cluster's secrets"],
-    [true, "a [cluster] secret in it lets a host join"],
+    [true, wording("has-erased-cluster-secrets", "m3")],
+    [true, wording("cluster-secret-in-it-lets")],
   ])("follows the removal to its end, and says whether the secrets are erased: %p", async (erases, said) => {
     member.onSleep = () => {
       const { state } = member.fake;
@@ -71,7 +73,7 @@ describe("member remove", () => {
     };
     const { code, out, err } = await member.guacamole(["member", "remove", "m3"]);
     expect(code).toBe(0);
-    expect(out).toStartWith("m3 is removed.\n");
+    expect(out).toStartWith(`${wording("is-removed", "m3")}\n`);
     expect(out).toContain(said);
     expect(err).toContain("m3 is removed");
   });
@@ -88,7 +90,7 @@ describe("member remove", () => {
     const { code, err } = await member.guacamole(["member", "remove", "m1"]);
     expect(code).toBe(6);
     expect(err).toMatch(/^This removes m1 .* cannot report the end of its own removal/);
-    expect(err).toContain("On another member's host, 'guacamole operation show ");
+    expect(err).toContain(wording("on-another-member-host-guacamole"));
   });
 
   test("3: the primary cannot be removed, with what to do instead", async () => {
@@ -118,7 +120,7 @@ describe("member promote-voter, demote-voter, set", () => {
   test("6: accepted, but not in effect in time, with the reason", async () => {
     const { code, err } = await member.guacamole(["member", "demote-voter", "m3"]);
     expect(code).toBe(6);
-    expect(err).toContain("m3 is not a learner yet");
+    expect(err).toContain(wording("is-not-yet", "m3", "learner"));
     expect(member.fake.state?.members.find(({ id }) => id === M3)?.voting).toBe("learner");
   });
 
@@ -146,7 +148,7 @@ describe("member promote-voter, demote-voter, set", () => {
 });
 
 test("member forks lists transactions in doubt", async () => {
-  expect((await member.guacamole(["member", "forks", "m2"])).out).toContain("was never rewound");
+  expect((await member.guacamole(["member", "forks", "m2"])).out).toContain(wording("was-never-rewound"));
   member.fake.forks = [
     {
       timeline: 2 as TimelineId,
@@ -160,14 +162,8 @@ test("member forks lists transactions in doubt", async () => {
       problem: null,
     },
   ];
-  expect((await member.guacamole(["member", "forks", "m2"])).out).toBe(
-    `timeline 2 after 0/3000148 · saved 1970-01-01T00:00:00.000Z · 4.0 MB · 3 transactions in doubt
-The count and the list include any of guacamole's own test commits, which change no data. A primary makes them periodically, also while it is cut off and read-only.
-
-TRANSACTION          AT                         LSN
-740          commit  2026-11-25 21:00:00.5 UTC  0/3000200
-and 2 more
-`,
+  expect((await member.guacamole(["member", "forks", "m2"])).out).toEqual(
+    recorded("timeline-after-saved-mb-transactions"),
   );
 });
 
@@ -176,7 +172,7 @@ describe("consensus", () => {
     const { out } = await member.guacamole(["consensus"]);
     expect(out).toBe(
       [
-        "leader m1 · term 4 · committed 41 · applied 41 · log 1 to 41 · feature level 4",
+        wording("leader-term-committed-applied-log", "m1", "4", "41", "41", "1", "41", "4"),
         "voters   m1, m2, m3",
         "learners none",
         "",
@@ -199,7 +195,7 @@ describe("backup-state", () => {
     };
     serve();
     const { code, out } = await member.guacamole(["backup-state", file]);
-    expect([code, out]).toEqual([0, `${file}: the cluster state up to entry 41, 6 B.\n`]);
+    expect([code, out]).toEqual([0, wording("cluster-state-up-to-entry", file, "41", "6 B")]);
     expect(readFileSync(file, "utf8")).toBe("agreed");
     expect(statSync(file).mode & 0o777).toBe(0o600);
     serve();
@@ -221,7 +217,7 @@ describe("backup-state", () => {
   test("leaves no file after a failure", async () => {
     const { code, err } = await member.guacamole(["backup-state", join(directory, "state.backup")]);
     expect(code).toBe(4);
-    expect(err).toContain("could not be written");
+    expect(err).toContain(wording("could-not-be-written"));
     expect(readdirSync(directory)).toEqual([]);
     expect((await member.guacamole(["backup-state", "/nowhere/x"])).code).toBe(2);
   });

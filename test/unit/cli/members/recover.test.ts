@@ -6,6 +6,8 @@ import { err, ok } from "../../../../src/base/result.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import { compareInspections } from "../../../../src/cli/members/compare-survivors.ts";
 import type { Inspection, NewGroupPlan, RecoverPorts } from "../../../../src/cli/members/recover-ports.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -104,7 +106,7 @@ describe("recover inspect", () => {
     const { code, out } = await member.guacamole(["recover", "inspect", "--data-dir", "/d"], ports);
     expect([code, asked]).toEqual([0, ["inspect /d"]]);
     expect(out).toContain("term 6, index 100");
-    expect(out).toContain("every checksum is right");
+    expect(out).toContain(wording("every-checksum-is-right"));
   });
 
   test("5: the database is damaged; 3: the member runs", async () => {
@@ -131,14 +133,14 @@ describe("recover compare", () => {
     const { code, out } = await member.guacamole(["recover", "compare", ...files]);
     expect(code).toBe(0);
     expect(out.split("\n")[1]).toMatch(/^m3 +6 +100/);
-    expect(out).toContain("recover from m3");
+    expect(out).toContain(wording("recover-from", "m3"));
   });
 
   test("skips a damaged log, and says so", () => {
     const ranked = [inspection("m1", { lastIndex: 101, flaws: ["torn"] }), inspection("m3")];
     expect(compareInspections(ranked)).toMatchObject({
       best: "m3",
-      advice: "recover from m3 (m1 has a newer log, but it is damaged)",
+      advice: recorded("recover-from-has-newer-log"),
     });
     expect(compareInspections([inspection("m1", { flaws: ["torn"] })]).best).toBeNull();
   });
@@ -153,7 +155,7 @@ describe("recover compare", () => {
       compareInspections([late, inspection("m2", { voters, lastIndex: 102, lacks: "witness" })]).best,
     ).toBe("m1");
     expect(compareInspections(["m2", "m3"].map((name) => inspection(name, { voters }))).advice).toContain(
-      "WAL was not compared",
+      wording("wal-was-not-compared"),
     );
   });
 
@@ -175,18 +177,18 @@ describe("recover compare", () => {
     });
 
     test("prefers a later epoch to a longer fork of the same number, and to a timeline from before a major upgrade", () => {
-      expect(advice(at(2, 3, 900), at(3, 3, 108))).toStartWith("recover from m3");
-      expect(advice(at(3, 4, 900), at(5, 2, 108))).toStartWith("recover from m3");
+      expect(advice(at(2, 3, 900), at(3, 3, 108))).toStartWith(wording("recover-from", "m3"));
+      expect(advice(at(3, 4, 900), at(5, 2, 108))).toStartWith(wording("recover-from", "m3"));
     });
 
     test("prefers a primary that runs to its standby, but not to its successor", () => {
-      expect(advice(at(1, 2, 108), at(1, 2, 100, true))).toStartWith("recover from m3");
-      expect(advice(at(2, 3, 108), at(1, 2, 900, true))).toStartWith("recover from m1");
+      expect(advice(at(1, 2, 108), at(1, 2, 100, true))).toStartWith(wording("recover-from", "m3"));
+      expect(advice(at(2, 3, 108), at(1, 2, 900, true))).toStartWith(wording("recover-from", "m1"));
     });
 
     test("names data that it could not use, and WAL that the choice loses", () => {
       const unmounted = { lacks: "data", whyNoWal: "not mounted" } as const;
-      expect(advice(at(1, 2, 8), unmounted)).toBe("recover from m1 (m3 has no usable data: not mounted)");
+      expect(advice(at(1, 2, 8), unmounted)).toEqual(recorded("recover-from-has-no-usable"));
       expect(advice(unmounted, unmounted)).toContain("m1 has no usable data");
       expect(advice(at(1, 2, 8), { ...at(1, 2, 16), flaws: ["torn"] })).toContain(
         "m3 has more WAL, which would be lost",
@@ -200,21 +202,23 @@ describe("recover compare", () => {
 
     test("names nobody if one epoch has two timelines", () => {
       expect(advice(at(2, 3, 900), at(2, 4, 108, true))).toStartWith(
-        "m3 was promoted or restored without guacamole",
+        wording("was-promoted-or-restored-without", "m3"),
       );
     });
 
     test("says so if one end is unknown", () => {
-      expect(advice(at(1, 2, 8), {})).toContain("WAL was not compared");
+      expect(advice(at(1, 2, 8), {})).toContain(wording("wal-was-not-compared"));
       expect(advice(at(1, 2, 8), { whyNoWal: "EACCES" })).toMatch(/unknown length: EACCES.*not compared/);
     });
   });
 
   test("refuses if a majority is there", () => {
     const three = ["m1", "m2", "m3"].map((name) => inspection(name));
-    expect(compareInspections(three).advice).toContain("which is a majority");
+    expect(compareInspections(three).advice).toContain(wording("of-voters-are-here"));
     for (const second of [inspection("m1"), inspection("m2", { flaws: ["torn"] })])
-      expect(compareInspections([inspection("m1"), second]).advice).toStartWith("recover from m1");
+      expect(compareInspections([inspection("m1"), second]).advice).toStartWith(
+        wording("recover-from", "m1"),
+      );
   });
 
   test("3: members of different clusters; 2: not a file of 'recover inspect'", async () => {
@@ -290,7 +294,7 @@ test("recover set-address tells a member where the others are now", async () => 
   const { asked, ports } = offline();
   const moved = await member.guacamole(["recover", "set-address", "m1=10.0.1.1", "m2=10.0.1.2:8009"], ports);
   expect(moved.code).toBe(0);
-  expect(moved.out).toContain("m2: 10.0.1.2:8009 instead of 10.0.0.2:8009");
+  expect(moved.out).toContain(`${wording("instead-of", "m2", "10.0.1.2:8009", "10")}0.0.2:8009`);
   expect(asked).toEqual(["set-address /var/lib/guacamole m1,10.0.1.1 m2,10.0.1.2:8009"]);
   expect(await member.guacamole(["recover", "set-address", "10.0.1.2"], ports)).toMatchObject({ code: 2 });
 });

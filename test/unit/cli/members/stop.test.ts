@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { memberById } from "../../../../src/cluster/state.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, PRIMARY, statusOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -32,12 +33,12 @@ const stopped = () => {
 test("member stop and start follow the operation to its end", async () => {
   finish("it is done");
   const { code, out, err } = await member.guacamole(["member", "stop", "m2", "--reason", "new disk"]);
-  expect([code, out]).toEqual([0, "PostgreSQL on m2 is stopped.\n"]);
-  expect(err).toContain("it is done");
+  expect([code, out]).toEqual([0, `${wording("postgresql-on-is-stopped", "m2")}\n`]);
+  expect(err).toContain(wording("it-is-done"));
   expect(stopped()).toMatchObject({ reason: "new disk" });
   expect(await member.guacamole(["member", "start", "m2"])).toMatchObject({
     code: 0,
-    out: "m2 runs, and follows the primary.\n",
+    out: `${wording("runs-and-follows-primary", "m2")}\n`,
   });
   expect(stopped()).toBeUndefined();
 });
@@ -49,5 +50,5 @@ test("maintenance takes the whole host out of service, and brings it back", asyn
   expect(stopped()).toBeUndefined();
   const refused = await member.guacamole(["maintenance", "off", "m2"]);
   expect(refused.code).toBe(3);
-  expect(refused.err).toContain("No operator stopped PostgreSQL on this member.");
+  expect(refused.err).toContain(wording("no-operator-stopped-postgresql"));
 });

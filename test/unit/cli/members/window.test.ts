@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { WindowRecord } from "../../../../src/cluster/members/window.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { wording, wordingLike } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, PRIMARY, statusOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -23,21 +24,21 @@ const SUNDAYS = ["--schedule", "0 3 * * sun", "--duration", "2h"];
 test("a window is set, changed in part, shown in its zone, and removed", async () => {
   const set = await window("set", ...SUNDAYS, "--time-zone", "Asia/Kolkata");
   expect(set.out.match(/^Sun \S+ 03:00:00 \+05:30 +Sun \S+ 05:00:00 \+05:30/gm)).toHaveLength(3);
-  expect(set.out).toContain("Pending restarts happen in the maintenance window from");
+  expect(set.out).toContain(wording("pending-restarts-happen-in-maintenance"));
   await window("set", "--restart-pending", "no");
   const stored = { schedule: "0 3 * * sun", durationMs: 7_200_000, timeZone: "Asia/Kolkata" };
   expect(member.fake.state?.spec.maintenance).toEqual({ ...stored, restartPending: false });
-  expect((await window()).out).toContain("Pending restarts wait for an operator");
-  expect((await window("remove")).out).toStartWith("There is no maintenance window");
+  expect((await window()).out).toContain(wording("pending-restarts-wait-for-operator"));
+  expect((await window("remove")).out).toStartWith(wording("there-is-no-maintenance-window"));
   expect([member.fake.state?.spec.maintenance, member.fake.state?.windows]).toEqual([undefined, undefined]);
 });
 
 test.each([
-  [["--duration", "2h"], "needs a schedule and a duration"],
+  [["--duration", "2h"], wording("needs-schedule-and-duration")],
   [["--schedule", "sundays", "--duration", "2h"], "is no schedule"],
-  [["--schedule", "0 3 * * *", "--duration", "2"], "has no unit"],
+  [["--schedule", "0 3 * * *", "--duration", "2"], wording("has-no-unit-is-in-seconds-m")],
   [["--schedule", "0 3 * * *", "--duration", "8d"], "from 1s to 7d"],
-  [[...SUNDAYS, "--time-zone", "Berlin"], "is no time zone"],
+  [[...SUNDAYS, "--time-zone", "Berlin"], wording("is-no-time-zone")],
 ])("set %j is refused", async (words, why) => {
   const { code, err } = await window("set", ...words);
   expect([code === 0, member.fake.state?.spec.maintenance]).toEqual([false, undefined]);
@@ -52,11 +53,13 @@ test("status says when a pending restart happens, and why it has not", async () 
   };
   expect(await status()).not.toContain("maintenance window");
   member.fake.local = { ...statusOf(M1, PRIMARY), pendingRestart: ["shared_buffers"] };
-  expect(await status()).toMatch(/window from \S+T03:00:00.000Z to \S+T05:00:00.000Z/);
+  expect(await status()).toMatch(
+    wordingLike("pending-restarts-happen-in-maintenance-window", /\S+T03:00:00.000Z/, /\S+T05:00:00.000Z/),
+  );
   const pending = { sinceMs: 0, missed: { startMs: 0, why: "m3 does not answer" } };
   expect(await status({ pending })).toMatch(
     /warning: A restart is pending on m1, .* passed: m3 does not answer/,
   );
   const ahead = await status({ pending, afterMs: Date.parse("2099-01-01T00:00:00Z") });
-  expect(ahead).toContain("no maintenance window is used until 2099-01-01");
+  expect(ahead).toContain(wording("no-maintenance-window-is-used", "2099-01-01"));
 });

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, M2, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -39,7 +40,7 @@ describe("config", () => {
   test("3: the parameter does not exist", async () => {
     const { code, err } = await guacamole(["config", "show", "work_mem", "work_memory"]);
     expect(code).toBe(3);
-    expect(err).toContain("work_memory: unknown parameter");
+    expect(err).toContain(wording("unknown-parameter", "work_memory"));
   });
 
   test("sets values for the cluster, a role and a member, and removes them", async () => {
@@ -51,7 +52,7 @@ describe("config", () => {
     expect((await guacamole(["config", "set", "work_mem=32MB", "--role", "standby"])).code).toBe(6);
     const { out } = await guacamole(["config", "set", "work_mem=16MB", "--member", "m2"]);
     expect(out).toContain("work_mem   m2       16MB        member   4MB");
-    expect(out).toContain("NOT as configured");
+    expect(out).toContain(wording("not-as-configured"));
     expect((await guacamole(["config", "reset", "work_mem", "--member", "m2"])).code).toBe(6);
     const seen = await guacamole(["config", "show", "--output", "json"]);
     expect(JSON.parse(seen.out)).toMatchObject({
@@ -61,12 +62,12 @@ describe("config", () => {
 
   test("lists pending restarts and values that differ from the desired ones", async () => {
     const { out } = await guacamole(["config", "set", "max_connections=200"]);
-    expect(out).toContain("pending until PostgreSQL restarts");
+    expect(out).toContain(wording("pending-until-postgresql-restarts"));
     await guacamole(["config", "reset", "max_connections"]);
-    expect((await guacamole(["config", "diff"])).out).toBe("All parameters are active as configured.\n");
+    expect((await guacamole(["config", "diff"])).out).toBe(wording("all-parameters-are-active"));
     pending = true;
     const diff = await guacamole(["config", "diff"]);
-    expect(diff.out).toContain("m2: pending restart for max_connections");
+    expect(diff.out).toContain(wording("pending-restart-for", "m2", "max_connections"));
     expect(diff.out.split("\n")[1]).toMatch(/^max_connections +m2 .*pending restart$/);
   });
 
@@ -74,18 +75,22 @@ describe("config", () => {
     const altered = [{ name: "app.tenant", value: "7" }];
     const said = { settings: [], prefixes: [], fileErrors: [], takenOut: [] };
     member.fake.hosts["read-settings"] = (id: string) => ok({ ...said, altered: id === M2 ? altered : [] });
-    expect((await guacamole(["config", "diff"])).out).toBe("m2: ALTER SYSTEM has set app.tenant = '7'\n");
+    expect((await guacamole(["config", "diff"])).out).toBe(
+      `${wording("alter-system-has-set", "m2", "app.tenant", "7")}\n`,
+    );
   });
 
   test("keeps ALTER SYSTEM changes if the policy says so, and lists them", async () => {
     const policy = async () => JSON.parse((await guacamole(["config", "--output", "json"])).out).drift;
     expect(await policy()).toBe("correct");
     expect((await guacamole(["config", "drift", "report"])).out).toBe(
-      "ALTER SYSTEM changes are kept, and reported.\n",
+      wording("alter-system-changes-are-kept"),
     );
     expect(await policy()).toBe("report");
     expect(member.fake.state?.spec.postgres).toEqual({ drift: "report" });
-    expect((await guacamole(["config", "drift", "correct"])).out).toContain("are reverted");
+    expect((await guacamole(["config", "drift", "correct"])).out).toContain(
+      wording("alter-system-changes-of-configured"),
+    );
     expect(member.fake.state?.spec.postgres).toBeUndefined();
     expect((await guacamole(["config", "drift", "ignore"])).code).toBe(2);
   });

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ParametersDocument } from "../../../../src/api/parameters/parameter-documents.ts";
 import { type Layer, notInForce } from "../../../../src/cli/parameters/not-in-force.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 
 const DIFFERS = { member: "m2", role: "standby", desired: "9MB", source: "default", isDrifting: true };
 const FULL = { unapplied: [{ member: "m2", why: "configuring: ENOSPC" }] };
@@ -11,7 +12,10 @@ function judge(value: object, others: Partial<ParametersDocument>, layer: Layer 
 }
 
 test("6: a member has not applied a value, or its removal", () => {
-  const error = { exitCode: 6, message: expect.stringMatching(/work_mem is not in force on m2: .*ENOSPC/) };
+  const error = {
+    exitCode: 6,
+    message: expect.stringMatching(regex`${wording("is-not-in-force-on", "work_mem", "m2")}.*ENOSPC`),
+  };
   expect(judge({}, FULL)).toMatchObject(error);
   expect(judge({ desired: null, source: "guacamole", isDrifting: false }, FULL)).toMatchObject(error);
 });

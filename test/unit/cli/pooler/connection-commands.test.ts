@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { DEFAULT_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -28,7 +29,7 @@ test("reconnect asks the hosts with a pooler, and fails with the name of one tha
   member.fake.hosts["reconnect-pooler"] = (id) => (id === M2 ? err("away") : ok({ ended: 4, left: 0 }));
   const partly = await run("pooler reconnect");
   expect(partly).toMatchObject({ code: 6, out: expect.stringMatching(/^m2 +unknown +unknown$/m) });
-  expect(partly.err).toContain("the pooler of m2 has not answered (away)");
+  expect(partly.err).toContain(wording("of-has-not-answered", "pooler", "m2", "away"));
 });
 
 test("disconnect succeeds only if every host has counted none left", async () => {
@@ -43,7 +44,7 @@ test("disconnect succeeds only if every host has counted none left", async () =>
 test("only the primary can say that there is no such role, and guacamole's own stay", async () => {
   const none = ok({ isKnown: false, ended: 0, left: 0 });
   member.fake.hosts["end-sessions"] = () => none;
-  expect((await run("role disconnect ap")).err).toContain("There is no role 'ap'");
+  expect((await run("role disconnect ap")).err).toContain(wording("there-is-no-role", "ap"));
   member.fake.hosts["end-sessions"] = (id) => (id === M1 ? err("away") : none);
   expect((await run("role disconnect ap")).code).toBe(6);
   for (const role of ["postgres", "guacamole_pooler"])
@@ -53,7 +54,7 @@ test("only the primary can say that there is no such role, and guacamole's own s
 test("the two guards are stored only while they differ from the default, and say what they cost", async () => {
   const { out, err: said } = await run("pooler set --reset no --read-fallback none --no-wait");
   expect(said).toContain("reach the next client");
-  expect(said).toContain("No standby serves readers on m1, m2 now");
+  expect(said).toContain(wording("no-standby-serves-readers", "m1, m2"));
   expect(out).toContain("no reset between clients · no readers on the primary");
   await run("pooler set --pool-size 5 --no-wait");
   expect(member.fake.state?.spec.pooler).toMatchObject({ reset: false, readFallback: "none" });

@@ -3,6 +3,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import { DEFAULT_POOLER, poolerOf } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -43,7 +44,7 @@ test("set changes what is given, and ends when the poolers have it", async () =>
   expect((await run("pooler set --mode session")).err).toBe("");
   const { code, out } = await run("pooler set --pool-size 7");
   expect(stored()).toEqual({ mode: "session", poolSize: 7, maxClients: 1_000, pauseTimeoutMs: 5_000 });
-  expect([code, out.includes("Not seen")]).toEqual([0, false]);
+  expect([code, out.includes(wording("not-seen"))]).toEqual([0, false]);
   await run("pooler set --mode transaction --pool-size 20 --pause-timeout 2s");
   expect(member.fake.state?.spec.pooler).toBeUndefined();
 });
@@ -53,12 +54,12 @@ test("set fails with a pooler that keeps its old settings, and names one that is
   member.onSleep = () => setPooler(member.fake, M1, { spec: stored() });
   const { code, out, err } = await run("pooler set --max-clients 50");
   expect(code).toBe(6);
-  expect(err).toContain("has not taken it on m2.");
-  expect(out).toContain("Not seen to have these settings: m2, m3.");
+  expect(err).toContain(wording("has-not-taken-it-on", "m2"));
+  expect(out).toContain(wording("not-seen-to-have-these", "m2, m3"));
 });
 
 test("show has the budget, and says when the clients of the real pools could ask for more", async () => {
-  expect((await run("pooler show")).out).toContain("budget: no pooler has counted");
+  expect((await run("pooler show")).out).toContain(wording("budget-no-pooler-has-counted"));
   const show = async (maxConnections: number) => {
     const budget = budgetOf({ maxConnections, privileged: 3 }, 3);
     setPooler(member.fake, M1, { budget: { ...budget, available: budget.connections, used: 6, waiting: 0 } });
@@ -67,11 +68,9 @@ test("show has the budget, and says when the clients of the real pools could ask
   expect(await show(100)).toContain(
     "budget: 6 of 78 connections in use (max_connections 100 - privileged 3 - reserve 10 - poolers' own 9)",
   );
-  expect(await show(26)).not.toContain("can ask for");
-  expect(await show(24)).toContain(
-    "The clients of 1 pool can ask for 7 connections to the primary at once, and the budget is 6.",
-  );
-  expect(await show(10)).toContain("leaves the poolers no budget");
+  expect(await show(26)).not.toContain(wording("can-ask-for"));
+  expect(await show(24)).toContain(wording("clients-of-can-ask", "1", "pool", "7", "6"));
+  expect(await show(10)).toContain(wording("leaves-poolers-no-budget"));
 });
 
 test("the reserve can be set and taken back, from the feature level that knows it", async () => {
@@ -86,16 +85,16 @@ test("the reserve can be set and taken back, from the feature level that knows i
 
 test.each([
   ["--reserve -1", "reserve"],
-  ["--reserve some", "whole number"],
+  ["--reserve some", wording("whole-number")],
   ["--pause-timeout 31s", "from 100ms to 30s"],
-  ["--pause-timeout 5", "has no unit"],
+  ["--pause-timeout 5", wording("has-no-unit-is-in-seconds-m")],
   ["--pool-size 0", "from 1"],
   ["--pool-size 10001", "poolSize"],
   ["--mode statement", "transaction, session"],
-  ["--mode default", "Name it with --role"],
-  ["--role app", "name something to change"],
+  ["--mode default", wording("name-it-with-role")],
+  ["--role app", wording("name-something-to-change")],
   ["--role app --mode session --pool-size 5", "cannot be used with"],
-  ["--no-wait", "name something to change"],
+  ["--no-wait", wording("name-something-to-change")],
 ])("set %s is refused", async (words, why) => {
   const { code, err } = await run(`pooler set ${words}`);
   expect([code === 0, member.fake.state?.spec.pooler]).toEqual([false, undefined]);
@@ -149,7 +148,7 @@ test("node-postgres gets a pooler that works, and reads odd names as they are", 
     "o'n@x",
     "a&b%ü",
   ]);
-  expect(err).toContain("only the pooler of m2");
+  expect(err).toContain(wording("only-pooler-of", "m2"));
 });
 
 test("plain dsn names the servers, and with --pooler says what it does not know", async () => {
@@ -157,14 +156,14 @@ test("plain dsn names the servers, and with --pooler says what it does not know"
     "m1.test:5432,m2.test:5432,m3.test:5432/?target_session_attrs=read-write",
   );
   member.fake.observations.delete(M3);
-  expect((await run("dsn --pooler")).err).toContain("m3 has not answered");
+  expect((await run("dsn --pooler")).err).toContain(wording("has-not-answered", "m3"));
 });
 
 test.each([
   ["--pooler --role standby", "needs --database"],
   ["--pooler --role standby --database a/b", "needs --database"],
   ["--format node-postgres", "Add --pooler"],
-  ["--pooler --address a", "a host and a port"],
+  ["--pooler --address a", wording("host-and-port")],
 ])("dsn %s is refused", async (words, why) => {
   const { code, out, err } = await run(`dsn ${words}`);
   expect([code, out]).toEqual([2, ""]);

@@ -20,6 +20,7 @@ import { resets } from "../../../../src/cluster/pooler/reset-default.ts";
 import type { DeclaredSpec } from "../../../../src/cluster/roles/declared.ts";
 import { decideFirstMode } from "../../../../src/decision/pooler/first-mode.ts";
 import { accepted } from "../../../support/applied-commands.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, read, request, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -97,12 +98,12 @@ test("an upgrade turns on no reset, and neither does a choice or a file that doe
   expect([stored().mode, resets(state())]).toEqual(["transaction", false]);
   upgraded(STORED);
   for (const command of ["status", "pooler show"])
-    expect((await run(command)).out.replace(/\s+/g, " ")).toContain("pooler set --reset yes");
+    expect((await run(command)).out.replace(/\s+/g, " ")).toContain(wording("pooler-set-reset-yes"));
   expect((await run("spec export")).out).not.toContain("reset");
-  expect((await set("--mode transaction")).out).toContain("no reset between clients");
+  expect((await set("--mode transaction")).out).toContain(wording("no-reset-between-clients"));
   await apply("pooler: { poolSize: 31 }");
   expect([stored().poolSize, resets(state())]).toEqual([31, false]);
-  expect((await set("--reset yes")).err).toContain("a SET ends with its transaction");
+  expect((await set("--reset yes")).err).toContain(wording("set-ends-with-its-transaction"));
   await set("--pool-size 32");
   expect((await run("spec export")).out).toContain("reset: true");
   expect(resets(state())).toBe(true);
@@ -142,7 +143,7 @@ test("a file, a request and a command that name transaction choose it, and the c
 test("a role gets a mode and gives it back, and the command says first whose clients it moves", async () => {
   const { err, out } = await set("--role app --mode session");
   expect(err).toMatch(/^This moves app to session pooling\. .* Clients now: 7 of app\.\n$/);
-  expect(out).toContain("\nsession pooling for app\n");
+  expect(out).toContain(`\n${wording("pooling-for", "session", "app")}\n`);
   expect([isModeChosen(stored(), "app"), isModeChosen(stored(), "constructor"), isWarned()]).toEqual([
     true,
     false,
@@ -154,7 +155,7 @@ test("a role gets a mode and gives it back, and the command says first whose cli
   );
   await set("--mode transaction");
   expect((await set("--role app --mode default")).err).toMatch(
-    /^This moves app to transaction pooling.*\n.*PDO/,
+    regex`^${wording("this-moves-to-pooling", "app", "transaction")}.*\n.*PDO`,
   );
   expect(stored().roles).toBeUndefined();
 });
@@ -187,7 +188,9 @@ test("show says that an older supervisor does not know a role's mode", async () 
   setPooler(fake, M1, { spec: STORED });
   fake.local = fake.local && { ...fake.local, supervisor: { release: "0.4.0", whyKept: "a backup runs" } };
   expect((await run("pooler show")).out).not.toContain("supervisor");
-  expect((await set("--role app --mode session")).out).toContain("The supervisor of m1 is of release 0.4.0");
+  expect((await set("--role app --mode session")).out).toContain(
+    wording("supervisor-of-is-of-release", "m1", "0.4.0"),
+  );
 });
 
 test("the logins of a rotated password have their role's mode", () => {

@@ -4,6 +4,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { scramVerifier } from "../../../../src/base/scram.ts";
 import type { ObservedRole } from "../../../../src/cluster/roles/catalog.ts";
 import { judgeChange } from "../../../../src/decision/pooler/judge-roles.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, OPERATOR, read, request, SECRET, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
 import { startFakeMember } from "../fake-member.ts";
@@ -67,16 +68,16 @@ test.each([
     "role set app --createrole",
     "This puts app out of the poolers (21 connected clients), because then it is powerful",
   ],
-  ["role set staff --member-of pg_read_all_data", "run 'guacamole pooler admit app'"],
+  ["role set staff --member-of pg_read_all_data", wording("run-guacamole-pooler-admit", "app")],
   ["role set bö€ --no-login", "bö€ out of the poolers (21 connected clients), because then it has NOLOGIN"],
-  ["role password app --none", "They are disconnected, also in a transaction"],
+  ["role password app --none", wording("they-are-disconnected-also")],
   ["role drop app", "it does not exist"],
-  ["hba add host all +staff all reject --at 1", "no rule that a pooler can enforce admits it to orders"],
-  ["hba add host all app all reject --at 1 --dry-run", "This puts app out"],
+  ["hba add host all +staff all reject --at 1", wording("no-rule-that-pooler-can", "orders")],
+  ["hba add host all app all reject --at 1 --dry-run", wording("this-puts-out", "app")],
   ["hba add host all app 10.9.0.0/16 reject --at 1", null],
-  ["database set orders --grant staff=", "because then it has no CONNECT for orders"],
-  ["database set orders --owner app --yes", "This puts bö€ out"],
-  ["role set app --no-inherit", "because then it has no CONNECT"],
+  ["database set orders --grant staff=", wording("because-then", "orders")],
+  ["database set orders --owner app --yes", wording("this-puts-out", "bö€")],
+  ["role set app --no-inherit", wording("because-then-it-has-no-connect")],
   ["database set orders --grant staff= app=connect", null],
   ["role set app --connection-limit 5", null],
   ["role set staff --createdb", null],
@@ -98,7 +99,7 @@ test("a terminal is asked first, and a dry run of a spec says it", async () => {
   expect((await answering("n")).code).not.toBe(0);
   const body = { declared: { roles: { app: { createrole: true } } } };
   const dry = await read<{ notices: string[] }>(await request(fake, "PUT", "/v1/spec?dryRun=true", body));
-  expect(dry.notices).toEqual([expect.stringContaining("This puts app out")]);
+  expect(dry.notices).toEqual([expect.stringContaining(wording("this-puts-out", "app"))]);
   expect(fake.commands).toEqual([]);
   expect((await answering("y")).code).toBe(0);
   expect(fake.commands.map(({ change }) => change.kind)).toEqual(["declare"]);
@@ -107,7 +108,10 @@ test("a terminal is asked first, and a dry run of a spec says it", async () => {
 test("a primary that does not answer holds nothing up, and that is said", async () => {
   fake.hosts["judge-roles"] = () => err("no member answers 'judge-roles'");
   const ran = await member.guacamole(["role", "set", "app", "--createrole", "--no-wait"]);
-  expect(ran).toMatchObject({ code: 0, err: expect.stringContaining("It is not known whether") });
+  expect(ran).toMatchObject({
+    code: 0,
+    err: expect.stringContaining(wording("it-is-not-known-whether-this-puts")),
+  });
 });
 
 test("the present password keeps its verifier, and another one gets a new salt", async () => {
@@ -116,7 +120,7 @@ test("the present password keeps its verifier, and another one gets a new salt",
   expect([(await set("present")).err, declaredPassword()]).toEqual(["", STORED]);
   await request(fake, "PATCH", "/v1/access/roles/app", { password: "present" });
   expect(declaredPassword()).toBe(STORED);
-  expect((await set("another")).err).toContain("This changes the password of app");
+  expect((await set("another")).err).toContain(wording("this-changes-password-of", "app"));
   expect(declaredPassword()).not.toStartWith(STORED.slice(0, 43));
 });
 
@@ -143,11 +147,13 @@ test("an admission needs an admin, on each way to it", async () => {
     await status("PUT", "/v1/spec", { pooler: { roles } }),
   ]).toEqual([403, 403]);
   expect((await member.guacamole(["pooler", "admit", "boss", "--no-wait"])).out).toContain(
-    "as soon as the primary has",
+    wording("as-soon-as-primary-has"),
   );
   expect([
     await status("PUT", "/v1/spec", { pooler: null }),
     await status("PATCH", "/v1/pooler", { poolSize: 5 }),
   ]).toEqual([403, 200]);
-  expect((await member.guacamole(["pooler", "admit", "boss"])).err).toContain("has not confirmed it");
+  expect((await member.guacamole(["pooler", "admit", "boss"])).err).toContain(
+    wording("has-not-confirmed-it"),
+  );
 });

@@ -6,6 +6,7 @@ import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import { createProgram } from "../../../../src/cli/program/program.ts";
 import { colorStatus } from "../../../../src/cli/status/color-status.ts";
 import { renderStatus } from "../../../../src/cli/status/render-status.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import type { Fake } from "../../api/fixture.ts";
 import { applyCommands, beginOperation, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -211,8 +212,8 @@ describe("status", () => {
         "m2      standby  streaming  m2.test:5432  3         1.0 kB  steady",
         "m3      standby  streaming  m3.test:5432  3         1.0 kB  steady",
         "",
-        "advice: guacamole knows of no backup of this cluster. It does not see those of other tools.",
-        "  Standbys do not bring back deleted data. docs/guide/backups.md says how to set up backups.",
+        `advice: ${wording("guacamole-knows-of-no-backup")}`,
+        `  ${wording("standbys-do-not-bring-back")}`,
         "",
       ].join("\n"),
     );
@@ -247,8 +248,8 @@ describe("status", () => {
   test("says why the cluster is not writable", async () => {
     member.fake.local = null;
     const { out } = await member.guacamole(["status"]);
-    expect(out).toContain("NOT writable");
-    expect(out).toContain("the primary m1 has not reported yet");
+    expect(out).toContain(wording("not-writable"));
+    expect(out).toContain(wording("primary-has-not-reported-yet", "m1"));
   });
 
   test("--watch continues until Ctrl-C, also while the member is away", async () => {
@@ -278,7 +279,7 @@ describe("exit codes", () => {
     const { code, err } = await member.guacamole(["status", "--socket", "/nowhere/api.sock"]);
     expect(code).toBe(4);
     expect(err).toContain("/nowhere/api.sock: nothing answers there");
-    expect(err).toContain("Does guacamole run");
+    expect(err).toContain(wording("does-guacamole-run"));
   });
 
   test("4: all endpoints are tried in turn, and each is named", async () => {
@@ -319,7 +320,7 @@ describe("exit codes", () => {
     member.fake.answer = { kind: "unknown", reason: "no answer" };
     const { code, err } = await member.guacamole(["switchover"]);
     expect(code).toBe(6);
-    expect(err).toContain("now or later");
+    expect(err).toContain(wording("now-or-later"));
   });
 
   test("6: the connection broke after a write was sent; for a read it is 4", async () => {
@@ -342,7 +343,7 @@ describe("exit codes", () => {
     const other = Bun.serve({ unix: path, fetch: () => new Response("<html>", { status: 404 }) });
     const { code, err } = await member.guacamole(["status", "--socket", path]);
     expect(code).toBe(3);
-    expect(err).toContain("other than guacamole");
+    expect(err).toContain(wording("other-than-guacamole"));
     await other.stop(true);
   });
 
@@ -378,7 +379,7 @@ describe("long operations", () => {
       }
     };
     const { code, out, err } = await member.guacamole(["init", "--primary", "m2"]);
-    expect([code, out]).toEqual([0, "PostgreSQL runs, and m2 is primary.\n"]);
+    expect([code, out]).toEqual([0, `${wording("postgresql-runs-and-is-primary", "m2")}\n`]);
     expect(err).toBe("begun\ninitdb on m1\nall members stream\n");
     expect(member.fake.commands).toHaveLength(1);
   });
@@ -431,13 +432,15 @@ describe("long operations", () => {
     const both = await member.guacamole(["switchover", "--cancel", "--to", "m2"]);
     expect([both.code, both.err]).toEqual([
       2,
-      expect.stringContaining("cannot be combined with other options"),
+      expect.stringContaining(wording("cannot-be-combined-with-other")),
     ]);
-    expect((await member.guacamole(["switchover", "--cancel"])).out).toBe("No switchover is scheduled.\n");
+    expect((await member.guacamole(["switchover", "--cancel"])).out).toBe(
+      wording("no-switchover-is-scheduled"),
+    );
     const past = await member.guacamole(["switchover", "--at", "1969-12-31T00:00:00Z"]);
     expect([past.code, past.err]).toEqual([3, expect.stringContaining("is in the past")]);
     const zoneless = await member.guacamole(["switchover", "--at", "2027-01-31T03:00:00"]);
-    expect([zoneless.code, zoneless.err]).toEqual([3, expect.stringContaining("has no time zone")]);
+    expect([zoneless.code, zoneless.err]).toEqual([3, expect.stringContaining(wording("has-no-time-zone"))]);
   });
 
   test("6: Ctrl-C stops following, and says that the operation continues", async () => {
@@ -461,10 +464,7 @@ describe("setup", () => {
     member.fake.state = null;
     const token = `gcm_join.id.${"s".repeat(32)}.${"a".repeat(64)}`;
     const { code, out } = await member.guacamole(["join", "10.0.0.1:8008", "--token", token]);
-    expect([code, out]).toEqual([
-      0,
-      "This member has joined the cluster 'orders'. 'guacamole status' shows it.\n",
-    ]);
+    expect([code, out]).toEqual([0, wording("this-member-has-joined-cluster", "orders")]);
     const env = { GUACAMOLE_SOCKET: member.socketPath, GUACAMOLE_JOIN_TOKEN: token };
     expect((await member.guacamole(["join", "10.0.0.1:8008"], { env })).code).toBe(0);
     // As they are copied, and without the port that is usual.
@@ -480,7 +480,7 @@ describe("setup", () => {
     expect(asked).toEqual(["10.0.0.1:8008"]);
     const bad = await member.guacamole(["join", "10.0.0.1:8008", "--token", "wrong"]);
     expect(bad.code).toBe(3);
-    expect(bad.err).toContain("this is not a join token");
+    expect(bad.err).toContain(wording("this-is-not-join-token"));
   });
 
   test("member add prints the command for the other host", async () => {

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { err, ok } from "../../../../src/base/result.ts";
 import { tablesOf } from "../../../../src/cli/replication/publication-commands.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -33,7 +34,7 @@ test("tablesOf() reads tables with columns and conditions", () => {
     public: { orders: {}, people: { where: "country = 'NL'" } },
     shop: { lines: { columns: ["id", "total"], where: "total > 0" } },
   });
-  expect(() => tablesOf(["(id)"])).toThrow("is not a table");
+  expect(() => tablesOf(["(id)"])).toThrow(wording("is-not-table"));
 });
 
 test("tablesOf() takes names in double quotes as SQL does, and others with their case", () => {
@@ -44,7 +45,8 @@ test("tablesOf() takes names in double quotes as SQL does, and others with their
     Shop: { Users: { columns: ["Id", 'a, "b")', "c d"] } },
     "a.b": { "c(d": { where: 'a\n  and "B"' } },
   });
-  for (const text of ['"open', '""', 'a("b)']) expect(() => tablesOf([text])).toThrow("is not a table");
+  for (const text of ['"open', '""', 'a("b)'])
+    expect(() => tablesOf([text])).toThrow(wording("is-not-table"));
 });
 
 test("guacamole publication: set, list, drop", async () => {
@@ -89,7 +91,7 @@ test("on a terminal a publication that stops writes is set only after a yes", as
   member.fake.hosts["foresee-publications"] = () => err("it is busy");
   expect(await guacamole(["publication", "set", "sales", "all", "--all-tables"])).toMatchObject({
     code: 0,
-    err: expect.stringContaining("It is not known whether"),
+    err: expect.stringContaining(wording("it-is-not-known-whether-published-tables")),
   });
   expect((await guacamole(["database", "set", "sales"])).err).toBe("");
   member.fake.hosts["foresee-publications"] = () => ok([]);
@@ -98,7 +100,7 @@ test("on a terminal a publication that stops writes is set only after a yes", as
 test("a mistyped database is not created for a publication", async () => {
   const { code, err } = await guacamole(["publication", "set", "salse", "orders", "--all-tables"]);
   expect(code).toBe(3);
-  expect(err).toContain("There is no database 'salse'");
+  expect(err).toContain(wording("there-is-no-database", "salse"));
   expect(member.fake.state?.spec.declared?.databases).not.toHaveProperty("salse");
 });
 
@@ -133,6 +135,6 @@ test("guacamole subscription: set, change, list, and never show its password", a
       (await guacamole([...command, ...(command[0] === "spec" ? [] : ["--output", "json"])])).out,
     ).not.toContain("kept-to-myself");
   expect((await guacamole(["subscription", "set", "sales", "new"])).err).toContain(
-    "needs --from and --publication",
+    wording("needs-from-and-publication"),
   );
 });

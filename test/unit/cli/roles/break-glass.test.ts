@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -35,5 +36,5 @@ test("the password is printed even if the login does not work in time", async ()
   const { code, out } = await member.guacamole(request);
   expect(code).toBe(0);
   expect(out).toContain("password  ");
-  expect(out).toContain("not yet on the primary: 'guacamole break-glass list' shows when");
+  expect(out).toContain(wording("not-yet-on-primary-guacamole"));
 });

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
 import type { DeclaredProblem } from "../../../../src/cluster/roles/catalog.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -56,7 +57,7 @@ test("guacamole database: set, show, list, drop, forget", async () => {
   expect((await guacamole(["database", "show", "orders"])).out).toContain(
     "orders is up to date on the primary",
   );
-  expect((await guacamole(["database"])).out).toContain("extension hstore");
+  expect((await guacamole(["database"])).out).toContain(wording("extension-hstore"));
   expect(await guacamole(["database", "drop", "orders"])).toMatchObject({ code: 0 });
   expect(wishOf("orders")).toMatchObject({ isAbsent: true });
   expect(await guacamole(["database", "forget", "orders"])).toMatchObject({ code: 0 });

@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { AUTHORITY, applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -46,12 +47,15 @@ test("the private key is created on this host and stays there; a renewed certifi
   expect(statSync(join(out, "app.key")).mode & 0o777).toBe(0o600);
   const key = text("app.key");
   expect(key).toStartWith("-----BEGIN PRIVATE KEY-----");
-  expect([text("app.crt"), text("ca.crt").includes("BEGIN CERTIFICATE")]).toEqual(["CERT app\n", true]);
+  expect([text("app.crt"), text("ca.crt").includes(wording("begin-certificate"))]).toEqual([
+    "CERT app\n",
+    true,
+  ]);
   expect((await certificate("app", "--out", out)).code).toBe(0);
   expect(text("app.key")).toBe(key);
   expect(sent).toHaveLength(2);
   for (const each of sent) {
-    expect(each).toStartWith("-----BEGIN CERTIFICATE REQUEST-----");
+    expect(each).toStartWith(wording("begin-certificate-request"));
     expect(each).not.toContain("PRIVATE");
   }
   const listed = await certificate("list", "app");
@@ -77,10 +81,10 @@ test("a certificate is revoked by its serial number or a unique beginning of it;
     const { code, err } = await certificate("revoke", "app", ...argv);
     return `${code} ${err}`;
   };
-  expect(await refused()).toContain("Name a serial number, or use --all");
-  expect(await refused(ann, "--all")).toContain("Name a serial number, or use --all");
-  expect(await refused("4d2f")).toContain("2 certificates of app have serial numbers that start like this");
-  expect(await refused("4e")).toContain("No valid certificate of app has the serial number 4e");
+  expect(await refused()).toContain(wording("name-serial-number-or-use"));
+  expect(await refused(ann, "--all")).toContain(wording("name-serial-number-or-use"));
+  expect(await refused("4d2f")).toContain(wording("certificates-of-have-serial-numbers", "2", "app"));
+  expect(await refused("4e")).toContain(wording("no-valid-certificate", "app", "4e"));
   const revokedNow = () =>
     (member.fake.state?.roleCertificates ?? []).filter(({ revoked }) => revoked !== undefined).length;
   expect(revokedNow()).toBe(0);
@@ -88,7 +92,10 @@ test("a certificate is revoked by its serial number or a unique beginning of it;
   const declared = { revision: 1, roles: { app: { since: 1, login: true } } };
   member.fake.state = { ...(member.fake.state as ClusterState), spec: { ...spec, declared } };
   const forgotten = await member.guacamole(["role", "forget", "app"]);
-  expect([forgotten.code, forgotten.err]).toEqual([0, expect.stringContaining("that still work: 2.")]);
+  expect([forgotten.code, forgotten.err]).toEqual([
+    0,
+    expect.stringContaining(wording("that-still-work", "2")),
+  ]);
   expect(revokedNow()).toBe(0);
   // As OpenSSL writes it.
   const revoked = await certificate("revoke", "app", "4D:2F:7C:0B");
@@ -105,7 +112,10 @@ test("a role's name cannot lead to another directory, and a file that is not a k
   expect(readdirSync(directory)).toEqual(["tls"]);
   writeFileSync(join(out, "bad.key"), "no key\n");
   const refused = await certificate("bad", "--out", out);
-  expect([refused.code, refused.err.includes("bad.key cannot be created or used")]).toEqual([2, true]);
+  expect([refused.code, refused.err.includes(wording("cannot-be-created-or-used", "bad.key"))]).toEqual([
+    2,
+    true,
+  ]);
   expect(text("bad.key")).toBe("no key\n");
 });
 
@@ -115,5 +125,5 @@ test("an existing certificate request is signed, and the certificate printed", a
   const made = await certificate("app", "--csr", file);
   expect(made.out).toBe("CERT app\n");
   expect(made.err).toContain("hba add");
-  expect((await certificate("app", "--for", "soon")).err).toContain("30m, 12h or 90d");
+  expect((await certificate("app", "--for", "soon")).err).toContain(wording("duration-looks-like-m-h-m-h"));
 });

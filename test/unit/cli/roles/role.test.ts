@@ -3,6 +3,7 @@ import type { RoleDocument } from "../../../../src/api/roles/role-documents.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { isScramVerifier, scramVerifier } from "../../../../src/base/scram.ts";
 import type { DeclaredProblem } from "../../../../src/cluster/roles/catalog.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -85,9 +86,9 @@ test("guacamole role rotate and overlap: a new password is shown once, and only 
     "login before: shop, valid until 1970-01-02",
   );
   expect((await guacamole(["role", "overlap", "shop", "--for", "2d"])).out).toContain(
-    "valid until 1970-01-03",
+    wording("valid-until", "1970-01-03"),
   );
-  expect((await guacamole(["role"])).out).toContain("logins shop_a and, until 1970-01-03");
+  expect((await guacamole(["role"])).out).toContain(wording("logins-and-until", "shop_a", "1970-01-03"));
   expect((await guacamole(["role", "overlap", "shop", "--end"])).out).toContain("login before: shop, ended");
   expect((await guacamole(["role", "overlap", "shop", "--end", "--forget"])).code).toBe(2);
   // Where it cannot be, the password is told all the same: it is agreed.
@@ -97,7 +98,7 @@ test("guacamole role rotate and overlap: a new password is shown once, and only 
   expect(blocked.out).toMatch(/login {5}shop_b\n {2}password {2}\S{32}\n/);
   problems = [];
   expect((await guacamole(["role", "overlap", "shop", "--forget"])).out).toContain(
-    "The password of shop is not rotated",
+    wording("password-of-is-not-rotated", "shop"),
   );
   expect(wishOf("shop")?.logins).toBeUndefined();
 });

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { readSource } from "../../../../src/cli/site/read-source.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 test.each([
   ["host=a,b", { hosts: ["a:5432", "b:5432"] }],
@@ -15,11 +16,11 @@ test.each([
 ])("%s", async (conninfo, source) => expect(await readSource(conninfo, {})).toEqual(source as never));
 
 test.each([
-  ["10.0.0.1:5432", "neither key=value"],
-  ["user=r password=secret", "lacks a host"],
-  ["host=a,b,c port=1,2 password=secret", "one for each host"],
+  ["10.0.0.1:5432", wording("neither-key-value")],
+  ["user=r password=secret", wording("lacks-host")],
+  ["host=a,b,c port=1,2 password=secret", wording("one-for-each-host")],
   ["host=a sslcert=x password=secret", "has 'sslcert'"],
-  ["host=a password='secret", "neither key=value"],
+  ["host=a password='secret", wording("neither-key-value")],
   ["postgres://r:secret%@a", "percent-encoded"],
 ])("%s is refused, without its password", async (conninfo, flaw) => {
   const refusal = await readSource(conninfo, {}).then(JSON.stringify, String);

@@ -8,6 +8,7 @@ import { ok } from "../../../../src/base/result.ts";
 import { saltOf, scramVerifier } from "../../../../src/base/scram.ts";
 import { parseSpecFile } from "../../../../src/cli/spec/read-spec.ts";
 import { specOfSite } from "../../../../src/cli/spec/spec-of-site.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, M1, statusOf, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -66,9 +67,9 @@ describe("a site's block", () => {
     expect([east.follow, west.followers]).toEqual([null, []]);
     expect(west.follow).toMatchObject({ site: "east", hosts: ["10.0.0.1:8008", "db2:9000", "[::1]:8008"] });
     const read = () => east.followers.map((each) => [each.site, each.readSecret()]);
-    expect(read).toThrow(/line 12: .*link cannot be read/);
+    expect(read).toThrow(regex`line 12: .*${wording("read-text-cannot-be-read", "link")}`);
     write("link", "short\n");
-    expect(read).toThrow("fewer than 20 characters");
+    expect(read).toThrow(wording("fewer-than-characters", "20"));
     write("link", `${"s".repeat(20)}\r\n`);
     expect(read()).toEqual([["west", "s".repeat(20)]]);
   });
@@ -129,11 +130,13 @@ describe("a secret in a file of its own", () => {
   });
 
   test("must exist, must not be empty, and lets no password into the spec", async () => {
-    expect(await apply(ROLE)).toMatch(/^2 .*line 3: app cannot be read/);
+    expect(await apply(ROLE)).toMatch(regex`^2 .*line 3: ${wording("read-text-cannot-be-read", "app")}`);
     write("app", "\n");
     expect(await apply(ROLE)).toMatch(/^2 .*line 3: app is empty/);
     write("app", "secret");
-    expect(await apply(`${ROLE}    open: {password: hunter2}`)).toMatch(/^3 .*line 4: a spec cannot contain/);
+    expect(await apply(`${ROLE}    open: {password: hunter2}`)).toMatch(
+      regex`^3 .*line 4: ${wording("spec-cannot-contain")}`,
+    );
     expect(await apply("declared:\n  roles:\n    open: {password: hunter2}")).toMatch(
       /^3 .*line 3: .*\{file: PATH\}/,
     );

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ok } from "../../../../src/base/result.ts";
 import type { CliPorts } from "../../../../src/cli/client/ports.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -33,12 +34,12 @@ const generation = () => member.fake.state?.generation ?? 0;
 describe("a file of all settings", () => {
   test("is readable, the same each time, and changes nothing if it is applied", async () => {
     const text = await exported();
-    expect(text).toStartWith("# What is wanted of the cluster.");
+    expect(text).toStartWith(`#${wording("what-is-wanted-of-cluster")}`);
     expect(text).toContain("# How commits are kept ('guacamole topology').\ndurability:\n  mode: quorum\n");
     expect(text).toContain("access: null\n");
     await writeFile(file, text);
     const { code, out } = await guacamole(["apply", "-f", file]);
-    expect({ code, out }).toEqual({ code: 0, out: "Nothing to change (generation 1).\n" });
+    expect({ code, out }).toEqual({ code: 0, out: wording("nothing-to-change-generation", "1") });
     expect(await exported()).toBe(text);
   });
 
@@ -80,7 +81,7 @@ describe("a file of all settings", () => {
     const other = `${file}.library`;
     await writeFile(other, "postgres: {parameters: {primary: {archive_library: basic_archive}}}\n");
     expect((await guacamole(["apply", "-f", other, "--keep-archive"])).err).toContain(
-      "both archive_command and",
+      wording("both-archive-command-and"),
     );
     expect((await guacamole(["apply", "-f", file])).code).toBe(0);
     expect(cluster()).toEqual({ work_mem: "64MB" });
@@ -94,8 +95,8 @@ describe("a file of all settings", () => {
     };
     expect(await applied("timing:\n  a: [1\nb: 2\n")).toMatch(/^2 .*line 3/s);
     expect(await applied("timing: {}\ntiming: {}\n")).toMatch(/^2 .*unique/s);
-    expect(await applied("- 1\n")).toMatch(/^2 .*no sections/s);
-    expect(await applied("")).toMatch(/^2 .*no sections/s);
+    expect(await applied("- 1\n")).toMatch(new RegExp(regex`^2 .*${wording("no-sections")}`, "s"));
+    expect(await applied("")).toMatch(new RegExp(regex`^2 .*${wording("no-sections")}`, "s"));
     const aliases = "abcdefgh".split("").map((name, at, all) => {
       const before = at === 0 ? "x" : `*${all[at - 1]}`;
       return `${name}: &${name} [${Array.from({ length: 9 }, () => before).join(", ")}]`;
@@ -103,7 +104,9 @@ describe("a file of all settings", () => {
     expect(await applied(`${aliases.join("\n")}\n`)).toMatch(/^2 .*aliases/s);
     expect(await applied("timing: &a {b: *a}\n")).toMatch(/^2 .*aliases/s);
     expect((await guacamole(["apply", "-f", join(directory, "none")])).code).toBe(2);
-    expect(await applied("nonsense: 1\n")).toMatch(/^3 .*nonsense: there is no such field/s);
+    expect(await applied("nonsense: 1\n")).toMatch(
+      new RegExp(regex`^3 .*nonsense: ${wording("there-is-no-such-field")}`, "s"),
+    );
     expect(await applied("postgres: {parameters: {cluster: {work_mem: 1kB}}}\n")).toMatch(/^3 .*64 to/s);
     expect(await applied("failover: null\n", "--if-generation", "9")).toMatch(/^3 .*generation 1/s);
     expect(generation()).toBe(1);
@@ -141,7 +144,7 @@ describe("a file of all settings", () => {
       postgres: { parameters: { cluster: { work_mem: "64MB" } } },
     });
     expect((await guacamole(["spec", "history", "--limit", "1"])).out).toContain(
-      "parameters back to generation 2",
+      wording("parameters-back-to-generation", "2"),
     );
   });
 });

@@ -6,6 +6,7 @@ import {
   quoteForShell,
 } from "../../../../src/cli/status/connection-string.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -88,7 +89,7 @@ test.each(["pdo", "dbd-pg"] as const)(
   "%s gets no name with a semicolon, which it would turn into a blank",
   (format) => {
     expect(() => connectionString(at("10.0.0.1:5432"), { database: "a;b", role: "primary", format })).toThrow(
-      "a name with ';'",
+      wording("pdo-and-dbd-pg-cannot"),
     );
   },
 );
@@ -104,7 +105,7 @@ test("options that no string can hold stay out of what a script reads, and so do
 
 test("postgres.js gets no IPv6 address, which it would misread", () => {
   expect(() => connectionString(at("[fd00::2]:5433"), { role: "primary", format: "postgres.js" })).toThrow(
-    "cannot read the IPv6 address [fd00::2]:5433",
+    wording("cannot-read-ipv-address", "[fd00::2]:5433"),
   );
 });
 
@@ -135,12 +136,12 @@ test("a person is told that a plain string has no time limits, and a script is n
   await member.guacamole(["dsn", "--format", "libpq"], { terminal });
   expect(err).toBe("");
   await member.guacamole(["dsn"], { terminal });
-  expect(err).toContain("no time limits");
+  expect(err).toContain(wording("no-time-limits"));
 });
 
 test("without PostgreSQL there is nothing to connect to, and that is said", () => {
   expect(() => connectionString(at(null), { role: "primary", format: "uri" })).toThrow(
-    "No member has PostgreSQL",
+    wording("no-member-has-postgresql"),
   );
 });
 

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
 import { describeCluster } from "../../../../src/api/status/describe-cluster.ts";
 import { renderStatus } from "../../../../src/cli/status/render-status.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { createFake, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "../../api/fixture.ts";
 
 /** As m2 sees it, where the member of the primary, m1, says nothing. */
@@ -21,7 +22,7 @@ function withSilentPrimary(standby: typeof STANDBY, heldMs = 60_000): string {
 
 test("a primary whose guacamole does not answer is writable as long as standbys stream from it", () => {
   const shown = withSilentPrimary(STANDBY);
-  expect(shown).toContain("writable, but guacamole on m1 has not answered for 20 s");
+  expect(shown).toContain(wording("writable-but-guacamole", "m1", " for 20 s"));
   expect(shown).not.toContain("NOT writable");
   expect(shown).toContain("what helps: Start guacamole on the primary's host");
 });
@@ -33,7 +34,7 @@ test("it is not where they receive nothing", () => {
 });
 
 test("nothing is advised in the first seconds of what may pass by itself", () => {
-  expect(withSilentPrimary({ ...STANDBY, walReceiver: null }, 4_000)).not.toContain("what helps");
+  expect(withSilentPrimary({ ...STANDBY, walReceiver: null }, 4_000)).not.toContain(wording("what-helps"));
 });
 
 test("a clone shows its rate, and how long the rest takes", () => {
@@ -73,7 +74,7 @@ test("it says since when writes are refused, and whether that is the very beginn
 
 test("a member that is cut off from a majority says that it cannot tell; one in an election does not", () => {
   const shown = renderStatus(withoutLeader([M1, M3]));
-  expect(shown).toContain("NOT writable as far as m2 can tell");
-  expect(shown).toContain("they may have another primary");
+  expect(shown).toContain(wording("not-writable-as-far", "m2"));
+  expect(shown).toContain(wording("they-may-have-another-primary"));
   expect(withoutLeader([M1]).isCutOff).toBe(false);
 });

@@ -5,6 +5,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { askingAgain } from "../../../../src/cluster/backup/ask-again.ts";
 import { STORAGE } from "../../../../src/cluster/backup/calls.ts";
 import type { Ask } from "../../../../src/cluster/host-calls.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 /** Of a host that lists its storage for so long, and whose supervisor is given up a second before the call. Three calls are allowed. */
 async function askHost(listMs: number, failure?: string) {
@@ -23,7 +24,10 @@ async function askHost(listMs: number, failure?: string) {
 test("a slow storage is asked until it has listed, and a silent one only so often", async () => {
   expect(await askHost(100)).toEqual([1, "listed"]);
   expect(await askHost(30_000)).toEqual([3, "listed"]);
-  expect(await askHost(60_000)).toEqual([3, expect.stringContaining("has not answered for 42 seconds")]);
+  expect(await askHost(60_000)).toEqual([
+    3,
+    expect.stringContaining(wording("has-not-answered-for-seconds", "42")),
+  ]);
 });
 
 test("a failure is the answer", async () => {

@@ -11,6 +11,7 @@ import { type Link, NO_STANDING } from "../../../../src/cluster/site/link.ts";
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState, id, timeline } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const AT_MS = 5_000;
 const BARE = clusterState();
@@ -55,7 +56,12 @@ const codesOf = (state: ClusterState) => describeUnconfirmed(state).map(({ code 
 
 test("a drill has nothing that acts on the living cluster, and the rest of the spec", () => {
   expect(liveIn(SPEC)).toEqual(
-    expect.arrayContaining(["backups", "postgres.drift", "archive_mode", "the subscriptions of shop"]),
+    expect.arrayContaining([
+      "backups",
+      "postgres.drift",
+      "archive_mode",
+      wording("subscriptions-of", "shop"),
+    ]),
   );
   expect(liveIn(DRILL.spec)).toEqual([]);
   expect([DRILL.isDrill, DRILL.link, DRILL.formerClusters]).toEqual([true, undefined, undefined]);

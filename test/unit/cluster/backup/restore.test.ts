@@ -5,6 +5,7 @@ import { whyShort, whyWrong } from "../../../../src/cluster/backup/restore-resul
 import type { Lineage } from "../../../../src/cluster/state.ts";
 import { commandOutputIn, failureIn, resultIn } from "../../../../src/postgres/backup/recovery-log.ts";
 import { position, timeline } from "../../../support/first-release/life.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { reignOf, stateOf } from "../../api/fixture.ts";
 
 const wal = (id: number, segment: number) =>
@@ -143,7 +144,7 @@ test("the words of restore_command are kept apart from PostgreSQL's (R7)", () =>
     own("FATAL:  recovery ended before configured recovery target was reached"),
     "tool FATAL:  the key hunter2 is refused",
   ].join("\n");
-  expect(failureIn(log, "")).toBe("recovery ended before configured recovery target was reached");
+  expect(failureIn(log, "")).toBe(wording("recovery-ended-before-configured-recovery"));
   expect(commandOutputIn(log)).toBe("tool FATAL:  the key hunter2 is refused\n");
   expect(resultIn(log)).toEqual({
     endWal: wal(1, 3),

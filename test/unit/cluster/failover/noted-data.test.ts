@@ -3,6 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { type FoundData, type NotedData, whyOther } from "../../../../src/cluster/failover/noted-data.ts";
 import { CLUSTER_ID } from "../../../support/postgres/postgres-farm.ts";
 import { epoch, lsn, SYSTEM, timeline } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const parent = { timeline: timeline(2), endLsn: lsn(50) };
 const NOTED: NotedData = {
@@ -89,7 +90,7 @@ describe("a server's own data", () => {
 describe("other data", () => {
   test.each<readonly [string, NotedData | null, FoundData, string]>([
     ["a backup that is still to be recovered", null, { ...SAME, isToRecover: true }, "recovery.signal"],
-    ["of an earlier time", NOTED, { ...SAME, ...at(3, 90) }, "it lacks WAL up to 3:0/64"],
+    ["of an earlier time", NOTED, { ...SAME, ...at(3, 90) }, wording("it-lacks-wal-up-to", "3:0/64")],
     ["of an earlier timeline", NOTED, { ...SAME, ...at(2, 130), ancestors: [] }, "it lacks WAL"],
     [
       "that left the timeline before this member's end",
@@ -98,7 +99,12 @@ describe("other data", () => {
       "it lacks WAL",
     ],
     ["on another timeline of that number", NOTED, { ...SAME, beganAt: lsn(40) }, "it lacks WAL"],
-    ["recovered to the end and promoted", NOTED, LATER, "promoted without guacamole, on timeline 4"],
+    [
+      "recovered to the end and promoted",
+      NOTED,
+      LATER,
+      wording("promoted-without-guacamole-on-timeline", "4"),
+    ],
     [
       "a backup that was simply started",
       NOTED,
@@ -119,11 +125,16 @@ describe("other data", () => {
       "pg_resetwal",
     ],
     ["a standby's, after pg_resetwal", { ...GUARDED, isPrimary: false }, RESET, "pg_resetwal"],
-    ["a little older", NOTED, { ...SAME, pages: [] }, "it lacks WAL at 0/68"],
-    ["a standby's, promoted by hand", STANDBY, SAME, "promoted without guacamole, on timeline 3"],
-    ["another member's, however similar", NOTED, { ...SAME, ...ANOTHER }, "another directory"],
-    ["a backup that no note vouches for", null, { ...SAME, ...ANOTHER, isBackup: true }, "another directory"],
-    ["without a marker", NOTED, { ...SAME, marker: null }, "no guacamole.json"],
+    ["a little older", NOTED, { ...SAME, pages: [] }, wording("it-lacks-wal-at", "0/68")],
+    ["a standby's, promoted by hand", STANDBY, SAME, wording("promoted-without-guacamole-on-timeline", "3")],
+    ["another member's, however similar", NOTED, { ...SAME, ...ANOTHER }, wording("another-directory")],
+    [
+      "a backup that no note vouches for",
+      null,
+      { ...SAME, ...ANOTHER, isBackup: true },
+      wording("another-directory"),
+    ],
+    ["without a marker", NOTED, { ...SAME, marker: null }, wording("no-guacamole-json")],
     [
       "that was started since",
       NOTED,

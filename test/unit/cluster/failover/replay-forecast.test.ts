@@ -10,6 +10,7 @@ import {
 import { replayObjection } from "../../../../src/cluster/failover/replay-objection.ts";
 import type { StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { lsn, standby } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
 
 const MB = 2 ** 20;
 
@@ -43,9 +44,7 @@ test("only time in which replay had work counts, so neither a quiet primary nor 
 
 test("a rate that is not known is said to be so", () => {
   const [words] = replaying()(1, 128, { isPaused: true }).map(forecastReplay).map(wordForecast);
-  expect(words).toBe(
-    "has 128 MB of WAL left to replay; its rate is not known, and at 64.0 MB/s that takes 2s",
-  );
+  expect(words).toEqual(recorded("has-mb-of-wal-left"));
 });
 
 test("short bursts are never slow; a lasting backlog is, until it is nearly gone", () => {

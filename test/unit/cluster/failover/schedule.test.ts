@@ -5,6 +5,8 @@ import type { ConfigDrift } from "../../../../src/cluster/observation.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { commandOf, refusal } from "../../../support/applied-commands.ts";
 import { clusterState, epoch, id, member } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const LEVEL_4 = clusterState({ featureLevel: 4 });
 const WANTED = {
@@ -32,7 +34,7 @@ describe("a scheduled switchover", () => {
   test("is stored with its author, and ends with the first command that starts it", () => {
     const { state, events } = accepted(LEVEL_4, WANTED);
     expect(state.scheduledSwitchover).toMatchObject({ id: "s1", by: "ann", dueAtMs: 60_000, atMs: 1_000 });
-    expect(events).toEqual(["switchover.scheduled: a switchover from m1 to m3 is scheduled by ann"]);
+    expect(events).toEqual([recorded("switchover-scheduled-switchover")]);
     const begun = accepted(state, BEGIN, "leader");
     expect(begun.state.scheduledSwitchover).toBeNull();
     expect(begun.state.switchover).toMatchObject({ operationId: "s1", targetId: id("m3") });
@@ -47,7 +49,7 @@ describe("a scheduled switchover", () => {
     const back = accepted(state, cancel, "bob");
     expect(back.state.scheduledSwitchover).toBeNull();
     expect(back.state.operations).toEqual([]);
-    expect(back.events[0]).toContain("was taken back by bob");
+    expect(back.events[0]).toContain(wording("was-taken-back-by", "bob"));
     expect(refusal(back.state, BEGIN)).toBe("not-scheduled");
     expect(refusal(back.state, cancel)).toBe("not-scheduled");
     expect(refusal(state, { ...cancel, scheduleId: "s0" })).toBe("not-scheduled");
@@ -61,10 +63,8 @@ describe("a scheduled switchover", () => {
     expect(ended.state.reign).toEqual(LEVEL_4.reign);
     const operation = ended.state.operations.at(-1);
     expect(operation).toMatchObject({ id: "s1", kind: "switchover", by: "ann", status: "failed" });
-    expect(operation?.log.at(-1)?.message).toBe("it was not done: m3 does not stream");
-    expect(ended.events).toEqual([
-      "switchover.not-done: the scheduled switchover from m1 to m3 was not done: m3 does not stream",
-    ]);
+    expect(operation?.log.at(-1)?.message).toEqual(recorded("it-was-not-done-does"));
+    expect(ended.events).toEqual([recorded("switchover-not-done-scheduled-switchover")]);
   });
 
   test("is refused if it can never happen", () => {
@@ -114,18 +114,16 @@ describe("the result of a hook", () => {
 
 test("roles that gained superuser power during break-glass access are an event", () => {
   const change = { kind: "note-powerful-roles", role: "guacamole_bg_1", names: ["evil", "raised"] } as const;
-  expect(accepted(LEVEL_4, change, "m1").events).toEqual([
-    "break-glass.left-behind: while guacamole_bg_1 stood, these became as powerful as a superuser, and stay so: evil, raised",
-  ]);
+  expect(accepted(LEVEL_4, change, "m1").events).toEqual([recorded("break-glass-left-behind-while")]);
 });
 
 test("a configuration that was changed by hand is an event, which says what happened to it", () => {
   const told = (drift: ConfigDrift) =>
     accepted(LEVEL_4, { kind: "note-drift", memberId: id("m2"), ...drift }, "m2").events[0];
-  expect(told({ place: "alter-system", names: ["jit", "work_mem"], isLeft: true })).toBe(
-    "config.drift: ALTER SYSTEM sets jit, work_mem on m2: it stays, and counts more than what is wanted",
+  expect(told({ place: "alter-system", names: ["jit", "work_mem"], isLeft: true })).toEqual(
+    recorded("config-drift-alter-system-sets"),
   );
-  expect(told({ place: "file", names: ["pg_hba.conf"], isLeft: false })).toBe(
-    "config.drift-undone: somebody had changed pg_hba.conf on m2: it was undone",
+  expect(told({ place: "file", names: ["pg_hba.conf"], isLeft: false })).toEqual(
+    recorded("config-drift-undone-somebody-had"),
   );
 });

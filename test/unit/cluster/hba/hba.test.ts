@@ -21,6 +21,8 @@ import {
 } from "../../../../src/cluster/hba/hba-text.ts";
 import { HBA_FILES } from "../../../support/hba/hba-files.ts";
 import { clusterState } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 function read(text: string): readonly HbaRule[] {
   const parsed = parseHba(text);
@@ -128,39 +130,37 @@ describe("comments never prevent a rule from being read", () => {
 
   test("except a comment for guacamole in the line of a rule: it must stand above the rule", () => {
     expect(faultsOf("local all all peer # guacamole: name=x")).toEqual([
-      "1: '# guacamole:' must be on a line of its own, above its rule",
+      `1: ${wording("must-be-on-line", "guacamole:")}`,
     ]);
   });
 });
 
 describe("refused rules", () => {
   test.each([
-    ["host all all 10.0.0.0/8", "1: the line ends before the method"],
-    ["host all all 10.0.0.0 md5", "1: '10.0.0.0' needs a prefix"],
-    ["host all all 10.0.0.0 255.0.255.0 md5", "1: '10.0.0.0' needs a prefix"],
-    ["host all all 10.0.0.0/33 md5", "1: '10.0.0.0/33' has a prefix that is not between 0 and 32"],
-    ["host all all 10.1 md5", "1: '10.1' is not an address"],
-    ["hsot all all all md5", "1: 'hsot' is not a type of connection"],
-    ["\nlocal all all md6", "2: 'md6' is not a known authentication method"],
-    ["local all all all md5", "1: 'md5' is not an option: must be name=value"],
+    ["host all all 10.0.0.0/8", `1: ${wording("line-ends-before-method")}`],
+    ["host all all 10.0.0.0 md5", `1: ${wording("needs-prefix", "10.0.0.0")}`],
+    ["host all all 10.0.0.0 255.0.255.0 md5", `1: ${wording("needs-prefix", "10.0.0.0")}`],
+    ["host all all 10.0.0.0/33 md5", `1: ${wording("has-prefix", "10.0.0.0/33", "32")}`],
+    ["host all all 10.1 md5", `1: ${wording("is-not-address", "10.1")}`],
+    ["hsot all all all md5", `1: ${wording("is-not-type-of-connection", "hsot")}`],
+    ["\nlocal all all md6", `2: ${wording("is-not-known-authentication-method", "md6")}`],
+    ["local all all all md5", `1: ${wording("is-not-option-must", "md5")}`],
     ["host @admins all all md5", "1: databases: '@admins' names another file"],
     ["include more.conf", "1: 'include' names another file"],
     ["include_dir conf.d", "1: 'include_dir' names another file"],
-    ["host all all all peer", "1: 'peer' works on the Unix socket only"],
-    ["host all all all cert", "1: 'cert' needs type hostssl"],
-    ["host all all all md5 map=x", "1: 'map' is not an option of 'md5' on 'host'"],
-    ["host all all all ident map=x map=y", "1: the option map is given twice"],
-    ['host "all all all md5', "1: a double quote is not closed"],
-    ["host all all a,b md5", "1: a rule has one address"],
+    ["host all all all peer", `1: ${wording("peer-works-on-unix-socket")}`],
+    ["host all all all cert", `1: ${wording("cert-needs-type-hostssl")}`],
+    ["host all all all md5 map=x", `1: ${wording("is-not-option-of-on", "map", "md5", "host")}`],
+    ["host all all all ident map=x map=y", `1: ${wording("option-is-given-twice", "map")}`],
+    ['host "all all all md5', `1: ${wording("double-quote-is-not-closed")}`],
+    ["host all all a,b md5", `1: ${wording("rule-has-one-address")}`],
   ])("%s", (text, message) => {
     expect(faultsOf(text)).toHaveLength(1);
     expect(faultsOf(text)[0]).toStartWith(message);
   });
 
   test("a character that only looks like a blank is named", () => {
-    expect(faultsOf("host all all\u00a010.0.0.0/8 md5")).toEqual([
-      "1: the line ends before the method; the line contains a no-break space (U+00A0): type a blank instead",
-    ]);
+    expect(faultsOf("host all all\u00a010.0.0.0/8 md5")).toEqual([recorded("line-ends-before-method-line")]);
   });
 
   test("every wrong line is named", () => {
@@ -332,8 +332,8 @@ describe("the rule that matches a connection", () => {
     expect(met("host all +ops all reject\nhost all all db.example.com md5\nhost all all all md5")).toEqual({
       index: 2,
       open: [
-        { index: 0, unknown: "whether app is a member of the role ops" },
-        { index: 1, unknown: "whether the name 'db.example.com' belongs to 10.0.0.7, in both directions" },
+        { index: 0, unknown: wording("whether-is-member-of-role", "app", "ops") },
+        { index: 1, unknown: wording("whether-name-belongs", "db.example.com", "10.0.0.7") },
       ],
     });
     expect(met("host other +ops all reject\nhost all all all md5").open).toEqual([]);

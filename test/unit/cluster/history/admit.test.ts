@@ -29,6 +29,7 @@ import {
   SERVING,
   stateAfter,
 } from "../../../support/operation-steps.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
 
 const MATRIX = join(import.meta.dir, "operation-matrix.txt");
 const PHASES = new Map(KINDS.map((kind) => [kind, phasesOf(kind)]));
@@ -112,8 +113,8 @@ describe("a refusal", () => {
       holder: { id: FIRST, kind: "upgrade", member: "m1" },
     });
     expect(outcome.ok || refusalText(outcome)).toEqual({
-      message: "Nothing was changed: the upgrade is running (operation op-first, on m1).",
-      hint: "Wait for it: 'guacamole operation show op-first'. Until the new data is the cluster's, 'guacamole operation cancel op-first' ends it.",
+      message: recorded("nothing-was-changed-upgrade"),
+      hint: recorded("wait-for-it-guacamole-operation"),
     });
   });
 

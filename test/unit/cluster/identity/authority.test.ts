@@ -10,6 +10,7 @@ import {
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { refusalOf, stateAfter } from "../../../support/applied-commands.ts";
 import { clusterState, id } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const OLD = { certificatePem: "old", privateKeyPem: "old-key" };
 const NEW = { certificatePem: "new", privateKeyPem: "new-key" };
@@ -69,7 +70,7 @@ describe("a CA that is replaced", () => {
     expect(state.joinTokens).toEqual([used]);
     expect(state.authorityChange).toMatchObject({ fingerprint: "f-new", otherFingerprint: "f-old" });
     expect(operationOf(state)?.phase).toBe("signing");
-    expect(operationOf(state)?.log.at(-1)?.message).toContain("1 join tokens");
+    expect(operationOf(state)?.log.at(-1)?.message).toContain(wording("join-tokens", "1"));
   });
 
   test("is trusted by nobody at the end, and its key is deleted", () => {

@@ -19,6 +19,7 @@ import {
   status,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const NEW_SYSTEM = "7000000000000000018";
 const PLAN: UpgradePlan = {
@@ -64,7 +65,7 @@ const archiveOf = ({ spec }: ClusterState) => spec.postgres?.parameters?.cluster
 
 test("the pause is not called a failover", () => {
   const snapshot = { state: relinking, observations: new Map() } as unknown as ClusterSnapshot;
-  expect(writability(snapshot).reason).toBe("m1 has stopped for a change of the major");
+  expect(writability(snapshot).reason).toBe(wording("has-stopped-for-change", "m1"));
 });
 
 describe("the commit", () => {
@@ -99,7 +100,7 @@ describe("the commit", () => {
         status("m1", { postgres: pledgedStandby(100, { systemIdentifier }) }),
       );
     expect(doubt(SYSTEM)).toBeNull();
-    expect(doubt(NEW_SYSTEM)?.why).toContain("lacks WAL");
+    expect(doubt(NEW_SYSTEM)?.why).toContain(wording("lacks-wal"));
   });
 });
 

@@ -4,6 +4,7 @@ import type { UpgradeFacts } from "../../../../src/cluster/major/major-upgrade.t
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
 import { decideUpgrade } from "../../../../src/decision/major/decide-upgrade.ts";
 import { clusterState, clusterView, epoch, id, primary, standby } from "../../../support/situation.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 
 interface Host {
   readonly lacksChecksums?: true;
@@ -38,17 +39,37 @@ test.each<[string, Host, Host, RegExp]>([
   ["equal members", {}, {}, /"stopping"},"notes":\[\]/],
   ["none has checksums", LACKING, LACKING, /"stopping"},"notes":\[\]/],
   ["only the primary has them", {}, LACKING, /"undoing".*m2 has no data checksums.*--clone m2/],
-  ["only the standby has them", LACKING, {}, /"stopping".*m2 loses its data checksums/],
+  ["only the standby has them", LACKING, {}, regex`"stopping".*${wording("loses-its-data-checksums", "m2")}`],
   [
     "an earlier supervisor hides nothing",
     {},
     { ...LACKING, facts: {} },
-    /"undoing".*m2 has no data checksums/,
+    regex`"undoing".*${wording("has-no-data-checksums", "m2")}`,
   ],
-  ["an earlier supervisor", {}, { facts: {} }, /"stopping".*on m2 a supervisor of an earlier release/],
-  ["the primary's earlier supervisor", { facts: {} }, {}, /"stopping".*of m1 has not tried the schema/],
-  ["an earlier standby", {}, { featureLevel: 6 }, /"stopping".*of m2 and m1 are not compared/],
-  ["an earlier primary", { featureLevel: 6 }, LACKING, /"stopping".*of m2 and m1 are not compared/],
+  [
+    "an earlier supervisor",
+    {},
+    { facts: {} },
+    regex`"stopping".*${wording("on-supervisor-of-earlier-release", "m2")}`,
+  ],
+  [
+    "the primary's earlier supervisor",
+    { facts: {} },
+    {},
+    regex`"stopping".*${wording("of-has-not-tried-schema", "m1")}`,
+  ],
+  [
+    "an earlier standby",
+    {},
+    { featureLevel: 6 },
+    regex`"stopping".*${wording("of-and-are-not-compared", "m2", "m1")}`,
+  ],
+  [
+    "an earlier primary",
+    { featureLevel: 6 },
+    LACKING,
+    regex`"stopping".*${wording("of-and-are-not-compared", "m2", "m1")}`,
+  ],
   [
     "another build",
     {},
@@ -64,6 +85,6 @@ test("status tells only of checksums that are known to differ", () => {
     const snapshot = { ...viewOf(m1, m2), selfId: id("m3"), selfStatus: null };
     return describeMixedChecksums(snapshot as unknown as ClusterSnapshot).map(({ text }) => text);
   };
-  expect(texts({}, LACKING)).toEqual([expect.stringContaining("on for m1, and off for m2")]);
+  expect(texts({}, LACKING)).toEqual([expect.stringContaining(wording("data-checksums", "m1", "m2"))]);
   expect([...texts({}, {}), ...texts(LACKING, LACKING), ...texts({ featureLevel: 6 }, LACKING)]).toEqual([]);
 });

@@ -21,6 +21,7 @@ import {
   standby,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const NEW = "00000000-0000-4000-8000-00000000d2d2" as ClusterId;
 
@@ -49,7 +50,9 @@ describe("recovering a group", () => {
     expect(state.removed?.map(({ name }) => name)).toEqual(["m1", "m3"]);
     expect(state.joinTokens).toEqual([]);
     expect(state.operations.at(-1)).toMatchObject({ kind: "recover", status: "succeeded", by: "offline" });
-    expect(state.operations.at(-1)?.log.map(({ message }) => message)).toContain("m3 was left behind");
+    expect(state.operations.at(-1)?.log.map(({ message }) => message)).toContain(
+      wording("was-left-behind", "m3"),
+    );
   });
 
   test("ends everything that was in progress", () => {

@@ -4,6 +4,7 @@ import {
   documentWithoutSecrets,
   logWithoutSecrets,
 } from "../../../../src/cluster/monitoring/without-secrets.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const AT = "2027-03-01 03:00:00.000 UTC";
 
@@ -18,7 +19,7 @@ test.each([
   ["LOG:  database system is ready\nFATAL:  a command says hunter2", "LOG:  database system is ready"],
   ['LOG:  parameter "app.code" changed to "hunter2"', 'LOG:  parameter "app.code" changed to ***'],
   ["FEHLER:  ungültige Eingabesyntax: »hunter2«", "(left out: 1 FEHLER)"],
-  ["LOG:  statement: SELECT '\n\tLOG:  database system hunter2'\nKEY=hunter2", "(left out: 1 LOG)"],
+  ["LOG:  statement: SELECT '\n\tLOG:  database system hunter2'\nKEY=hunter2", wording("left-out", "1 LOG")],
 ])("of %j a bundle has %j", (message, kept) => {
   expect(serverMessages(`${AT} [7] ann@shop ${message}\n`, "stderr")).toBe(`${AT} [7] ${kept}\n`);
 });

@@ -19,6 +19,7 @@ import {
 } from "../../../../src/cluster/parameters/parameters.ts";
 import type { ServerSetting } from "../../../../src/cluster/parameters/server-settings.ts";
 import { id } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 function setting(name: string, over: Partial<ServerSetting> = {}): ServerSetting {
   return {
@@ -120,14 +121,14 @@ describe("a parameter's value", () => {
     ["64mb", WORK_MEM, "units B, kB, MB, GB, TB"],
     ["1s", WORK_MEM, "units B, kB, MB, GB, TB"],
     ["lots", WORK_MEM, "must be a number, in kB"],
-    ["1 kB", CONNECTIONS, "without a unit"],
+    ["1 kB", CONNECTIONS, wording("without-unit")],
     ["-1", TIMEOUT, "from 0"],
     ["1GB", TIMEOUT, "units us, ms, s, min, h, d"],
-    ["o", JIT, "on or off"],
-    ["", JIT, "on or off"],
+    ["o", JIT, wording("must-be-on-or-off")],
+    ["", JIT, wording("must-be-on-or-off")],
     ["on", WAL_LEVEL, "one of minimal, replica, logical"],
-    ["a\nport = 1", STYLE, "one line"],
-    ["x".repeat(4_001), STYLE, "at most 4000"],
+    ["a\nport = 1", STYLE, wording("one-line")],
+    ["x".repeat(4_001), STYLE, wording("must-have-at-most-characters", "4000")],
   ] as const)(
     "%s is refused with the allowed values, and the message does not repeat it",
     (text, of, words) => {
@@ -275,14 +276,14 @@ describe("a change of parameters", () => {
     [{ cluster: { synchronous_standby_names: "*" } }, "parameter-owned", "guacamole topology set"],
     [{ cluster: { primary_slot_name: "a" } }, "parameter-owned", "guacamole's"],
     [{ standby: { restore_command: "cp" } }, "parameter-invalid", "Set it for the cluster"],
-    [{ standby: { recovery_target_lsn: "0/1" } }, "parameter-owned", "always replay all WAL"],
-    [{ cluster: { work_memory: "1MB" } }, "parameter-unknown", "not a parameter of this PostgreSQL"],
+    [{ standby: { recovery_target_lsn: "0/1" } }, "parameter-owned", wording("always-replay-all-wal")],
+    [{ cluster: { work_memory: "1MB" } }, "parameter-unknown", wording("not-parameter-of-this-postgresql")],
     [{ cluster: { "pg_cron.host": "x" } }, "parameter-unknown", "shared_preload_libraries"],
-    [{ cluster: { server_version_num: "1" } }, "parameter-invalid", "cannot be set"],
-    [{ primary: { shared_buffers: "1GB" } }, "parameter-invalid", "differ by role"],
+    [{ cluster: { server_version_num: "1" } }, "parameter-invalid", wording("cannot-be-set")],
+    [{ primary: { shared_buffers: "1GB" } }, "parameter-invalid", wording("differ-by-role")],
     [{ members: { [M1]: { max_connections: "200" } } }, "parameter-invalid", "same on every member"],
-    [{ cluster: { wal_level: "minimal" } }, "parameter-invalid", "replica or logical"],
-    [{ cluster: { max_wal_senders: "0" } }, "parameter-invalid", "must be 10 or more"],
+    [{ cluster: { wal_level: "minimal" } }, "parameter-invalid", wording("replica-or-logical")],
+    [{ cluster: { max_wal_senders: "0" } }, "parameter-invalid", wording("must-be-or-more", "10")],
     [{ cluster: { work_mem: "1" } }, "parameter-invalid", "from 64"],
   ] as const)("to %j is refused: %s", (change, code, words) => {
     const said = issues(change as ParameterLayersChange);
@@ -310,20 +311,22 @@ describe("a change of parameters", () => {
     expect(check({ cluster: { work_memory: "1" } })).toHaveLength(1);
     const loaded = server();
     const answer = { ...loaded.answer, prefixes: ["app"] };
-    expect(check(own, { ...loaded, answer })[0]?.message).toContain("not a parameter of the extension 'app'");
+    expect(check(own, { ...loaded, answer })[0]?.message).toContain(
+      wording("not-parameter-of-extension", "app"),
+    );
   });
 
   test("that makes sessions read-only comes with a warning", () => {
     const said = (value: string) =>
       noticesOf({ cluster: { default_transaction_read_only: value } }, [server()]);
-    expect(said("on").join(" ")).toContain("accepts writes only from sessions that run");
+    expect(said("on").join(" ")).toContain(wording("accepts-writes-only-from-sessions"));
     expect(said("off").join(" ")).not.toContain("takes writes only");
   });
 
   test("that a release has accepted, and that is guacamole's now, passes with a notice", () => {
     const change = { cluster: { sync_replication_slots: "on" } };
     expect(checkNames(change)).toEqual([]);
-    expect(noticesOf(change, [server()]).join(" ")).toContain("has no effect, because guacamole sets it");
+    expect(noticesOf(change, [server()]).join(" ")).toContain(wording("has-no-effect-because-guacamole"));
   });
 
   test("can contain an extension's parameter together with its library, also where the libraries were not asked", () => {
@@ -340,7 +343,7 @@ describe("a change of parameters", () => {
     };
     expect(issues({ cluster: { "pg_stat_statements.max": "5" } }, [known])[0]).toContain("from 100");
     expect(issues({ cluster: { "pg_stat_statements.maxx": "5" } }, [known])[0]).toContain(
-      "not a parameter of the extension",
+      wording("is-not-parameter-of-extension"),
     );
   });
 
@@ -365,21 +368,23 @@ describe("a change of parameters", () => {
     const said = (name: string, value = "x") =>
       issues({ cluster: { shared_preload_libraries: "pg_cron", [name]: value } }, asked()).join();
     expect(said("cron.host")).toBe("");
-    expect(said("cron.hots")).toContain("not a parameter of the extension 'cron'");
-    expect(said("pg_cron.host")).toContain("is defined by no library");
-    expect(said("squeeze.role")).toContain("needs the library pg_squeeze");
+    expect(said("cron.hots")).toContain(wording("not-parameter-of-extension", "cron"));
+    expect(said("pg_cron.host")).toContain(wording("is-defined-by-no-library"));
+    expect(said("squeeze.role")).toContain(wording("needs-library", "pg_squeeze"));
     expect(said("hnsw.ef", "10")).toContain("to 9");
-    expect(issues({ primary: { "cron.host": "x" } }, asked())[0]).toContain("differ by role");
+    expect(issues({ primary: { "cron.host": "x" } }, asked())[0]).toContain(wording("differ-by-role"));
     expect(issues({ cluster: { "cron.host": "x" } }, asked(["cron.host"]))[0]).toContain(
-      "its library rejects",
+      wording("its-library-rejects"),
     );
-    expect(noticesOf({ cluster: { "hnsw.ef": "5" } }, asked()).join()).toContain("have loaded vector");
+    expect(noticesOf({ cluster: { "hnsw.ef": "5" } }, asked()).join()).toContain(
+      wording("takes-effect-in-sessions", "vector"),
+    );
   });
 
   test("names what does not take effect at once", () => {
     const said = noticesOf({ cluster: { max_connections: "200", work_mem: "1MB" } }, [server()]);
     expect(said).toHaveLength(2);
-    expect(said.join(" ")).toContain("a standby's value must not be lower than its primary's");
+    expect(said.join(" ")).toContain(wording("standby-value-must"));
     expect(noticesOf({ cluster: { work_mem: "1MB" } }, [server()])).toEqual([]);
   });
 

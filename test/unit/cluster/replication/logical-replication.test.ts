@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { sourceText, whyNotStored } from "../../../../src/cluster/replication/logical-replication.ts";
 import { validateDatabase } from "../../../../src/cluster/roles/check-database.ts";
 import type { DatabaseSpec } from "../../../../src/cluster/roles/declared.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const OWN = { socketDirectory: "/run/postgresql", port: 5432 };
 const REMOTE = { hosts: ["10.1.0.1:5433", "[fd00::1]"], database: "shop", user: "o'brien" };
@@ -21,32 +22,35 @@ test("whyNotStored() names what is missing, and what would be", () => {
   const column = { type: "integer", isRequired: false };
   const published = [{ schema: "public", table: "orders", columns: { id: column, total: column } }];
   expect(whyNotStored(published, published)).toEqual([]);
-  expect(whyNotStored(published, [])).toEqual(["the table public.orders is missing here"]);
+  expect(whyNotStored(published, [])).toEqual([wording("table-is-missing-here", "public.orders")]);
   const own = { id: column, extra: { type: "text", isRequired: true } };
   expect(whyNotStored(published, [{ schema: "public", table: "orders", columns: own }])).toEqual([
-    "the column total of public.orders is missing here",
-    "the column extra of public.orders must have a value here, and the publisher sends none",
+    wording("column-of-is-missing-here", "total", "public.orders"),
+    wording("column-of-must-have-value", "extra", "public.orders"),
   ]);
 });
 
 type Fields = Omit<DatabaseSpec, "since">;
 test.each<[Fields, string]>([
-  [{ publications: { a: { allTables: true, schemas: ["b"] } } }, "name none beside it"],
-  [{ publications: { a: { tables: { b: { c: { columns: [] } } } } } }, "columns is empty"],
+  [{ publications: { a: { allTables: true, schemas: ["b"] } } }, wording("name-none-beside-it")],
+  [{ publications: { a: { tables: { b: { c: { columns: [] } } } } } }, wording("columns-is-empty")],
   [{ publications: { a: { tables: { b: { c: { where: " " } } } } } }, "the condition is empty"],
-  [{ subscriptions: { A: { source: REMOTE, publications: ["b"] } } }, "small letters"],
-  [{ subscriptions: { a: { source: REMOTE, publications: [] } } }, "names no publication"],
+  [{ subscriptions: { A: { source: REMOTE, publications: ["b"] } } }, wording("small-letters")],
+  [{ subscriptions: { a: { source: REMOTE, publications: [] } } }, wording("names-no-publication")],
   [
     { subscriptions: { a: { source: { hosts: ["a b"], database: "c", user: "d" }, publications: ["b"] } } },
-    "not host:port",
+    wording("not-host-port"),
   ],
   [
     { subscriptions: { a: { source: { hosts: ["a"], database: "c" }, publications: ["b"] } } },
-    "source.user is missing",
+    wording("source-user-is-missing"),
   ],
-  [{ subscriptions: { a: { source: { database: "c", user: "d" }, publications: ["b"] } } }, "without hosts"],
-  [{ logicalSlots: { guacamole_a: {} } }, "those of members"],
-  [{ logicalSlots: { a: { plugin: "b'c" } } }, "plugin is a name"],
+  [
+    { subscriptions: { a: { source: { database: "c", user: "d" }, publications: ["b"] } } },
+    wording("without-hosts"),
+  ],
+  [{ logicalSlots: { guacamole_a: {} } }, wording("those-of-members")],
+  [{ logicalSlots: { a: { plugin: "b'c" } } }, wording("plugin-is-name")],
 ])("%j is refused: %s", (fields, why) => {
   expect(validateDatabase("sales", fields)).toContain(why);
 });

@@ -8,6 +8,7 @@ import type { ObservedLogical } from "../../../../src/cluster/roles/catalog.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { planDeclaredSlot } from "../../../../src/decision/replication/plan-declared-slots.ts";
 import { clusterState, id, reign } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const declared = (cdc: object | null) => ({
   revision: 1,
@@ -43,6 +44,9 @@ test("such a slot without a mark is lost, and another one is created", () => {
       { inside: "sales", slot: "cdc", observed, declaredSlots: new Set(["cdc"]), isBeforeLoss },
       {},
     );
-  expect(plan(true)).toMatchObject({ steps: [], unmet: [{ reason: expect.stringContaining("was lost") }] });
+  expect(plan(true)).toMatchObject({
+    steps: [],
+    unmet: [{ reason: expect.stringContaining(wording("was-lost-by-change")) }],
+  });
   expect(plan(false).steps).toMatchObject([{ statement: { kind: "create-logical-slot" } }]);
 });

@@ -4,6 +4,7 @@ import { preferredUpstreams, whyNotUpstreams } from "../../../../src/cluster/rep
 import { DEFAULT_SPEC, type Upstreams } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState, id, member } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const inZone = (name: string, zone: string | undefined, extra: Partial<Member> = {}) =>
   member(name, { tags: { ...DEFAULT_TAGS, ...(zone === undefined ? {} : { zone }) }, ...extra });
@@ -89,16 +90,16 @@ describe("whom a member follows", () => {
 });
 
 test.each<readonly [Upstreams, string]>([
-  [{ m9: "m1" }, "there is no member 'm9'"],
-  [{ m3: "m9" }, "there is no member 'm9'"],
-  [{ m3: "m3" }, "m3 cannot follow itself"],
+  [{ m9: "m1" }, wording("there-is-no-member", "m9")],
+  [{ m3: "m9" }, wording("there-is-no-member", "m9")],
+  [{ m3: "m3" }, wording("cannot-follow-itself", "m3")],
   [
     { m3: "m4", m4: "m5", m5: "m3" },
     "m3 would follow m4, which follows m5, which follows m3: that is a circle",
   ],
-  [{ m3: "w1" }, "w1 is a witness, and has no PostgreSQL"],
-  [{ m3: "m6" }, "m6 is being removed"],
-  [{ m7: "nearest" }, "m7 has no zone, so no member is nearest"],
+  [{ m3: "w1" }, wording("is-witness", "w1")],
+  [{ m3: "m6" }, wording("upstreams-is-being-removed", "m6")],
+  [{ m7: "nearest" }, wording("has-no-zone", "m7")],
 ])("refuses %j", (upstreams, why) => {
   const state = two({});
   const more = [

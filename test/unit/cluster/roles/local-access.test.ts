@@ -9,6 +9,7 @@ import {
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { decideLocalAccess } from "../../../../src/decision/roles/decide-break-glass.ts";
 import { clusterState, id } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
 
 const trace = (traceId: string): LocalAccess => ({
   id: traceId,
@@ -45,7 +46,7 @@ describe("a record of local access", () => {
     const first = note(clusterState({ featureLevel: 4 }), [trace("a")]);
     expect(first.told).toEqual([]);
     expect(first.names).toEqual([
-      "break-glass.local-opened: ann took superuser access on the host of m2: INC-1",
+      recorded("break-glass-local-opened-ann"),
       "audit.note-local-access: LOCAL break-glass opened by local",
     ]);
     const second = note(first.state, [trace("a"), trace("b")]);

@@ -29,6 +29,7 @@ import { accepted, refusal } from "../../../support/applied-commands.ts";
 import { ownMember } from "../../../support/own-member.ts";
 import { HISTORY, linkedStates } from "../../../support/site/linked-states.ts";
 import { sourcePrimary } from "../../../support/site/site-situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   living,
   M1,
@@ -126,15 +127,19 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
   "own certificates | following a plain server without the password of `guacamole_replicator`": [
     async () => {
       const held = (words: string) => ({ isUsed: false, why: expect.stringContaining(words) });
-      expect(await startCertified(accepted(formed, follow(STRANGER)))).toEqual(held("follow it as"));
+      expect(await startCertified(accepted(formed, follow(STRANGER)))).toEqual(
+        held(wording("only-source-can-set")),
+      );
       const following = accepted(formed, follow(SOURCE));
-      expect(await startCertified(following, "another")).toEqual(held("ALTER ROLE"));
+      expect(await startCertified(following, "another")).toEqual(held(wording("alter-role")));
       expect(await startCertified(following)).toEqual({ isUsed: true, why: null });
     },
     () => {
       const certified = accepted(formed, CERTIFY);
       for (const source of [STRANGER, { ...SOURCE, password: null }])
-        expect(judged(certified, source).objections).toEqual([expect.stringContaining("follow it as")]);
+        expect(judged(certified, source).objections).toEqual([
+          expect.stringContaining(wording("only-source-can-set")),
+        ]);
       expect(judged(certified, SOURCE).objections).toEqual([]);
     },
   ],
@@ -255,9 +260,9 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
       const [warning] = describePoolerTroubles(
         snapshotOf(accepted(formed, follow(SOURCE), POOL), { pooler }),
       );
-      expect(warning?.hint).toContain("log nobody in");
+      expect(warning?.hint).toContain(wording("log-nobody-in"));
     },
-    () => expect(judged(accepted(formed, POOL), SOURCE).notices.join()).toContain("log nobody in"),
+    () => expect(judged(accepted(formed, POOL), SOURCE).notices.join()).toContain(wording("log-nobody-in")),
   ],
   "poolers | rules with `cert`, `clientcert`, `ldap`, `radius`, `pam`, `gss` or `ident`": [
     () =>

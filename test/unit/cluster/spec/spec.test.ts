@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { TIMING_PROFILES, validateTiming } from "../../../../src/cluster/spec/spec.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 test.each(Object.entries(TIMING_PROFILES))("the profile %s is valid", (_name, timing) => {
   expect(validateTiming(timing)).toEqual({ ok: true, value: timing });
@@ -16,10 +17,10 @@ test("an election timeout of a few heartbeats is refused, with the allowed value
   const { lan } = TIMING_PROFILES;
   expect(validateTiming({ ...lan, electionMsMin: 5 * lan.heartbeatMs - 1 })).toEqual({
     ok: false,
-    error: "electionMsMin (374) must be at least five times heartbeatMs (75)",
+    error: wording("electionmsmin-must-be-at-least", "374", "75"),
   });
   expect(validateTiming({ ...lan, electionMsMax: lan.electionMsMin })).toEqual({
     ok: false,
-    error: "electionMsMax (500) must be more than electionMsMin (500)",
+    error: wording("electionmsmax-must-be-more", "500", "500"),
   });
 });

@@ -5,6 +5,7 @@ import type { Takeover, TakeoverHost } from "../../../../src/cluster/takeover/ho
 import type { FormerTls } from "../../../../src/cluster/takeover/tls-facts.ts";
 import { NO_TLS, setting } from "../../../support/takeover/host-facts.ts";
 import { takeoverOf } from "../../../support/takeover/takeover.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const FORMER: FormerTls = {
   certificateFile: "/etc/ssl/db.crt",
@@ -78,14 +79,17 @@ test("Debian's snakeoil certificate is one warning", () => {
 
 test("files in the data directory get another place", () => {
   const said = warningsOf(takeoverWith({ keyFile: "/data/server.key" }, BY_PASSWORD));
-  expect(said).toContain("Copy /data/server.key out of the data directory");
+  expect(said).toContain(wording("copy-out-of-data-directory", "/data/server.key"));
   expect(said).toContain('key-file = "/etc/guacamole/server.key"');
 });
 
 test("with the files the plan says what the company's CA can do", () => {
   expect(planCertificates(takeoverWith({}, BY_CERTIFICATE, {}))).toMatchObject({
     obstacles: [],
-    warnings: [expect.stringContaining("need your CA"), expect.stringContaining("can sign for every role")],
+    warnings: [
+      expect.stringContaining(wording("need-your-ca")),
+      expect.stringContaining(wording("can-sign-for-every-role")),
+    ],
   });
 });
 
@@ -105,7 +109,7 @@ test("another issuer, a missing CA and missing revocations are named", () => {
       {},
     ),
   );
-  expect(said).toContain("the former certificate of CN=Old");
+  expect(said).toContain(wording("former-certificate", "of CN=Old"));
   expect(said).toContain("lacks CAs of /etc/ssl/root.crt");
-  expect(said).toContain("has revoked would be accepted");
+  expect(said).toContain(wording("has-revoked-would-be-accepted"));
 });

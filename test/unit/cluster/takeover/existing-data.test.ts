@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import type { TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import { type StandbyData, whyNoStandby } from "../../../../src/cluster/takeover/existing-data.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const timeline = (number: number) => number as TimelineId;
 const lsn = (at: number) => at as Lsn;
@@ -46,25 +47,25 @@ test.each<readonly [string, Partial<StandbyData>, string | null]>([
   [
     "has WAL beyond the point at which the primary left that",
     { ...BEHIND, continuesAfter: () => true },
-    "it has WAL after",
+    wording("it-has-wal-after"),
   ],
   [
     "has files from beyond that point",
     { ...BEHIND, consistentAt: { timeline: timeline(2), lsn: lsn(201) } },
-    "it has WAL after",
+    wording("it-has-wal-after"),
   ],
-  ["is of another server", { systemIdentifier: "8" }, "it is the data of another PostgreSQL"],
-  ["was a primary", { isPrimary: true }, "it was a primary itself"],
-  ["is a backup", { isBackup: true }, "it is a backup that was not recovered yet"],
+  ["is of another server", { systemIdentifier: "8" }, wording("it-is-data-of-another")],
+  ["was a primary", { isPrimary: true }, wording("it-was-primary-itself")],
+  ["is a backup", { isBackup: true }, wording("it-is-backup")],
   [
     "left a timeline elsewhere",
     { ancestors: [{ timeline: timeline(1), endLsn: lsn(90) }] },
-    "it left timeline 1 elsewhere",
+    wording("it-left-timeline-elsewhere", "1"),
   ],
   [
     "is on a timeline of its own",
     { ...BEHIND, newestTimeline: timeline(4) },
-    "it is on timeline 4, which the cluster's primary never had",
+    wording("it-is-on-timeline", "4"),
   ],
 ])("a standby that %s", (_title, over, why) => {
   const found = whyNoStandby({ ...FOLLOWER, ...over }, PRIMARY);

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { planTakeover as plan } from "../../../../src/cluster/takeover/plan.ts";
 import { EXISTING, setting } from "../../../support/takeover/host-facts.ts";
 import { takeoverOf } from "../../../support/takeover/takeover.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const planTakeover = (...hosts: Parameters<typeof takeoverOf>) => plan(takeoverOf(...hosts));
 
@@ -18,10 +19,12 @@ describe("a PostgreSQL that ran before guacamole", () => {
 
   test("is refused where it could not become a primary with standbys, with the way out", () => {
     const minimal = { ...EXISTING, settings: [setting("wal_level", "minimal")] };
-    expect(planTakeover(minimal).obstacles.join()).toContain("Set it to replica");
-    expect(planTakeover({ ...EXISTING, isStandby: true }).obstacles.join()).toContain("its primary instead");
+    expect(planTakeover(minimal).obstacles.join()).toContain(wording("set-it-to-replica"));
+    expect(planTakeover({ ...EXISTING, isStandby: true }).obstacles.join()).toContain(
+      wording("its-primary-instead"),
+    );
     expect(planTakeover({ ...EXISTING, hasSuperuser: false }).obstacles.join()).toContain(
-      "CREATE ROLE postgres",
+      wording("create-role-postgres"),
     );
   });
 });

@@ -8,6 +8,7 @@ import { differingNames } from "../../../../src/supervisor/takeover/environment.
 import { readEquipment } from "../../../../src/supervisor/takeover/equipment.ts";
 import { setting } from "../../../support/takeover/host-facts.ts";
 import { takeoverOf } from "../../../support/takeover/takeover.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const OWN: OwnSettings = {
   defaults: { max_slot_wal_keep_size: "4GB" },
@@ -93,8 +94,8 @@ describe("the parameters of a takeover", () => {
     const { warnings, obstacles } = planParameters(takeoverOf(server, [null, null], facts));
     expect(warnings?.join()).toContain("by IPv6, the socket in /tmp any more");
     expect(obstacles).toEqual([
-      expect.stringContaining("m2 could not listen on port 5432"),
-      expect.stringContaining("m3 could not make its socket in /run/postgresql"),
+      expect.stringContaining(wording("could-not-listen-on-port", "m2", "5432")),
+      expect.stringContaining(wording("could-not-make-its-socket", "m3", "/run/postgresql")),
     ]);
   });
 });
@@ -119,7 +120,7 @@ test("a host that lacks an extension, or a place for a tablespace's copy, is an 
   const unknown = await readEquipment(ok({ binDirectory: "/nowhere" }), "/nowhere", directories);
   const facts = [["postgis"], [], null].map((extensions) => ({ equipment: { ...unknown, extensions } }));
   expect(planEquipment(takeoverOf(server, [{}, null], facts)).obstacles).toEqual([
-    expect.stringContaining("m2 lacks the extensions postgis,"),
+    expect.stringContaining(wording("lacks-extensions", "m2", "postgis")),
     expect.stringContaining("m3 cannot keep its copies of the tablespaces in /dev/null/a (b)."),
   ]);
 });

@@ -4,6 +4,7 @@ import { sumOf } from "../../../../src/cluster/takeover/part.ts";
 import { planRoles } from "../../../../src/cluster/takeover/roles.ts";
 import { accessOf } from "../../../support/takeover/slots-and-rules.ts";
 import { takeoverOf } from "../../../support/takeover/takeover.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 test("the plan has the rules for the poolers' role if there are poolers", () => {
   const seen = takeoverOf();
@@ -19,7 +20,9 @@ test("somebody else's role with the link's name is an obstacle, and that of an e
     const access = { ...accessOf(""), roles: [{ name: LINK_ROLE, isAsOurs }] };
     return sumOf([planRoles(takeoverOf({}, [], [{ access }]))]);
   };
-  expect(planned(false).obstacles).toEqual([expect.stringContaining(`ALTER ROLE "${LINK_ROLE}" RENAME TO`)]);
+  expect(planned(false).obstacles).toEqual([
+    expect.stringContaining(wording("alter-role-rename-to", LINK_ROLE)),
+  ]);
   expect(planned(true).obstacles).toEqual([]);
   expect(planned(true).changes.find(({ subject }) => subject === `role ${LINK_ROLE}`)?.after).toStartWith(
     "dropped",

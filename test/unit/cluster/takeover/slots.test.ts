@@ -12,6 +12,7 @@ import { planSlots } from "../../../../src/cluster/takeover/slots.ts";
 import { planStandbys } from "../../../../src/cluster/takeover/standbys.ts";
 import { historyOf, SLOTS } from "../../../support/takeover/slots-and-rules.ts";
 import { takeoverOf } from "../../../support/takeover/takeover.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 function slot(name: string, from: string | null = null, more: Partial<FoundSlot> = {}): FoundSlot {
   const user = from === null ? null : { name: "walreceiver", address: from };
@@ -86,7 +87,7 @@ describe("physical slots at a takeover", () => {
   ])("are neither dropped nor declared if %s", (_, first, third) => {
     const plan = planned([host(1, first), host(2, [], "two"), host(3, third)]);
     expect([plan.dropped, plan.spec.replication]).toEqual([[], undefined]);
-    expect(plan.toDo.join()).toContain("slot two seems to be that of m2");
+    expect(plan.toDo.join()).toContain(wording("slot-seems", "two", "m2"));
   });
 
   test("of Patroni's members go on every host, and its permanent ones are declared, in use or not", () => {
@@ -130,8 +131,10 @@ describe("logical slots at a takeover", () => {
     expect(plan.spec.declared?.databases?.["orders"]?.logicalSlots).toEqual({
       debezium: { plugin: "wal2json" },
     });
-    expect(plan.changes).toContainEqual(expect.objectContaining({ after: "lost when the primary changes" }));
-    expect(plan.toDo).toEqual([expect.stringContaining("own on the standby m3 stays there")]);
+    expect(plan.changes).toContainEqual(
+      expect.objectContaining({ after: wording("lost-when-primary-changes") }),
+    );
+    expect(plan.toDo).toEqual([expect.stringContaining(wording("on-standby-stays-there", "own", "m3"))]);
   });
 
   test("that PostgreSQL copied keep their copies only where it goes on with that", () => {
@@ -168,7 +171,7 @@ describe("logical slots at a takeover", () => {
         host(1, [logical("a"), slot("two", "10.0.0.2")], null, { ...LOGICAL, max_replication_slots: max }),
         host(2, [], "two"),
       ]);
-    expect(full("2").obstacles.join()).toContain("it needs 3");
+    expect(full("2").obstacles.join()).toContain(wording("max-replication-slots", "3"));
     expect(full("3").obstacles).toEqual([]);
   });
 });

@@ -24,6 +24,8 @@ import {
   walAt,
 } from "../../../support/backup/kept-backups.ts";
 import { id, lsn, reign, standby, timeline } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const DAILY = [1, 2, 3, 4, 5].map((day) => backupAt(day * DAY));
 const NOW = 5 * DAY + HOUR;
@@ -88,7 +90,7 @@ describe("what stays", () => {
   test("an older backup, while the newer one is not verified or its WAL has not come back", () => {
     const unverified = daily(TWO_DAYS, changed(2, { isVerified: false }));
     expect(reasons(unverified)).toBe("goes unproven cover window window");
-    expect(decideRetention(unverified).holds[0]?.why).toBe("the newer backup day-3 is not verified");
+    expect(decideRetention(unverified).holds[0]?.why).toBe(wording("newer-backup-is-not-verified", "day-3"));
     const { state } = daily();
     for (const checked of [
       null,
@@ -132,7 +134,7 @@ describe("what stays", () => {
       const view = withRehearsals("1", daily());
       expect([reasons(view), cutOf(view)]).toEqual(["newest goes cover window window", walAt(DAY - MINUTE)]);
       expect(decideRetention(view).holds).toMatchObject([
-        { why: "no newer backup has passed a rehearsal", kept: "day-1" },
+        { why: wording("no-newer-backup-has-passed"), kept: "day-1" },
       ]);
       for (const other of [withRehearsals("1, 4", daily()), withRehearsals("1", daily(), {})])
         expect(decideRetention(other)).toEqual(decideRetention(daily()));
@@ -178,7 +180,9 @@ describe("what stays", () => {
         return { ...host, storage: ok({ ...storage, store: storage.store && { ...storage.store, place } }) };
       }),
     });
-    expect(decideRetention(mounted(on("/"))).obstacle?.why).toBe("/backup is mounted on m1 and not on m3");
+    expect(decideRetention(mounted(on("/"))).obstacle?.why).toBe(
+      wording("is-mounted", "/backup", "m1", "m3"),
+    );
     expect(reasons(mounted(on("/")))).toBe("held held cover window window");
     expect(reasons(mounted(on("/backup")))).toBe("goes goes cover window window");
   });
@@ -227,7 +231,7 @@ describe("what stays", () => {
     expect(decideRetention(delayed(daily(), 4 * DAY))).toEqual(decideRetention(daily()));
     expect(decideRetention(delayed(daily(), null))).toMatchObject({
       cut: null,
-      holds: [{ why: "it is not known which WAL the delayed standby m3 needs" }],
+      holds: [{ why: recorded("it-is-not-known") }],
     });
   });
 

@@ -24,6 +24,7 @@ import {
   SYSTEM,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const PLEDGED = { pledgedEpoch: epoch(1) };
 const fenced = reign({ fence: { reason: "loss-accepted", preferredId: id("m3"), fencedAtWallMs: 0 } });
@@ -53,7 +54,7 @@ describe("restored data", () => {
     expect(succession({ m1: FULL, m2: FULL, m3: RESTORED }, ACCEPTED)).toMatchObject({
       kind: "chosen",
       memberId: id("m3"),
-      loss: "the data was restored to an earlier time",
+      loss: wording("data-was-restored-to-earlier"),
       cohort: { k: 1, standbyIds: [] },
     });
   });
@@ -113,7 +114,7 @@ describe("data that somebody restored by hand", () => {
       });
     expect(decideMember({ ...viewOfM3(replaced), ...found })).toMatchObject({
       reason: "recloning",
-      detail: "an operator requested a new clone",
+      detail: wording("operator-requested-new-clone"),
     });
   });
 
@@ -164,8 +165,7 @@ describe("data that somebody restored by hand", () => {
     const view = { ...unrestored(clusterState({ reign: next })), promises: own };
     expect(decideMember(view)).toMatchObject({
       reason: "recloning",
-      detail:
-        "its data has another history than the primary's, as after a restore: timeline 1 was written under epoch 0 here, but 2 there",
+      detail: wording("its-data-has-another-history", "1", "0", "2"),
     });
   });
 

@@ -18,6 +18,7 @@ import {
   type Seen,
   standby,
 } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
 
 const TAGS = { failoverPriority: 0, isNoFailover: false };
 const HEALTHY: Readonly<Record<string, Seen>> = {
@@ -87,9 +88,7 @@ describe("a scheduled switchover", () => {
 
 describe("it is cancelled at once", () => {
   test("if no leader could start it in time", () => {
-    expect(say({ lateMs: LATE_MS_MAX + 1 })).toBe(
-      "give up: it is 300 s late: no leader could start it in time",
-    );
+    expect(say({ lateMs: LATE_MS_MAX + 1 })).toEqual(recorded("give-up-it-is-late"));
   });
 
   test("if another member is primary by then", () => {
@@ -98,12 +97,12 @@ describe("it is cancelled at once", () => {
       m1: { postgres: standby({ walReceiver: { upstream: "m2:5432", status: "streaming" } }) },
       m2: { postgres: primary(1, ["m1", "m3"]) },
     };
-    expect(say({ state: moved, seen })).toBe("give up: m2 is now the primary, not m1");
+    expect(say({ state: moved, seen })).toEqual(recorded("give-up-is-now-primary"));
   });
 
   test("during a pause", () => {
     const pauses = [{ reason: "storage", by: "ann", atMs: 0 }];
-    expect(say({ state: { pauses } })).toBe("give up: automatic failover is paused (storage)");
+    expect(say({ state: { pauses } })).toEqual(recorded("give-up-automatic-failover"));
   });
 
   test.each([
@@ -124,7 +123,7 @@ describe("it waits a moment, and no longer", () => {
 
   test("for a target that does not stream", () => {
     expect(say({ seen: lost })).toBe("switchover-due");
-    expect(say({ seen: lost, ...long })).toBe("give up: m3 does not stream");
+    expect(say({ seen: lost, ...long })).toEqual(recorded("give-up-does-not-stream"));
   });
 
   test("also if the leader has just been elected and has hardly heard anybody", () => {
@@ -155,9 +154,7 @@ describe("the hook before-switchover decides", () => {
     expect(say({ seen })).toBe("ask m3");
     expect(answered(null)).toBe("switchover-asking");
     expect(answered(ok(null))).toBe("begin m3 s1");
-    expect(answered(err("a batch runs"))).toBe(
-      "give up: the hook before-switchover of m1 refuses the switchover: a batch runs",
-    );
+    expect(answered(err("a batch runs"))).toEqual(recorded("give-up-hook-before-switchover"));
   });
 
   test("an answer to another question does not count", () => {

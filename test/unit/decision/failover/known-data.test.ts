@@ -33,6 +33,7 @@ import {
   standby,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const at = (position: number) => ({ epoch: epoch(1), timeline: timeline(2), lsn: lsn(position) });
 const NOTE: DataNote = { dataId: "own", position: at(90) };
@@ -61,8 +62,8 @@ describe("a member's data", () => {
 
   test("is known if it is the noted directory and covers the noted position", () => {
     expect(doubt(pledged(90))).toBeNull();
-    expect(doubt(pledged(89))).toBe("it lacks WAL up to 2:0/5A, which this member had");
-    expect(doubt(pledged(100, { dataId: "another" }))).toBe("it is another directory than this member had");
+    expect(doubt(pledged(89))).toBe(wording("it-lacks-wal-up", "2:0/5A"));
+    expect(doubt(pledged(100, { dataId: "another" }))).toBe(wording("it-is-another-directory"));
   });
 
   test("is tested by its files before PostgreSQL can tell", () => {
@@ -71,7 +72,7 @@ describe("a member's data", () => {
       promises: OWN,
       more: { reach: at(position) },
     });
-    expect(doubt(stopped(80))).toContain("it lacks WAL");
+    expect(doubt(stopped(80))).toContain(wording("it-lacks-wal"));
     expect(doubt(stopped(96))).toBeNull();
     const afterSwitch = noting({ noted: { ...NOTE, position: at(2 ** 24) } });
     expect(doubt(stopped(96), afterSwitch)).toBeNull();
@@ -83,7 +84,9 @@ describe("a member's data", () => {
       presence: withLook(withGap({ seenAtMs, gaps: [] }, 9_000), 8_000),
     });
     for (const postgres of [pledgedStandby(500), primary(1, [], { writtenLsn: lsn(500) })]) {
-      expect(doubt({ postgres, promises: OWN, more: restarted(4_999) }, state)).toContain("an earlier copy");
+      expect(doubt({ postgres, promises: OWN, more: restarted(4_999) }, state)).toContain(
+        wording("earlier-copy"),
+      );
       expect(doubt({ postgres, promises: OWN, more: restarted(5_000) }, state)).toBeNull();
     }
     // The clock went back after the start.
@@ -111,7 +114,7 @@ describe("a member's data", () => {
   test("of an older release, without an id, is judged by its position alone", () => {
     const older = (position: number): Seen => ({ postgres: pledgedStandby(position), promises: {} });
     expect(doubt(older(90))).toBeNull();
-    expect(doubt(older(80))).toContain("it lacks WAL");
+    expect(doubt(older(80))).toContain(wording("it-lacks-wal"));
   });
 });
 

@@ -34,6 +34,8 @@ import {
   type Seen,
   standby,
 } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 type Servers = Readonly<Record<string, Seen>>;
 
@@ -102,7 +104,10 @@ describe("a failover", () => {
   test("is explained with the zone", () => {
     const explained = explainLoss(clusterView(stateOf(), HEALTHY), new Set([id("m1")]), id("m2"));
     expect(explained.successorId).toBe(id("m3"));
-    expect(explained.passedOver).toContainEqual({ memberId: id("m2"), reason: "not in the preferred zone" });
+    expect(explained.passedOver).toContainEqual({
+      memberId: id("m2"),
+      reason: wording("not-in-preferred-zone"),
+    });
   });
 });
 
@@ -150,11 +155,13 @@ describe("the return", () => {
 
   test("begins once a member there has been able to take over for the time", () => {
     expect(said()).toBe("to m3");
-    expect(said(stateOf(), HEALTHY, AFTER_MS - 1)).toBe("m3 must stay healthy for 30s (1)");
+    expect(said(stateOf(), HEALTHY, AFTER_MS - 1)).toBe(wording("must-stay-healthy-for", "m3", "30s (1)"));
     const broken = { ...HEALTHY, m3: running(standby({ walReceiver: null })) };
-    expect(said(stateOf(), broken)).toBe("m3 does not stream");
-    expect(said(stateOf(), HEALTHY, AFTER_MS, broken)).toBe("m3 was not seen yet");
-    expect(said(stateOf(), { ...HEALTHY, m3: running(standby(), "2") })).toBe("m3 was not seen yet");
+    expect(said(stateOf(), broken)).toEqual(recorded("does-not-stream"));
+    expect(said(stateOf(), HEALTHY, AFTER_MS, broken)).toEqual(recorded("was-not-seen-yet"));
+    expect(said(stateOf(), { ...HEALTHY, m3: running(standby(), "2") })).toEqual(
+      recorded("was-not-seen-yet-2"),
+    );
   });
 
   test("looks up its price only when it is due, and waits and warns unless nothing is lost", () => {
@@ -181,16 +188,16 @@ describe("the return", () => {
 
   test("waits while failover is paused, a member is away, or the window is closed", () => {
     expect(said(stateOf({ pauses: [{ reason: "work", by: "ann", atMs: 0 }] }))).toBe(
-      "automatic failover is paused",
+      wording("unattended-automatic-failover-is-paused"),
     );
     expect(
       said(stateOf(), { ...HEALTHY, m1: { ...running(primary(1, ["m2", "m3"])), silentMs: 5_000 } }),
-    ).toBe("m1 does not answer");
+    ).toBe(wording("does-not-answer", "m1"));
     const within = (durationMs: number) =>
       stateOf({
         spec: { ...SPEC, maintenance: { schedule: "0 * * * *", durationMs, restartPending: false } },
       });
-    expect(said(within(60_000))).toBe(`the maintenance window is closed (${3_600_000 - NOW_MS})`);
+    expect(said(within(60_000))).toBe(`${wording("maintenance-window-is-closed")} (${3_600_000 - NOW_MS})`);
     expect(said(within(600_000))).toBe("to m3");
   });
 
@@ -219,9 +226,9 @@ describe("the return", () => {
 
   test("is not tried again at once, and later each time", () => {
     const first = withReturn(undefined, "r1", NOW_MS);
-    expect(said(stateOf({ zoneReturn: first }))).toBe("the last return is too recent (60000)");
+    expect(said(stateOf({ zoneReturn: first }))).toBe(`${wording("last-return-is-too-recent")} (60000)`);
     expect(said(stateOf({ zoneReturn: withReturn(first, "r2", NOW_MS) }))).toBe(
-      "the last return is too recent (120000)",
+      `${wording("last-return-is-too-recent")} (120000)`,
     );
     expect(pausedUntilMs({ ...first, count: 5_000 }, AFTER_MS, NOW_MS)).toBe(NOW_MS + 6 * 3_600_000);
     expect(pausedUntilMs(first, AFTER_MS, NOW_MS + 60_000)).toBeNull();

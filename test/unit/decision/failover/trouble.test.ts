@@ -25,6 +25,7 @@ import {
   standby,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const STATE = clusterState();
 const WORKS: Checks = {
@@ -104,7 +105,10 @@ describe("a primary that is heard, but in trouble", () => {
 
   describe.each([
     ["does not answer", MUTE],
-    ["cannot be seen, since its supervisor hangs", { kind: "unknown", detail: "no answer" }],
+    [
+      "cannot be seen, since its supervisor hangs",
+      { kind: "unknown", detail: wording("cannot-say-whether-its-postgresql") },
+    ],
   ] as const)("with a PostgreSQL that %s", (_, postgres) => {
     const apart = { postgres: standby({ walReceiver: null }) };
     const unseen = primaryWith({ unansweredMs: 1_100, disks: [] }, postgres);
@@ -131,7 +135,9 @@ describe("a primary that is heard, but in trouble", () => {
     const seen = { m1: primaryWith(stalled), ...STANDBYS };
     const decision = decideCluster(clusterView({ ...STATE, members }, seen));
     expect(decision).toMatchObject({ kind: "hold", reason: "disk-stalled" });
-    expect(decision.kind === "hold" ? decision.detail : "").toContain("no other member could follow");
+    expect(decision.kind === "hold" ? decision.detail : "").toContain(
+      wording("no-other-member-could-follow"),
+    );
   });
 
   test("stays if the other members have the same trouble", () => {

@@ -19,6 +19,8 @@ import {
   type Seen,
   standby,
 } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const ends = (step: EndingStep, postgres: Seen["postgres"] = standby()): Seen => ({
   postgres,
@@ -65,37 +67,41 @@ describe("a primary that ends", () => {
     expect([1, 2, 3].map((attempts) => decided("m1", {}, { attempts }))).toEqual([
       "to m2",
       "to m2, by force",
-      "go-on: 3 switchovers have failed",
+      `go-on: ${wording("switchovers-have-failed", "3")}`,
     ]);
   });
 
   test("waits a while for a standby that is about to stream", () => {
     const seen = { m2: { postgres: standby({ walReceiver: null }) }, m3: ends("stopped") };
-    expect(decided("m1", seen)).toBe("wait: a standby that can take over");
-    expect(decided("m1", seen, { sinceMs: NOW_MS - 20_000 })).toBe("go-on: m2 does not stream");
+    expect(decided("m1", seen)).toBe(`wait: ${wording("standby-that-can-take-over")}`);
+    expect(decided("m1", seen, { sinceMs: NOW_MS - 20_000 })).toEqual(recorded("go-on-does-not-stream"));
   });
 
   test("waits for standbys that are heard at new addresses, and not connected yet", () => {
     const moved = { postgres: standby(), isConnected: false };
-    expect(decided("m1", { m2: moved, m3: moved })).toBe("wait: a standby that can take over");
+    expect(decided("m1", { m2: moved, m3: moved })).toBe(`wait: ${wording("standby-that-can-take-over")}`);
   });
 
   test("waits for no handover that cannot come", () => {
     const dead = { postgres: standby(), isConnected: false, silentMs: 60_000 };
     const gone = { m2: ends("handing-over"), m3: dead };
-    expect(decided("m1", gone)).toBe("go-on: no other member with PostgreSQL stays");
-    expect(decided("m1", {}, { ledAtMs: NOW_MS - 3_000 })).toBe("go-on: the cluster has no majority");
-    expect(decided("m1", {}, { refusal: "no" })).toBe("go-on: the hook before-switchover refuses: no");
+    expect(decided("m1", gone)).toBe(`go-on: ${wording("no-other-member-with-postgresql")}`);
+    expect(decided("m1", {}, { ledAtMs: NOW_MS - 3_000 })).toBe(
+      `go-on: ${wording("cluster-has-no-majority")}`,
+    );
+    expect(decided("m1", {}, { refusal: "no" })).toBe(
+      `go-on: ${wording("hook-before-switchover-refuses", "no")}`,
+    );
   });
 });
 
 test("of members that end together, standbys outlast the primary's transactions, and stop before it", () => {
   expect(decided("m2", { m1: ends("draining", primary(1, ["m2", "m3"])) }, IN_TURN)).toStartWith(
-    "wait: the primary m1",
+    `wait: ${wording("primary-which-ends-too", "m1")}`,
   );
   expect(decided("m2", { m1: ends("in-turn", primary(1, ["m2", "m3"])) }, IN_TURN)).toBe("go-on: null");
   expect(decided("m1", { m2: ends("in-turn"), m3: ends("stopped") }, IN_TURN)).toBe(
-    "wait: standbys that end too",
+    `wait: ${wording("standbys-that-end-too")}`,
   );
   expect(decided("m1", { m2: ends("stopping"), m3: ends("stopped") }, IN_TURN)).toStartWith("go-on");
 });

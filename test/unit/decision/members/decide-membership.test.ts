@@ -22,6 +22,7 @@ import {
   type Seen,
   standby,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const REMOVAL: Operation = {
   id: "remove-m3",
@@ -262,7 +263,10 @@ describe("a failover while a member is being removed", () => {
   test("does not choose it among equals, but uses its acknowledgements if nobody else is there", () => {
     const change = appointed(100, 100);
     expect(change.memberId).toBe(id("m2"));
-    expect(change.passedOver).toContainEqual({ memberId: id("m3"), reason: "being removed or stopped" });
+    expect(change.passedOver).toContainEqual({
+      memberId: id("m3"),
+      reason: wording("being-removed-or-stopped"),
+    });
     expect(change.cohort).toEqual(cohort(1, "m3"));
   });
 

@@ -16,6 +16,7 @@ import {
   type Seen,
   standby,
 } from "../../../support/situation.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 
 function operation(kind: OperationKind): Operation {
   const times = { startedAtMs: 0, finishedAtMs: null };
@@ -73,7 +74,9 @@ test.each(["switchover", "reinitialize", "remove", "stop", "start"] as const)(
 
 test("a switchover whose primary does not stop is taken back", () => {
   const switchover = { operationId: "op1", epoch: epoch(1), targetId: id("m3") };
-  expect(say("switchover", STILL_MS_MAX, STUCK, { switchover })).toMatch(/^aborted: .*has not shut down/);
+  expect(say("switchover", STILL_MS_MAX, STUCK, { switchover })).toMatch(
+    regex`^aborted: .*${wording("has-not-shut-down")}`,
+  );
 });
 
 test("work that shows no progress, and an initialization, have longer", () => {
@@ -86,14 +89,14 @@ test("work that shows no progress, and an initialization, have longer", () => {
 test("an initialization is undone only while it has made nothing", () => {
   const none = { systemIdentifier: null, reign: null };
   expect(say("initialize", WORK_MS_MAX, { postgres: { kind: "absent" } }, none)).toContain(
-    "can be initialized again",
+    wording("can-be-initialized-again"),
   );
   expect(say("initialize", WORK_MS_MAX, STUCK, none)).toBeNull();
 });
 
 test("a backup ends if it stands still or its host is gone, and is not said to have failed there", () => {
   expect(say("backup", WORK_MS_MAX - 1)).toBeNull();
-  expect(say("backup", WORK_MS_MAX)).toContain("stands still");
+  expect(say("backup", WORK_MS_MAX)).toContain(wording("stands-still"));
   expect(say("restore", WORK_MS_MAX)).toBeNull();
   expect(say("backup", STILL_MS_MAX, { ...STUCK, silentMs: STILL_MS_MAX })).toContain(
     "the result is not known",

@@ -24,6 +24,8 @@ import {
   type Seen,
   standby,
 } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const NAMES = ["m1", "m2", "m3"] as const;
 const OPERATION = {
@@ -141,7 +143,7 @@ describe("a planned restart", () => {
     expect(say({ servers: { m2: NEW } })).toBe("m3 standby");
     expect(say({ servers: { m2: NEW, m3: NEW } })).toMatch(/^switchover m[23]$/);
     expect(say({ servers: { m1: NEW, m2: NEW, m3: NEW } })).toBe(
-      "succeeded: PostgreSQL has been restarted on m1, m2, m3",
+      `succeeded: ${wording("postgresql-has-been-restarted-on", "m1, m2, m3")}`,
     );
   });
 
@@ -171,7 +173,7 @@ describe("a planned restart", () => {
     expect(say({ servers: { m1: grows, m2: done, m3: done } })).toMatch(/^switchover/);
     const targets = [{ memberId: id("m1"), instance: "old-m1", restarts: 0 }];
     expect(say({ restart: { targets }, servers: { m1: grows, m2: done, m3: grows } })).toContain(
-      "failed: m3 runs with max_connections = 100, and m1 would start with 200",
+      `failed: ${wording("runs-with-and-would-start", "m3", "max_connections", "100", "m1", "200")}`,
     );
   });
 
@@ -183,7 +185,7 @@ describe("a planned restart", () => {
     const targets = [{ memberId: id("m2"), instance: "old-m2", restarts: 1 }];
     const again: Server = { ...shrinks, instance: "new" };
     expect(say({ restart: { targets }, servers: { m1: { running: 200 }, m2: again } })).toContain(
-      "failed: the restarts are done, but these values are not in force: m2 (max_connections)",
+      `failed: ${wording("restarts-are-done-but-these", "m2 (max_connections)")}`,
     );
   });
 
@@ -284,8 +286,8 @@ describe("a planned restart", () => {
       status: "failed",
       log: [{ atMs: 0, message: "m2 is away" }],
     } as const;
-    expect(say({ servers: { m2: NEW, m3: NEW }, state: { operations: [OPERATION, failed] } })).toBe(
-      "failed: the switchover did not succeed: m2 is away",
+    expect(say({ servers: { m2: NEW, m3: NEW }, state: { operations: [OPERATION, failed] } })).toEqual(
+      recorded("failed-switchover-did-not-succeed"),
     );
   });
 
@@ -298,9 +300,7 @@ describe("a planned restart", () => {
       say({ servers, view: { handOver: { question, answer } } });
     expect(answered(null)).toBe("switchover-asking");
     expect(answered(ok(null))).toBe("switchover m2");
-    expect(answered(err("the batch run is not over"))).toBe(
-      "failed: the hook before-switchover of m1 refuses the switchover: the batch run is not over",
-    );
+    expect(answered(err("the batch run is not over"))).toEqual(recorded("failed-hook-before-switchover"));
   });
 
   test("stops no standby that commits need, unless that is allowed", () => {
@@ -310,16 +310,14 @@ describe("a planned restart", () => {
     const state = { ...two, spec: { ...spec, durability } };
     const servers = { m1: { seen: { postgres: primary(2, ["m2", "m3"]) } } };
     expect(say({ state, servers })).toContain(
-      "failed: a commit needs 2 standbys, and without m2 there are 1",
+      `failed: ${wording("commit-needs-standbys-and-without", "2", "m2", "1")}`,
     );
     expect(say({ state, servers, restart: { mayStall: true } })).toBe("m2 standby");
   });
 
   test("waits while the cluster is unhealthy, and says so once", () => {
     const lagging: Server = { seen: { postgres: standby({ walReceiver: null }) } };
-    expect(say({ servers: { m3: lagging } })).toBe(
-      "waiting: waiting until the cluster is healthy: m3 does not stream",
-    );
+    expect(say({ servers: { m3: lagging } })).toEqual(recorded("waiting-waiting-until-cluster"));
     const operations = [{ ...OPERATION, phase: "waiting" }];
     expect(say({ servers: { m3: lagging }, state: { operations } })).toBe("restart-waiting");
     expect(say({ servers: { m3: { instance: null } }, state: { operations } })).toBe("restart-waiting");
@@ -338,7 +336,7 @@ describe("a planned restart", () => {
     const state = { reign: reign({ cohort: cohort(1, "m2") }) };
     expect(say({ restart })).toBe("restart-under-way");
     expect(say({ restart, state, servers: { m3: { seen: { silentMs: 60_000 } } } })).toBe(
-      "failed: bob cancelled the restart, and m3 does not answer",
+      `failed: ${wording("cancelled-restart-and-does", "bob", "m3")}`,
     );
   });
 });
@@ -464,12 +462,14 @@ describe("the restart of one member", () => {
     for (const instance of ["new", null] as const) {
       const m2: Server = { instance, seen: { more: { startProblem } } };
       expect(say({ servers: { m2 }, restart })).toStartWith(
-        `failed: m2 does not start with the configured parameters: ${startProblem}`,
+        `failed: ${wording("does-not-start-with-configured", "m2", startProblem)}`,
       );
     }
     const m1: Server = { instance: "new", seen: { more: { startProblem } } };
     const inPlace = { step: step("m1", "in-place") };
-    expect(say({ servers: { m1 }, restart: inPlace })).toStartWith("failed: m1 does not start");
+    expect(say({ servers: { m1 }, restart: inPlace })).toStartWith(
+      `failed: ${wording("does-not-start", "m1")}`,
+    );
     const alone: Server = { ...m1, seen: { ...m1.seen, postgres: primary(1, []) } };
     expect(say({ servers: { m1: alone }, restart: inPlace })).not.toStartWith("failed");
     // Of the start before: it is the very server that is to end.
@@ -488,7 +488,7 @@ describe("the restart of one member", () => {
     const down = (more: object): Server => ({ instance: null, seen: { postgres: stopped, more } });
     expect(during("m1", down({ work }), seen(1_000, 500), "in-place")).toBe("primary-started-again");
     expect(during("m1", down({ work }), seen(90_000, IN_PLACE_MS_MAX), "in-place")).toStartWith(
-      "failed: m1 does not come back in place",
+      `failed: ${wording("does-not-come-back", "m1")}`,
     );
     expect(during("m1", down({ work: null }), seen(1_000, 500), "in-place")).toStartWith(
       "failed: m1 does not",
@@ -525,7 +525,7 @@ describe("the restart of one member", () => {
       NAMES.map((name) => [name, { ...NEW, seen: { promises: { walEpoch: epoch(2) } } }]),
     );
     expect(say({ restart: { step: step("m1", "in-place") }, state, servers })).toContain(
-      "the primary changed",
+      wording("primary-changed"),
     );
   });
 });

@@ -16,6 +16,8 @@ import {
   type Seen,
   standby,
 } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const NAMES = ["m1", "m2", "m3"] as const;
 
@@ -85,7 +87,7 @@ describe("a standby that is to stop", () => {
     expect(say({ stopped: "m3" })).toBe("change-cohort");
     expect(say({ stopped: "m3", cohort: ["m2"] })).toBe("hold: steady");
     expect(say({ stopped: "m3", cohort: ["m2"], seen: { m3: DOWN } })).toBe(
-      "succeeded: PostgreSQL on m3 is stopped",
+      `succeeded: ${wording("decide-stop-postgresql-on-is-stopped", "m3")}`,
     );
   });
 
@@ -96,14 +98,16 @@ describe("a standby that is to stop", () => {
 
   test("is not waited for if it does not answer", () => {
     const seen = { m3: { ...DOWN, silentMs: 20_000 } };
-    expect(say({ stopped: "m3", cohort: ["m2"], seen })).toStartWith("succeeded: m3 does not answer");
+    expect(say({ stopped: "m3", cohort: ["m2"], seen })).toStartWith(
+      `succeeded: ${wording("does-not-answer-it-stops", "m3")}`,
+    );
   });
 
   test("no longer leads the Raft group when its host is to be switched off", () => {
     const away = { stopped: "m2", more: { isHostAway: true as const }, cohort: ["m3"], seen: { m2: DOWN } };
     expect(say(away)).toBe("transfer-leadership: leader-in-maintenance");
-    expect(say({ ...away, view: { selfId: id("m3") } })).toBe(
-      "succeeded: PostgreSQL on m2 is stopped; its host can be switched off",
+    expect(say({ ...away, view: { selfId: id("m3") } })).toEqual(
+      recorded("succeeded-postgresql-on-is-stopped"),
     );
   });
 });
@@ -173,7 +177,7 @@ describe("the claims of other operations", () => {
 
   test("a member that became primary while it was to be rebuilt has no new copy", () => {
     expect(say({ operations: [operation("reinitialize", "m1")] })).toBe(
-      "failed: m1 has become primary before it streamed from a new copy",
+      `failed: ${wording("has-become-primary-before", "m1")}`,
     );
   });
 });

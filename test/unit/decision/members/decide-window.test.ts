@@ -18,6 +18,8 @@ import {
   reign,
   standby,
 } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -150,7 +152,7 @@ describe("a maintenance window", () => {
     expect([END, END + 1].map((nowMs) => night.turn(nowMs + 3 * DAY))).toEqual(["window-missed", "steady"]);
     expect(night.pending?.missed).toEqual({
       startMs: START + 3 * DAY,
-      why: expect.stringContaining("no Raft leader"),
+      why: expect.stringContaining(wording("no-raft-leader")),
     });
   });
 
@@ -204,9 +206,7 @@ describe("a maintenance window", () => {
       "restart-waiting",
     ]);
     expect(night.turn(END)).toBe("restart-ended");
-    expect(night.lastLine).toBe(
-      "the maintenance window ended before the turn of m1, m3 (automatic failover is paused)",
-    );
+    expect(night.lastLine).toEqual(recorded("maintenance-window-ended-before-turn"));
   });
 
   test("lets the member in progress come back after its end, and leaves the switchover to the next", () => {
@@ -218,7 +218,7 @@ describe("a maintenance window", () => {
     night.restarted.add("m3");
     const turns = [1, 2, 3, 4].map((laterMs) => night.turn(END + laterMs));
     expect(turns).toEqual(["restart-member-back", "restart-ended", "window-missed", "steady"]);
-    expect(night.pending?.missed?.why).toEndWith("the maintenance window ended before the turn of m1");
+    expect(night.pending?.missed?.why).toEndWith(wording("maintenance-window-ended-before-turn", "m1"));
     expect([0, 1].map((laterMs) => night.turn(START + DAY + laterMs))).toEqual([
       "window-open",
       "restart-pricing",

@@ -27,6 +27,7 @@ import {
   SYSTEM,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { command } from "../../store/sample.ts";
 
 const STOPPED = {
@@ -81,7 +82,7 @@ describe("the leader", () => {
       { ...ALLOWED, fromLsn: lsn(900) },
     ])
       expect(decide(stateWith(resume), { m1: ended(), m2: at(320) })).toEndWith(
-        "has run again since that end",
+        wording("has-run-again-since"),
       );
     expect(decide(stateWith({ ...ALLOWED, fromLsn: lsn(90), isUsed: true }), ALL)).toBe("allow-resume");
   });
@@ -108,7 +109,7 @@ describe("the leader", () => {
     expect(decide(state, ALL)).toBe("allow-resume");
     expect(decide(state, { m1: ended(), m2: at(320) })).toBe("resume-comparing");
     expect(decide(state, { m1: ended({ afterCleanStopMs: 7_000 }), m2: at(320) })).toEndWith(
-      "m3 cannot tell",
+      wording("it-may-have-run-again", "m3"),
     );
   });
 

@@ -30,6 +30,7 @@ import {
   standby,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const backup = (name: string, on: number, at: number, more: Partial<Backup> = {}): Backup => ({
   name,
@@ -156,7 +157,7 @@ test("a backup gets one try until the member streams, and a cancelled one does n
   watch.notePlan(wait("streaming"));
   expect(watch.seen(false).backupCloneProblem).toBeNull();
   await watch.perform(cloneOf(viewOf()), local, async () => {});
-  expect(watch.seen(false).backupCloneProblem).toContain("has not streamed");
+  expect(watch.seen(false).backupCloneProblem).toContain(wording("has-not-streamed"));
 });
 
 test("an older supervisor, which would ignore the backup, is not given one", async () => {
@@ -168,7 +169,7 @@ test("an older supervisor, which would ignore the backup, is not given one", asy
     supervisor: { request: async () => answer },
   } as unknown as LocalPostgres;
   await watch.perform({ kind: "list-backups" }, local, async () => {});
-  expect(cloneOf(viewOf(watch.seen(false))).whyNoBackup).toContain("older release");
+  expect(cloneOf(viewOf(watch.seen(false))).whyNoBackup).toContain(wording("this-host-supervisor"));
 });
 
 const serving = (...streaming: readonly string[]) => ({

@@ -35,6 +35,7 @@ import {
   standby,
   timeline,
 } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
 
 const STATE = clusterState({
   featureLevel: 7,
@@ -130,7 +131,7 @@ test("after the same error twice a standby is copied, but only once no rule name
   const { time, watch, turns } = failingMember(CHECKSUM);
   expect(await turns(ASKED, 3)).toEqual(["clone m1:5432", "clone m1:5432", "leaving-cohort"]);
   expect(watch.status.copyTrouble).toEqual({
-    why: "the clone from m1:5432 has failed 2 times: error: checksum error occurred",
+    why: recorded("clone-from-has-failed-times"),
   });
   expect(await turns(RELEASED, 3)).toEqual(["clone m3:5432", "clone m3:5432", "clone-failed"]);
   expect(watch.status.copyTrouble?.failsOperationId).toBe("anew");

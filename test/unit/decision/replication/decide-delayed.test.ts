@@ -25,6 +25,7 @@ import {
   standby,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const HOUR_MS = 3_600_000;
 const LATE: Delay = { ms: HOUR_MS };
@@ -82,12 +83,12 @@ const THERE = { untilMs: 501, replayedAtMs: 501 };
 
 test.each<readonly [string, StandbyStatus, Delay | null, string | null]>([
   ["replays at once", standby(), null, null],
-  ["still streams", standby(), LATE, "its delay begins with the next commit"],
+  ["still streams", standby(), LATE, wording("its-delay-begins-with-next")],
   ["is late", late(), LATE, "1h late"],
   ["goes to a moment", late(), UNTIL, "restart"],
   ["has replayed no commit since its start", late({ replayedAtMs: null }), UNTIL, "restart"],
-  ["is on its way there", late({ untilMs: 501 }), UNTIL, "replays up to the chosen moment"],
-  ["is there", late(THERE, { isPaused: true }), UNTIL, "stays at the chosen moment"],
+  ["is on its way there", late({ untilMs: 501 }), UNTIL, wording("replays-up-to-chosen-moment")],
+  ["is there", late(THERE, { isPaused: true }), UNTIL, wording("stays-at-chosen-moment")],
   [
     "is there, in the middle of a DROP",
     late({ ...THERE, hasLocks: true }, { isPaused: true }),
@@ -98,13 +99,13 @@ test.each<readonly [string, StandbyStatus, Delay | null, string | null]>([
     "is short of it, before a lock",
     late({ ...THERE, replayedAtMs: 301, shortOfXid: 7 }, { isPaused: true }),
     UNTIL,
-    "stays 200ms before the chosen moment, where a transaction that is still open then begins to lock or drop something; a later moment passes that",
+    wording("stays-before-chosen-moment-where", " 200ms"),
   ],
   [
     "lacks its WAL",
     late({ untilMs: 501, lacksWal: "still" }),
     UNTIL,
-    "waits until the archive has the chosen moment",
+    wording("waits-until-archive-has-chosen"),
   ],
   ["has got that WAL", late({ untilMs: 501, lacksWal: "no-more" }, { isPaused: true }), UNTIL, "restart"],
   ["replays on", late(THERE), LATE, "restart"],

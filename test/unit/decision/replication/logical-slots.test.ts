@@ -23,6 +23,7 @@ import {
   reign,
   standby,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const SLOT = { m1: memberSlotOf(id("m1")), m2: memberSlotOf(id("m2")), m3: memberSlotOf(id("m3")) };
 const others = [id("m2"), id("m3")];
@@ -140,9 +141,9 @@ test("whyNoCopies() names the release that helps", () => {
   expect(whyNoCopies("18.6")).toBeNull();
   expect(whyNoCopies("17.10 (Debian 17.10-1)")).toBeNull();
   expect(whyNoCopies("19beta1")).toBeNull();
-  expect(whyNoCopies("17.9")).toContain("17.10 or newer");
-  expect(whyNoCopies("18.3")).toContain("18.4 or newer");
-  expect(whyNoCopies("15.18 (Debian 15.18-0+deb12u1)")).toContain("17 and newer can");
+  expect(whyNoCopies("17.9")).toContain(wording("in-postgresql-copying-them-can", "17", "10"));
+  expect(whyNoCopies("18.3")).toContain(wording("in-postgresql-copying-them-can", "18", "4"));
+  expect(whyNoCopies("15.18 (Debian 15.18-0+deb12u1)")).toContain(wording("and-newer-can", "17"));
 });
 
 test("a standby that gets nothing through its slot for half a second does without it for a while", () => {

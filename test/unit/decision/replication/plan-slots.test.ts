@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { SeenSlot } from "../../../../src/cluster/replication/replication-slots.ts";
 import { describeSlots, planSlots, type SlotsView } from "../../../../src/decision/replication/plan-slots.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 function slot(name: string, restartLsn: number, over: Partial<SeenSlot> = {}): SeenSlot {
   return {
@@ -83,8 +84,8 @@ describe("declared replication slots", () => {
     const failures = new Map([["a", "all replication slots are in use"]]);
     expect(describeSlots(view, failures).map(({ name, problem }) => `${name}: ${problem}`)).toEqual([
       "a: all replication slots are in use",
-      "b: a logical replication slot has this name",
-      "c: it is dropped when its user disconnects",
+      `b: ${wording("logical-replication-slot-has-this-name")}`,
+      `c: ${wording("it-is-dropped-when")}`,
     ]);
     expect(describeSlots({ ...view, declared: ["c"], dropped: [] }, new Map())).toEqual([
       { name: "c", restartLsn: 4 as Lsn, keptBytes: 7, isActive: true },

@@ -6,6 +6,7 @@ import {
   type Progress,
   progressAfter,
 } from "../../../../src/decision/replication/subscription-progress.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const WELL: SubscriptionSample = {
   id: 7,
@@ -30,14 +31,14 @@ function stallOf(over: (look: number) => Partial<SubscriptionSample>): string | 
 }
 
 test("a subscription stalls if it keeps failing, connecting, waiting or not copying", () => {
-  expect(stallOf((look) => ({ errors: Math.floor(look / 2) }))).toContain("fails again");
-  expect(stallOf((look) => ({ pid: look }))).toContain("no lasting connection");
+  expect(stallOf((look) => ({ errors: Math.floor(look / 2) }))).toContain(wording("fails-again"));
+  expect(stallOf((look) => ({ pid: look }))).toContain(wording("no-lasting-connection"));
   expect(stallOf(() => ({ silentMs: 80_000, waitsFor: "Lock:relation" }))).toContain(
     "waits for Lock:relation",
   );
-  expect(stallOf(() => ({ marks: { changes: null, copy: "1 0" } }))).toContain("the copy of its tables");
+  expect(stallOf(() => ({ marks: { changes: null, copy: "1 0" } }))).toContain(wording("copy-of-its-tables"));
   expect(stallOf((look) => (look % 6 === 0 ? { marks: { changes: "4096", copy: null } } : {}))).toContain(
-    "has confirmed none",
+    wording("has-confirmed-none"),
   );
 });
 

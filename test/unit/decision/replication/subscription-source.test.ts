@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
 import type { PublisherSlot } from "../../../../src/cluster/replication/subscriptions.ts";
 import { planSubscription } from "../../../../src/decision/replication/plan-subscriptions.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const SLOT = {
   name: "s",
@@ -61,10 +62,10 @@ test("it gets another address of the server that it receives from", () => {
 test("it is not led to a copy of its publisher, with or without its slot", () => {
   expect(planWith([{ ...SLOT, isInUse: false }], true)).toMatchObject({
     steps: [],
-    unmet: [{ reason: expect.stringContaining("may be a copy") }],
+    unmet: [{ reason: expect.stringContaining(wording("may-be-copy")) }],
   });
   expect(planWith([], false)).toMatchObject({
     steps: [],
-    unmet: [{ reason: expect.stringContaining("do not have its own slot") }],
+    unmet: [{ reason: expect.stringContaining(wording("do-not-have-its-own-slot")) }],
   });
 });

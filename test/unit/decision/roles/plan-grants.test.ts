@@ -19,6 +19,8 @@ import {
 } from "../../../../src/cluster/roles/grants.ts";
 import { planCatalog } from "../../../../src/decision/roles/plan-catalog.ts";
 import { BLANK, carriedOut, NEW_DATABASE, NOTHING_INSIDE } from "../../../support/roles/catalog-model.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 type Fields = Omit<DatabaseSpec, "since">;
 
@@ -91,9 +93,7 @@ describe("a plan for grants", () => {
     expect(names("total")).toMatchObject([{ names: [{ detail: "integer" }, { detail: "integer, text" }] }]);
     expect(names(" total ( integer,text )")).toMatchObject([{ names: [{ detail: "integer, text" }] }]);
     const { reasons } = planned(inShop({ functions: { "total(int)": {} } }), catalog({ functions }));
-    expect(reasons).toEqual([
-      "There is no function total(int) in schema shop; there is total(integer), total(integer, text).",
-    ]);
+    expect(reasons).toEqual([recorded("there-is-no-function-total")]);
     expect(detailedKey("f()")).toBe("f()");
   });
 
@@ -114,9 +114,7 @@ describe("a plan for grants", () => {
       { names: [{ name: "orders", detail: "id" }] },
     ]);
     const { reasons } = planned(inShop({ columns: { "people(age)": {} } }), catalog({ columns }));
-    expect(reasons).toEqual([
-      "There is no column people(age) in schema shop; there is people(id), people(name).",
-    ]);
+    expect(reasons).toEqual([recorded("there-is-no-column-people")]);
   });
 
   test("combines many objects in a statement, up to a limit", () => {
@@ -130,13 +128,13 @@ describe("a plan for grants", () => {
     const old = planned(fields, catalog({ tables: [object("orders")] }, {}, 16));
     expect(old.statements).toMatchObject([{ names: [{ name: "orders" }], privileges: ["select"] }]);
     expect(old.reasons).toEqual([
-      "There is no table none in schema shop.",
-      "The privilege maintain needs PostgreSQL 17; this is 16.",
+      wording("there-is-no-in-schema", "table", "none", "shop", ""),
+      wording("privilege-maintain-needs-postgresql", "17", "16"),
     ]);
     const nobody = planned(inShop({ tables: { "*": { nobody: ["select"] } } }), catalog({}));
-    expect(nobody.reasons).toEqual(["The role nobody does not exist: declare it, or create it."]);
+    expect(nobody.reasons).toEqual([wording("role-does-not-exist-declare", "nobody")]);
     const maker = planned({ defaultPrivileges: { nobody: {} } }, catalog({}));
-    expect(maker.reasons).toEqual(["The role nobody does not exist: declare it, or create it."]);
+    expect(maker.reasons).toEqual([wording("role-does-not-exist-declare", "nobody")]);
   });
 
   test("cannot remove in one schema a default that applies to all schemas", () => {
@@ -147,7 +145,7 @@ describe("a plan for grants", () => {
     expect(statements).toMatchObject([
       { kind: "grant-default", schema: "shop", creator: "owner", role: "app", privileges: ["select"] },
     ]);
-    expect(reasons[0]).toContain("public has execute on functions that owner creates in any schema");
+    expect(reasons[0]).toContain(wording("has-on-that-creates", "public", "execute", "functions", "owner"));
     const both = { ...fields, defaultPrivileges: { owner: { functions: { public: [] } } } };
     expect(planned(both, catalog({})).reasons).toEqual([]);
     expect(planned(both, catalog({})).statements).toMatchObject([
@@ -177,13 +175,13 @@ describe("only admin can grant a superuser's power", () => {
       "what a superuser will make",
       {},
       inShop({ defaultPrivileges: { postgres: { tables: { app: ["select"] } } } }),
-      "need the rights of a superuser",
+      wording("need-rights-of-superuser"),
     ],
   ] as const)("%s", (_what, objects, fields, sentence) => {
     const { statements, reasons } = planned(fields, catalog(objects));
     expect(statements).toEqual([]);
     expect(reasons[0]).toContain(sentence);
-    expect(reasons[0]).toContain("only a token of scope 'admin'");
+    expect(reasons[0]).toContain(wording("only-token-of-scope-admin"));
     const trusted = planned({ ...fields, isTrusted: true }, catalog(objects));
     expect(trusted.reasons).toEqual([]);
     expect(trusted.statements).toHaveLength(1);

@@ -5,6 +5,7 @@ import { changedDeclaration, type RoleSpec } from "../../../../src/cluster/roles
 import { endingAt, loginName, replacedNewest, rotated } from "../../../../src/cluster/roles/login-pair.ts";
 import { planCatalog } from "../../../../src/decision/roles/plan-catalog.ts";
 import { BLANK, carriedOut, NEW_DATABASE } from "../../../support/roles/catalog-model.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 type Fields = Omit<RoleSpec, "since">;
 
@@ -94,7 +95,7 @@ describe("a role whose password is rotated", () => {
     expect(steps).toEqual([]);
     expect(impossible[0]).toMatchObject({
       name: "app",
-      reason: expect.stringContaining("the name app_a, which a login of app needs"),
+      reason: expect.stringContaining(wording("name-which-login-of-needs", "app_a", "app")),
     });
   });
 

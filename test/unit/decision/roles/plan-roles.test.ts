@@ -10,6 +10,7 @@ import {
 } from "../../../../src/cluster/roles/declared.ts";
 import { planCatalog } from "../../../../src/decision/roles/plan-catalog.ts";
 import { BLANK, carriedOut, NEW_DATABASE } from "../../../support/roles/catalog-model.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const NOW = "2027-01-01T00:00:00.000Z";
 
@@ -96,23 +97,27 @@ describe("an impossible declaration", () => {
     planCatalog(declared(roles), observed).impossible.map(({ name, reason }) => `${name}: ${reason}`);
 
   test.each([
-    ["a member of nothing", { app: { memberOf: { nobody: "member" } } }, "The role nobody does not exist"],
+    [
+      "a member of nothing",
+      { app: { memberOf: { nobody: "member" } } },
+      wording("role-does-not-exist", "nobody"),
+    ],
     [
       "a database that is none",
       { app: { databaseSettings: { none: {} } } },
-      "The database none does not exist",
+      wording("database-does-not-exist", "none"),
     ],
     [
       "a member of what is to be gone",
       { app: { memberOf: { old: "member" } }, old: { isAbsent: true } },
-      "The role old does not exist",
+      wording("role-does-not-exist", "old"),
     ],
     ["a superuser's password", { dba: { password: null } }, "only a token of scope 'admin'"],
     ["a superuser by way of two others", { far: { login: true } }, "only a token of scope 'admin'"],
     [
       "a member of a superuser",
       { app: { memberOf: { dbas: "member" } } },
-      "dbas has the rights of a superuser",
+      wording("has-rights-of-superuser", "dbas"),
     ],
   ] as const)("%s", (_what, roles, sentence) => {
     const observed = catalog({

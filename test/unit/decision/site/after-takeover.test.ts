@@ -31,6 +31,7 @@ import {
   standby,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const TAKE: Change = { kind: "take-offer", term: 2, epoch: epoch(1) };
 const POINT = { epoch: epoch(1), timeline: timeline(2), lsn: lsn(100) };
@@ -86,7 +87,7 @@ describe("the point at which a site took over", () => {
     };
     expect(succession(60, { acceptedLoss })).toMatchObject({
       kind: "chosen",
-      loss: "a person took the loss",
+      loss: wording("person-took-loss"),
     });
   });
 });

@@ -37,6 +37,7 @@ import {
   standby,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const SLOT = { name: "cdc", database: "app", isActive: true, isKept: true, isLost: false };
 const REACH = { confirmedLsn: 90, restartLsn: 80, catalogXmin: 700 };
@@ -171,7 +172,7 @@ describe("the leader of a site that follows", () => {
       change: { kind: "take-offer" },
     });
     expect(decide({})).toMatchObject({
-      change: { kind: "refuse-offer", why: expect.stringContaining("logical slots cdc") },
+      change: { kind: "refuse-offer", why: expect.stringContaining(wording("logical-slots", "cdc")) },
     });
   });
 
@@ -226,7 +227,7 @@ describe("the writing site", () => {
     expect(withCopy({ confirmedLsn: 85, restartLsn: 81 })).toEqual(["cdc"]);
     expect(withCopy({ confirmedLsn: 85, catalogXmin: 2 ** 32 - 1 })).toEqual([]);
     expect(judgeCarriage([{ ...SLOT, isActive: false }], goals, { slots: [] }).awaited[0]?.why).toContain(
-      "nothing reads",
+      wording("nothing-reads"),
     );
     expect(judgeCarriage([SLOT], goals, undefined)).toEqual({ carried: [], awaited: [] });
   });
@@ -246,7 +247,7 @@ describe("the writing site", () => {
     expect(wordCarried(["cdc", "gone"], sourcePrimary({ logical: OFFERING }))).toMatch(
       /go on there: cdc\. .*lost.*: gone$/,
     );
-    expect(wordCarried(["cdc"], null)).toContain("could not be looked at");
+    expect(wordCarried(["cdc"], null)).toContain(wording("could-not-be-looked-at"));
   });
 });
 

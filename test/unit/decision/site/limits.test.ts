@@ -6,6 +6,7 @@ import type { ClusterState } from "../../../../src/cluster/state.ts";
 import type { ClusterView } from "../../../../src/decision/cluster-view.ts";
 import { awaitFollowingSite, decideRaise } from "../../../../src/decision/site/decide-limits.ts";
 import { limitsOf, linkedStates } from "../../../support/site/linked-states.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { M1, STANDBY, statusOf } from "../../api/fixture.ts";
 
 const { first, second } = linkedStates();
@@ -69,6 +70,6 @@ test("the primary waits while the other site is at work, however long", () => {
 test("a site that is silent, cannot restart or does not begin is named once, and not waited for", () => {
   expect(decided(site(100), { heardAgoMs: 5_000 })).toContain(`not ${WAITS}: it is not heard`);
   expect(decided(site(100, 100, { whyNotRaised: "m2 is down" }))).toContain(`not ${WAITS}: m2 is down`);
-  expect(decided(site(100), { log: [WAITS], waitedMs: 1_000 })).toContain("has not begun");
+  expect(decided(site(100), { log: [WAITS], waitedMs: 1_000 })).toContain(wording("has-not-begun"));
   expect(decided(site(100), { log: [WAITS, `not ${WAITS}`] })).toBe("null");
 });

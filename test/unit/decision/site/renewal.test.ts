@@ -46,6 +46,7 @@ import {
   SYSTEM,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const FINISH: Change = { kind: "end-way-back", why: "all is well" };
 const UPGRADED = changed(FIRST, ...upgradeSteps(60_000));
@@ -119,7 +120,7 @@ describe("during the way back", () => {
     expect(first).toMatchObject({ reign: null, upgrade: null, wayBack: null, systemIdentifier: NEW_SYSTEM });
     expect(first.operations.filter(({ status }) => status === "running")).toEqual([]);
     const halted = decided(first, looking(first, OLD, sourcePrimary()));
-    expect(halted.following?.halt).toContain("is only here");
+    expect(halted.following?.halt).toContain(wording("is-only-here"));
     expect(decide(halted, looking(halted, OLD, sourcePrimary())).kind).toBe("hold");
   });
 });
@@ -183,8 +184,8 @@ describe("afterwards", () => {
     const state = decided(before, { postgres: COPY });
     const values = parametersOf(state.spec.postgres?.parameters, id("m1"), "primary");
     expect(values?.["archive_mode"]).toBe("off");
-    expect(describeEnded(before, "archive", "").hint).toContain("spec rollback");
-    expect(describeEnded(state, "archive", "").hint).toContain("no WAL of another major");
+    expect(describeEnded(before, "archive", "").hint).toContain(wording("spec-rollback"));
+    expect(describeEnded(state, "archive", "").hint).toContain(wording("no-wal-of-another-major"));
   });
 
   test("the last member with the old data does not give it up to make room", () => {
@@ -209,14 +210,18 @@ describe("afterwards", () => {
       change: { kind: "begin-renewal" },
     });
     const lagging = { ...OLD, postgres: pledgedStandby(70, { timeline: timeline(1), replayedLsn: lsn(40) }) };
-    expect(decided(state, looking(state, lagging)).following?.halt).toContain("may have commits");
+    expect(decided(state, looking(state, lagging)).following?.halt).toContain(wording("may-have-commits"));
   });
 
   test("WAL that did not go into the upgrade waits for a person", () => {
     const ahead = { ...OLD, postgres: pledgedStandby(70, { timeline: timeline(1) }) };
-    expect(decided(releasedSecond(), undefined, ahead).following?.halt).toContain("may have commits");
+    expect(decided(releasedSecond(), undefined, ahead).following?.halt).toContain(
+      wording("may-have-commits"),
+    );
     const following = { ...defined(SECOND.following, "it follows"), history: history([60], "other") };
-    expect(decided(releasedSecond({ ...SECOND, following })).following?.halt).toContain("may have commits");
+    expect(decided(releasedSecond({ ...SECOND, following })).following?.halt).toContain(
+      wording("may-have-commits"),
+    );
   });
 });
 

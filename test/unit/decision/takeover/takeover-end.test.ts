@@ -5,6 +5,7 @@ import { decideOverdue } from "../../../../src/decision/members/decide-overdue.t
 import { NO_WAITS_SEEN, seeWaits } from "../../../../src/decision/members/waits-seen.ts";
 import { decideTakeoverEnd } from "../../../../src/decision/takeover/takeover-end.ts";
 import { clusterState, clusterView, id, NOW_MS, type Seen, standby } from "../../../support/situation.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 
 const OPERATION: Operation = {
   id: "op1",
@@ -59,7 +60,9 @@ test("another failure, or silence, ends it only if it lasts", () => {
   const m3 = refusing("the primary was not asked: no route to host");
   expect(end({ m3 }, 59_000)).toBeNull();
   expect(end({ m3 }, 60_000)).toMatch(/^failed: .*no route to host/);
-  expect(end({ m3: { ...m3, silentMs: 60_000 } })).toMatch(/^failed: .*m3 does not answer/);
+  expect(end({ m3: { ...m3, silentMs: 60_000 } })).toMatch(
+    regex`^failed: .*${wording("decide-overdue-does-not-answer", "m3")}`,
+  );
 });
 
 test("why the primary is not taken over is said once", () => {

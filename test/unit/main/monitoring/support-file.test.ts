@@ -7,6 +7,7 @@ import { readLogEnd } from "../../../../src/main/monitoring/log-ends.ts";
 import { shownConfig } from "../../../../src/main/monitoring/shown-config.ts";
 import { supportFile } from "../../../../src/main/monitoring/support-file.ts";
 import { systemClock } from "../../../../src/main/process/system-clock.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "support-file-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -25,7 +26,7 @@ test("a long log keeps its end, and says so", async () => {
   const file = await supportFile("x.log", async () => ({ text }), [], systemClock);
   expect(file.text.length).toBeLessThanOrEqual(FILE_BYTES_MAX);
   expect(file.text).toEndWith("the last\n");
-  expect(file.note).toStartWith("cut to its last");
+  expect(file.note).toStartWith(wording("cut-to-its-last"));
 });
 
 test("the host's file shows only keys that are known to be harmless", () => {
@@ -33,5 +34,5 @@ test("the host's file shows only keys that are known to be harmless", () => {
   expect(shownConfig(file, { GUACAMOLE_CLUSTER_SECRET: "d", OTHER: "e" }).text).toBe(
     'name = "m1"\nfuture = "***"\nhooks.on-event = "***"\n# GUACAMOLE_CLUSTER_SECRET = "***"\n',
   );
-  expect(shownConfig("secret = hunter2", {}).text).toBe("# The file is not valid TOML (line 1).\n");
+  expect(shownConfig("secret = hunter2", {}).text).toBe(wording("file-is-not-valid-toml", "line 1"));
 });

@@ -11,6 +11,8 @@ import { webhook } from "../../../../src/main/monitoring/webhook.ts";
 import { systemClock } from "../../../../src/main/process/system-clock.ts";
 import { SECRET, SECRET_PATH, WebhookReceiver } from "../../../support/monitoring/webhook-receiver.ts";
 import { clusterState, id } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { regex, wording, wordingLike } from "../../../support/wording/wording.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-webhook-"));
 chmodSync(root, 0o755);
@@ -60,7 +62,7 @@ test("a redirect is not followed", async () => {
   receiver.answer = () => Response.redirect(other.url, 307);
   expect(await send(receiver.url)).toEqual({
     isOk: false,
-    detail: "HTTP 307, and redirects are not followed",
+    detail: recorded("http-and-redirects-are-not"),
   });
   expect(other.headers).toEqual([]);
 });
@@ -80,8 +82,8 @@ test("no failure quotes the URL or the secret", async () => {
   attempts.push(await send(receiver.url));
   expect(attempts).toEqual([
     { isOk: false, detail: "HTTP 404", body: "Cannot POST /…" },
-    { isOk: false, detail: expect.stringContaining("24 to 64 bytes in base64") },
-    { isOk: false, detail: expect.stringMatching(/^the request failed \(\w+\)$/) },
+    { isOk: false, detail: expect.stringContaining(wording("to-bytes-in-base")) },
+    { isOk: false, detail: expect.stringMatching(regex`^${wordingLike("request-failed", /\w+/)}$`) },
   ]);
   for (const secret of [SECRET, SECRET_PATH]) expect(JSON.stringify(attempts)).not.toContain(secret);
 });
@@ -103,8 +105,8 @@ test.each([
     true,
     "on_event warning test failover.paused [test] warning: ann paused automatic failover: <!channel> größer  $(id)",
   ],
-  ["echo no mail >&2; exit 3", false, "ended with exit code 3: no mail"],
-  ["sleep 600", false, "was stopped"],
+  ["echo no mail >&2; exit 3", false, wording("ended-with-exit-code", "3", "no mail")],
+  ["sleep 600", false, wording("took-longer-than-and-was-stopped")],
 ])("the hook '%s'", async (script, isOk, detail) => {
   const config = {
     program: file("hook", `#!/bin/sh\n${script}\n`),
@@ -124,11 +126,11 @@ const parse = (keys: string) =>
   );
 
 test.each([
-  [`webhook-url = "ftp://127.0.0.1/${SECRET_PATH}"`, "must be a URL that begins with https://"],
-  ['webhook-secret-file = "/secret"', "is needed with the webhook's files"],
-  ['webhook-url = "http://127.0.0.1/"\nwebhook-ca-file = "/ca"', "is for https:// only"],
+  [`webhook-url = "ftp://127.0.0.1/${SECRET_PATH}"`, wording("must-be-url-that-begins")],
+  ['webhook-secret-file = "/secret"', wording("is-needed-with-webhook-files")],
+  ['webhook-url = "http://127.0.0.1/"\nwebhook-ca-file = "/ca"', wording("is-for-https-only")],
   ['events = ["warning.began"]', "did you mean 'warning.begun'?"],
-  ['min-severity = "high"', "must be one of critical, warning, info"],
+  ['min-severity = "high"', wording("must-be-one-of", "critical, warning, info")],
 ])("%s is refused", (keys, why) => {
   const parsed = parse(`[notify]\n${keys}`);
   expect(parsed).toEqual({ ok: false, error: [expect.stringContaining(why)] });

@@ -8,6 +8,7 @@ import { parseMemberConfig } from "../../../../src/main/config/config.ts";
 import { examinePooler, judgeOpenFiles } from "../../../../src/main/doctor/pooler.ts";
 import { readHostFiles } from "../../../../src/main/monitoring/host-sources.ts";
 import { systemClock } from "../../../../src/main/process/system-clock.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "pooler-host-"));
 chmodSync(directory, 0o755);
@@ -39,11 +40,11 @@ test.each([
 });
 
 test.each([
-  ["[pooler]\n[tags]\nwitness = true", "not for a witness"],
+  ["[pooler]\n[tags]\nwitness = true", wording("not-for-witness")],
   ["[pooler]\nlisten = '0.0.0.0:5432'", "pooler.listen"],
   ["listen = '0.0.0.0:6432'\n[pooler]", "pooler.listen"],
   ["[pooler]\nlisten = '6432'", "pooler.listen"],
-  ["[pooler]\nfirst-mode = 'statement'", "must be session or transaction"],
+  ["[pooler]\nfirst-mode = 'statement'", wording("must-be-session-or-transaction")],
   ["[pooler]\npool-size = 5", "pool-size"],
 ])("%j is refused", (text, why) => {
   const config = parse(text);
@@ -57,8 +58,8 @@ async function examine(program: string, port: number) {
 
 test.each([
   ["1.18.0", "wrong", "too old"],
-  ["1.24.1", "doubtful", "may have patched"],
-  ["1.26.0", "doubtful", "may have patched"],
+  ["1.24.1", "doubtful", wording("may-have-patched")],
+  ["1.26.0", "doubtful", wording("may-have-patched")],
   ["1.26.1", "good", "1.26.1 in"],
   ["1.100.0", "good", "1.100.0 in"],
 ])("doctor calls PgBouncer %s %s", async (version, state, words) => {
@@ -72,8 +73,14 @@ test.each([
 test("doctor names a missing program, a port that is taken, and too few open files", async () => {
   using other = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } });
   const [program, port] = await examine(join(directory, "none"), other.port);
-  expect(program).toMatchObject({ state: "wrong", detail: expect.stringContaining("there is no program") });
-  expect(port).toMatchObject({ state: "wrong", detail: expect.stringContaining("used by another program") });
+  expect(program).toMatchObject({
+    state: "wrong",
+    detail: expect.stringContaining(wording("pgbouncer-there-is-no-program")),
+  });
+  expect(port).toMatchObject({
+    state: "wrong",
+    detail: expect.stringContaining(wording("used-by-another-program")),
+  });
   expect([1_024, 4_096].map((limit) => judgeOpenFiles(limit, 1_000, true).state)).toEqual([
     "doubtful",
     "good",

@@ -1,6 +1,7 @@
 /** Which lines of PostgreSQL's log are a failed `DEALLOCATE`, and whose. */
 import { expect, test } from "bun:test";
 import { failuresIn, type LogSettings, whyUnlogged } from "../../../../src/postgres/pooler/deallocate-log.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const TIME = "2026-03-01 10:00:00.123 UTC";
 const HEAD = `${TIME} [77] `;
@@ -125,5 +126,5 @@ test("a role's own level of logging is named", () => {
   const overrides = {
     log_min_messages: { count: 1, first: [{ role: "app", database: null, value: "FATAL" }] },
   };
-  expect(whyUnlogged({ ...settingsOf({}), overrides })).toBe("log_min_messages of app leaves errors out");
+  expect(whyUnlogged({ ...settingsOf({}), overrides })).toBe(wording("log-min-messages-of-leaves", "app"));
 });

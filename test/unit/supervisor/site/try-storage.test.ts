@@ -9,6 +9,7 @@ import { tryStorage } from "../../../../src/supervisor/site/try-storage.ts";
 import type { SupervisorRequest } from "../../../../src/supervisor/socket/protocol.ts";
 import { statePaths } from "../../../../src/supervisor/state-directory.ts";
 import { realClock } from "../../../support/postgres/postgres-clock.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const root = mkdtempSync(join(tmpdir(), "guacamole-trial-"));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -45,7 +46,7 @@ test("a directory that is missing, or has another cluster's WAL, gets no file", 
   segment.writeBigUInt64LE(8n, 24);
   segment.writeUInt32LE(segment.length, 32);
   writeFileSync(join(foreign, "000000010000000000000001"), segment);
-  expect((await run("write", copyTo(foreign))).archive?.why).toContain("WAL of another cluster");
+  expect((await run("write", copyTo(foreign))).archive?.why).toContain(wording("wal-of-another-cluster"));
   expect(readdirSync(foreign)).toHaveLength(1);
   expect((await run("write", copyTo(foreign), { system: "8" })).archive?.state).toBe("ready");
 });
@@ -63,7 +64,7 @@ test("a command of one's own is never run, nor quoted, and never called ready", 
 
 test("a missing pgBackRest and a missing directory for backups are found", async () => {
   expect((await run("write", "/no/pgbackrest --stanza=s archive-push %p")).archive?.why).toContain(
-    "could not be started",
+    wording("could-not-be-started"),
   );
   const toolIn = (directory: string) =>
     ({ tool: { kind: "pg_basebackup", directory, walDirectory: null } }) as const;
