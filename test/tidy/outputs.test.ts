@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import { listFiles, readTypeScript } from "../support/source-tree.ts";
-import { OUTPUTS, outputsPathOf, readOutputs, writeOutputs } from "../support/wording/outputs.ts";
-import { outputsUsedIn } from "../support/wording/quotations.ts";
+import { OUTPUTS, outputsPathOf, outputsUsedIn } from "../support/wording/names.ts";
+import { readOutputs, writeOutputs } from "../support/wording/outputs.ts";
 
 const comparing = readTypeScript("test").filter((file) => outputsUsedIn(file).length > 0);
 

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { ROOT, readTypeScript } from "../support/source-tree.ts";
 import { follow, type Message, type Sources, sameAs } from "../support/wording/follow.ts";
-import { namesUsedIn } from "../support/wording/quotations.ts";
+import { namesUsedIn } from "../support/wording/names.ts";
 import { readRecordings, writeRecordings } from "../support/wording/recordings.ts";
 import { messagesIn } from "../support/wording/syntax.ts";
 

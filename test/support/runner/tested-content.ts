@@ -3,16 +3,20 @@
  * the same, on any machine and in any clone.
  *
  * A file uses what it imports, and what its string literals name: pages, fixtures, programs that it starts. Naming too much only repeats a
- * test, so a literal that could be a path counts as one.
+ * test, so a literal that could be a path counts as one. Of the recorded messages it uses only those that it names, so that a recording for
+ * one test voids no other's result.
  */
 
 import { readFileSync } from "node:fs";
 import { posix } from "node:path";
 import { type FoundFile, listFiles } from "../source-tree.ts";
+import { namesUsedIn, outputsPathOf } from "../wording/names.ts";
+import { parseRecordings, type Recording } from "../wording/recordings.ts";
 
 /** All of these go into the executable or its packages, or decide how they are built. */
 const PRODUCT =
   /^(?:src\/|migrations\/|(?:package\.json|bun\.lock|bunfig\.toml|tsconfig\.json|Makefile|Containerfile|LICENSE)$)/;
+const WORDING = "test/wording/";
 const IS_CODE = /\.(?:tsx?|mjs)$/;
 /** A literal, or the beginning of a template up to its first expression. Imports are such literals, too. */
 const LITERAL = /["`](?:\$\{import\.meta\.dir\}\/)?([\w./-]+)(["`]|\$\{)/g;
@@ -30,6 +34,7 @@ export class TestedContent {
   readonly #bytes = new Map<string, Buffer>();
   readonly #named = new Map<string, readonly string[]>();
   #product: string | null = null;
+  #recordings: readonly Recording[] | null = null;
 
   constructor(files: readonly FoundFile[] = listFiles()) {
     this.#files = new Map(files.map((file) => [file.path, file]));
@@ -50,14 +55,27 @@ export class TestedContent {
       )
       .toSorted();
     this.#product ??= this.#hash([...this.#files.keys()].filter((each) => PRODUCT.test(each)));
-    return Bun.SHA256.hash(JSON.stringify([this.#product, this.#hash(used), variables]), "hex");
+    return Bun.SHA256.hash(
+      JSON.stringify([this.#product, this.#hash(used), this.#wordingOf(used), variables]),
+      "hex",
+    );
   }
 
   /** The file itself and all that it uses besides the product, sorted. */
   usedBy(path: string): readonly string[] {
-    const used = new Set([path]);
+    const used = new Set([path, ...this.#at(outputsPathOf(path), false)]);
     for (const each of used) for (const named of this.#namedIn(each)) used.add(named);
     return [...used].toSorted();
+  }
+
+  #wordingOf(used: readonly string[]): readonly Recording[] {
+    this.#recordings ??= this.#at(`${WORDING}messages`, false).flatMap((path) =>
+      parseRecordings(this.#text(path)),
+    );
+    const names = new Set(
+      used.flatMap((path) => (IS_CODE.test(path) ? namesUsedIn({ path, text: this.#text(path) }) : [])),
+    );
+    return this.#recordings.filter(({ name }) => names.has(name));
   }
 
   #namedIn(path: string): readonly string[] {
@@ -83,7 +101,7 @@ export class TestedContent {
     });
     const listsItsFolder = /readdirSync\(import\.meta\.dir/.test(text);
     return [...named, ...(listsItsFolder ? this.#at(folder, false) : [])].filter(
-      (each) => !PRODUCT.test(each) && !each.endsWith(".test.ts"),
+      (each) => !PRODUCT.test(each) && !each.startsWith(WORDING) && !each.endsWith(".test.ts"),
     );
   }
 

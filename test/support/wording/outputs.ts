@@ -7,8 +7,7 @@ import { expect } from "bun:test";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { ROOT } from "../source-tree.ts";
-
-export const OUTPUTS = "test/wording/outputs";
+import { outputsPathOf } from "./names.ts";
 
 expect.extend({
   toBeRecordedAs(output: unknown, name: string) {
@@ -24,10 +23,6 @@ expect.extend({
 /** Stands for the recorded output of this name, in `toEqual` and `toMatchObject`. With `RECORD=1` it records what it is compared with. */
 export function recorded(name: string): string {
   return Reflect.get(expect, "toBeRecordedAs")(name);
-}
-
-export function outputsPathOf(test: string): string {
-  return test.replace(/^test\/unit\/(.*)\.test\.ts$/, `${OUTPUTS}/$1.txt`);
 }
 
 /** Below its name, each line of an output stands between bars, so that blanks and line breaks at its ends can be seen. */

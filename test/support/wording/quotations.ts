@@ -1,4 +1,4 @@
-/** Where tests name a recorded message, and where they quote one instead. */
+/** Where tests quote a message instead of naming its recording. */
 
 import type { Node } from "oxc-parser";
 import type { SourceFile } from "../source-tree.ts";
@@ -11,14 +11,6 @@ const WORDS_MIN = 4;
 const COMPARING = /^(?:to[A-Z]\w+|includes|startsWith|endsWith|match|getByText)$/;
 /** SQL has its keywords in capitals, and a command line is an interface. Neither is reworded. */
 const NO_PROSE = /^[A-Z]{2,}$|^guacamole$/;
-
-export function namesUsedIn({ text }: SourceFile): readonly string[] {
-  return [...text.matchAll(/\bwording(?:Like)?\(\s*"([a-z0-9-]+)"/g)].map(([, name = ""]) => name);
-}
-
-export function outputsUsedIn({ text }: SourceFile): readonly string[] {
-  return [...text.matchAll(/\brecorded\(\s*"([a-z0-9-]+)"/g)].map(([, name = ""]) => name);
-}
 
 /** Each run of `WORDS_MIN` words in these texts. */
 export function wordRunsOf(texts: readonly (readonly Piece[])[]): ReadonlySet<string> {

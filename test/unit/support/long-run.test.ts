@@ -102,6 +102,18 @@ describe("a change voids what it touches", () => {
     expect(begin().remaining.flat(2)).toEqual(voided);
   });
 
+  test("a recorded message, for the tests that name it", () => {
+    const record = (...lines: readonly string[]) =>
+      write("test/wording/messages/main.txt", ["src/main.ts", ...lines].join("\n  "));
+    write(B.path, ["wording", '("cold");'].join(""));
+    record("cold: [it is cold]");
+    passAll();
+    record("cold: [it is cold]", "hot: [it is hot]");
+    expect(begin().remaining.flat(2)).toEqual([]);
+    record("cold: it [is cold]");
+    expect(begin().remaining.flat(2)).toEqual([B]);
+  });
+
   test("a variable that a test reads", () => {
     passAll();
     expect(begin({}, { SWITCHOVERS: "1", HOME: "/elsewhere" }).remaining.flat(2)).toEqual([A]);

@@ -1,7 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { follow } from "../../support/wording/follow.ts";
+import { namesUsedIn } from "../../support/wording/names.ts";
 import { formatQuotation, parseQuotation } from "../../support/wording/notation.ts";
-import { namesUsedIn, quotationsIn, wordRunsOf } from "../../support/wording/quotations.ts";
+import { quotationsIn, wordRunsOf } from "../../support/wording/quotations.ts";
 import { parseRecordings, readRecordings } from "../../support/wording/recordings.ts";
 import { messagesIn } from "../../support/wording/syntax.ts";
 import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
