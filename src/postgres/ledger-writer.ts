@@ -35,8 +35,8 @@ export interface Acknowledged {
 
 type Sql = postgres.Sql;
 
-const WRITE_DEADLINE_MS = 5_000;
-const ROLE_DEADLINE_MS = 1_000;
+/** The limit includes a login, which takes seconds on a busy host and would take as long at each new attempt. */
+const ANSWER_DEADLINE_MS = 5_000;
 const FIND_DEADLINE_MS = 30_000;
 const RETRY_MS = 3;
 const RECONNECT_MS = 20;
@@ -159,7 +159,7 @@ export class LedgerWriter {
     if (sql === undefined) return false;
     try {
       const insert = sql`insert into ledger (row) values (${row})`;
-      await within(insert, WRITE_DEADLINE_MS, { clock: this.#options.clock, what: "insert" });
+      await within(insert, ANSWER_DEADLINE_MS, { clock: this.#options.clock, what: "insert" });
       return true;
     } catch (error) {
       this.#failed += 1;
@@ -212,7 +212,7 @@ export class LedgerWriter {
     if (sql === undefined) return "silent";
     try {
       const asked = sql<{ standby: boolean }[]>`select pg_is_in_recovery() as standby`;
-      const [row] = await within(asked, ROLE_DEADLINE_MS, { clock: this.#options.clock, what: "role" });
+      const [row] = await within(asked, ANSWER_DEADLINE_MS, { clock: this.#options.clock, what: "role" });
       return row?.standby === false ? "primary" : "standby";
     } catch {
       // It does not answer, so it is asked again over another connection.
@@ -274,7 +274,7 @@ function connect(options: LedgerOptions, server: LedgerServer): Sql {
     max: options.writers,
     // Clients on other hosts need it.
     ssl: "prefer",
-    connect_timeout: 1,
+    connect_timeout: ANSWER_DEADLINE_MS / 1_000,
     backoff: () => 0.01,
     idle_timeout: 0,
     max_lifetime: null,
