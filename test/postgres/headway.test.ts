@@ -2,7 +2,6 @@
 
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { setPriority } from "node:os";
 import { perform } from "../../src/agent/execute.ts";
 import type { LocalPostgres } from "../../src/agent/ports.ts";
 import { defined } from "../../src/base/assert.ts";
@@ -15,11 +14,11 @@ import {
   signalProcess,
 } from "../../src/outside/own-processes.ts";
 import { WORKER_TITLES } from "../../src/supervisor/process/headway-watch.ts";
-import { processTitle } from "../../src/supervisor/process/process-table.ts";
+import { processState, processTitle } from "../../src/supervisor/process/process-table.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
-import { until } from "../support/until.ts";
+import { until, untilTrue } from "../support/until.ts";
 
 const STILL_MS = 1_500;
 const STOP = { kind: "stop", mode: "fast", deadlineMs: STILL_MS, whileAdvancing: true } as const;
@@ -37,18 +36,20 @@ function hold(server: TestServer, work: WatchedWork | RegExp) {
     processOf(server, typeof work === "string" ? WORKER_TITLES[work] : work),
     "the worker runs",
   );
-  // Otherwise it takes the processor from this process when it wakes, and does all its work in one step.
-  if (typeof work === "string") setPriority(worker.pid, 19);
+  // A batch process that wakes does not take the processor from this one, so it cannot do all its work in one step. It keeps its fair share.
+  expect(Bun.spawnSync(["chrt", "--batch", "--pid", "0", String(worker.pid)]).exitCode).toBe(0);
   signalOwn(worker, "SIGSTOP");
-  const step = (): void => {
+  const step = (): Promise<void> => {
     signalProcess(worker, "SIGCONT");
     signalProcess(worker, "SIGSTOP");
+    // On a busy machine the worker first waits for a processor. Seen only in that state, it would look like a process that polls.
+    return untilTrue("the worker has made its step", () => processState(worker.pid) !== "running");
   };
   return {
     step,
     crawl: async (look: () => Promise<unknown>): Promise<void> => {
       for (let count = 0; count < (2 * STILL_MS) / STEP_MS; count += 1) {
-        step();
+        await step();
         await Promise.all([look(), Bun.sleep(STEP_MS)]);
       }
       signalOwn(worker, "SIGCONT");
@@ -239,7 +240,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       using startup = hold(m2, "recovery");
       await m2.ask({ kind: "promote", epoch: epoch(2), timelines: [], needsLease: false });
       await until("it advances", async () => {
-        startup.step();
+        await startup.step();
         return ((await agoMs()) ?? STILL_MS) < STILL_MS ? true : null;
       });
       m2.runAsOwner(["touch", seen]);

@@ -3,20 +3,18 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { defined } from "../../src/base/assert.ts";
-import { hostTime } from "../../src/supervisor/process/host-time.ts";
 import { isSameProcess, processStartTicks } from "../../src/supervisor/process/process-table.ts";
 import { StateLock } from "../../src/supervisor/state-directory.ts";
 import { newestPostgres } from "../support/cluster-life.ts";
 import { epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { releasedBinary } from "../support/releases/released-binary.ts";
 import { FIRST_RELEASE, whyNoHistory } from "../support/releases/releases.ts";
-import { until } from "../support/until.ts";
+import { until, untilTrue } from "../support/until.ts";
 import { wording } from "../support/wording/wording.ts";
 
 /** So long that nobody has to renew it meanwhile. */
 const LONG_LEASE_MS = 60_000;
 const SHORT_LEASE_MS = 3_000;
-const host = hostTime();
 
 async function extend(server: TestServer, at: number, durationMs: number): Promise<number> {
   const { stampMs = 0 } = await server.look();
@@ -104,12 +102,14 @@ describe.skipIf(noHistory !== null)(
     });
 
     test("the next one stops PostgreSQL before its lease ends", async () => {
-      const untilMs = await extend(m1, 2, SHORT_LEASE_MS);
-      await until(
-        "the lease ended",
-        async () => m1.events.find(({ kind }) => kind === "lease-ended") ?? null,
-      );
-      expect(host.nowMs()).toBeLessThan(untilMs);
+      await extend(m1, 2, SHORT_LEASE_MS);
+      // The supervisor's own record has the time: on a busy machine this process hears of the end late.
+      const record = await until("the end of the lease is logged", async () => {
+        const lines = readFileSync(m1.paths.supervisorLogFile, "utf8").split("\n");
+        return lines.find((line) => line.includes('"supervisor.lease.ended"')) ?? null;
+      });
+      expect(JSON.parse(record).leftMs).toBeGreaterThan(0);
+      await untilTrue("the end is told", () => m1.events.some(({ kind }) => kind === "lease-ended"));
       expect((await m1.look()).postmaster).toBeNull();
     });
   },

@@ -3,11 +3,12 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { defined } from "../../../src/base/assert.ts";
 import type { TimelineEpoch } from "../../../src/cluster/failover/timelines.ts";
+import { stopBudgetMs } from "../../../src/supervisor/failover/lease.ts";
 import { hostTime } from "../../../src/supervisor/process/host-time.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
-import { until } from "../../support/until.ts";
+import { until, untilTrue } from "../../support/until.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const NONE: readonly TimelineEpoch[] = [];
@@ -46,15 +47,31 @@ class Renewal {
 }
 
 /** @returns the end of what was asked for. */
-async function extend(server: TestServer, at: number, agoMs = 0): Promise<number> {
+async function extend(server: TestServer, at: number, agoMs = 0, durationMs = LEASE_MS): Promise<number> {
   const stampMs = ((await server.look()).stampMs ?? 0) - agoMs;
-  await server.ask({ kind: "extend-lease", epoch: epoch(at), stampMs, durationMs: LEASE_MS });
-  return stampMs + LEASE_MS;
+  await server.ask({ kind: "extend-lease", epoch: epoch(at), stampMs, durationMs });
+  return stampMs + durationMs;
 }
 
 async function promote(server: TestServer, at: number): Promise<void> {
   await server.ask({ kind: "promote", epoch: epoch(at), timelines: NONE, needsLease: true });
   await server.probed("primary");
+}
+
+/** The lease is renewed for as long as the promotion takes, and once after it. @returns the end of the lease. */
+async function promoteUnderLease(server: TestServer, at: number): Promise<number> {
+  await extend(server, at);
+  const renewal = new Renewal(server, at);
+  try {
+    await promote(server, at);
+  } finally {
+    await renewal.stop();
+  }
+  return extend(server, at);
+}
+
+function untilPast(hostMs: number): Promise<void> {
+  return untilTrue("the lease is over", () => host.nowMs() > hostMs);
 }
 
 async function standBy(server: TestServer, at: number): Promise<void> {
@@ -162,30 +179,29 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
 
     test("a released lease limits nobody", async () => {
       await standBy(m1, 4);
-      await extend(m1, 4);
-      await promote(m1, 4);
+      const untilMs = await promoteUnderLease(m1, 4);
       await m1.ask({ kind: "release-lease", epoch: epoch(4) });
       expect((await m1.look()).lease).toBeNull();
-      await Bun.sleep(LEASE_MS + 200);
+      await untilPast(untilMs);
       expect((await m1.look()).postmaster).not.toBeNull();
     });
 
     test("a lease can begin later in an epoch, and the next supervisor enforces it if the first is killed", async () => {
-      await extend(m1, 4);
+      const untilMs = await extend(m1, 4);
       expect((await m1.look()).lease?.epoch).toBe(epoch(4));
       await m1.endSupervisor("SIGKILL");
       await m1.supervise();
-      expect((await m1.look()).postmaster).not.toBeNull();
       await isGone(m1);
+      // The next supervisor has left PostgreSQL the rest of the lease.
+      expect(host.nowMs()).toBeGreaterThanOrEqual(untilMs - stopBudgetMs(LEASE_MS));
       expect(readFileSync(m1.paths.supervisorLogFile, "utf8")).toContain("supervisor.lease.found");
     });
 
     test("a supervisor that starts after the end of the lease stops PostgreSQL at once", async () => {
       await standBy(m1, 5);
-      const untilMs = await extend(m1, 5);
-      await promote(m1, 5);
+      const untilMs = await promoteUnderLease(m1, 5);
       await m1.endSupervisor("SIGKILL");
-      await until("the lease is over", async () => (host.nowMs() > untilMs ? true : null));
+      await untilPast(untilMs);
       expect((await m1.probe.look(WAIT_MS_MAX)).kind).toBe("primary");
       await m1.supervise();
       await isGone(m1);
@@ -193,8 +209,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
 
     test("an unreadable lease has expired", async () => {
       await standBy(m1, 5);
-      await extend(m1, 5);
-      await promote(m1, 5);
+      await promoteUnderLease(m1, 5);
       await m1.endSupervisor("SIGKILL");
       writeFileSync(m1.paths.leaseFile, "\0".repeat(100));
       await m1.supervise();
@@ -207,13 +222,14 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
 
     test("a supervisor that is asked to end does so only when the next one is there or PostgreSQL has stopped", async () => {
       await standBy(m1, 6);
-      await extend(m1, 6);
+      await extend(m1, 6, 0, WAIT_MS_MAX);
       await promote(m1, 6);
       process.kill(m1.supervisorPid, "SIGTERM");
       await m1.supervise();
       const { postmaster } = await m1.look();
       expect(postmaster).not.toBeNull();
-      await extend(m1, 6);
+      // Only the lease of a later epoch replaces a longer one.
+      await extend(m1, 7);
       await m1.endSupervisor("SIGTERM");
       // The process, not its file: one that had to be killed leaves that behind.
       expect(existsSync(`/proc/${postmaster?.pid}/exe`)).toBe(false);
@@ -222,8 +238,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
 
     test("after a pledge the lease is not valid any more, and its end still stops PostgreSQL", async () => {
       await standBy(m1, 7);
-      await extend(m1, 7);
-      await promote(m1, 7);
+      await promoteUnderLease(m1, 7);
       await m1.ask({ kind: "pledge", epoch: epoch(7) });
       const stampMs = (await m1.look()).stampMs ?? 0;
       expect((await m1.look()).lease).toBeNull();
@@ -252,7 +267,8 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         process.kill(Number(memberPids().at(-1)?.split(" ")[1]), signal);
         await until(`member ${count}`, async () => (memberPids().length === count ? true : null));
       }
-      await Bun.sleep(LEASE_MS);
+      // No lease that an earlier member has got lasts longer than this.
+      await untilPast(host.nowMs() + LEASE_MS);
       expect(await m1.look()).toMatchObject({ postmaster, lease: { epoch: epoch(8) } });
       // In this order: what reigns no longer needs no member.
       await m1.ask({ kind: "stop", mode: "immediate", deadlineMs: 5_000 });

@@ -27,12 +27,15 @@ describe("one member", () => {
     await until(one, () => one.raft.isReady);
     expect(one.raft).toMatchObject({ role: "leader", leaderId: M1, voterIds: [M1] });
     expect(Math.abs(CLOCK.nowMs() - (one.raft.leadingSinceMs ?? 0))).toBeLessThan(60_000);
-    expect(await one.propose(tokenCommand("a"), 5000)).toEqual({ kind: "applied", outcome: { ok: true } });
+    expect(await one.propose(tokenCommand("a"), WAIT_MS_MAX)).toEqual({
+      kind: "applied",
+      outcome: { ok: true },
+    });
     expect(tokens(one)).toEqual(["t0", "a"]);
     const events = await one.readEvents(0, 100);
     expect(events.length).toBeGreaterThan(0);
     await one.close();
-    expect(await one.propose(tokenCommand("b"), 5000)).toMatchObject({ kind: "not-proposed" });
+    expect(await one.propose(tokenCommand("b"), WAIT_MS_MAX)).toMatchObject({ kind: "not-proposed" });
     expect(await one.outcomeOf(tokenCommand("a").id)).toBeNull();
     one = await members.start(setup);
     expect(tokens(one)).toEqual(["t0", "a"]);
@@ -46,10 +49,10 @@ describe("one member", () => {
     const setup = await members.form();
     const one = await members.start(setup);
     await until(one, () => one.raft.isReady);
-    expect(await one.propose(tokenCommand("a"), 5000)).toMatchObject({ kind: "applied" });
+    expect(await one.propose(tokenCommand("a"), WAIT_MS_MAX)).toMatchObject({ kind: "applied" });
     await until(one, () => one.raft.lastIndex === one.appliedIndex);
     const { lastIndex } = one.raft;
-    expect(await one.barrier(5000)).toEqual({ kind: "reached", index: lastIndex });
+    expect(await one.barrier(WAIT_MS_MAX)).toEqual({ kind: "reached", index: lastIndex });
     expect(one.raft.lastIndex).toBe(lastIndex);
     const copies = [await one.backup(), await one.backup()];
     for (const { path, index } of copies) {
@@ -66,8 +69,8 @@ describe("one member", () => {
   test("returns a refusal as a result, and a repeated command takes effect once", async () => {
     const one = await members.start(await members.form());
     const twice = await Promise.all([
-      one.propose(tokenCommand("a"), 5000),
-      one.propose(tokenCommand("a"), 5000),
+      one.propose(tokenCommand("a"), WAIT_MS_MAX),
+      one.propose(tokenCommand("a"), WAIT_MS_MAX),
     ]);
     expect(twice).toEqual([
       { kind: "applied", outcome: { ok: true } },
@@ -80,10 +83,12 @@ describe("one member", () => {
     const one = await members.start(await members.form());
     await until(one, () => one.raft.isReady);
     const nonsense = { ...tokenCommand("a"), change: { kind: "nonsense" } };
-    expect(await one.propose(nonsense as unknown as ReturnType<typeof tokenCommand>, 5000)).toMatchObject({
+    expect(
+      await one.propose(nonsense as unknown as ReturnType<typeof tokenCommand>, WAIT_MS_MAX),
+    ).toMatchObject({
       kind: "not-proposed",
     });
-    expect(await one.propose(tokenCommand("b"), 5000)).toMatchObject({ kind: "applied" });
+    expect(await one.propose(tokenCommand("b"), WAIT_MS_MAX)).toMatchObject({ kind: "applied" });
   });
 
   test("says why it cannot start", async () => {
@@ -139,14 +144,14 @@ describe("three members", () => {
       if (method === "fail") throw new Error("no such thing");
       return { from, method, payload };
     });
-    expect(await one.call(id(2), "hello", { a: 1 }, 5000)).toEqual({
+    expect(await one.call(id(2), "hello", { a: 1 }, WAIT_MS_MAX)).toEqual({
       from: M1,
       method: "hello",
       payload: { a: 1 },
     });
-    expect(await failure(one.call(id(2), "fail", null, 5000))).toContain("no such thing");
-    expect(await failure(one.call(id(3), "hello", null, 5000))).toContain(wording("not-ready-to-answer"));
-    expect(await failure(one.call(id(9), "hello", null, 5000))).toContain("no connection");
+    expect(await failure(one.call(id(2), "fail", null, WAIT_MS_MAX))).toContain("no such thing");
+    expect(await failure(one.call(id(3), "hello", null, WAIT_MS_MAX))).toContain(wording("not-ready-to-answer"));
+    expect(await failure(one.call(id(9), "hello", null, WAIT_MS_MAX))).toContain("no connection");
   });
 
   test("a leader that closes transfers the leadership, and the others continue", async () => {

@@ -143,7 +143,7 @@ test("a read never returns a state older than the last commit before it, whoever
     }
   })();
   const terms = new Set<number>();
-  for (let at = 0; at < 30; at += 1) {
+  for (let at = 0; at < 30 || (terms.size <= 3 && at < 1_000); at += 1) {
     const writer = group.at(ids[at % 3] as MemberId);
     const reader = group.at(ids[(at + 1) % 3] as MemberId);
     const wish = tokenCommand(`token${at}`);

@@ -190,12 +190,11 @@ describe("the hook before-switchover", () => {
   });
 
   test("is ended with its children if it hangs", async () => {
-    const late = join(directory, "late");
-    const hangs = script("before", `(sleep 3; touch ${late}) & wait`);
+    const hangs = script("before", "(sleep 3600; true) & wait");
     const asked = await hooksWith({ beforeSwitchover: hangs, timeoutMs: 100 }).beforeSwitchover("m2");
     expect(asked).toEqual({ ok: false, error: `${hangs} ${wording("took-longer", "0.1")}` });
-    expect(Bun.spawnSync(["pgrep", "-f", late]).stdout.toString()).toBe("");
-    expect(existsSync(late)).toBe(false);
+    // The subshell has the script's command line.
+    await untilTrue("its child has ended", () => Bun.spawnSync(["pgrep", "-f", hangs]).exitCode === 1);
   });
 
   test("allows the switchover if it succeeds, or if there is none", async () => {

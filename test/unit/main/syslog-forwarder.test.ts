@@ -296,7 +296,8 @@ describe("a syslog daemon that does not answer", () => {
     first.close();
     const port = Number(first.target.split(":").at(-1));
     const second = kept(receiveStream(null, port));
-    await Bun.sleep(50);
+    // The event loop reports a later connection only after the end of the first one, which the forwarder must have seen.
+    (await Bun.connect({ hostname: "127.0.0.1", port, socket: { data: () => undefined } })).end();
     await ask("POST", "/v1/pause", pause("b"));
     await gets(second, 1);
     expect(told(second)).toEqual(["audit.change POST /v1/pause"]);

@@ -14,6 +14,7 @@ import { PeerError } from "../../../src/peer/peer-error.ts";
 import { PeerTransport } from "../../../src/peer/transport.ts";
 import type { PeerIdentity, TransportEvents } from "../../../src/peer/transport-options.ts";
 import type { Message } from "../../../src/raft/engine/message.ts";
+import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
 import { wording } from "../../support/wording/wording.ts";
 import { CLUSTER, M1, M2 } from "../store/sample.ts";
@@ -139,10 +140,10 @@ describe("a new certificate", () => {
     expect(await shown()).toBe(new X509Certificate(next.certificatePem).serialNumber);
     one.transport.send(heartbeat);
     await two.journal.saw(/^message heartbeat/);
-    expect(await two.transport.call(M1, "echo", "still", 2_000)).toBe("still");
+    expect(await two.transport.call(M1, "echo", "still", WAIT_MS_MAX)).toBe("still");
     for (const { journal } of [one, two]) expect(journal.lines.join("\n")).not.toMatch(/^disconnected/m);
     const bulk = await one.transport.openBulk(M2);
-    expect(await bulk.call("bytes", { count: 3 }, 2_000)).toEqual(new Uint8Array(3).fill(7));
+    expect(await bulk.call("bytes", { count: 3 }, WAIT_MS_MAX)).toEqual(new Uint8Array(3).fill(7));
     bulk.close();
   });
 
@@ -194,8 +195,10 @@ describe("connections between members", () => {
     one.transport.sendDigest(M2, [{ status, statusAgeMs: 1, heardAgeMs: 2, isConnected: true }]);
     expect(await two.journal.saw(/^status/)).toBe(`status ${M1} 4`);
     expect(await two.journal.saw(/^digest/)).toBe(`digest ${M1} 1`);
-    expect(await two.transport.call(M1, "echo", { a: [1] }, 5000)).toEqual({ a: [1] });
-    expect(await kindOf(two.transport.call(M1, "nonsense", null, 5000))).toBe("refused: what is nonsense?");
+    expect(await two.transport.call(M1, "echo", { a: [1] }, WAIT_MS_MAX)).toEqual({ a: [1] });
+    expect(await kindOf(two.transport.call(M1, "nonsense", null, WAIT_MS_MAX))).toBe(
+      "refused: what is nonsense?",
+    );
   });
 
   test("report a lost peer at once, answer calls to it as lost, and are restored", async () => {
@@ -220,7 +223,7 @@ describe("connections between members", () => {
     await one.journal.saw(/^connected/);
     // The log has the address that is in use: the connection stays.
     one.transport.setPeers([{ id: M2, address: two.address }]);
-    expect(await one.transport.call(M2, "echo", 1, 5000)).toBe(1);
+    expect(await one.transport.call(M2, "echo", 1, WAIT_MS_MAX)).toBe(1);
     expect(one.journal.lines.join("\n")).not.toMatch(/^disconnected/m);
   });
 
@@ -233,7 +236,7 @@ describe("connections between members", () => {
     const [one] = await pair();
     const payload = "x".repeat(100_000);
     const answers = await Promise.all(
-      Array.from({ length: 100 }, (_, at) => one.transport.call(M2, "echo", { at, payload }, 30_000)),
+      Array.from({ length: 100 }, (_, at) => one.transport.call(M2, "echo", { at, payload }, WAIT_MS_MAX)),
     );
     expect(answers).toEqual(Array.from({ length: 100 }, (_, at) => ({ at, payload })));
   });
@@ -269,7 +272,10 @@ describe("a silent member", () => {
     one.transport.setPeers([{ id: M2, address: toTwo.address }]);
     two.transport.setPeers([{ id: M1, address: toOne.address }]);
     await Promise.all([one.journal.saw(/^connected/), two.journal.saw(/^connected/)]);
-    await Promise.all([one.transport.call(M2, "echo", 1, 30_000), two.transport.call(M1, "echo", 1, 30_000)]);
+    await Promise.all([
+      one.transport.call(M2, "echo", 1, WAIT_MS_MAX),
+      two.transport.call(M1, "echo", 1, WAIT_MS_MAX),
+    ]);
     const seen = two.journal.lines.length;
     toOne.stall();
     toTwo.stall();
@@ -277,7 +283,7 @@ describe("a silent member", () => {
     open.push({ close: () => clearInterval(beating) });
     await two.journal.saw(/^message heartbeat/);
     await two.journal.saw(/^peer.connected/, seen);
-    expect(await two.transport.call(M1, "echo", "back", 30_000)).toBe("back");
+    expect(await two.transport.call(M1, "echo", "back", WAIT_MS_MAX)).toBe("back");
     for (const { journal } of [one, two])
       expect(journal.lines.join("\n")).not.toMatch(/^(disconnected|other disk)/m);
   });
@@ -291,14 +297,14 @@ describe("a bulk connection", () => {
   test("carries bytes unchanged beside the other connection, and only those that were requested", async () => {
     const [one, two] = await pair();
     const bulk = await one.transport.openBulk(M2);
-    expect(await bulk.call("bytes", { count: 3 }, 5000)).toEqual(new Uint8Array([7, 7, 7]));
-    expect(await kindOf(bulk.call("nonsense", null, 5000))).toBe("refused: what is nonsense?");
+    expect(await bulk.call("bytes", { count: 3 }, WAIT_MS_MAX)).toEqual(new Uint8Array([7, 7, 7]));
+    expect(await kindOf(bulk.call("nonsense", null, WAIT_MS_MAX))).toBe("refused: what is nonsense?");
     expect(two.journal.lines).toContain(`bulk ${M1} bytes`);
     // The other connection is still there, and nothing took it for lost.
-    expect(await one.transport.call(M2, "echo", 1, 5000)).toBe(1);
+    expect(await one.transport.call(M2, "echo", 1, WAIT_MS_MAX)).toBe(1);
     expect(two.journal.lines.join()).not.toContain("disconnected");
     bulk.close();
-    expect(await kindOf(bulk.call("bytes", { count: 1 }, 5000))).toStartWith("unreachable");
+    expect(await kindOf(bulk.call("bytes", { count: 1 }, WAIT_MS_MAX))).toStartWith("unreachable");
     expect(one.transport.isConnected(M2)).toBe(true);
   });
 
@@ -306,8 +312,8 @@ describe("a bulk connection", () => {
     const [one] = await pair();
     const first = await one.transport.openBulk(M2);
     const second = await one.transport.openBulk(M2);
-    expect(await second.call("bytes", { count: 1 }, 5000)).toEqual(new Uint8Array([7]));
-    expect(await kindOf(first.call("bytes", { count: 1 }, 5000))).toMatch(/^(lost|unreachable)/);
+    expect(await second.call("bytes", { count: 1 }, WAIT_MS_MAX)).toEqual(new Uint8Array([7]));
+    expect(await kindOf(first.call("bytes", { count: 1 }, WAIT_MS_MAX))).toMatch(/^(lost|unreachable)/);
   });
 
   test("does not exist for an unknown or absent member", async () => {
@@ -326,7 +332,7 @@ describe("limits", () => {
   test("apply to calls that wait for an answer", async () => {
     const [one] = await pair({ callsMax: 2 });
     const waiting = [1, 2].map(() => kindOf(one.transport.call(M2, "hang", null, 60_000)));
-    expect(await kindOf(one.transport.call(M2, "echo", 1, 5000))).toStartWith("overloaded: 2 calls");
+    expect(await kindOf(one.transport.call(M2, "echo", 1, WAIT_MS_MAX))).toStartWith("overloaded: 2 calls");
     one.transport.close();
     expect((await Promise.all(waiting)).every((answer) => answer.startsWith("lost"))).toBe(true);
   });
@@ -334,7 +340,7 @@ describe("limits", () => {
   test("apply to calls that are being answered", async () => {
     const [one] = await pair({ incomingCallsMax: 2 });
     const waiting = [1, 2].map(() => kindOf(one.transport.call(M2, "hang", null, 60_000)));
-    expect(await kindOf(one.transport.call(M2, "echo", 1, 5000))).toStartWith("overloaded: 2 calls");
+    expect(await kindOf(one.transport.call(M2, "echo", 1, WAIT_MS_MAX))).toStartWith("overloaded: 2 calls");
     one.transport.close();
     await Promise.all(waiting);
   });
@@ -394,7 +400,7 @@ describe("a member that was removed", () => {
     expect(await two.journal.saw(/^removed/)).toBe(`removed ${M1} 17`);
     expect(await one.journal.saw(/^peer.refused/)).toContain(wording("removed-from-cluster-by-entry", "17"));
     await two.journal.saw(/^disconnected/);
-    expect(await kindOf(one.transport.call(M2, "echo", 1, 5000))).toStartWith("unreachable");
+    expect(await kindOf(one.transport.call(M2, "echo", 1, WAIT_MS_MAX))).toStartWith("unreachable");
   });
 
   test("is told at once if it is connected", async () => {
@@ -427,7 +433,7 @@ describe("a member that is not its own disk", () => {
     expect(await copy.journal.saw(/^other disk/)).toBe("other disk null");
     expect(await one.journal.saw(/^peer.refused/)).toContain(wording("this-one-is-copy"));
     expect(one.messages).toEqual([]);
-    expect(await original.transport.call(M1, "echo", 1, 5000)).toBe(1);
+    expect(await original.transport.call(M1, "echo", 1, WAIT_MS_MAX)).toBe(1);
   });
 
   test("a member that was started again takes its place", async () => {
@@ -486,7 +492,7 @@ describe("another CA", () => {
         [two, M1],
       ] as const) {
         const bulk = await from.transport.openBulk(to);
-        expect(await bulk.call("bytes", { count: 3 }, 2_000)).toEqual(new Uint8Array(3).fill(7));
+        expect(await bulk.call("bytes", { count: 3 }, WAIT_MS_MAX)).toEqual(new Uint8Array(3).fill(7));
         bulk.close();
       }
     }
@@ -513,9 +519,9 @@ describe("another member at a member's address", () => {
     one.transport.setPeers([{ id: gone, address: two.address }]);
     expect(await one.journal.saw(/^peer.unreachable/)).toContain(`member ${M2} answers`);
     await one.journal.saw(new RegExp(`^connected ${M2}`));
-    expect(await one.transport.call(M2, "echo", "there", 2_000)).toBe("there");
-    expect(await two.transport.call(M1, "echo", "back", 2_000)).toBe("back");
-    expect(await one.transport.callAll("echo", "whoever it is", 2_000)).toBe("whoever it is");
+    expect(await one.transport.call(M2, "echo", "there", WAIT_MS_MAX)).toBe("there");
+    expect(await two.transport.call(M1, "echo", "back", WAIT_MS_MAX)).toBe("back");
+    expect(await one.transport.callAll("echo", "whoever it is", WAIT_MS_MAX)).toBe("whoever it is");
 
     one.transport.setPeers([{ id: gone, address: two.address }]);
     expect(one.transport.isConnected(M2)).toBe(true);

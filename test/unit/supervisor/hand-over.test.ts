@@ -79,9 +79,10 @@ describe("the place of a supervisor", () => {
     handOver.answered();
     expect(await handOver.granted).toBe("granted");
     const next = new StateLock(paths);
-    const takenBack = handOver.untilNeeded(() => undefined);
+    const tried = Promise.withResolvers<void>();
+    const takenBack = handOver.untilNeeded(tried.resolve);
     expect(next.take()).toBe(true);
-    await Bun.sleep(50);
+    await tried.promise;
     next.release();
     await takenBack;
 

@@ -14,9 +14,11 @@ beforeAll(() => void libc.symbols.prctl(PR_SET_CHILD_SUBREAPER, 1n));
 afterAll(() => void libc.symbols.prctl(PR_SET_CHILD_SUBREAPER, 0n));
 
 async function orphan(): Promise<number> {
-  const parent = Bun.spawn(["sh", "-c", "sleep 0.01 >/dev/null 2>&1 & echo $!"]);
+  const parent = Bun.spawn(["sh", "-c", "sleep 600 >/dev/null 2>&1 & echo $!"]);
   const pid = Number((await new Response(parent.stdout).text()).trim());
   await parent.exited;
+  // It ends only now, because the shell would have reaped it.
+  process.kill(pid, "SIGKILL");
   await untilTrue(`${pid} is a zombie`, () => zombiesOf(process.pid).includes(pid));
   return pid;
 }
