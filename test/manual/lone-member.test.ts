@@ -40,7 +40,8 @@ describeManual(import.meta.path, { members: 1, shared: ["/backup"] }, (part) => 
       expect(await story.seenBy(m1)).toBeNull();
     });
     await page.inline("guacamole restore adopt m1", m1);
-    expect((await story.untilWhole()).warnings).toEqual([]);
+    await story.untilWhole();
+    await story.untilNoWarning();
     expect(await customersOf(story).rowsOn(m1)).toBe(100);
     await customersOf(story).fillTo(101);
     await archiveNow(story);

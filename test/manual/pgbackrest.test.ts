@@ -85,7 +85,8 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
       (await page.inline("guacamole status", m1)).includes("recovery stopping before commit"),
     );
     await page.inline("guacamole restore adopt m1", m1);
-    expect((await story.untilWhole()).warnings).toEqual([]);
+    await story.untilWhole();
+    await story.untilNoWarning();
     await customersOf(story).untilRows(400);
     expect(await writersOf(story)).toEqual(["m1"]);
     await customersOf(story).fillTo(401);

@@ -3,12 +3,17 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { AuditRecordDocument } from "../../src/api/history/event-documents.ts";
+import type { OperationDocument } from "../../src/api/http/operation-document.ts";
 import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
+import type { ApiClient } from "../../src/cli/client/client.ts";
+import { EXIT } from "../../src/cli/client/exit-code.ts";
+import { SCHEDULE } from "../../src/cluster/backup/job-records.ts";
 import { logsOf } from "../../src/demo/failure-logs.ts";
 import type { LocalCluster, LocalMember, MemberHost } from "../../src/demo/local-cluster.ts";
 import { createLedgerDatabase, type LedgerServer } from "../../src/postgres/ledger-writer.ts";
 import type { Installation } from "../../src/postgres/versions.ts";
 import { ClusterStory, describeStory, LOGIN } from "./cluster-story.ts";
+import { currentStatus } from "./current-status.ts";
 import { WAIT_MS_MAX } from "./limits.ts";
 import { PatientCluster } from "./patient-cluster.ts";
 import { nextPort } from "./ports-in-turn.ts";
@@ -72,6 +77,7 @@ export function movePeerPort({ configPath }: LocalMember): number {
 export class ClusterLife extends ClusterStory {
   readonly cluster: LocalCluster;
   token = "";
+  #lastAsked: LocalMember | null = null;
 
   constructor(cluster: LocalCluster) {
     super();
@@ -111,6 +117,10 @@ export class ClusterLife extends ClusterStory {
     return this.cluster.anyCluster();
   }
 
+  protected override apiOf(name: string): ApiClient | undefined {
+    return this.cluster.members.find((member) => member.name === name)?.api;
+  }
+
   override until(what: string, condition: () => Promise<boolean>): Promise<void> {
     return this.cluster.until(what, WAIT_MS_MAX, condition);
   }
@@ -144,9 +154,32 @@ export class ClusterLife extends ClusterStory {
     return this.cluster.members.filter((member) => member !== primary);
   }
 
-  /** The binary's command line, asked through one member's own socket. */
-  ask(member: LocalMember, ...args: readonly string[]): Promise<Run> {
-    return guacamole(...args, "--socket", socketOf(member));
+  /** The binary's command line, asked through one member's own socket. That member knows what the command before has changed. */
+  async ask(member: LocalMember, ...args: readonly string[]): Promise<Run> {
+    const isAnother = this.#lastAsked !== null && this.#lastAsked !== member;
+    this.#lastAsked = member;
+    if (isAnother && (await this.cluster.cluster(member))?.raft.leader != null)
+      await currentStatus(member.api);
+    for (;;) {
+      const askedAt = new Date().toISOString();
+      const run = await guacamole(...args, "--socket", socketOf(member));
+      const isRefused = args[0] === "backup" && args[1] === "rehearse" && run.exitCode === EXIT.refused;
+      if (!isRefused || !(await this.#outwaitAutomaticRestoreTest(member, askedAt))) return run;
+    }
+  }
+
+  /** The leader tests a first backup without being asked, and only one restore test runs at a time. @returns whether one was in the way. */
+  async #outwaitAutomaticRestoreTest({ api }: LocalMember, askedAt: string): Promise<boolean> {
+    const automatic = async () =>
+      (await api.get<OperationDocument[]>("/v1/operations?consistency=linearizable", WAIT_MS_MAX)).filter(
+        ({ kind, by, finishedAt }) =>
+          kind === "rehearsal" && by === SCHEDULE && (finishedAt ?? askedAt) >= askedAt,
+      );
+    if ((await automatic()).length === 0) return false;
+    await this.until("the automatic restore test has ended", async () =>
+      (await automatic()).every(({ status }) => status !== "running"),
+    );
+    return true;
   }
 
   /** The same on the primary's host, where it must succeed. @returns what it printed. */

@@ -6,8 +6,10 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
+import type { ApiClient } from "../../src/cli/client/client.ts";
 import { doAllStream } from "../../src/demo/local-cluster.ts";
 import { type LedgerOptions, type LedgerServer, LedgerWriter } from "../../src/postgres/ledger-writer.ts";
+import { currentStatus } from "./current-status.ts";
 import { WAIT_MS_MAX } from "./limits.ts";
 import { realClock } from "./postgres/postgres-clock.ts";
 
@@ -47,12 +49,24 @@ export abstract class ClusterStory {
   protected abstract printLogs(part: string): Promise<void>;
   protected abstract removeCluster(): Promise<void>;
 
-  /** Waits until what a member that answers says of the cluster is as wanted. */
+  /** The API of the member of this name, where the story can reach it directly. */
+  protected apiOf(_name: string): ApiClient | undefined {
+    return undefined;
+  }
+
+  /** Waits until the status is as wanted. The member that answers first applies what the test has changed through another one. */
   async seen(what: string, isWanted: (seen: ClusterDocument) => boolean): Promise<ClusterDocument> {
     let found: ClusterDocument | null = null;
+    let caughtUp: string | null = null;
     await this.until(what, async () => {
       found = await this.seenByAny();
-      return found !== null && isWanted(found);
+      if (found === null) return false;
+      if (found.freshness.answeredBy !== caughtUp) {
+        caughtUp = found.freshness.answeredBy;
+        const api = this.apiOf(caughtUp);
+        if (api !== undefined) found = (await currentStatus(api)) ?? found;
+      }
+      return isWanted(found);
     });
     if (found === null) throw new Error(`never seen: ${what}`);
     return found;
@@ -65,6 +79,13 @@ export abstract class ClusterStory {
   /** @returns the cluster as it was then: a moment later a standby may be connecting again. */
   async untilWhole(): Promise<ClusterDocument> {
     return this.seen("the primary takes writes and everybody else streams", doAllStream);
+  }
+
+  /** Warnings come from the members' reports, which follow a change a moment later. So a test waits for their end. */
+  async untilNoWarning(codes = /./): Promise<void> {
+    await this.untilNoneOf("no warning is left", async () =>
+      (await this.now()).warnings.filter(({ code }) => codes.test(code)).map(({ text }) => text),
+    );
   }
 
   /** From now on rows are written, through everything that happens. The role and its database exist. */

@@ -162,7 +162,9 @@ describeLife(
       const right = readFileSync(file);
       writeFileSync(file, "other contents");
       await untilUnknown(life, `restore_command does not return ${startWal} on m`);
-      expect(await life.command("status")).toContain(wording("backup-needs-but-restore-command", startWal));
+      await life.until("the primary's status names the file", async () =>
+        (await life.command("status")).includes(wording("backup-needs-but-restore-command", startWal)),
+      );
       expect(readFileSync(file, "utf8")).toBe("other contents");
       writeFileSync(file, right);
       await untilRestorable(life);

@@ -37,7 +37,8 @@ describeLife(
 
       const successor = await life.primary();
       expect(await life.ask(successor, "member", "reinit", former.name)).toMatchObject({ exitCode: 0 });
-      expect((await life.untilWhole()).warnings).toEqual([]);
+      await life.untilWhole();
+      await life.untilNoWarning();
       expect(await life.sql(former, "select to_regclass('orders')")).toBe("");
       await life.expectNothingLost();
     });

@@ -165,7 +165,8 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     await life.untilWhole();
     await life.command("restore", "begin", "--latest", "--yes");
     expect(await life.sql(await life.primary(), ROWS)).toBe("1,4");
-    expect((await life.untilWhole()).warnings).toEqual([]);
+    await life.untilWhole();
+    await life.untilNoWarning();
     const archive = archiveOf(life);
     expect(readdirSync(archive).filter((name) => statSync(join(archive, name)).size === 0)).toEqual([]);
   });

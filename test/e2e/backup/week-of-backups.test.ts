@@ -126,9 +126,7 @@ for (const tool of BACKUP_TOOLS) {
           );
           await life.command("backup", "rehearse", "--backup", oldestKept.name);
           await life.expectNothingLost();
-          expect((await life.now()).warnings.filter(({ code }) => /archive|retention/.test(code))).toEqual(
-            [],
-          );
+          await life.untilNoWarning(/archive|retention/);
         },
       );
     },

@@ -9,6 +9,7 @@ import type { ForkDocument, HooksDocument } from "../../../src/api/members/membe
 import type { ScheduledSwitchoverDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { withNearTime } from "../../support/near-time.ts";
 
 /** Where PostgreSQL's user may write. */
 const placeOf = (member: LocalMember) => dirname(member.dataDirectory);
@@ -80,12 +81,9 @@ describeLife("three members with hooks", makeHookedCluster, (part) => {
       const [other, third] = await life.standbys();
       if (other === undefined || third === undefined) throw new Error("there are three members");
       writeFileSync(objectionOf(primary), "the batch run is not over");
-      // Not by the command line, which may take a second to start.
-      const at = new Date(Date.now() + 4_000).toISOString();
-      const { id } = await third.api.post<ScheduledSwitchoverDocument>("/v1/switchover", {
-        to: other.name,
-        at,
-      });
+      const { id } = await withNearTime((at) =>
+        third.api.post<ScheduledSwitchoverDocument>("/v1/switchover", { to: other.name, at }),
+      );
       // By the member that was asked: another may not know of it yet.
       await life.until("it stands as one that failed", async () => {
         const operations = await third.api.get<OperationDocument[]>("/v1/operations");

@@ -8,6 +8,7 @@ import type { OperationDocument } from "../../../src/api/http/operation-document
 import type { ClusterDocument } from "../../../src/api/status/cluster-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, socketOf } from "../../support/cluster-life.ts";
+import { withNearTime } from "../../support/near-time.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 describeLife(
@@ -117,8 +118,8 @@ describeLife(
         wording("switchover-from-to-is-scheduled", target.name),
       );
       expect((await life.ask(target, "switchover", "--cancel")).exitCode).toBe(0);
-      await other.api.post("/v1/switchover", { to: target.name, at: inSeconds(4) });
       const { switchoverCount } = await life.now();
+      await withNearTime((at) => other.api.post("/v1/switchover", { to: target.name, at }));
       expect((await life.successorOf(primary)).name).toBe(target.name);
       expect(await life.untilWhole()).toMatchObject({
         switchoverCount: switchoverCount + 1,

@@ -93,7 +93,8 @@ describeLife(
       expect(replica.status).toBe(503);
 
       await life.command("member", "reinit", standby.name);
-      expect((await life.untilWhole()).warnings).toEqual([]);
+      await life.untilWhole();
+      await life.untilNoWarning();
       expect(await life.sql(standby, "SELECT count(*) FROM first")).toBe("100000");
     });
 
@@ -121,7 +122,8 @@ describeLife(
         await life.cluster.start(primary);
         await life.seen("it takes writes", ({ isWritable }) => isWritable);
         await life.cluster.start(dead);
-        expect((await life.untilWhole()).warnings).toEqual([]);
+        await life.untilWhole();
+        await life.untilNoWarning();
         expect(await life.sql(await life.primary(), "SELECT count(*) FROM second")).toBe("100000");
       },
     );
@@ -133,8 +135,8 @@ describeLife(
       await life.cluster.start(standby);
       await untilAsked(life, standby);
       await life.command("restore", "adopt", standby.name, "--yes");
-      const { reign, warnings } = await life.untilWhole();
-      expect({ primary: reign?.primary, warnings }).toEqual({ primary: standby.name, warnings: [] });
+      expect((await life.untilWhole()).reign?.primary).toBe(standby.name);
+      await life.untilNoWarning();
       expect(await life.sql(standby, "SELECT to_regclass('third'), count(*) FROM second")).toBe("|100000");
     });
   },

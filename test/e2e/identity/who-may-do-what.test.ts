@@ -15,6 +15,7 @@ import {
   receiveUnix,
   type SyslogReceiver,
 } from "../../support/history/syslog-receivers.ts";
+import { withNearTime } from "../../support/near-time.ts";
 
 /** A syslog daemon of each host, by the member's name. */
 const daemons = new Map<string, SyslogReceiver>();
@@ -111,9 +112,11 @@ describeLife("who may do what", withDaemons, (part) => {
 
   part("an expired token is refused by each member, by its own clock", async (life) => {
     const [first] = membersOf(life);
-    const expiresAt = new Date(Date.now() + 2_000).toISOString();
-    const made = await request(first, "POST", "/v1/tokens", life.token, { scope: "viewer", expiresAt });
-    const { token, id } = (await made.json()) as NewTokenDocument;
+    const { token, id } = await withNearTime(async (expiresAt) => {
+      const made = await request(first, "POST", "/v1/tokens", life.token, { scope: "viewer", expiresAt });
+      expect(made.status).toBe(201);
+      return (await made.json()) as NewTokenDocument;
+    });
     shown.push(token);
     for (const member of life.cluster.members) {
       await life.until(`${member.name} says that it has expired`, async () => {

@@ -179,7 +179,11 @@ for (const installation of postgresMajors().filter(({ major }) => major >= 17)) 
           );
           await second.command("site", "promote", "--accept-loss", token);
           await second.untilWhole();
-          for (const member of second.cluster.members) expect(await second.sql(member, SLOTS)).toBe("");
+          for (const member of second.cluster.members)
+            await second.until(
+              `${member.name} has no slot`,
+              async () => (await second.sql(member, SLOTS)) === "",
+            );
           await second.seen("it is paused", ({ warnings }) =>
             warnings.some(({ code }) => code === "subscriptions-paused"),
           );

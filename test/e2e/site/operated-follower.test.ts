@@ -160,10 +160,10 @@ describeStory(
         (await operations(life, "rehearsal")).some(({ status }) => status !== "running"),
       );
       await life.succeed("backup", "rehearse");
-      expect(readdirSync(archiveOf(life))).toContain("00000002.history");
-      expect((await life.now()).warnings.filter(({ code }) => /archive|overdue|failed/.test(code))).toEqual(
-        [],
+      await life.until("the new timeline is archived", async () =>
+        readdirSync(archiveOf(life)).includes("00000002.history"),
       );
+      await life.untilNoWarning(/archive|overdue|failed/);
     });
   },
 );

@@ -110,11 +110,14 @@ export class DebianCluster extends ClusterStory {
     return null;
   }
 
-  async seenBy({ root }: DebianHost): Promise<ClusterDocument | null> {
-    const path = join(root, "var/lib/guacamole/api.sock");
-    const api = new ApiClient({ token: null, targets: [{ kind: "unix", path }] });
+  protected override apiOf(name: string): ApiClient | undefined {
+    const host = this.hosts.find((each) => each.name === name);
+    return host === undefined ? undefined : apiOn(host);
+  }
+
+  async seenBy(host: DebianHost): Promise<ClusterDocument | null> {
     try {
-      return await api.get<ClusterDocument>("/v1/cluster", 2_000);
+      return await apiOn(host).get<ClusterDocument>("/v1/cluster", 2_000);
     } catch (error) {
       // Nobody is there (yet, or any more).
       if (error instanceof Error && error.name === "CliError") return null;
@@ -138,4 +141,9 @@ export class DebianCluster extends ClusterStory {
     this.#haproxy?.remove();
     await this.all.remove();
   }
+}
+
+function apiOn({ root }: DebianHost): ApiClient {
+  const path = join(root, "var/lib/guacamole/api.sock");
+  return new ApiClient({ token: null, targets: [{ kind: "unix", path }] });
 }
