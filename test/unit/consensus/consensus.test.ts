@@ -150,7 +150,9 @@ describe("three members", () => {
       payload: { a: 1 },
     });
     expect(await failure(one.call(id(2), "fail", null, WAIT_MS_MAX))).toContain("no such thing");
-    expect(await failure(one.call(id(3), "hello", null, WAIT_MS_MAX))).toContain(wording("not-ready-to-answer"));
+    expect(await failure(one.call(id(3), "hello", null, WAIT_MS_MAX))).toContain(
+      wording("not-ready-to-answer"),
+    );
     expect(await failure(one.call(id(9), "hello", null, WAIT_MS_MAX))).toContain("no connection");
   });
 
