@@ -18,6 +18,7 @@ const FILES: Readonly<Record<string, string>> = {
   "test/support/hosts.ts": 'const program = join(import.meta.dir, "program.ts"); const word = "test";',
   "test/support/program.ts": 'process.env["SWITCHOVERS"];',
   "test/fixtures/release-1/log": "",
+  "test/wording/messages/main.txt": "",
   "test/a.test.ts": 'import "./support/hosts.ts";',
   "test/b.test.ts": 'new Page("docs/page.md");',
   "test/c.test.ts": ["read(`test/fixtures/release-", "{version}`);"].join("$"),
