@@ -1,3 +1,4 @@
+import { type Ambush, Scene } from "./ambushes.ts";
 import type { Sabotage } from "./sabotage.ts";
 import { Simulation } from "./simulation.ts";
 import type { Theme } from "./world.ts";
@@ -21,11 +22,24 @@ export function live(seed: number, sabotage: Sabotage | "none" = "none", theme: 
   return simulation;
 }
 
-/** The same, and whole at its end (F8). @throws {Error} with how far it came, where it is not. */
+/** A history of random faults that is whole at its end (F8). @throws {Error} with how far it came, where it is not. */
 export function liveWhole(seed: number, theme: Theme = "all"): Simulation {
   const simulation = live(seed, "none", theme);
   if (simulation.isWhole()) return simulation;
   throw new Error(
     `seed ${seed} did not heal (F8)\n${simulation.describe()}\n${simulation.trace.slice(-40).join("\n")}`,
   );
+}
+
+/** A short history of three members, with one ambush in place of random faults. */
+export function liveAmbush(
+  seed: number,
+  sabotage: Sabotage | "none",
+  theme: Theme,
+  ambush: Ambush,
+): Simulation {
+  const simulation = new Simulation(seed, 3, sabotage, theme);
+  for (let step = 0; step < QUIET_STEPS; step += 1) simulation.step(false);
+  ambush(new Scene(simulation));
+  return simulation;
 }

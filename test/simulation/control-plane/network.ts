@@ -17,6 +17,9 @@ export class Network {
   /** Next to arrive last; of two at one time, the one that was sent first comes first. */
   readonly #underWay: Message[] = [];
 
+  /** Most messages come late, and overtake each other. */
+  isCongested = false;
+
   constructor(chance: Chance) {
     this.#chance = chance;
   }
@@ -86,6 +89,7 @@ export class Network {
 
   #delayMs(): number {
     const dice = this.#chance.share();
+    if (this.isCongested) return dice * 800;
     if (dice < 0.85) return this.#chance.share() * 3;
     return this.#chance.share() * (dice < 0.97 ? 60 : 400);
   }

@@ -1,32 +1,39 @@
-/**
- * The simulation notices each rule that is left out on purpose. The history that showed it last is tried first, so that all of them
- * fit into `make test`. A change of the simulation or of a decision gives other histories; then the search takes minutes, until
- * `make record` has written down what it finds.
- */
+/** The simulation notices each safety rule that is disabled on purpose. */
 
-import { afterAll, expect, test } from "bun:test";
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { live } from "./history.ts";
+import { test } from "bun:test";
+import { expectToFind } from "../search.ts";
+import {
+  type Ambush,
+  bestStandbyIsSetBack,
+  cloneWhileAStandbyIsBehind,
+  failoverBesideAWritingPrimary,
+  failoversInACongestedNetwork,
+  failoverToAnOutsiderThatIsBehind,
+  failoverWhileTheCohortShrinks,
+  failoverWhileTheToolIsAway,
+  isolatedPrimary,
+  isolatedPrimaryWithClockSetBack,
+  lateGrants,
+  promotedWithUnsentRecords,
+  replacedStandbyStreamsOn,
+  secondFailoverTooSoon,
+  slowStandbysAfterThePowerCut,
+} from "./ambushes.ts";
+import { live, liveAmbush } from "./history.ts";
 import { SABOTAGES, type Sabotage } from "./sabotage.ts";
 import { InvariantBroken, type Theme } from "./world.ts";
 
-const SEEDS = Array.from({ length: 300 }, (_, index) => index + 1);
-const FILE = join(import.meta.dir, "sabotage-seeds.json");
-const isRecording = process.env["RECORD"] === "1";
-const known: Partial<Record<Sabotage, number>> = JSON.parse(readFileSync(FILE, "utf8"));
+const SEED_MAX = 300;
 
-/** What only happens in histories about something. */
+/** These sabotages show only in histories with a theme. */
 const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
   "trust-a-named-outsider": "outsider",
-  "give-a-standby-name-twice": "cohorts",
   "read-the-files-beside-a-receiver": "shut",
   "keep-no-leases": "leased",
   "count-a-lease-from-its-receipt": "leased",
   "count-a-lease-by-the-wall-clock": "leased",
   "appoint-before-the-lease-ends": "leased",
   "forget-whom-a-supervisor-promoted": "promotions",
-  "show-what-no-standby-has": "promotions",
   "take-a-silence-for-wal-that-is-gone": "short-wal",
   "give-a-named-member-a-backup": "backups",
   "sign-before-all-trust": "authorities",
@@ -43,38 +50,38 @@ const THEMES: Partial<Readonly<Record<Sabotage, Theme>>> = {
   "recover-in-the-old-epoch": "recoveries",
 };
 
-function shows(seed: number, sabotage: Sabotage): boolean {
-  try {
-    live(seed, sabotage, THEMES[sabotage]);
-    return false;
-  } catch (error) {
-    if (error instanceof InvariantBroken) return true;
-    throw error;
-  }
-}
+/** Random faults expose these sabotages too rarely. */
+const AMBUSHES: Partial<Readonly<Record<Sabotage, Ambush>>> = {
+  "answer-before-the-pledge": failoverBesideAWritingPrimary,
+  "give-a-standby-name-twice": replacedStandbyStreamsOn,
+  "settle-without-holding": failoverWhileTheCohortShrinks,
+  "count-the-new-rule-alone": failoverWhileTheCohortShrinks,
+  "forget-inherited-rules": secondFailoverTooSoon,
+  "trust-a-status-of-an-earlier-life": failoversInACongestedNetwork,
+  "keep-no-leases": isolatedPrimary,
+  "appoint-before-the-lease-ends": isolatedPrimary,
+  "count-a-lease-by-the-wall-clock": isolatedPrimaryWithClockSetBack,
+  "count-a-lease-from-its-receipt": lateGrants,
+  "clone-from-who-is-behind": cloneWhileAStandbyIsBehind,
+  "trust-a-named-outsider": failoverToAnOutsiderThatIsBehind,
+  "show-what-no-standby-has": promotedWithUnsentRecords,
+  "move-slots-on-too-far": failoverWhileTheToolIsAway,
+  "ignore-noted-data": bestStandbyIsSetBack,
+  "take-the-primarys-word": slowStandbysAfterThePowerCut,
+};
 
-const sound = new Set<string>();
-
-/** Without a sabotage. Many are found in the same history. */
-function liveOnce(seed: number, theme: Theme | undefined): void {
-  if (sound.has(`${seed} ${theme}`)) return;
-  live(seed, "none", theme);
-  sound.add(`${seed} ${theme}`);
-}
-
-test.each([...SABOTAGES])(`finds the sabotage '%s' within ${SEEDS.length} histories`, (sabotage) => {
-  const found = [...new Set([known[sabotage] ?? 1, ...SEEDS])].find((seed) => shows(seed, sabotage));
-  if (found === undefined) throw new Error("no history breaks a promise");
-  // A history that breaks a promise anyway says nothing about the sabotage.
-  expect(() => liveOnce(found, THEMES[sabotage])).not.toThrow();
-  if (isRecording) known[sabotage] = found;
-});
-
-test("a history is recorded for each sabotage (make record)", () => {
-  expect(SABOTAGES.filter((sabotage) => known[sabotage] === undefined)).toEqual([]);
-});
-
-afterAll(() => {
-  // With the list of names, in their order, and without those that are gone.
-  if (isRecording) writeFileSync(FILE, `${JSON.stringify(known, [...SABOTAGES], 2)}\n`);
+test.each([...SABOTAGES])(`finds the sabotage '%s' within ${SEED_MAX} histories`, (sabotage) => {
+  const [theme = "all", ambush] = [THEMES[sabotage], AMBUSHES[sabotage]];
+  const liveWith = (seed: number, what: Sabotage | "none") =>
+    ambush === undefined ? live(seed, what, theme) : liveAmbush(seed, what, theme, ambush);
+  const shows = (seed: number): boolean => {
+    try {
+      liveWith(seed, sabotage);
+      return false;
+    } catch (error) {
+      if (error instanceof InvariantBroken) return true;
+      throw error;
+    }
+  };
+  expectToFind({ seedMax: SEED_MAX, shows, liveSound: (seed) => liveWith(seed, "none") });
 });

@@ -67,6 +67,14 @@ export class Simulation {
     return this.#world;
   }
 
+  get faults(): Faults {
+    return this.#faults;
+  }
+
+  get people(): People {
+    return this.#people;
+  }
+
   get cleanStops(): CleanStops {
     return this.#faults.cleanStops;
   }
@@ -123,6 +131,9 @@ export class Simulation {
   /** How often a standby replayed late. */
   delays = 0;
 
+  /** The backup tool receives nothing. */
+  isToolAway = false;
+
   /** Members that operators stopped. */
   get stops(): number {
     return this.#world.stops;
@@ -145,7 +156,8 @@ export class Simulation {
     else if (dice < 0.72) this.#read();
     else if (dice < 0.9) this.#group.heartbeats();
     else if (!this.#group.isLed) this.#group.elect();
-    if (this.#world.theme === "slots") this.#askPrimary((host) => this.#tool.receive(host));
+    if (this.#world.theme === "slots" && !this.isToolAway)
+      this.#askPrimary((host) => this.#tool.receive(host));
     if (this.#world.theme === "poolers") chance.pick(this.#world.hosts).pooler?.serve();
     if (this.#world.theme === "consumers")
       this.#askPrimary((host) => this.#consumer.receive(host, this.#invariants));

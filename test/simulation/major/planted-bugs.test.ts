@@ -1,9 +1,10 @@
-import { expect, test } from "bun:test";
+import { test } from "bun:test";
 import { InvariantBroken } from "../control-plane/world.ts";
+import { expectToFind } from "../search.ts";
 import { live } from "./history.ts";
 import { PLANTED_BUGS, type PlantedBug } from "./planted-bugs.ts";
 
-const SEARCHED = 12;
+const SEED_MAX = 300;
 
 function shows(seed: number, bug: PlantedBug): boolean {
   const [invariant, which] = PLANTED_BUGS[bug];
@@ -17,8 +18,9 @@ function shows(seed: number, bug: PlantedBug): boolean {
 }
 
 test.each(Object.keys(PLANTED_BUGS) as PlantedBug[])("finds the planted bug '%s'", (bug) => {
-  const found = Array.from({ length: SEARCHED }, (_, at) => at + 1).find((seed) => shows(seed, bug));
-  if (found === undefined) throw new Error("no history breaks a promise");
-  // A history that breaks a promise anyway says nothing about the bug.
-  expect(() => live(found, PLANTED_BUGS[bug][1])).not.toThrow();
+  expectToFind({
+    seedMax: SEED_MAX,
+    shows: (seed) => shows(seed, bug),
+    liveSound: (seed) => live(seed, PLANTED_BUGS[bug][1]),
+  });
 });
