@@ -27,7 +27,7 @@ RUN_TOOL := $(BUN) --bun node_modules/.bin
 # Biome colours a pipe, too.
 BIOME := $(RUN_TOOL)/biome
 BIOME_FLAGS := --error-on-warnings $(if $(MAKE_TERMOUT),,--colors=off)
-RUN_TESTS := $(BUN) test/support/runner/run-tests.ts
+RUN_TESTS := $(BUN) test/support/runner/run-tests.ts $(addprefix --jobs ,$(JOBS))
 RUN_ENCLOSED := $(BUN) test/support/runner/run-enclosed.ts
 SIMULATIONS := test/simulation/raft test/simulation/control-plane
 SEEDS ?= 100
@@ -102,7 +102,7 @@ test: static build ## Run the main test suite, which includes real PostgreSQL (a
 	@# No shell in between: make waits until the runner has counted what a signal cut short.
 	@exec $(RUN_TESTS) $(RUNNER_ARGS) test
 
-test-long: build ## Run the long tests (about four hours on two cores), without the files that have passed on this source: PART=faults (PART=--help lists them), SHARD=2/8
+test-long: build ## Run the long tests (about four hours on two cores), without the files that have passed on this source: PART=faults (PART=--help lists them), SHARD=2/8, JOBS=4
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@exec $(RUN_TESTS) --remember $(addprefix --shard ,$(SHARD)) $(RUNNER_ARGS) $(or $(PART),long)
 

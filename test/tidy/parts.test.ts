@@ -6,12 +6,12 @@ import { join } from "node:path";
 import {
   BEFORE_RELEASE,
   CHECK,
+  fileByFile,
   filesOf,
-  type Lanes,
   LONG_PARTS,
   partOfCommit,
+  type Runs,
   runsOf,
-  shareOut,
   TEST,
 } from "../support/runner/parts.ts";
 import { ROOT, readTypeScript } from "../support/source-tree.ts";
@@ -20,28 +20,31 @@ const files = readTypeScript("test")
   .map(({ path }) => path)
   .filter((path) => path.endsWith(".test.ts"));
 
-const pathsOf = (lanes: Lanes): readonly string[] => lanes.flat().map(({ path }) => path);
+const pathsOf = (runs: Runs): readonly string[] => runs.map(({ path }) => path);
 const everything = [TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flatMap(pathsOf);
 
 describe("the parts of the tests", () => {
   test("contain each file", () => {
     expect(files.length).toBeGreaterThan(100);
-    const run = new Set([TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flat(2).flatMap(filesOf));
+    const run = new Set([TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flat().flatMap(filesOf));
     expect(files.filter((file) => !run.has(file))).toEqual([]);
   });
 
   test("name only existing files", () => {
-    expect([...everything, ...pathsOf(CHECK)].filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+    const left = [TEST, ...Object.values(LONG_PARTS)].flat().flatMap(({ without = [] }) => without);
+    expect(
+      [...everything, ...pathsOf(CHECK), ...left].filter((path) => !existsSync(join(ROOT, path))),
+    ).toEqual([]);
   });
 
   test("are chosen by a commit's hash, and each can be chosen", () => {
     const hashes = Array.from({ length: 64 }, (_, at) => at.toString(16).padStart(8, "0"));
     const chosen = (hasDebian: boolean) => new Set(hashes.map((hash) => partOfCommit(hash, hasDebian)));
-    const filled = Object.keys(LONG_PARTS).filter((name) => pathsOf(LONG_PARTS[name] ?? []).length > 0);
-    expect(chosen(true)).toEqual(new Set(filled));
+    const all = Object.keys(LONG_PARTS);
+    expect(chosen(true)).toEqual(new Set(all));
     expect(chosen(false)).toEqual(
       new Set(
-        filled.filter(
+        all.filter(
           (name) => !/^(packages|images|shutdowns|ansible|production|kube|helm-|manual-)/.test(name),
         ),
       ),
@@ -49,17 +52,19 @@ describe("the parts of the tests", () => {
     expect(() => partOfCommit("unknown", true)).toThrow("no hash");
   });
 
-  test("are each run once, by whichever lane is free", () => {
-    const [quick, slow] = shareOut([[{ path: "a" }], [{ path: "b" }, { path: "c" }, { path: "d" }]]);
-    const taken = [quick, slow, quick, slow, quick, slow].map((lane) => lane?.next().value?.path);
-    expect(taken).toEqual(["a", "b", "d", "c", undefined, undefined]);
+  test("run no file twice in the same way", () => {
+    const runs = fileByFile([TEST, BEFORE_RELEASE, ...Object.values(LONG_PARTS)].flat());
+    const ways = runs.map(
+      ({ path, environment = {} }) => `${path} ${Object.entries(environment).toSorted()}`,
+    );
+    expect(ways.filter((way, at) => ways.indexOf(way) !== at)).toEqual([]);
   });
 
   test("give each file on Debian hosts a run of its own, also where a folder is asked for", () => {
     const onHosts = files.filter((file) => /^test\/(?:packages|manual)\//.test(file));
     expect(onHosts.filter((file) => !everything.includes(file))).toEqual([]);
-    expect(pathsOf([runsOf("./test/manual/"), runsOf("test/packages")])).toEqual(onHosts);
-    expect(pathsOf([runsOf("test/e2e")])).toEqual(["test/e2e"]);
+    expect(pathsOf([...runsOf("./test/manual/"), ...runsOf("test/packages")])).toEqual(onHosts);
+    expect(pathsOf(runsOf("test/e2e"))).toEqual(["test/e2e"]);
   });
 
   test("are in the manual", () => {

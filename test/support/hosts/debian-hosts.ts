@@ -15,6 +15,7 @@ import {
   readFileSync,
   realpathSync,
   rmdirSync,
+  statSync,
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
@@ -34,6 +35,8 @@ const CGROUPS = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"].find((each) =>
   existsSync(join(each, "cgroup.controllers")),
 );
 const CGROUP_NAME = "guacamole-host-";
+/** No test keeps a host for so long. */
+const LEFT_BEHIND_MS = 6 * 3_600_000;
 /** systemd-nspawn ends with it when the host is to boot again. */
 const REBOOT = 133;
 const POLL_MS = 100;
@@ -255,7 +258,7 @@ export class DebianHosts {
     if (CGROUPS === undefined) return "this machine has no cgroup2";
     try {
       prepareMachine();
-      const name = `${CGROUP_NAME}trial`;
+      const name = `${CGROUP_NAME}trial-${crypto.randomUUID()}`;
       const command = [
         ...inCgroup(name),
         ...container(base("bare"), "trial"),
@@ -325,7 +328,11 @@ function prepareMachine(): void {
   run(["ip", "link", "add", BRIDGE, "type", "bridge"]);
   run(["ip", "address", "add", `${MACHINE_ADDRESS}/8`, "dev", BRIDGE]);
   run(["ip", "link", "set", BRIDGE, "up"]);
-  for (const name of readdirSync(CGROUPS ?? "")) if (name.startsWith(CGROUP_NAME)) removeCgroup(name);
+  // Killed runs leave their groups behind. A younger group may belong to a run beside this one, even while it is empty.
+  for (const name of readdirSync(CGROUPS ?? "").filter((each) => each.startsWith(CGROUP_NAME))) {
+    const madeAtMs = statSync(join(CGROUPS ?? "", name), { throwIfNoEntry: false })?.mtimeMs ?? 0;
+    if (Date.now() - madeAtMs > LEFT_BEHIND_MS) removeCgroup(name);
+  }
 }
 
 /** With those inside it. One in use is somebody else's, and stays. */

@@ -6,13 +6,14 @@ import { type Installation, inspectInstallation } from "../../../src/postgres/ve
 
 const TOOLS = resolve(import.meta.dir, "../../../.tools");
 
-/** Sorted by major. `GUACAMOLE_TEST_MAJORS=15,18` takes only these, `newest` the last, `others` all but that, `oldest` the first, `between` all but both. */
+/** Sorted by major. `GUACAMOLE_TEST_MAJORS=15,18` takes only these, `newest` the last, `others` all but that, `oldest` the first, `ends` both, `between` all but both. */
 export function postgresMajors(): readonly Installation[] {
   const majors = allMajors();
   const wanted = process.env["GUACAMOLE_TEST_MAJORS"];
   if (wanted === undefined) return majors;
   if (wanted === "newest") return majors.slice(-1);
   if (wanted === "oldest") return majors.slice(0, 1);
+  if (wanted === "ends") return majors.filter((_, at) => at === 0 || at === majors.length - 1);
   if (wanted === "between") return majors.slice(1, -1);
   if (wanted === "others") return majors.slice(0, -1);
   return majors.filter(({ major }) => wanted.split(",").includes(String(major)));

@@ -1,14 +1,14 @@
 /** The long parts, file by file: which of them are still to run on this content, and the table of all. */
 
 import { type Share, shareOf } from "../share.ts";
-import type { Lanes, TestRun } from "./parts.ts";
+import type { Runs, TestRun } from "./parts.ts";
 import { type Results, type Standing, standingOf, type Try } from "./results.ts";
 import type { Ended } from "./tally.ts";
 import { add, type Counts, NOTHING } from "./test-report.ts";
 
 export interface LongRunSettings {
   /** Each run is one file. */
-  readonly parts: ReadonlyMap<string, Lanes>;
+  readonly parts: ReadonlyMap<string, Runs>;
   readonly shard: Share;
   readonly results: Results;
   /** Names a run and the content that it tests. Each call of the outer function looks at the files anew. */
@@ -34,31 +34,33 @@ export class LongRun {
     this.#settings = settings;
     this.#entries = new Map(
       shareOf(
-        [...parts].flatMap(([part, lanes]) => lanes.flat().map((run) => ({ part, run }))),
+        [...parts].flatMap(([part, runs]) => runs.map((run) => ({ part, run }))),
         shard,
       ).map(({ part, run }) => [run, { part, key: keyOf(run) }]),
     );
   }
 
-  /** The files that have no result, part by part, and after all of them those that have failed. */
-  get remaining(): readonly Lanes[] {
-    return (["not run", "failed"] as const)
-      .flatMap((wanted) =>
-        [...this.#settings.parts.values()].map((lanes) =>
-          lanes.map((lane) =>
-            lane.filter((run) => this.#entries.has(run) && this.#standingOf(run) === wanted),
-          ),
-        ),
-      )
-      .filter((lanes) => lanes.flat().length > 0);
+  /** The files that have no result, and after all of them those that have failed. */
+  get remaining(): Runs {
+    const runs = [...this.#entries.keys()];
+    return (["not run", "failed"] as const).flatMap((wanted) =>
+      runs.filter((run) => this.#standingOf(run) === wanted),
+    );
   }
 
   /** An interrupted try says nothing, and neither does one during which somebody has changed what it tests. */
-  note(run: TestRun, { counts, seconds, isInterrupted }: Ended, atMs: number): void {
+  note(run: TestRun, { counts, seconds, cpuSeconds, isInterrupted }: Ended, atMs: number): void {
     const { results, readKeys, maySkip } = this.#settings;
     const key = this.#entries.get(run)?.key;
     if (key === undefined || isInterrupted || readKeys()(run) !== key) return;
-    results.add(key, { path: run.path, counts, isComplete: !maySkip || counts.skipped === 0, seconds, atMs });
+    results.add(key, {
+      path: run.path,
+      counts,
+      isComplete: !maySkip || counts.skipped === 0,
+      seconds,
+      cpuSeconds,
+      atMs,
+    });
   }
 
   /** Of each file's latest try. A file that is flaky, or has no result, counts as one failure. */
@@ -77,14 +79,17 @@ export class LongRun {
       part,
       standing: this.#standingOf(run),
       seconds: this.#triesOf(run).at(-1)?.seconds ?? 0,
+      cpuSeconds: this.#triesOf(run).at(-1)?.cpuSeconds ?? 0,
     }));
     const rowOf = (name: string, files: typeof all) => [
       name,
       ...STANDINGS.map((wanted) => String(files.filter(({ standing }) => standing === wanted).length)),
-      (files.reduce((sum, { seconds }) => sum + seconds, 0) / 60).toFixed(1),
+      ...(["seconds", "cpuSeconds"] as const).map((time) =>
+        (files.reduce((sum, file) => sum + file[time], 0) / 60).toFixed(1),
+      ),
     ];
     const rows = [
-      ["files of", ...STANDINGS, "minutes"],
+      ["files of", ...STANDINGS, "minutes", "CPU min"],
       ...[...Map.groupBy(all, ({ part }) => part)].map(([part, files]) => rowOf(part, files)),
       rowOf("all", all),
     ];

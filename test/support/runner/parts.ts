@@ -3,7 +3,7 @@
  * hold; test/tidy/parts.test.ts, that none is forgotten.
  */
 
-import { listFiles, readTypeScript } from "../source-tree.ts";
+import { listFiles } from "../source-tree.ts";
 
 /** One run of `bun test`. */
 export interface TestRun {
@@ -12,40 +12,71 @@ export interface TestRun {
   /** Files in the folder that belong to another part. */
   readonly without?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  /** The file stands for a part of its folder, and may have no test for the majors of this run. */
+  /** The file may have no test for the majors of this run. */
   readonly mayBeEmpty?: true;
 }
 
-/** What runs beside each other; in each lane one run comes after the other. */
-export type Lanes = readonly (readonly TestRun[])[];
+/** The runner begins them in this order, several at a time. So the longest should come first. */
+export type Runs = readonly TestRun[];
 
-const paths = (...all: readonly string[]): readonly TestRun[] => all.map((path) => ({ path }));
+const paths = (...all: readonly string[]): Runs => all.map((path) => ({ path }));
 
-const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const HISTORIES = "test/simulation/control-plane/control-plane.test.ts";
 const UNTHEMED = "test/simulation/control-plane/unthemed.test.ts";
-const SITE_HISTORIES = "test/simulation/sites/sites.test.ts";
-const MAJOR_HISTORIES = "test/simulation/major/major.test.ts";
+const RAFT_HISTORIES = "test/simulation/raft/raft-simulation.test.ts";
 const RAFT_BUGS = "test/simulation/raft/known-bugs.test.ts";
-const FAULTS = "test/faults/faults.test.ts";
+const POSTGRES = "test/postgres";
 /** On hosts that are made before, because tests have no network. */
 const PACKAGES = "test/packages";
 const MANUAL = "test/manual";
 /** Their tests start a real PostgreSQL, as its own system user where root runs them. */
-const REAL_FOLDERS: readonly string[] = ["test/postgres", "test/e2e", "test/faults", "test/soak", MANUAL];
-const UPGRADE = "test/e2e/members/upgrade.test.ts";
-const SURFACE = "test/e2e/surface.test.ts";
-const DEMO = "test/e2e/demo.test.ts";
-const BEFORE_DROPS = "test/postgres/backup/before-drops.test.ts";
-const JOB_TROUBLES = "test/postgres/host-job-troubles.test.ts";
+const REAL_FOLDERS: readonly string[] = [POSTGRES, "test/e2e", "test/faults", "test/soak", MANUAL];
+
 const MAIN_RELEASE = { GUACAMOLE_TEST_RELEASES: "main" };
 const OTHER_RELEASES = { GUACAMOLE_TEST_RELEASES: "others" };
 const NEWEST = { GUACAMOLE_TEST_MAJORS: "newest" };
+const OLDEST = { GUACAMOLE_TEST_MAJORS: "oldest" };
+const OLDEST_AND_NEWEST = { GUACAMOLE_TEST_MAJORS: "ends" };
 /** With it `pgbackrest` in the run's `PATH` is Debian 13's, and not the machine's. */
 const LATER = { GUACAMOLE_TEST_PGBACKREST: "later" };
 
-const units = (...names: readonly string[]): readonly TestRun[] =>
-  paths(...names.map((name) => `test/unit/${name}`));
+const using = (environment: Readonly<Record<string, string>>, runs: Runs): Runs =>
+  runs.map((run) => ({ ...run, environment: { ...run.environment, ...environment } }));
+
+const units = (...names: readonly string[]): Runs => paths(...names.map((name) => `test/unit/${name}`));
+
+/** Test files by their paths below a folder, without the ending. */
+const filesIn = (folder: string, ...names: readonly string[]): Runs =>
+  paths(...names.map((name) => `${folder}/${name}.test.ts`));
+
+const pathsOf = (runs: Runs): readonly string[] => runs.map(({ path }) => path);
+
+/** By the names of their files, in whichever subject's folder they lie. */
+function e2e(...names: readonly string[]): Runs {
+  const all = listFiles().filter(({ path }) => path.startsWith("test/e2e/"));
+  return names.map((name) => {
+    const [file, ...others] = all.filter(({ path }) => path.endsWith(`/${name}.test.ts`));
+    if (file === undefined || others.length > 0)
+      throw new Error(`test/e2e has not exactly one ${name}.test.ts`);
+    return { path: file.path };
+  });
+}
+
+/** Several runs of a file that passes its cases through `shareOf`. Together they have each case once. */
+function inShares(count: number, path: string, environment = {}): Runs {
+  return Array.from({ length: count }, (_, at) => ({
+    path,
+    environment: { ...environment, GUACAMOLE_TEST_SHARE: `${at + 1}/${count}` },
+  }));
+}
+
+/** Takes from both lists in turn. */
+function alternate(one: Runs, other: Runs): Runs {
+  return Array.from({ length: Math.max(one.length, other.length) }).flatMap((_, at) => [
+    ...one.slice(at, at + 1),
+    ...other.slice(at, at + 1),
+  ]);
+}
 
 /** The longest first. */
 const LIGHT_UNITS = units(
@@ -66,179 +97,160 @@ const LIGHT_UNITS = units(
   "packaging",
   "soak",
 );
-const EXHAUSTIVE_UNITS = [
-  "test/unit/consensus/rolling-upgrade.test.ts",
-  "test/unit/store/first-release-texts.test.ts",
-  "test/unit/store/long-logs-beside-releases.test.ts",
-  "test/unit/cli/spec/largest-spec.test.ts",
-];
-const HEAVY_UNITS: readonly TestRun[] = units("consensus", "store", "cli").map((run) => ({
-  ...run,
-  without: EXHAUSTIVE_UNITS,
-  environment: { GUACAMOLE_FLIP_STEP: "701" },
-}));
-const SMALL_SIMULATIONS: readonly TestRun[] = [
-  { path: "test/simulation/raft", environment: { SEEDS: "20" } },
+const EXHAUSTIVE_UNITS = filesIn(
+  "test/unit",
+  "store/first-release-texts",
+  "store/long-logs-beside-releases",
+  "consensus/rolling-upgrade",
+  "cli/spec/largest-spec",
+);
+const SLOW_POSTGRES = filesIn(POSTGRES, "backup/before-drops", "host-job-troubles");
+
+export const CHECK: Runs = [
+  ...paths("test/scenarios", "test/tidy"),
   { path: UNTHEMED, environment: { CLUSTER_SEEDS: "6" } },
+  { path: "test/simulation/raft", environment: { SEEDS: "20" } },
+  ...LIGHT_UNITS,
+  ...paths("test/transcripts"),
 ];
 
-export const CHECK: Lanes = [
-  [...paths("test/scenarios"), ...SMALL_SIMULATIONS],
-  [...paths("test/tidy", "test/transcripts"), ...LIGHT_UNITS],
-];
-
-/** By the names of their files, in whichever subject's folder they lie. */
-function e2e(...names: readonly string[]): readonly TestRun[] {
-  const all = listFiles().filter(({ path }) => path.startsWith("test/e2e/"));
-  return names.map((name) => {
-    const [file, ...others] = all.filter(({ path }) => path.endsWith(`/${name}.test.ts`));
-    if (file === undefined || others.length > 0)
-      throw new Error(`test/e2e has not exactly one ${name}.test.ts`);
-    return { path: file.path };
-  });
-}
-
-/** Whole clusters in `make test`: what nothing else shows, or what somebody sees first. The other lane takes them from the end, so the shortest are in the middle. */
-const TELLING_LIVES: readonly TestRun[] = [
-  { path: UPGRADE },
-  ...e2e("life-of-a-cluster", "consensus-partitions"),
-  { path: DEMO },
-  { path: SURFACE },
-  ...e2e("forming", "who-may-do-what", "divergence", "failover", "generated-client"),
-  ...e2e("outlived-lease", "unopened-servers"),
-  ...e2e("in-a-browser"),
-];
-
-/** Short runs come last, where the other lane can take them over. */
-export const TEST: Lanes = [
-  [
-    {
-      path: "test/postgres",
-      without: [BEFORE_DROPS, JOB_TROUBLES],
-      environment: { ...NEWEST, ...MAIN_RELEASE, MANY_ROLES: "200" },
-    },
-    ...TELLING_LIVES.map((run) => ({ ...run, environment: { ...NEWEST, ...MAIN_RELEASE } })),
-    ...e2e("planned-changes").map((run) => ({ ...run, environment: { SWITCHOVERS: "3" } })),
-  ],
-  [
-    ...paths("test/tidy", "test/transcripts", "test/scenarios"),
-    { path: RAFT_HISTORIES, environment: { SEEDS: "100" } },
-    ...paths("test/simulation/raft/disk.test.ts", "test/simulation/raft/config-rules.test.ts"),
-    ...paths("test/simulation/founding", "test/simulation/backup", "test/simulation/kubernetes"),
-    ...paths(
-      "test/simulation/control-plane/windows.test.ts",
-      "test/simulation/control-plane/patience.test.ts",
-      "test/simulation/members/headway.test.ts",
-      "test/simulation/members/clean-stops.test.ts",
-      "test/simulation/control-plane/preferred-zone.test.ts",
-      "test/simulation/control-plane/poolers.test.ts",
-      "test/simulation/control-plane/side-loops.test.ts",
-      "test/simulation/control-plane/damaged-wal.test.ts",
-      "test/simulation/kept-wal/kept-wal.test.ts",
-    ),
-    { path: RAFT_BUGS, environment: { SEEDS: "20" } },
-    ...[HISTORIES, UNTHEMED].map((path) => ({ path, environment: { CLUSTER_SEEDS: "16" } })),
-    ...paths(
-      "test/simulation/control-plane/sabotages.test.ts",
-      "test/simulation/sites",
-      "test/simulation/major",
-    ),
-    { path: FAULTS },
-    ...paths("test/soak/production-day.test.ts"),
-    ...HEAVY_UNITS,
-    ...units("api", "main", "peer"),
-    ...LIGHT_UNITS,
-  ],
-];
-
-/** Whole clusters in two lanes, the longest first. */
-function lives(...names: readonly string[]): Lanes {
-  return inTwoLanes(e2e(...names));
-}
-
-function inTwoLanes(runs: readonly TestRun[]): Lanes {
-  return [0, 1].map((lane) => runs.filter((_, at) => at % 2 === lane));
-}
-
-/** Several runs of a file that passes its cases through `shareOf`. Together they have each case once. */
-function inShares(count: number, path: string, environment = {}): readonly TestRun[] {
-  return Array.from({ length: count }, (_, at) => ({
-    path,
-    environment: { ...environment, GUACAMOLE_TEST_SHARE: `${at + 1}/${count}` },
+/** One run for each large folder of `test/postgres`, and one for the rest. The files of a run share one `initdb`. */
+function postgresByFolder(): Runs {
+  const folders = ["failover", "backup", "replication", "roles", "status"].map((name) => ({
+    path: `${POSTGRES}/${name}`,
+    without: pathsOf(SLOW_POSTGRES),
   }));
+  return [{ path: POSTGRES, without: [...pathsOf(SLOW_POSTGRES), ...folders.flatMap(filesOf)] }, ...folders];
 }
 
-const IN_STORES = e2e("s3", "repository-host");
+/** Of whole clusters, `make test` has what nothing else shows, and what a user sees first. */
+const REAL_TESTS: Runs = [
+  ...using({ ...NEWEST, ...MAIN_RELEASE, MANY_ROLES: "200" }, postgresByFolder()),
+  ...paths("test/soak/production-day.test.ts", "test/faults/faults.test.ts"),
+  ...using({ ...NEWEST, ...MAIN_RELEASE }, [
+    ...e2e("upgrade", "in-a-browser", "consensus-partitions", "life-of-a-cluster", "outlived-lease"),
+    ...using({ SWITCHOVERS: "3" }, e2e("planned-changes")),
+    ...e2e("surface", "demo", "generated-client", "unopened-servers", "forming", "divergence"),
+    ...e2e("failover", "who-may-do-what"),
+  ]),
+];
+
+const COMPUTING_TESTS: Runs = [
+  ...filesIn("test/simulation", "control-plane/sabotages"),
+  ...paths("test/simulation/sites"),
+  ...using({ CLUSTER_SEEDS: "16" }, paths(HISTORIES)),
+  ...using({ GUACAMOLE_FLIP_STEP: "701" }, units("api", "cli", "consensus", "store")).map((run) => ({
+    ...run,
+    without: pathsOf(EXHAUSTIVE_UNITS),
+  })),
+  ...paths("test/simulation/members", "test/scenarios", "test/simulation/major", "test/simulation/backup"),
+  ...filesIn("test/simulation/control-plane", "poolers", "patience", "preferred-zone", "damaged-wal"),
+  ...units("main"),
+  ...using({ CLUSTER_SEEDS: "16" }, paths(UNTHEMED)),
+  ...filesIn("test/simulation/control-plane", "windows", "side-loops"),
+  ...paths("test/tidy", "test/simulation/kubernetes", "test/simulation/kept-wal", "test/simulation/founding"),
+  { path: "test/simulation/raft", environment: { SEEDS: "100" } },
+  ...units("peer"),
+  ...LIGHT_UNITS,
+  ...paths("test/transcripts"),
+];
+
+/** Tests of real servers mostly wait, so each should run beside one that computes. */
+export const TEST: Runs = alternate(REAL_TESTS, COMPUTING_TESTS);
 
 /**
- * Each test of pgBackRest once more, with the later release. A file has such tests if it imports `PGBACKREST` or `BACKUP_TOOLS`.
- * Those that have both releases anyway are left out.
+ * `make test` runs `test/postgres` on the newest major. The oldest one takes the other branch of every comparison of majors in `src`, so it gets all
+ * files but these. They test what the supervisor does with processes, disks and its own records, and PostgreSQL is only a process to them.
  */
-function withLaterPgBackRest(): readonly TestRun[] {
-  return [...readTypeScript("test/e2e"), ...readTypeScript("test/postgres")]
-    .filter(({ path, text }) => path.endsWith(".test.ts") && !text.includes("LATER_PGBACKREST"))
-    .filter(({ path }) => !IN_STORES.some((run) => run.path === path))
-    .filter(({ text }) => /import \{[^}]*\b(?:PGBACKREST|BACKUP_TOOLS)\b/.test(text))
-    .map(({ path }) => ({ path, environment: LATER }));
-}
+const ALIKE_ON_EVERY_MAJOR = filesIn(
+  POSTGRES,
+  ...["host-jobs", "host-job-troubles", "host-shapes", "strangers", "concurrent-work", "newer-major"],
+  ...["released-supervisor", "replaced-supervisor", "failover/hanging-disks", "failover/lease"],
+  ...["replication/clone-room", "status/kept-report"],
+);
 
-/** The same runs with each release of pgBackRest, in a lane each. */
-function withBothPgBackRests(runs: readonly TestRun[]): Lanes {
-  return [runs, runs.map((run) => ({ ...run, environment: LATER }))];
-}
+/**
+ * A major in between can differ from both ends only in the formats that guacamole reads itself, and where `src` has a branch that begins with that
+ * major. Add a file here if it tests either, or if it has a test that only such a major runs.
+ */
+const DIFFERENT_ON_EACH_MAJOR = filesIn(
+  POSTGRES,
+  // One server goes through its whole life.
+  "supervisor-life",
+  // These read the WAL or the control file.
+  ...["backup/before-drops", "backup/ended-segments", "failover/control-file", "failover/whole-records"],
+  ...["failover/replay-end", "failover/reset-wal", "failover/torn-record", "replication/trim-wal"],
+  // These write parameters and rules that came or went with a major.
+  ...["parameters/start-configuration", "failover/promotion", "hba/access", "backup/sealed-recovery"],
+  ...["backup/rehearsal-powers", "login-fallbacks", "psql-sessions", "others-code"],
+  // These use catalogs and SQL that differ by major.
+  ...["roles/declared-roles", "roles/declared-grants", "status/glance"],
+  ...["replication/declared-subscriptions", "replication/subscription-powers"],
+);
 
-/** Files on Debian hosts, in one lane. Each makes the hosts' network, and so needs an enclosure of its own. */
-function onHosts(folder: string, ...names: readonly string[]): Lanes {
-  return [paths(...names.map((name) => `${folder}/${name}.test.ts`))];
-}
+/**
+ * A release of pgBackRest can differ only in the options that it takes and in what it prints. So the later one gets a file for each of its commands and
+ * outputs that guacamole uses, and none for what guacamole decides from them, such as schedules and fallbacks.
+ */
+const WITH_LATER_PGBACKREST: Runs = [
+  ...e2e("restore-ledger", "ready-site", "lost-cluster", "own-stanza", "retention", "backup-types"),
+  ...e2e("clone-from-backup", "lost-wal-pgbackrest", "rehearsal-damage", "unsound-backups"),
+  ...e2e("production-doctor", "container-logs"),
+  ...filesIn(POSTGRES, "backup/backup-troubles"),
+];
 
-/** The rest, by the names that `make test-long PART=…` takes. Each ends in about ten minutes on two quiet cores: cut one that grows. */
-export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
-  histories: [HISTORIES, UNTHEMED].map((path) => [{ path, environment: { CLUSTER_SEEDS: "672" } }]),
-  "site-histories": inTwoLanes(inShares(2, SITE_HISTORIES, { SITE_SEEDS: "150" })),
-  "major-histories": inTwoLanes(inShares(2, MAJOR_HISTORIES, { MAJOR_SEEDS: "3" })),
+/**
+ * The rest, by the names that `make test-long PART=…` takes. CI runs one of them after `make test`, so cut a part that takes more than about ten minutes on
+ * two quiet cores. All chosen parts make one queue in this order: it should not end with a long file.
+ */
+export const LONG_PARTS: Readonly<Record<string, Runs>> = {
+  histories: using({ CLUSTER_SEEDS: "672" }, paths(HISTORIES, UNTHEMED)),
+  soak: inShares(6, "test/soak/soak.test.ts"),
+  "soak-judges": paths("test/soak/judges.test.ts"),
+  "site-histories": inShares(2, "test/simulation/sites/sites.test.ts", { SITE_SEEDS: "150" }),
+  silences: inShares(3, "test/faults/silences.test.ts"),
+  "major-histories": inShares(2, "test/simulation/major/major.test.ts", { MAJOR_SEEDS: "3" }),
   raft: [
-    [{ path: RAFT_BUGS, environment: { SEEDS: "500" } }],
-    [{ path: RAFT_HISTORIES, environment: { SEEDS: "500" } }, ...e2e("consensus-crashes", "consensus-disks")],
+    ...using({ SEEDS: "500" }, paths(RAFT_BUGS, RAFT_HISTORIES)),
+    ...e2e("consensus-crashes", "consensus-disks"),
   ],
   releases: [
-    [
-      ...paths(...EXHAUSTIVE_UNITS, "test/unit/store/damage.test.ts"),
-      ...e2e("hand-made-stanza"),
-      { path: "test/postgres/released-supervisor.test.ts", environment: OTHER_RELEASES },
-      { path: SURFACE, environment: OTHER_RELEASES },
-    ],
-    [{ path: UPGRADE, environment: OTHER_RELEASES }],
+    ...using(OTHER_RELEASES, e2e("upgrade", "surface")),
+    ...EXHAUSTIVE_UNITS,
+    ...e2e("hand-made-stanza"),
+    ...using(OTHER_RELEASES, filesIn(POSTGRES, "released-supervisor")),
+    ...filesIn("test/unit", "store/damage"),
   ],
-  "releases-in-use": lives("upgrade-with-sites", "upgrade-with-replication"),
-  access: lives(
+  "releases-in-use": e2e("upgrade-with-sites", "upgrade-with-replication"),
+  access: e2e(
     ...["break-glass", "declared-roles", "own-certificates", "authority", "certificates"],
     ...["role-certificates", "access", "existing-certificates", "swagger-browser", "fuzzed-api"],
     ...["scopes-in-effect", "bad-input", "local-access", "client-certificates", "identity"],
     ...["syslog-daemon", "crowded-api"],
   ),
-  operations: lives(
+  operations: e2e(
     ...["load-balancer", "spec", "said-and-done", "planned-restarts", "parameters", "new-addresses"],
     ...["membership", "automatic-initialization", "side-by-side", "stale-reads", "hooks"],
     ...["patroni-scenarios", "maintenance-window", "preferred-zone", "host-file", "removed-disk"],
   ),
-  recovery: lives(
+  recovery: e2e(
     ...["archive", "restore-ledger", "restores", "tablespace-restore", "restored-by-hand"],
     ...["set-back-data", "recover-group", "wal-gone", "other-disks", "accepted-loss", "late-data"],
     ...["former-members", "small-wal-disks"],
   ),
-  backups: lives(
+  backups: e2e(
     ...["week-of-backups", "unscheduled-backups", "retention", "backup-types"],
     ...["unsound-backups", "damage-reports", "own-stanza", "production-doctor"],
     ...["rehearsals", "rehearsal-safety", "rehearsal-damage", "damaged-backup"],
   ),
-  "from-backups": lives(
+  "from-backups": e2e(
     ...["lost-cluster", "clone-fallbacks", "clone-from-backup", "lost-archive", "lost-restored-host"],
     ...["lost-wal", "lost-wal-pgbackrest", "clone-hangs", "drill"],
   ),
-  "later-pgbackrest": inTwoLanes(withLaterPgBackRest()),
-  s3: withBothPgBackRests(IN_STORES),
-  pooler: lives(
+  "later-pgbackrest": using(LATER, WITH_LATER_PGBACKREST),
+  // The part `images` backs up to S3 with the later pgBackRest.
+  s3: [...e2e("s3", "repository-host"), ...using(LATER, e2e("repository-host"))],
+  pooler: e2e(
     ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],
     "closed-ports",
     "copies-and-cancels",
@@ -252,68 +264,37 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "pooled-demo",
   ),
   replication: [
-    [
-      {
-        path: "test/e2e/replication/logical-replication.test.ts",
-        environment: { GUACAMOLE_TEST_MAJORS: "17,18", CHANGES_OF_PRIMARY: "10" },
-      },
-      ...e2e("replication-slots", "paused-subscriptions", "publication-guards"),
-    ],
-    e2e("upstreams", "random-declarations", "delayed-standby", "failing-starts"),
+    ...using({ GUACAMOLE_TEST_MAJORS: "17,18", CHANGES_OF_PRIMARY: "10" }, e2e("logical-replication")),
+    ...using(OLDEST_AND_NEWEST, e2e("upstreams")),
+    ...e2e("random-declarations", "replication-slots", "delayed-standby", "paused-subscriptions"),
+    ...e2e("failing-starts", "publication-guards"),
   ],
-  takeovers: lives(
+  takeovers: e2e(
     ...["former-start", "existing-replication", "takeover-plan"],
     ...["existing-database", "existing-standbys", "takeover-completion"],
     "from-one-file",
   ),
-  majors: [
-    [
-      { path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "between" } },
-      { path: BEFORE_DROPS, environment: NEWEST },
-    ],
-    [
-      { path: "test/postgres", environment: { GUACAMOLE_TEST_MAJORS: "oldest" } },
-      { path: "test/e2e/failover/failover.test.ts", environment: { GUACAMOLE_TEST_MAJORS: "others" } },
-      {
-        path: "test/e2e/failover/unopened-servers.test.ts",
-        environment: { GUACAMOLE_TEST_MAJORS: "oldest" },
-      },
-    ],
-  ],
   faults: [
-    [...paths("test/faults/rarer-faults.test.ts", "test/faults/break-glass.test.ts")],
-    e2e(
-      "locked-catalogs",
-      "torn-records",
-      "vanished-wal",
-      "crowded-primary",
-      "remedies",
-      "sick-servers",
-      "host-changes",
-      "cut-off",
-      "full-disks",
-      "trouble",
-      "hosts",
-      "at-rest",
-    ),
+    ...inShares(2, "test/faults/rarer-faults.test.ts"),
+    ...paths("test/faults/break-glass.test.ts"),
+    ...using(OLDEST_AND_NEWEST, e2e("vanished-wal")),
+    ...e2e("locked-catalogs", "torn-records", "crowded-primary", "remedies", "sick-servers"),
+    ...e2e("host-changes", "cut-off", "full-disks", "trouble", "hosts", "at-rest"),
   ],
-  silences: inTwoLanes(inShares(2, "test/faults/silences.test.ts")),
-  packages: [
-    [...onHosts(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"), ...onHosts(MANUAL, "install")].flat(),
-  ],
-  images: onHosts(PACKAGES, "image", "arm64"),
-  shutdowns: [...onHosts(PACKAGES, "reboot"), e2e("orderly-end", "clean-stops", "container-logs")],
-  ansible: onHosts(MANUAL, "ansible"),
-  production: onHosts(MANUAL, "production", "three-hosts"),
-  kubernetes: onHosts(PACKAGES, "kubernetes"),
-  "helm-checks": onHosts(PACKAGES, "kubernetes-checks"),
-  kubelet: onHosts(PACKAGES, "kubelet"),
+  packages: [...filesIn(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"), ...filesIn(MANUAL, "install")],
+  images: filesIn(PACKAGES, "image", "arm64"),
+  shutdowns: [...filesIn(PACKAGES, "reboot"), ...e2e("orderly-end", "clean-stops", "container-logs")],
+  ansible: filesIn(MANUAL, "ansible"),
+  production: filesIn(MANUAL, "production", "three-hosts"),
+  kubernetes: filesIn(PACKAGES, "kubernetes"),
+  "helm-checks": filesIn(PACKAGES, "kubernetes-checks"),
+  kubelet: filesIn(PACKAGES, "kubelet"),
 
   // The manual: from the installation to daily work.
-  "manual-basics": onHosts(MANUAL, "daily-work", "readme", "connect", "quick-start", "api", "monitoring"),
+  "manual-basics": filesIn(MANUAL, "daily-work", "readme", "connect", "quick-start", "api", "monitoring"),
 
   // The manual: backups, replication and security.
-  "manual-recipes": onHosts(
+  "manual-recipes": filesIn(
     MANUAL,
     ...[
       "backup-and-restore",
@@ -332,14 +313,14 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
   ),
 
   // The manual: existing databases.
-  "manual-moves": onHosts(
+  "manual-moves": filesIn(
     MANUAL,
     "existing-databases",
     ...["patroni", "patroni-to-8008", "repmgr", "pg-auto-failover"].map((name) => `moves/from-${name}`),
   ),
 
   // The manual: upgrades and maintenance.
-  "manual-upgrades": onHosts(
+  "manual-upgrades": filesIn(
     MANUAL,
     "upgrades-and-maintenance",
     "major-by-hand",
@@ -350,11 +331,11 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "patroni-counterparts",
   ),
 
-  monitoring: lives("prometheus", "notifications", "support-bundle"),
+  monitoring: e2e("prometheus", "notifications", "support-bundle"),
 
-  drivers: lives("both-ports", "drivers"),
+  drivers: e2e("both-ports", "drivers"),
 
-  sites: lives(
+  sites: e2e(
     "handover",
     "operated-follower",
     "pooled-sites",
@@ -363,40 +344,48 @@ export const LONG_PARTS: Readonly<Record<string, Lanes>> = {
     "carried-slots",
   ),
 
-  "ready-site": lives("ready-site", "hanging-archive"),
+  "ready-site": e2e("ready-site", "hanging-archive"),
 
-  "certified-sites": lives("certified-sites", "certified-old-sites", "certified-follower", "unlinked-sites"),
+  "certified-sites": e2e("certified-sites", "certified-old-sites", "certified-follower", "unlinked-sites"),
 
-  "upgraded-sites": lives("upgraded-sites", "undone-sites"),
+  "upgraded-sites": e2e("upgraded-sites", "undone-sites"),
 
-  sources: lives("follow-plain", "follow-patroni", "follow-least", "unopened-head", "source-from-file"),
+  sources: e2e("follow-plain", "follow-patroni", "follow-least", "unopened-head", "source-from-file"),
 
-  "major-upgrade": lives("major-upgrade", "upgrade-crashes", "upgrade-layouts"),
+  "major-upgrade": e2e("major-upgrade", "upgrade-crashes", "upgrade-layouts"),
 
-  "around-upgrades": lives("upgraded-backups", "upgraded-replication", "pooled-upgrade", "tried-schema"),
+  "around-upgrades": e2e("upgraded-backups", "upgraded-replication", "pooled-upgrade", "tried-schema"),
 
-  extensions: lives("extensions"),
+  extensions: e2e("extensions"),
 
-  console: lives("maintenance-in-a-browser", "tickets"),
+  console: e2e("maintenance-in-a-browser", "tickets"),
 
-  // The random operator.
-  soak: inTwoLanes(inShares(4, "test/soak/soak.test.ts")),
-  "soak-judges": [paths("test/soak/judges.test.ts")],
+  majors: [
+    ...using(NEWEST, SLOW_POSTGRES),
+    ...using({ GUACAMOLE_TEST_MAJORS: "others" }, e2e("failover")),
+    ...using(OLDEST, e2e("unopened-servers")),
+    // A machine may have no major in between.
+    ...using({ GUACAMOLE_TEST_MAJORS: "between" }, DIFFERENT_ON_EACH_MAJOR).map((run) => ({
+      ...run,
+      mayBeEmpty: true as const,
+    })),
+    { path: POSTGRES, without: pathsOf(ALIKE_ON_EVERY_MAJOR), environment: OLDEST },
+  ],
 };
 
 /** `make test-release`: too slow for a part, so no commit's hash chooses it. */
-export const BEFORE_RELEASE: Lanes = onHosts(PACKAGES, "kubelet-cluster");
+export const BEFORE_RELEASE: Runs = filesIn(PACKAGES, "kubelet-cluster");
 
 /** What each name on the command line stands for; null: it is none of these, but a path. */
-export function lanesOf(name: string): Lanes | null {
+export function runsOfPart(name: string): Runs | null {
   if (name === "check") return CHECK;
   if (name === "test") return TEST;
   if (name === "before-release") return BEFORE_RELEASE;
-  return Object.hasOwn(LONG_PARTS, name) ? (LONG_PARTS[name] ?? null) : null;
+  return Object.hasOwn(LONG_PARTS, name) ? fileByFile(LONG_PARTS[name] ?? []) : null;
 }
 
 /** What a path on the command line stands for: one run, but one for each file on Debian hosts. */
-export function runsOf(path: string): readonly TestRun[] {
+export function runsOf(path: string): Runs {
   const folder = `${path.replace(/^\.\/|\/$/g, "")}/`;
   const inside = listFiles().filter((file) => file.path.startsWith(folder) && file.path.endsWith(".test.ts"));
   return needsDebian({ path }) && inside.length > 0 ? paths(...inside.map((file) => file.path)) : [{ path }];
@@ -410,24 +399,14 @@ export function filesOf({ path, without = [] }: TestRun): readonly string[] {
     .filter((file) => file.startsWith(`${path}/`) && file.endsWith(".test.ts") && !without.includes(file));
 }
 
-/** The same lanes with a run for each file, so that each file has a result of its own. */
-export function fileByFile(lanes: Lanes): Lanes {
-  return lanes.map((lane) =>
-    lane.flatMap((run): readonly TestRun[] =>
+/** The same runs with one for each file, so that each file has a result of its own. */
+export function fileByFile(runs: Runs): Runs {
+  return runs.flatMap(
+    ({ without, ...run }): Runs =>
       run.path.endsWith(".test.ts")
         ? [run]
-        : filesOf(run).map((path) => ({ ...run, path, mayBeEmpty: true })),
-    ),
+        : filesOf({ ...run, without: without ?? [] }).map((path) => ({ ...run, path, mayBeEmpty: true })),
   );
-}
-
-/** The runs of each lane, and after them the last ones that another lane has not begun: on every machine all end together. */
-export function shareOut(lanes: Lanes): readonly IterableIterator<TestRun>[] {
-  const waiting = lanes.map((lane) => [...lane]);
-  return waiting.map(function* (own) {
-    const next = () => own.shift() ?? waiting.find(({ length }) => length > 0)?.pop();
-    for (let run = next(); run !== undefined; run = next()) yield run;
-  });
 }
 
 /** Whether a run needs Debian hosts. */
@@ -481,8 +460,7 @@ export function startsServers({ path }: TestRun): boolean {
  */
 export function partOfCommit(hash: string, hasDebian: boolean): string {
   const names = Object.entries(LONG_PARTS)
-    .filter(([, lanes]) => lanes.flat().length > 0)
-    .filter(([, lanes]) => hasDebian || !lanes.flat().some(needsDebian))
+    .filter(([, runs]) => hasDebian || !runs.some(needsDebian))
     .map(([name]) => name);
   const name = names[Number.parseInt(hash.slice(0, 8), 16) % names.length];
   if (name === undefined) throw new Error(`'${hash}' is no hash of a commit`);

@@ -14,6 +14,7 @@ export interface Try {
   /** It ran with `--complete`, or has skipped nothing. */
   readonly isComplete: boolean;
   readonly seconds: number;
+  readonly cpuSeconds: number;
   readonly atMs: number;
 }
 

@@ -7,6 +7,7 @@
  */
 
 import { existsSync, writeFileSync } from "node:fs";
+import { availableParallelism, totalmem } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { fetchLaterPgBackRest } from "../backup/later-pgbackrest.ts";
@@ -28,9 +29,7 @@ import { LongRun } from "./long-run.ts";
 import { openClone, ownClone } from "./open-clone.ts";
 import {
   fileByFile,
-  type Lanes,
   LONG_PARTS,
-  lanesOf,
   needsDebian,
   needsGuest,
   needsImages,
@@ -39,7 +38,9 @@ import {
   needsPgvector,
   needsSeaweedFs,
   partOfCommit,
+  type Runs,
   runsOf,
+  runsOfPart,
   startsServers,
   type TestRun,
 } from "./parts.ts";
@@ -52,6 +53,7 @@ const USAGE = `usage: bun test/support/runner/run-tests.ts [OPTION…] NAME|PATH
 
 NAME is check, test, before-release, long (all that these leave out), or a part of it: ${Object.keys(LONG_PARTS).join(", ")}.
 
+  --jobs N                so many runs at once: by default one and a half for each core, but one if only paths are named
   --remember              of long parts: keep each file's result, run only files that have none or have failed, and print a table
   --shard N/OF            with --remember: only this machine's share of the files, such as 2/8
   --table                 with --remember: run nothing
@@ -60,6 +62,7 @@ NAME is check, test, before-release, long (all that these leave out), or a part 
   --closing-line-to FILE  the last line goes there instead
 `;
 const OPTIONS = {
+  jobs: { type: "string" },
   remember: { type: "boolean", default: false },
   shard: { type: "string" },
   table: { type: "boolean", default: false },
@@ -70,6 +73,11 @@ const OPTIONS = {
 } as const;
 
 const RESULTS = join(ROOT, ".tools/results");
+
+/** Most tests of real servers wait for a third of their time or more. */
+const JOBS_PER_CORE = 1.5;
+/** Each run has its /tmp in memory. */
+const BYTES_PER_JOB = 2 * 1024 ** 3;
 
 const write = (text: string): void => void process.stdout.write(text);
 const say = (text: string): void => write(`tests: ${text}\n`);
@@ -93,16 +101,24 @@ function prepare(fetchPrograms: () => void): void {
   }
 }
 
-/** Names with lanes of their own come one after the other; paths make one lane. */
-function chosen(names: readonly string[]): readonly Lanes[] {
+function chosen(names: readonly string[]): Runs {
   return names.flatMap((name) => {
-    if (name === "long") return Object.values(LONG_PARTS);
-    const lanes = lanesOf(name);
-    if (lanes === null && !existsSync(join(ROOT, name)))
+    if (name === "long") return chosen(Object.keys(LONG_PARTS));
+    const runs = runsOfPart(name);
+    if (runs === null && !existsSync(join(ROOT, name)))
       throw new Error(`'${name}' is no part, file or folder\n\n${USAGE}`);
-    if (lanes?.flat().length === 0) throw new Error(`the part '${name}' holds no test`);
-    return [lanes ?? [runsOf(name)]];
+    return runs ?? runsOf(name);
   });
+}
+
+/** Whoever names only paths wants to watch their output, so those run one after the other. */
+function jobsFor(names: readonly string[], wanted: string | undefined): number {
+  if (wanted !== undefined) {
+    if (!/^[1-9]\d*$/.test(wanted)) throw new Error(`'${wanted}' is no number of jobs`);
+    return Number(wanted);
+  }
+  if (names.every((name) => name !== "long" && runsOfPart(name) === null)) return 1;
+  return Math.ceil(Math.min(JOBS_PER_CORE * availableParallelism(), totalmem() / BYTES_PER_JOB));
 }
 
 /** @throws {Error} if a name is no long part. */
@@ -140,6 +156,7 @@ async function main(args: string[]): Promise<number> {
   if (!values.remember && (values.table || values.shard !== undefined))
     throw new Error("--shard and --table need --remember");
   const names = [...positionals, ...rest];
+  const jobs = jobsFor(names, values.jobs);
   const long = values.remember ? longRunOf(names, values.shard ?? "1/1", !complete) : null;
   const all = values.table ? [] : (long?.remaining ?? chosen(names));
   for (const part of rest) say(`of the rest, '${part}' follows, by this commit's hash`);
@@ -152,16 +169,17 @@ async function main(args: string[]): Promise<number> {
   const found = findEnclosure();
   if ("refusal" in found)
     say(`what they start is not enclosed, and outlives a runner that is killed: ${found.refusal}`);
-  if (all.flat(2).some(startsServers)) prepare(fetchPgBouncers);
-  if (all.flat(2).some(startsServers)) prepare(fetchLaterPgBackRest);
-  if (all.flat(2).some(needsPatroni)) prepare(fetchPatroni);
-  if (all.flat(2).some(needsKubernetes)) prepare(fetchKubernetes);
-  if (all.flat(2).some(needsGuest)) for (const each of [fetchKubernetes, makeGuestBase]) prepare(each);
-  if (all.flat(2).some(needsPgvector)) prepare(fetchPgvector);
-  if (all.flat(2).some(needsSeaweedFs)) prepare(fetchSeaweedFs);
-  if (all.flat(2).some(needsImages)) prepare(makeStockImages);
-  if (all.flat(2).some(needsArm64)) prepare(prepareArm64);
-  const clone = all.flat(2).some(startsServers) ? openClone() : ownClone;
+  if (all.some(startsServers)) prepare(fetchPgBouncers);
+  if (all.some(startsServers)) prepare(fetchLaterPgBackRest);
+  if (all.some(needsPatroni)) prepare(fetchPatroni);
+  if (all.some(needsKubernetes)) prepare(fetchKubernetes);
+  if (all.some(needsGuest)) for (const each of [fetchKubernetes, makeGuestBase]) prepare(each);
+  if (all.some(needsPgvector)) prepare(fetchPgvector);
+  if (all.some(needsSeaweedFs)) prepare(fetchSeaweedFs);
+  if (all.some(needsImages)) prepare(makeStockImages);
+  if (all.some(needsArm64)) prepare(prepareArm64);
+  if (all.some(needsDebian)) prepareDebian();
+  const clone = all.some(startsServers) ? openClone() : ownClone;
   if (process.env["RECORD"] === "1" && clone !== ownClone)
     throw new Error(
       "what is recorded in an open copy is lost with it: record in a clone that everybody may read",
@@ -172,6 +190,7 @@ async function main(args: string[]): Promise<number> {
     stop: interrupted.signal,
     maySkip: !complete,
     write,
+    isResumable: long !== null,
     onEnded: (run, ended) => long?.note(run, ended, Date.now()),
   });
   // Tests that loop over the majors are not even skipped where one is missing.
@@ -179,12 +198,7 @@ async function main(args: string[]): Promise<number> {
   if (lack !== null) tally.fail(lack);
   const before = tally.counts;
   try {
-    for (const lanes of all) {
-      // The table counts what was not begun.
-      if (long !== null && interrupted.signal.aborted) break;
-      if (lanes.flat().some(needsDebian) && !interrupted.signal.aborted) prepareDebian();
-      await tally.run(lanes);
-    }
+    await tally.run(all, jobs);
   } finally {
     clone.remove();
   }

@@ -1,20 +1,23 @@
-/** Runs tests in lanes and keeps the count. Each run that was asked for is in it: one that is cut short or not begun has failed. */
+/** Works off a queue of runs, several at a time, and keeps the count. Each run that was asked for is in it: one that is cut short or not begun has failed. */
 
 import { runBunTest, type Surroundings } from "./bun-test.ts";
 import type { Clone } from "./open-clone.ts";
-import { type Lanes, shareOut, type TestRun } from "./parts.ts";
+import type { Runs, TestRun } from "./parts.ts";
 import { add, type Counts, closingLine, NOTHING } from "./test-report.ts";
 
 /** How a run has ended. */
 export interface Ended {
   readonly counts: Counts;
   readonly seconds: number;
+  readonly cpuSeconds: number;
   readonly isInterrupted: boolean;
 }
 
 export interface TallySettings extends Omit<Surroundings, "clone" | "hear"> {
   readonly cloneOf: (run: TestRun) => Clone;
   readonly write: (text: string) => void;
+  /** A later run goes on with what an interruption has left, and a table counts it. So it is not reported file by file. */
+  readonly isResumable?: boolean;
   readonly onEnded?: (run: TestRun, ended: Ended) => void;
 }
 
@@ -27,16 +30,19 @@ export class Tally {
     this.#settings = settings;
   }
 
-  async run(lanes: Lanes): Promise<void> {
-    const isShown = lanes.flat().length === 1;
-    await Promise.all(
-      shareOut(lanes).map(async (lane) => {
-        for (const run of lane) {
-          if (this.#settings.stop.aborted) this.fail(`${run.path}: not begun`);
-          else await this.#runOne(run, isShown).catch((error) => this.fail(`${run.path}: ${error}`));
-        }
-      }),
-    );
+  /** Begins the runs in their order, with `jobs` of them under way at once. Only a run that is alone shows its output as it comes. */
+  async run(runs: Runs, jobs: number): Promise<void> {
+    const isShown = jobs === 1 || runs.length === 1;
+    const waiting = [...runs];
+    const work = async (): Promise<void> => {
+      while (!this.#settings.stop.aborted) {
+        const run = waiting.shift();
+        if (run === undefined) return;
+        await this.#runOne(run, isShown).catch((error) => this.fail(`${run.path}: ${error}`));
+      }
+    };
+    await Promise.all(Array.from({ length: jobs }, work));
+    if (!this.#settings.isResumable) for (const { path } of waiting) this.fail(`${path}: not begun`);
   }
 
   /** Counts a failure that is no test's. */
@@ -54,7 +60,7 @@ export class Tally {
   }
 
   async #runOne(run: TestRun, isShown: boolean): Promise<void> {
-    const { cloneOf, write, onEnded, ...surroundings } = this.#settings;
+    const { cloneOf, write, onEnded, isResumable: _, ...surroundings } = this.#settings;
     const hear = (text: string): void => (isShown ? write(text) : undefined);
     const beganMs = performance.now();
     const outcome = await runBunTest(run, { ...surroundings, clone: cloneOf(run), hear });
@@ -63,7 +69,7 @@ export class Tally {
     this.#stories.push(...stories);
     if (counts.failed > 0) write(`\n${isShown ? "" : output}\n${stories.join("\n")}\n`);
     const seconds = Math.round((performance.now() - beganMs) / 1_000);
-    onEnded?.(run, { counts, seconds, isInterrupted: surroundings.stop.aborted });
+    onEnded?.(run, { counts, seconds, cpuSeconds, isInterrupted: surroundings.stop.aborted });
     write(`tests: ${run.path}: ${closingLine(counts)} (${seconds} s, ${cpuSeconds} s of processor time)\n`);
   }
 }

@@ -48,8 +48,8 @@ function begin(settings: Partial<LongRunSettings> = {}, environment = {}): LongR
     return (run: TestRun) => content.hashOf(run.path, environment);
   };
   const parts = new Map([
-    ["one", [[A], [B]]],
-    ["two", [[C]]],
+    ["one", [A, B]],
+    ["two", [C]],
   ]);
   const results = new Results(join(root, "results"));
   return new LongRun({ parts, shard: parseShare("1/1"), results, readKeys, maySkip: true, ...settings });
@@ -57,11 +57,15 @@ function begin(settings: Partial<LongRunSettings> = {}, environment = {}): LongR
 
 function end(long: LongRun, run: TestRun, { failed = 0, skipped = 0, isInterrupted = false } = {}): void {
   nowMs += 1;
-  long.note(run, { counts: { passed: 2, failed, skipped }, seconds: 60, isInterrupted }, nowMs);
+  long.note(
+    run,
+    { counts: { passed: 2, failed, skipped }, seconds: 60, cpuSeconds: 30, isInterrupted },
+    nowMs,
+  );
 }
 
 function passAll(long = begin()): void {
-  for (const run of long.remaining.flat(2)) end(long, run);
+  for (const run of long.remaining) end(long, run);
 }
 
 test("a run goes on with the files that have no result, and then with those that have failed", () => {
@@ -69,7 +73,7 @@ test("a run goes on with the files that have no result, and then with those that
   end(first, A, { failed: 1 });
   end(first, B);
   end(first, C, { failed: 1, isInterrupted: true });
-  expect(begin().remaining.flat(2)).toEqual([C, A]);
+  expect(begin().remaining).toEqual([C, A]);
   expect(begin().counts).toEqual({ passed: 4, failed: 2, skipped: 0 });
 });
 
@@ -79,10 +83,10 @@ test("a pass on the second try is flaky, and no third try mends that", () => {
   const long = begin();
   expect([long.remaining, long.counts.failed]).toEqual([[], 1]);
   expect(long.table.split("\n").map((line) => line.split(/ {2,}/))).toEqual([
-    ["files of", "passed", "flaky", "failed", "not run", "minutes"],
-    ["one", "1", "1", "0", "0", "2.0"],
-    ["two", "1", "0", "0", "0", "1.0"],
-    ["all", "2", "1", "0", "0", "3.0"],
+    ["files of", "passed", "flaky", "failed", "not run", "minutes", "CPU min"],
+    ["one", "1", "1", "0", "0", "2.0", "1.0"],
+    ["two", "1", "0", "0", "0", "1.0", "0.5"],
+    ["all", "2", "1", "0", "0", "3.0", "1.5"],
     ["flaky: test/a.test.ts (one)"],
     [""],
   ]);
@@ -100,7 +104,7 @@ describe("a change voids what it touches", () => {
   ])("%s", (path, voided) => {
     passAll();
     write(path, `${FILES[path]}\n`);
-    expect(begin().remaining.flat(2)).toEqual(voided);
+    expect(begin().remaining).toEqual(voided);
   });
 
   test("a recorded message, for the tests that name it", () => {
@@ -110,14 +114,14 @@ describe("a change voids what it touches", () => {
     record("cold: [it is cold]");
     passAll();
     record("cold: [it is cold]", "hot: [it is hot]");
-    expect(begin().remaining.flat(2)).toEqual([]);
+    expect(begin().remaining).toEqual([]);
     record("cold: it [is cold]");
-    expect(begin().remaining.flat(2)).toEqual([B]);
+    expect(begin().remaining).toEqual([B]);
   });
 
   test("a variable that a test reads", () => {
     passAll();
-    expect(begin({}, { SWITCHOVERS: "1", HOME: "/elsewhere" }).remaining.flat(2)).toEqual([A]);
+    expect(begin({}, { SWITCHOVERS: "1", HOME: "/elsewhere" }).remaining).toEqual([A]);
   });
 
   test("also while the file runs", () => {
@@ -125,20 +129,20 @@ describe("a change voids what it touches", () => {
     write("docs/page.md", "edited");
     end(long, B);
     write("docs/page.md", "");
-    expect(begin().remaining.flat(2)).toContain(B);
+    expect(begin().remaining).toContain(B);
   });
 });
 
 test("a result with skipped tests does not count on a machine that should skip none", () => {
   end(begin(), A, { skipped: 1 });
-  expect(begin().remaining.flat(2)).not.toContain(A);
-  expect(begin({ maySkip: false }).remaining.flat(2)).toContain(A);
+  expect(begin().remaining).not.toContain(A);
+  expect(begin({ maySkip: false }).remaining).toContain(A);
 });
 
 test("shards have each file once, and their results can be copied together", () => {
   const ran = ["1/2", "2/2"].flatMap((shard, at) => {
     const long = begin({ shard: parseShare(shard), results: new Results(join(root, `machine-${at}`)) });
-    const runs = long.remaining.flat(2);
+    const runs = long.remaining;
     passAll(long);
     cpSync(join(root, `machine-${at}`), join(root, "results"), { recursive: true });
     return runs;

@@ -33,6 +33,7 @@ function file(name: string, ...lines: readonly string[]): TestRun {
 
 class Trial {
   said = "";
+  jobs = 1;
   readonly interruption = new AbortController();
   readonly #tally: Tally;
   #wake = (): void => undefined;
@@ -53,7 +54,7 @@ class Trial {
 
   /** @returns the closing line. */
   async run(...runs: readonly TestRun[]): Promise<string> {
-    await this.#tally.run([runs]);
+    await this.#tally.run(runs, this.jobs);
     return closingLine(this.#tally.counts);
   }
 
@@ -124,6 +125,17 @@ test("an interrupted run fails with what it printed, and so does each that was n
     "FAILED third.test.ts: not begun",
   ]);
   expect(await trial.run(file("next-part", GOOD))).toBe("1 passed, 4 failed");
+});
+
+test("a job that is free takes the next run, while another one is still under way", async () => {
+  const trial = new Trial();
+  trial.jobs = 2;
+  const waits =
+    'test("waits", async () => { while (!(await Bun.file("last").exists())) await Bun.sleep(5); });';
+  const last = 'test("ends the wait", async () => { await Bun.write("last", ""); });';
+  expect(await trial.run(file("slow", waits), file("quick", GOOD), file("last", last))).toBe(
+    "3 passed, 0 failed",
+  );
 });
 
 test("a run that leaves with exit code 0 before it is through fails", async () => {
