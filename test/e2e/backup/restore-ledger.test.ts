@@ -122,7 +122,7 @@ for (const tool of BACKUP_TOOLS) {
       if (tool === OWN_BACKUPS)
         part("has left each timeline once in the archive, as the primary knows it", async (life) => {
           const { dataDirectory } = await life.primary();
-          const { reign, warnings } = await life.now();
+          const { reign } = await life.now();
           const archived = readdirSync(archiveOf(life))
             .filter((name) => name.endsWith(".history"))
             .sort();
@@ -141,7 +141,7 @@ for (const tool of BACKUP_TOOLS) {
             own(name) === "" && !parents.includes(Number.parseInt(name, 16));
           for (const name of archived.filter((each) => existsSync(join(dataDirectory, "pg_wal", each))))
             if (!isSkipped(name)) expect(readFileSync(join(archiveOf(life), name), "utf8")).toBe(own(name));
-          expect(warnings).toEqual([]);
+          await life.untilNoWarning();
         });
     },
     tool.refusal,

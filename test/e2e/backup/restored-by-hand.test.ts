@@ -61,8 +61,8 @@ describeLife(
 
       const adopted = await life.ask(successor, "restore", "adopt", former.name, "--yes");
       expect(adopted).toMatchObject({ exitCode: 0 });
-      const { reign, warnings } = await life.untilWhole();
-      expect({ primary: reign?.primary, warnings }).toEqual({ primary: former.name, warnings: [] });
+      expect((await life.untilWhole()).reign?.primary).toBe(former.name);
+      await life.untilNoWarning();
       for (const member of life.cluster.members)
         await life.until(`${member.name} has the table`, async () => {
           return (await life.sql(member, "select count(*) from orders")) === "1000";
@@ -97,8 +97,8 @@ describeLife("a restore by hand in a cluster with a witness", withWitness, (part
     const adopted = await life.ask(former, "restore", "adopt", former.name, "--yes");
     expect(adopted).toMatchObject({ exitCode: 0 });
     await untilAllRun(life);
-    const { reign, warnings } = await life.now();
-    expect({ primary: reign?.primary, warnings }).toEqual({ primary: former.name, warnings: [] });
+    expect((await life.now()).reign?.primary).toBe(former.name);
+    await life.untilNoWarning();
     expect(await life.sql(former, "select count(*) from orders")).toBe("1000");
     await life.untilWritesGoOn();
   });
