@@ -31,8 +31,8 @@ import {
   carriedOver,
   chooseChecker,
   decideCheck,
-  firstLacking,
   type Looks,
+  lackingFiles,
   oldestRestorable,
   place,
   progressOf,
@@ -335,7 +335,8 @@ function verdictOf(view: CheckView, fromWal: string | null): RestoreVerdict {
       ? null
       : { backup: oldest.name, fromMs: oldest.endedAtMs, untilMs: Math.max(reached.atMs, oldest.endedAtMs) };
   const told = { commandMark, restorable, ...progressOf(view) };
-  if (missing === null || !isSameJson(missing.file, firstLacking(view))) return { ...told, missing: null };
+  if (missing === null || !lackingFiles(view).some((each) => isSameJson(each, missing.file)))
+    return { ...told, missing: null };
   const { file, member, why } = missing;
   const [wal, startLsn] = [nameOf(file, view), view.backups.at(-1)?.start.lsn ?? Infinity];
   // If not even the first file comes back, the command may be broken: unless it has returned that file before, or that was never archived.

@@ -339,7 +339,7 @@ export const STATUS_WARNINGS = {
   ),
   "archive-unreadable": warning(
     "restore_command does not return WAL that a backup needs.",
-    "A member that has the file archives it again; `guacamole status` says if a damaged one has to be moved away first. Otherwise try `restore_command` with that file, as PostgreSQL's system user. If the file is lost, run `guacamole backup create`.",
+    "A member that has the file archives it again; `guacamole status` says if a damaged one has to be moved away first. Otherwise try `restore_command` with that file, as PostgreSQL's system user. If the file is lost, run `guacamole backup create`. The warning stays until the older backups, which need the file, are removed.",
   ),
   "expiry-failed": warning(
     "Old backups or WAL could not be removed, or wal-dir is not the archive. The storage is filling up.",

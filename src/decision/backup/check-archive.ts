@@ -162,7 +162,7 @@ export function decideCheck(view: CheckView, looks: Looks, nowMs: number): Check
   // Retention removes the oldest files, and an archive that is away has none.
   if (first !== undefined && (looks.first?.lsn !== first || isDue(looks.first.atMs, AGAIN_MS)))
     return { file: { lsn: first }, why: "first" };
-  const file = firstLacking(view);
+  const [file = null] = lackingFiles(view);
   if (file !== null && (!isSameJson(file, view.checked.missing?.file) || isDue(looks.failedAtMs, RETRY_MS)))
     return { file, why: "lacking" };
   if (oldest === null || !isDue(looks.other?.atMs, AGAIN_MS)) return null;
@@ -210,15 +210,10 @@ export function oldestRestorable(view: CheckView): PlacedBackup | null {
   return backups.find(isRestorable) ?? null;
 }
 
-/** Newest backup first. An older one needs all that a newer one does, so nothing behind a missing file is of use. */
-export function firstLacking(view: CheckView): NeededFile | null {
+/** The first file that each backup lacks, newest backup first. An older one needs all that a newer one does, so the first of these is fetched next. */
+export function lackingFiles(view: CheckView): readonly NeededFile[] {
   const end = endOf(view);
-  if (end === null) return null;
-  for (const backup of view.backups.toReversed()) {
-    const file = lackingOf(view, backup, end);
-    if (file !== null) return file;
-  }
-  return null;
+  return end === null ? [] : view.backups.toReversed().flatMap((each) => lackingOf(view, each, end) ?? []);
 }
 
 /** How many files all backups need, and how many of them were returned. */

@@ -84,9 +84,15 @@ for (const tool of BACKUP_TOOLS)
           if (command !== working) await loseEverywhere(life, file);
         }
         await untilBackups(life, 4);
+        // The older backups still need the lost file, so that warning stays.
         await life.seen(
-          "no warning is left",
-          ({ warnings }) => !warnings.some(({ code }) => /archive|backup-failed/.test(code)),
+          "the new backup is restorable, and only the gap is warned of",
+          ({ archive, warnings }) => {
+            const codes = warnings
+              .map(({ code }) => code)
+              .filter((code) => /archive|backup-failed/.test(code));
+            return archive?.restorable != null && codes.join() === "archive-unreadable";
+          },
         );
       });
     },

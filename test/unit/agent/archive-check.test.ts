@@ -232,6 +232,20 @@ test.each([2, 4])("the range shrinks when file %d vanishes, and grows when it is
   expect(describeUnreturnedWal(world.snapshot)).toEqual([]);
 });
 
+test("the warning about a file that only an older backup needs stays while new files are fetched", async () => {
+  const world = await checkedWorld();
+  world.files.delete(wal(1, 2));
+  await world.after(130);
+  for (let number = 7; number < 12; number += 1) {
+    world.take(wal(1, number), number + 1);
+    await world.after(1);
+    expect(describeUnreturnedWal(world.snapshot)).toMatchObject([{ code: "archive-unreadable" }]);
+  }
+  world.backups = [backupIn(5)];
+  await world.after(20);
+  expect(describeUnreturnedWal(world.snapshot)).toEqual([]);
+});
+
 test("nothing is claimed of an archive that is away, or that does not return its newest file", async () => {
   const away = await checkedWorld();
   away.files.clear();
