@@ -22,7 +22,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const { uid, gid } = postgresUser();
 /** The one that was made. */
@@ -109,17 +109,19 @@ describeLife(
 
     part("is said to be restorable only with a restore_command that returns its WAL", async (life) => {
       const archive = archiveOf(life);
-      await untilUnknown(life, "no restore_command is set");
+      await untilUnknown(life, wording("no-restore-command-is-set"));
       await setRestoreCommand(life, `KEY=hush cp ${archive}/nowhere/%f %p`);
-      await untilUnknown(life, "restore_command does not return");
-      expect(await life.command("status")).not.toMatch(/hush|nowhere|Restorable from/);
+      await untilUnknown(life, wording("restore-command-does-not-return-on"));
+      expect(await life.command("status")).not.toMatch(
+        regex`hush|nowhere|${wording("render-status-restorable-from-verified-up-to")}`,
+      );
       // Every segment is there under this command, and is another than was asked for.
       const [oldest] = segmentsIn(archive);
       await setRestoreCommand(
         life,
         `case %f in *.history) cp ${archive}/%f %p;; *) cp ${archive}/${oldest} %p;; esac`,
       );
-      await untilUnknown(life, "it holds other WAL than its name says");
+      await untilUnknown(life, wording("it-holds-other-wal"));
       await setRestoreCommand(life, `cp ${archive}/%f %p`);
       await untilRestorable(life);
       await setRestoreCommand(life, "true");
@@ -147,7 +149,7 @@ describeLife(
       // This command refuses the short file.
       await life.seen("status names the way out", ({ warnings }) =>
         warnings.some(({ hint }) =>
-          hint?.includes(`replace the short one: move ${names[1]} out of the archive`),
+          hint?.includes(wording("replace-short-one", wording("move-out-of-archive", names[1]))),
         ),
       );
       rmSync(short);
@@ -161,7 +163,7 @@ describeLife(
       const file = join(archiveOf(life), startWal);
       const right = readFileSync(file);
       writeFileSync(file, "other contents");
-      await untilUnknown(life, `restore_command does not return ${startWal} on m`);
+      await untilUnknown(life, wording("describe-restorable-restore-command-does-not-return", startWal, "m"));
       await life.until("the primary's status names the file", async () =>
         (await life.command("status")).includes(wording("backup-needs-but-restore-command", startWal)),
       );
@@ -253,7 +255,11 @@ describeLife(
       await life.successorOf(former);
       await life.untilWhole();
       await life.seen("status names the files", ({ warnings }) =>
-        warnings.some(({ hint }) => hint?.includes(`alone, move all files whose names begin with ${next}`)),
+        warnings.some(({ hint }) =>
+          hint?.includes(
+            wording("if-archive-belongs", wording("move-whose-names-begin-with", wording("all-files"), next)),
+          ),
+        ),
       );
       rmSync(history);
       await untilArchived(life);

@@ -17,7 +17,7 @@ import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const json = async <T>(life: ClusterLife, ...args: readonly string[]) =>
   JSON.parse(await life.command(...args, "-o", "json")) as T;
@@ -116,10 +116,12 @@ describeLife(
       try {
         const backup = life.ask(primary, "backup", "create");
         const { id } = await running(life, "backup");
-        expect(await life.command("operation", "cancel", id)).toContain("it was cancelled");
+        // The leader ends the operation itself if the host has not begun it yet.
+        const cancelled = regex`${wording("it-was-cancelled")}|${wording("follow-host-operation-it-was-cancelled")}`;
+        expect(await life.command("operation", "cancel", id)).toMatch(cancelled);
         expect(await backup).toMatchObject({
           exitCode: 5,
-          stderr: expect.stringContaining("it was cancelled"),
+          stderr: expect.stringMatching(cancelled),
         });
       } finally {
         process.kill(checkpointer, "SIGCONT");
@@ -144,7 +146,7 @@ describeLife(
       await life.command("operation", "cancel", id);
       expect(await restore).toMatchObject({
         exitCode: 5,
-        stderr: expect.stringContaining("it was cancelled"),
+        stderr: expect.stringContaining(wording("it-was-cancelled")),
       });
       expect(existsSync(`${life.cluster.member(member).dataDirectory}.restored`)).toBe(false);
       expect(existsSync(`/proc/${Number(readFileSync(mark, "utf8"))}`)).toBe(false);
@@ -161,8 +163,10 @@ describeLife(
         "[global:backup]\nexclude=log/\nexclude=base/5\n[global:expire]\nrepo1-retention-full=1\n";
       appendFileSync(join(life.cluster.root, "pgbackrest.conf"), options);
       const { stdout } = await guacamole("doctor", "--config", (await life.primary()).configPath);
-      expect(stdout).toContain("configuration excludes base/5:");
-      expect(stdout).toContain("configuration has repo1-retention-full=1:");
+      expect(stdout).toContain(wording("configuration-excludes", "base/5"));
+      expect(stdout).toContain(
+        wording("pgbackrest-configuration-has-pgbackrest-backup", "repo1-retention-full=1"),
+      );
     });
   },
   PGBACKREST.refusal,

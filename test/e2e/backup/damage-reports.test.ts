@@ -6,7 +6,7 @@ import type { BackupsDocument } from "../../../src/api/backup/backup-documents.t
 import { BACKUP_TOOLS, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { flipBit } from "../../support/backup/rehearsed-server.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 async function refusal(life: ClusterLife): Promise<string> {
   const { exitCode, stderr } = await life.ask(await life.primary(), "backup", "rehearse");
@@ -45,7 +45,9 @@ for (const tool of BACKUP_TOOLS)
         part("after a failed rehearsal the next is full, and damaged pages are a warning", async (life) => {
           const stored = `pgbackrest-repo1-path/backup/orders/${(await newest(life))?.name}`;
           rmSync(join(life.cluster.root, stored, "pg_data/global/1262.lz4"));
-          expect(await refusal(life)).toMatch(/restore failed.*pgbackrest verify/s);
+          expect(await refusal(life)).toMatch(
+            new RegExp(regex`${wording("restore-failed")}.*pgbackrest verify`, "s"),
+          );
           const primary = await life.primary();
           for (const sql of ["CREATE TABLE torn AS SELECT 1 AS n", "VACUUM FREEZE torn", "CHECKPOINT"])
             await life.sql(primary, sql);
@@ -53,7 +55,7 @@ for (const tool of BACKUP_TOOLS)
           flipBit(join(primary.dataDirectory, file), 8_185);
           const { stdout, stderr } = await life.ask(primary, "backup", "create", "--type", "incremental");
           expect(`${stdout}${stderr}`).toMatch(
-            new RegExp(`It is a full one, .* wrong checksums in ${file}:`),
+            regex`${wording("it-is-full-one")} .* ${wording("wrong-checksums-in", file, "")}`,
           );
           const isWarned = async () =>
             (await life.command("status", "-o", "json")).includes("backup-pages-damaged");

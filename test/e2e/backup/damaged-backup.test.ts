@@ -7,7 +7,7 @@ import type { ExpiryDocument } from "../../../src/api/backup/expiry-routes.ts";
 import { BACKUP_TOOLS, OWN_BACKUPS } from "../../support/backup/backup-tools.ts";
 import { flipBit } from "../../support/backup/rehearsed-server.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 async function listed(life: ClusterLife): Promise<BackupsDocument["backups"]> {
   return (JSON.parse(await life.command("backup", "list", "-o", "json")) as BackupsDocument).backups;
@@ -58,13 +58,15 @@ for (const tool of BACKUP_TOOLS) {
           [good, null],
           [damaged, expect.any(String)],
         ]);
-        expect(await life.command("backup", "list")).toMatch(new RegExp(`${damaged} .* rehearsal failed`));
+        expect(await life.command("backup", "list")).toMatch(
+          regex`${damaged} .* ${wording("rehearsal-failed")}`,
+        );
       });
 
       part("leaves the older one in place", async (life) => {
         await life.command("backup", "set", "--keep-full", "1");
         const { stdout } = await life.ask(await life.primary(), "backup", "expire");
-        expect(stdout).toContain(`Held back: the rehearsal of ${damaged} has failed`);
+        expect(stdout).toContain(wording("held-back", wording("rehearsal-of-has-failed", damaged)));
         expect((await listed(life)).map(({ name }) => name)).toEqual([good, damaged]);
       });
 

@@ -62,7 +62,7 @@ describeLife("a drill of a lost cluster", OWN_BACKUPS.makeCluster, (part) => {
     const { notes, isDrill } = await recovered(life, host, "--drill", "--archive-dir", archiveOf(life));
     expect(isDrill).toBe(true);
     expect(notes.join("\n")).toContain("leaked (admin)");
-    expect(notes.join("\n")).not.toContain("could not be listed");
+    expect(notes.join("\n")).not.toContain(wording("could-not-be-listed"));
     expect(await life.sql(host, ROWS)).toBe("1,2");
     expect(await life.sql(host, "show archive_mode")).toBe("off");
     expect(await succeed(life, "status")).toContain("DRILL");
@@ -118,12 +118,16 @@ describeLife("a drill of a lost cluster", OWN_BACKUPS.makeCluster, (part) => {
     await life.until("it asks", async () => {
       const { question = "", failure } = (await (await request()).json()) as FromBackupDocument;
       expect(failure).toBeNull();
-      return question.includes(`the archive has ${lastWal}`);
+      return question.includes(wording("old-cluster-may-still-run", lastWal));
     });
     expect(await life.cluster.cluster(host)).toBeNull();
 
     const { notes } = await recovered(life, host, "--restore-command", restoreCommand, "--accept-shorter");
-    for (const words of ["may still run", "could not be listed", "The retention is paused"])
+    for (const words of [
+      wording("may-still-run"),
+      wording("could-not-be-listed"),
+      wording("retention-is-paused-so-no-backup"),
+    ])
       expect(notes.join("\n")).toContain(words);
     expect(await succeed(life, "backup", "expire", "--dry-run")).toContain(wording("retention-is-paused"));
     const own = async () =>

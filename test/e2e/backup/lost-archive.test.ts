@@ -53,7 +53,7 @@ describeLife("a lost cluster in trouble", OWN_BACKUPS.makeCluster, (part) => {
       wordingLike("needs-key-and-file-has", /\w{12}/, /\w{12}/),
     );
     expect(await refused(life, host, "--backup", "../archive")).toContain(wording("has-no-backup"));
-    expect(await refused(life, host, "--to", "2020-01-01 00:00")).toContain("ended before the target");
+    expect(await refused(life, host, "--to", "2020-01-01 00:00")).toContain(wording("ended-before-target"));
     mkdirSync(host.dataDirectory, { mode: 0o755 });
     writeFileSync(join(host.dataDirectory, "mine"), "kept");
     expect((await recoverOn(life, host)).stderr).toContain(wording("is-not-empty", host.dataDirectory));
@@ -70,7 +70,7 @@ describeLife("a lost cluster in trouble", OWN_BACKUPS.makeCluster, (part) => {
     renameSync(`${file}.away`, file);
     const said = await refused(life, firstOf(life), "--restore-command", "cp /not-mounted/%f %p");
     expect(said).toContain(wording("restore-command-returned-no-wal"));
-    expect(said).toContain("the command said: cp: cannot stat '/not-mounted/");
+    expect(said).toContain(wording("command-said", "cp: cannot stat '/not-mounted/"));
   });
 
   part("goes back to a time after a crash in the middle, and the others join by themselves", async (life) => {
@@ -89,9 +89,9 @@ describeLife("a lost cluster in trouble", OWN_BACKUPS.makeCluster, (part) => {
     const hanging = `case %f in ${wals[0]}) touch ${mark}; sleep 600;; esac; cp ${archiveOf(life)}/%f %p`;
     const interrupted = recoverOn(life, host, "--restore-command", hanging);
     await life.until("it recovers", async () => existsSync(mark));
-    expect((await recoverOn(life, host)).stderr).toContain("with other options");
+    expect((await recoverOn(life, host)).stderr).toContain(wording("with-other-options"));
     await cluster.killMemberProcess(host);
-    expect((await interrupted).stderr).toContain("Run the same command again");
+    expect((await interrupted).stderr).toContain(wording("run-same-command-again"));
     await cluster.start(host);
     expect(await recovered(life, host, "--to", times[0] ?? "")).toMatchObject({
       joinsByItself: true,
@@ -101,7 +101,7 @@ describeLife("a lost cluster in trouble", OWN_BACKUPS.makeCluster, (part) => {
     await life.untilWhole();
     expect(await life.sql(host, ROWS)).toBe("1");
     expect((await recoverOn(life, host, "--to", times[0] ?? "")).stderr).toContain(
-      "belongs to a cluster already",
+      wording("belongs-to-cluster-already"),
     );
     await life.sql(host, "insert into ledger values (20)");
     await writeArchived(life);
@@ -113,7 +113,9 @@ describeLife("a lost cluster in trouble", OWN_BACKUPS.makeCluster, (part) => {
     const host = await loseAll(life);
     const { notes } = await recovered(life, host);
     expect(await life.sql(host, ROWS)).toBe("1,3,20");
-    expect(notes.join("\n")).toMatch(/Not replayed: timeline \d+ goes on in the archive/);
+    expect(notes.join("\n")).toMatch(
+      wordingLike("not-replayed", wordingLike("timeline-goes-on-in-archive", /\d+/)),
+    );
   });
 
   part("asks for the timeline where two histories have the target", async (life) => {

@@ -69,7 +69,9 @@ for (const tool of BACKUP_TOOLS) {
         await life.command("config", "set", "work_mem=7MB");
         await life.command("backup", "create", ...(tool === PGBACKREST ? ["--type", "differential"] : []));
         expect((await backupsOf(life)).map(({ stateKeys }) => stateKeys)).toEqual([[], [id], [id]]);
-        expect(await life.command("backup", "key", "check", keyFileOf(life))).toContain("is intact");
+        expect(await life.command("backup", "key", "check", keyFileOf(life))).toContain(
+          wording("key-is-intact-and-fits"),
+        );
         for (const member of life.cluster.members) expect(stateFilesIn(member.dataDirectory)).toEqual([]);
         before.spec = await life.command("spec", "export");
 
@@ -118,7 +120,7 @@ for (const tool of BACKUP_TOOLS) {
 
       part("is not made a second time while it answers", async (life) => {
         const primary = await life.primary();
-        expect((await recoverOn(life, primary)).stderr).toContain("belongs to a cluster already");
+        expect((await recoverOn(life, primary)).stderr).toContain(wording("belongs-to-cluster-already"));
         const spare = life.cluster.members.find(({ process }) => process === null) as LocalMember;
         await wipe(life, [spare]);
         await life.cluster.start(spare);
@@ -148,7 +150,9 @@ for (const tool of BACKUP_TOOLS) {
         expect(await life.sql(first, ROWS)).toBe(before.rows);
         expect(await life.sql(first, "insert into ledger values (3)")).toBe("");
         expect(made.joinCommands).toHaveLength(2);
-        expect(await life.command("status")).not.toContain("is running");
+        expect(await life.command("status")).not.toContain(
+          wording("operation-is-running-guacamole-operation"),
+        );
         for (const [at, member] of others.entries()) {
           const [, token = "", address = ""] =
             /=(\S+) guacamole join (\S+)/.exec(made.joinCommands[at] ?? "") ?? [];

@@ -71,7 +71,9 @@ describeStory(
       expect([backup?.failed, rehearsal?.failed]).toEqual([null, null]);
       const backups = await backupsOf(first);
       expect(backups).toHaveLength(1);
-      expect(rehearsal?.succeeded?.text).toContain(`${backups[0]?.name} was recovered`);
+      expect(rehearsal?.succeeded?.text).toContain(
+        wording("rehearse-was-recovered-to-restore-point", backups[0]?.name),
+      );
       const operations = await first.client.get("/v1/operations");
       expect(operations.filter(({ status }) => status === "failed")).toEqual([]);
       await untilWarned(first, "archive-failing");
@@ -142,7 +144,7 @@ describeStory(
       const info = () => readFileSync(join(repository, "archive/other/archive.info"), "utf8");
       const before = info();
       await first.command("backup", "set", "--archive-stanza", "other");
-      await untilWarned(first, "stanza-unusable", "belongs to another cluster");
+      await untilWarned(first, "stanza-unusable", wording("belongs-to-another-cluster"));
       expect(info()).toBe(before);
     });
   },

@@ -5,7 +5,7 @@ import { basename, join } from "node:path";
 import { DEBIANS, PGBACKREST } from "../../support/backup/backup-tools.ts";
 import { flipBit, RehearsedServer } from "../../support/backup/rehearsed-server.ts";
 import { newestPostgres } from "../../support/cluster-life.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const NEW_BACKUP = "guacamole backup create";
 const RELATIONS = ["account", "account_pkey"];
@@ -24,7 +24,7 @@ function findsDamage(m1: RehearsedServer, walOffset: number): void {
     const result = await m1.result();
     expect(result).toStartWith(`succeeded: ${wording("was-recovered-to-restore-point", backup.name, "2")}`);
     expect(result).toMatch(
-      /Checked: files by \w+, page checksums, tables and indexes of 2 databases by pg_amcheck, 1 query$/,
+      regex`${wording("checked")}(?:${wording("files-by-pg-verifybackup")}|${wording("files-by-pgbackrest")}) \w+, ${wording("page-checksums")}, ${wording("of-databases-by-pg-amcheck", wording("tables-and-indexes"), "2")}, ${wording("query")}$`,
     );
     expect(m1.stored()).toEqual(stored);
     expect(m1.sql("SELECT count(*) FROM pg_extension WHERE extname = 'amcheck'")).toBe("0");
@@ -126,7 +126,7 @@ describe("a rehearsal of pg_basebackup's backup", () => {
 
   test("a recovery that is killed is no finding", async () => {
     const restoreCommand = `case %f in *.history) exit 1;; esac; kill -KILL $PPID`;
-    expect(await m1.rehearse({ restoreCommand })).toStartWith("failed: recovery failed");
+    expect(await m1.rehearse({ restoreCommand })).toStartWith(`failed: ${wording("recovery-failed")}`);
     expect(await m1.fault()).toBeUndefined();
   });
 
@@ -141,7 +141,7 @@ describe("a rehearsal of pg_basebackup's backup", () => {
       const result = await m1.rehearse();
       m1.sql("DROP TABLE cut");
       expect(result).toStartWith(
-        `failed: a table lacks rows that its index has, in database "postgres": public.cut in file ${file}.`,
+        `failed: ${wording("table-lacks-rows", "postgres", `public.cut in file ${file}`)}`,
       );
       expect(await m1.fault()).toBe("contents");
     },
@@ -153,7 +153,9 @@ describe("a rehearsal of pg_basebackup's backup", () => {
     m1.sql(adding(1), "CREATE INDEX wrong ON account (next(n))", adding(2));
     const result = await m1.rehearse();
     const file = m1.sql("SELECT pg_relation_filepath('wrong')");
-    expect(result).toStartWith(`failed: pg_amcheck reports "postgres.public.wrong" in file ${file};`);
+    expect(result).toStartWith(
+      `failed: ${wording("pg-amcheck-reports", wording("in-file", "postgres.public.wrong", file))}`,
+    );
     expect(await m1.fault()).toBe("contents");
   });
 });
@@ -170,6 +172,6 @@ describe.skipIf(PGBACKREST.refusal !== null)("a rehearsal of pgBackRest's backup
     await m1.backUp();
     const result = await m1.rehearse();
     expect(result).toStartWith(`failed: ${wording("page-does-not-match")}`);
-    for (const file of files) expect(result).toContain(`block 1 of ${file}`);
+    for (const file of files) expect(result).toContain(wording("block-of", "1", file));
   });
 });

@@ -24,7 +24,7 @@ import { hangDisk, hangRefusal } from "../../support/hosts/hanging-disk.ts";
 import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { untilTrue } from "../../support/until.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const checksOf = (...queries: readonly string[]) => ({
   checks: queries.map((sql) => ({ database: "postgres", sql })),
@@ -33,7 +33,8 @@ const FOR_EVER = checksOf("SELECT pg_sleep(590) IS NULL");
 
 describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (installation) => {
   const m1 = new RehearsedServer(installation, "pg_basebackup");
-  const untilQuerying = () => m1.untilReport("the query runs", ({ message }) => message === "query 1 of 1");
+  const untilQuerying = () =>
+    m1.untilReport("the query runs", ({ message }) => message === wording("query-of", "1", "1"));
   const processes = () => {
     const id = directoryId(join(m1.server.paths.rehearsalDirectory, "data"));
     return id === null ? [] : rehearsedPostgresIn(id);
@@ -51,8 +52,12 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     const result = await m1.rehearse(
       checksOf("SELECT false", "SELECT owner FROM account WHERE n = 1", "SELECT owner::int > 0 FROM account"),
     );
-    expect(result).toStartWith('failed: query 1 in database "postgres" returned false; query 2 in');
-    expect(result).toMatch(/returned no boolean; query 3 .* failed with SQLSTATE 22P02/);
+    expect(result).toStartWith(
+      `failed: ${wording("query-in-database", "1", "postgres", "returned false")}; ${wording("check-copy-query-in-database", "2")}`,
+    );
+    expect(result).toMatch(
+      regex`returned no boolean; ${wording("postgres-query-in-database", "3")} .* ${wording("failed-has-error", wording("with-sqlstate", "22P02"))}`,
+    );
     expect(await m1.fault()).toBeUndefined();
     expect(result).not.toContain("private");
     expect(readFileSync(join(m1.server.paths.rehearsalWorkDirectory, "checks.log"), "utf8")).toContain(
@@ -69,7 +74,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
   test("a query that is wrong, or names an unknown table or database, is no finding", async () => {
     const { checks } = checksOf("SELEKT true", "SELECT count(*) > 0 FROM acount");
     expect(await m1.rehearse({ checks: [...checks, { database: "gone", sql: "SELECT true" }] })).toMatch(
-      /^failed: query 1 .* query 2 .* 42P01 .* no such database/,
+      regex`^failed: ${wording("postgres-query-in-database", "1")} .* ${wording("postgres-query-in-database", "2")} .* 42P01 .* ${wording("no-such-database")}`,
     );
     expect(await m1.fault()).toBeUndefined();
   });
@@ -83,7 +88,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
       { database: "gone", sql: "SELECT true" },
     ];
     expect(await m1.rehearse({ checks })).toMatch(
-      /^failed: query 2 .* SQLSTATE 42601 .*; query 3 .* no such database/,
+      regex`^failed: ${wording("postgres-query-in-database", "2")} .* SQLSTATE 42601 .*; ${wording("postgres-query-in-database", "3")} .* ${wording("no-such-database")}`,
     );
     expect(existsSync(m1.place("touched"))).toBe(false);
   });
@@ -113,7 +118,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     const queries = Object.entries(sealed).map(
       ([name, value]) => `SELECT current_setting('${name}') = '${value}'`,
     );
-    expect(await m1.rehearse(checksOf(...queries))).toEndWith("4 queries");
+    expect(await m1.rehearse(checksOf(...queries))).toEndWith(wording("queries", "4"));
     const rehearsal = await m1.begin(FOR_EVER);
     await untilQuerying();
     const running = processes();
@@ -124,9 +129,9 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     expect(await m1.server.rehearsal({ kind: "begin-rehearsal", rehearsal })).toMatchObject({
       phase: "checking",
     });
-    await expect(m1.begin()).rejects.toThrow("a rehearsal is under way here already");
+    await expect(m1.begin()).rejects.toThrow(wording("already", wording("rehearsal-is-under-way-here")));
     await m1.server.rehearsal({ kind: "cancel-work", operationId: rehearsal.operationId });
-    expect(await m1.result()).toBe("failed: it was cancelled");
+    expect(await m1.result()).toBe(`failed: ${wording("it-was-cancelled")}`);
     await untilTrue("its processes have ended", () =>
       running.every(({ pid }) => (processStat(pid)?.[0] ?? "Z") === "Z"),
     );
@@ -134,7 +139,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
 
   test("a cancellation that comes before the request counts", async () => {
     await m1.server.rehearsal({ kind: "cancel-work", operationId: "early" });
-    await expect(m1.begin({ operationId: "early" })).rejects.toThrow("it was cancelled");
+    await expect(m1.begin({ operationId: "early" })).rejects.toThrow(wording("it-was-cancelled"));
   });
 
   test.each(["SIGTERM", "SIGKILL", "a power cut"] as const)(
@@ -144,7 +149,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
       await m1.server.endSupervisor(how === "SIGTERM" ? how : "SIGKILL");
       if (how === "a power cut") for (const own of processes()) signalOwn(own, "SIGKILL");
       await m1.server.supervise();
-      expect(await m1.result()).toStartWith("failed: it was interrupted");
+      expect(await m1.result()).toStartWith(`failed: ${wording("it-was-interrupted-supervisor")}`);
       writeFileSync(m1.place("go"), "");
       expect(m1.sql("SELECT count(*) FROM account")).toBe("1000");
     },
@@ -161,7 +166,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     signalProcess(JSON.parse(readFileSync(rehearsalProgramFile, "utf8")), "SIGSTOP");
     await m1.server.endSupervisor("SIGKILL");
     await m1.server.supervise();
-    expect(await m1.result()).toStartWith("failed: it was interrupted");
+    expect(await m1.result()).toStartWith(`failed: ${wording("it-was-interrupted-supervisor")}`);
     expect(readFileSync("/proc/sysvipc/shm", "utf8")).not.toMatch(segment);
   });
 
@@ -180,7 +185,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
       try {
         await m1.server.rehearsal({ kind: "cancel-work", operationId });
         expect(await m1.result()).toStartWith(
-          "failed: it was cancelled. Its copy cannot be removed (its disk does not answer)",
+          `failed: ${wording("its-copy-cannot-be-removed", wording("it-was-cancelled"), wording("its-disk-does-not-answer"))}`,
         );
         await m1.server.endSupervisor("SIGKILL");
         await m1.server.supervise();
@@ -199,9 +204,11 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     expect(await m1.server.restore({ kind: "describe-restore" })).toBeNull();
     const target = { kind: "name", value: point.name } as const;
     await m1.server.restore({ kind: "begin-restore", restore: { target, source, restoreCommand } });
-    await expect(m1.begin()).rejects.toThrow("a restore is under way");
+    await expect(m1.begin()).rejects.toThrow(wording("restore-is-under-way"));
     await m1.server.restore({ kind: "forget-restore" });
-    expect(await m1.result()).toBe("failed: it has given way: a restore is under way on this host");
+    expect(await m1.result()).toBe(
+      `failed: ${wording("it-has-given-way", wording("restore-is-under-way-on-this-host"))}`,
+    );
   });
 
   test.skipIf(mountRefusal() !== null)("it never fills a disk (needs mounts)", async () => {
@@ -209,17 +216,19 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     const on = (directory: string) => ({ directory, member: "m1" });
     try {
       for (const { directory } of [small, large]) chmodSync(directory, 0o777);
-      expect(await m1.rehearse({}, on(m1.place("unmounted")))).toContain("does not exist");
+      expect(await m1.rehearse({}, on(m1.place("unmounted")))).toContain(wording("does-not-exist"));
       expect(await m1.rehearse({}, on(m1.server.paths.dataDirectory))).toContain(
         wording("lies-in-postgresqls-data"),
       );
       expect(await m1.rehearse({}, on(small.directory))).toMatch(
-        /^failed: the copy takes about .* rehearsal-dir/,
+        regex`^failed: ${wording("copy-takes-about")} .* rehearsal-dir`,
       );
       await m1.begin(FOR_EVER, on(large.directory));
       await untilQuerying();
       large.fill();
-      expect(await m1.result()).toStartWith("failed: it was stopped: the disk of");
+      expect(await m1.result()).toStartWith(
+        `failed: ${wording("disk-of-has-free", wording("it-was-stopped"))}`,
+      );
       expect([...readdirSync(small.directory), ...readdirSync(large.directory)]).toEqual(["filler"]);
     } finally {
       for (const disk of [small, large]) disk.unmount();
@@ -231,7 +240,9 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     m1.sql("UPDATE pg_database SET datconnlimit = -2 WHERE datname = 'broken'");
     const result = await m1.rehearse();
     m1.sql("DROP DATABASE broken");
-    expect(result).toEndWith('Not checked: database "broken" (it is half dropped)');
+    expect(result).toEndWith(
+      wording("rehearse-not-checked", wording("database-it-is-half-dropped", '"broken"')),
+    );
   });
 
   test("it claims no check whose program is missing", async () => {
@@ -242,7 +253,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     await m1.server.endSupervisor("SIGTERM");
     await m1.server.supervise(undefined, programs);
     expect(await m1.rehearse()).toEndWith(
-      "page checksums. Not checked: tables and indexes (pg_amcheck is not installed)",
+      `${wording("page-checksums")}${wording("supervisor-not-checked", wording("pg-amcheck-is-not-installed", wording("tables-and-indexes")))}`,
     );
   });
 
@@ -250,7 +261,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     m1.server.runAsOwner(["mkdir", m1.place("late")]);
     m1.sql(`CREATE TABLESPACE late LOCATION '${m1.place("late")}'`);
     expect(await m1.rehearse()).toMatch(
-      /^failed: .*a tablespace was created after the backup.*guacamole backup create/,
+      regex`^failed: .*${wording("tablespace-was-created-after-backup")}.*guacamole backup create`,
     );
     await m1.backUp();
     m1.sql("DROP TABLESPACE late");

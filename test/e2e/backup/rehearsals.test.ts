@@ -36,22 +36,29 @@ for (const tool of BACKUP_TOOLS)
         await life.bringUp();
         expect(await refusal(life)).toContain("restore_command");
         await tool.setUp(life);
-        expect(await refusal(life)).toContain(wording("no-backup-of-this-cluster"));
+        expect(await refusal(life)).toContain(wording("no-of-this-cluster-is-seen-by", "backup"));
         await tool.backUp(life);
-        expect(await refusal(life, "--backup", "other")).toContain("No backup 'other'");
+        expect(await refusal(life, "--backup", "other")).toContain(
+          wording("no-of-this-cluster", wording("backup", "other")),
+        );
       });
 
       part("succeed on a standby's host, and name what they have checked", async (life) => {
         await life.startWriting();
         const operation = await rehearse(life);
         expect(operation.member).not.toBe((await life.primary()).name);
-        expect(await lastLine(life, operation)).toMatch(/^succeeded: .* restore point .* by pg_amcheck$/);
+        expect(await lastLine(life, operation)).toMatch(
+          regex`^succeeded: .* ${wording("restore-point")} .* ${wording("by-pg-amcheck")}$`,
+        );
       });
 
       part("are cancelled", async (life) => {
         const operation = await rehearse(life, "--no-wait");
         await life.command("operation", "cancel", operation.id);
-        expect(await lastLine(life, operation)).toBe("failed: it was cancelled");
+        // The leader ends the operation itself if the host has not begun it yet.
+        expect(await lastLine(life, operation)).toMatch(
+          regex`^failed: (?:${wording("it-was-cancelled")}|${wording("follow-host-operation-it-was-cancelled")})$`,
+        );
       });
 
       part("end through a failover, and the next one follows the new timeline", async (life) => {
@@ -65,7 +72,7 @@ for (const tool of BACKUP_TOOLS)
         );
         const wal = await life.sql(await life.primary(), "SELECT pg_walfile_name(pg_current_wal_lsn())");
         expect(await lastLine(life, await rehearse(life))).toContain(
-          `timeline ${Number.parseInt(wal.slice(0, 8), 16)}`,
+          wording("supervisor-was-recovered-to-restore-point", Number.parseInt(wal.slice(0, 8), 16)),
         );
         await life.expectNothingLost();
       });

@@ -16,9 +16,10 @@ import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { CompanyCa } from "../../support/identity/company-ca.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
 import { bareEnvironment, testedBinary } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const ADDRESS = "127.0.0.1";
-const ADVICE = "Install 2.55 or newer";
+const ADVICE = wording("install-or-newer");
 
 let server: Bun.Subprocess | undefined;
 afterAll(() => server?.kill());
@@ -61,7 +62,7 @@ describeLife(
         await archiveInStanza(life);
         const told = await life.command("backup", "set", "--keep-full", "1", "--yes");
         if (Number(/ 2\.(\d+)/.exec(`${Bun.spawnSync(["pgbackrest", "version"]).stdout}`)?.[1]) < 55) {
-          expect(told).toContain("No backups can be made on m1, m2, m3");
+          expect(told).toContain(wording("no-backups-can-be-made", "m1, m2, m3"));
           const { exitCode, stderr } = await life.ask(await life.primary(), "backup", "create");
           expect(exitCode).toBe(5);
           for (const said of [told, stderr, await doctor(life)]) expect(said).toContain(ADVICE);

@@ -11,6 +11,7 @@ import { archiveOf, BACKUP_TOOLS, commandOf, OWN_BACKUPS } from "../../support/b
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { SeededRandom } from "../../support/seeded-random.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const SEED = Number(process.env["LEDGER_SEED"] ?? 1);
 const HISTORIES = 3;
@@ -114,7 +115,9 @@ for (const tool of BACKUP_TOOLS) {
           ...source,
           "--yes",
         );
-        expect(stderr).toContain("Choose an earlier backup");
+        expect(stderr).toMatch(
+          regex`${wording("choose-earlier-backup")}|${wording("backup-ended-after-target-choose")}`,
+        );
         expect(exitCode).toBe(5);
         expect((await life.now()).reign?.primary).toBe(primary.name);
       });

@@ -6,6 +6,23 @@ import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
+
+/** Each of these reasons says that the data is not what the member had. The test cannot choose which one is found first. */
+const OTHER_DATA = new RegExp(
+  [
+    wording("this-member-had"),
+    wording("its-volume-is-earlier-copy"),
+    wording("known-data-this-member-had"),
+    wording("noted-data-this-member-had"),
+    wording("wal-that-this-member-had"),
+    wording("its-wal-at-is-other"),
+    wording("it-lacks-wal-at-which-this-member"),
+    wording("cluster-this-member-had"),
+  ]
+    .map((words) => regex`${words}`.source)
+    .join("|"),
+);
 
 const { uid, gid } = postgresUser();
 
@@ -27,7 +44,7 @@ describeLife(
       await runAlone(life, former, "create table by_hand (line text)");
       await life.cluster.start(former);
       const question = await untilAsked(life, former);
-      expect(question).toContain("this member had");
+      expect(question).toMatch(OTHER_DATA);
       expect(question).toContain(`guacamole member reinit ${former.name}`);
       await life.until("its server runs", async () => {
         return (

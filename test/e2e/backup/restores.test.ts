@@ -44,7 +44,7 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     for (const target of [["--latest"], ["--to", time]]) {
       const { exitCode, stderr } = await life.ask(primary, "restore", "begin", ...target, "--yes");
       expect(stderr).toContain(wording("restore-command-returned-no-wal"));
-      expect(stderr).toContain("the command said: the key hunter2 is refused");
+      expect(stderr).toContain(wording("restore-commands-command-said", "the key hunter2 is refused"));
       expect(exitCode).toBe(5);
       const shorter = await life.ask(
         primary,
@@ -54,7 +54,9 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
         "--accept-shorter",
         "--only-recover",
       );
-      expect(shorter.stderr).toContain("Data may be missing: restore_command returned no WAL");
+      expect(shorter.stderr).toContain(
+        wording("restore-commands-data-may-be-missing", wording("restore-command-returned-no-wal")),
+      );
       expect(shorter.exitCode).toBe(0);
     }
     expect((await life.primary()).name).toBe(primary.name);
@@ -96,7 +98,7 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     renameSync(archive, `${archive}.away`);
     const { exitCode, stderr } = await life.ask(primary, "restore", "begin", "--latest", "--yes");
     renameSync(`${archive}.away`, archive);
-    expect(stderr).toContain("The latest WAL is not known to be archived");
+    expect(stderr).toContain(wording("latest-wal-is-not-known"));
     expect(exitCode).toBe(3);
     await life.sql(primary, "select pg_reload_conf()");
     await life.seen("the archive has caught up", (seen) => seen.archive?.waitingFiles === 0);
@@ -108,7 +110,7 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     await life.command("switchover", "--to", other.name);
     await life.untilWhole();
     const { exitCode, stderr } = await life.ask(other, "restore", "adopt", restoring.name, "--yes");
-    expect(stderr).toContain("Begin the restore again");
+    expect(stderr).toContain(wording("begin-restore-again"));
     expect(exitCode).toBe(3);
     expect(existsSync(`${restoring.dataDirectory}.before-restore`)).toBe(false);
     expect((await life.untilWhole()).reign?.primary).toBe(other.name);
@@ -130,12 +132,12 @@ describeLife("restores", OWN_BACKUPS.makeCluster, (part) => {
     );
     await life.until(
       "it says how far it is",
-      async () => (await restoreOf(life, member))?.progress === "0 MB copied",
+      async () => (await restoreOf(life, member))?.progress === wording("mb-copied", "0"),
     );
     process.kill(life.cluster.supervisorPid(member) ?? Number.NaN, "SIGKILL");
     const { exitCode, stderr } = await begun;
     writeFileSync(gate, "");
-    expect(stderr).toContain("it was interrupted");
+    expect(stderr).toContain(wording("it-was-interrupted-begin"));
     expect(exitCode).toBe(5);
     expect((await untilEnded(life)).at(-1)).toBe("restore failed");
     await life.untilWhole();

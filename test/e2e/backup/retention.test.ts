@@ -13,7 +13,7 @@ import {
   OWN_BACKUPS,
 } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const ROWS = "select string_agg(entry::text, ',' order by entry) from ledger";
 
@@ -105,7 +105,7 @@ for (const tool of BACKUP_TOOLS) {
         moment = await write(life);
         await backUp(life);
         const refused = await life.ask(await life.primary(), "backup", "expire");
-        expect(refused.stderr).toContain("No retention is set");
+        expect(refused.stderr).toContain(wording("no-retention-is-set"));
 
         await retain(life, { window: "1h" });
         expect(await life.command("backup", "expire")).toContain(wording("all-wal-stays"));
@@ -122,7 +122,9 @@ for (const tool of BACKUP_TOOLS) {
         );
         await retain(life, { window: "1s", fullBackups: 2 });
         const held = await life.ask(await life.primary(), "backup", "expire");
-        expect(held.stdout).toContain(`Held back: it is not known what ${silent.name} has and needs`);
+        expect(held.stdout).toContain(
+          wording("held-back", wording("decide-retention-it-is-not-known", silent.name)),
+        );
         expect(held.exitCode).toBe(5);
         expect(await listed(life)).toEqual(names);
 
@@ -157,7 +159,7 @@ for (const tool of BACKUP_TOOLS) {
         );
         await retain(life, { fullBackups: 1 });
         const held = await life.ask(await life.primary(), "backup", "expire");
-        expect(held.stdout).toContain("stays: a restore runs on");
+        expect(held.stdout).toContain(wording("stays", wording("runs-on", "restore")));
         expect(await listed(life)).toEqual(names);
         await retain(life, { fullBackups: 2 });
         writeFileSync(flag, "");
@@ -193,7 +195,11 @@ for (const tool of BACKUP_TOOLS) {
           // Once the new backup has left the window, the older one waits until its WAL is checked.
           const isCovering = backups.at(-1)?.stays?.reason === "cover";
           const isSettled = isCovering && !isRunning && backups.every(({ stays }) => stays !== null);
-          return isSettled && holds.length === 1 && holds[0]?.why.includes("delayed standby") === true;
+          return (
+            isSettled &&
+            holds.length === 1 &&
+            holds[0]?.why.includes(wording("standby", wording("delayed"))) === true
+          );
         });
         await life.command("backup", "expire");
         expect(firstWal(life)).toBe(before);
@@ -231,9 +237,13 @@ for (const tool of BACKUP_TOOLS) {
       part("has raised no alarm over the archive, and leaves no warning", async (life) => {
         await life.seen("all is well", ({ warnings }) => warnings.length === 0);
         await life.until("the rest is restorable", async () =>
-          (await life.command("backup", "list")).includes("Restorable from"),
+          (await life.command("backup", "list")).includes(
+            wording("render-status-restorable-from-verified-up-to"),
+          ),
         );
-        expect(await life.command("events")).not.toContain("restore_command does not return");
+        expect(await life.command("events")).not.toMatch(
+          regex`${wording("backup-needs-but-restore-command-does")}|${wording("restore-command-does-not-return-wal")}`,
+        );
       });
 
       part("keeps the last backup that has passed, until a newer one has", async (life) => {

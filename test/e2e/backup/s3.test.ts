@@ -17,13 +17,18 @@ import {
 import { LOOPBACK, S3, S3Store, type StoreTrouble, whyNoSeaweedFs } from "../../support/backup/s3-store.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { documentAt } from "../../support/documents.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const BLOCKS = blocksOf(documentAt("docs/backup-and-restore.md"));
 const block = (name: string) =>
   BLOCKS.find(({ mark }) => mark.kind === "run" && mark.name === name)?.text ?? "";
 
 /** What pgBackRest says of each outage. */
-const OUTAGES = { away: /cannot read repository/, busy: /503/, refusing: /403/ } as const;
+const OUTAGES = {
+  away: regex`${wording("pgbackrest-cannot-read-repository")}`,
+  busy: /503/,
+  refusing: /403/,
+} as const;
 /** By default pgBackRest tries each request for a minute, and each file three times. */
 const IMPATIENT = ["io-timeout=4", "job-retry=0"];
 /** Each list of backups reads this file. */
@@ -149,13 +154,15 @@ describeLife(
           await untilWarned(life, "archive-failing", "backup-failed");
           await life.untilWritesGoOn();
           const { archive } = await life.now();
-          expect(archive?.restorableNote).toMatch(/No WAL is archived now|No moment is known/);
+          expect(archive?.restorableNote).toMatch(
+            regex`${wording("no-wal-is-archived-now")}|${wording("no-moment-is-known-to-be-restorable")}`,
+          );
           const { problems, restorableNote } = await listOf(life);
           expect(problems.map(({ problem }) => problem).join()).toMatch(OUTAGES[how]);
-          expect(restorableNote).not.toContain("sees no backup");
+          expect(restorableNote).not.toContain(wording("sees-no-backup"));
           const refusal = await failure(life, "restore", "begin", "--latest", "--yes");
           expect(refusal).toMatch(OUTAGES[how]);
-          expect(refusal).toContain("cannot be listed");
+          expect(refusal).toContain(wording("cannot-be-listed"));
           expect(await stored()).toEqual(before);
         });
         await life.until("a backup is made", async () => (await stored()).length > before.length);

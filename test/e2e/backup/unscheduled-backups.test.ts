@@ -17,7 +17,9 @@ async function untilBackups(life: ClusterLife, count: number): Promise<void> {
   });
   await life.seen("the backup has ended", ({ runningOperations }) => runningOperations.length === 0);
   await life.command("backup", "rehearse");
-  expect((await life.now()).rehearsal?.succeeded?.text).toContain(`${names.at(-1)} was recovered`);
+  expect((await life.now()).rehearsal?.succeeded?.text).toContain(
+    wording("rehearse-was-recovered-to-restore-point", names.at(-1)),
+  );
   expect(names).toHaveLength(count);
 }
 
@@ -55,7 +57,7 @@ for (const tool of BACKUP_TOOLS)
             const warning = warnings.find(({ code }) => code === "backup-key-missing");
             return text === undefined ? warning === undefined : warning?.text.includes(text) === true;
           });
-        await untilWarned("there is no key");
+        await untilWarned(wording("there-is-no-key"));
         await life.command("backup", "key", "create", join(life.cluster.root, "orders.key"));
         await untilWarned(wording("newest-backup-has-no-cluster"));
         await life.command("backup", "create");

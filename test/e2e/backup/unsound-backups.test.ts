@@ -37,7 +37,9 @@ describe("a backup of pg_basebackup", () => {
     const file = m1.sql("SELECT pg_relation_filepath('account')");
     const backup = await directory();
     flipBit(join(backup, file), IN_A_ROW);
-    expect(await restore(m1)).toContain(`checksum mismatch for file "${file}". Name another backup`);
+    expect(await restore(m1)).toContain(
+      wording("name-another-backup", `checksum mismatch for file "${file}"`),
+    );
     const copy = { kind: "command", value: `cp -a ${backup} %p` } as const;
     expect(await restore(m1, { source: copy })).toContain("checksum mismatch");
     expect(await restore(m1, { skipsVerify: true })).toBe("ready");
@@ -48,7 +50,7 @@ describe("a backup of pg_basebackup", () => {
     const manifest = join(await directory(), "backup_manifest");
     const whole = readFileSync(manifest, "utf8");
     writeFileSync(manifest, whole.replace('"CRC32C"', '"CRC32B"'));
-    expect(await restore(m1)).toContain("the backup is not as it was made");
+    expect(await restore(m1)).toContain(wording("backup-is"));
     renameSync(manifest, m1.place("manifest"));
     expect(await restore(m1)).toContain("backup_manifest");
     renameSync(m1.place("manifest"), manifest);

@@ -33,18 +33,18 @@ describeLife(
         const link = await linkOf(life, member);
         const first = await newTab(browser);
         await first.goto(link);
-        await headline(first, "Writes are accepted");
+        await headline(first, wording("writes-are-accepted"));
         expect(first.url()).toBe(`${originOf(member)}/console`);
         await first.reload();
-        await first.getByRole("button", { name: "Switch over" }).waitFor();
+        await first.getByRole("button", { name: wording("switch-over") }).waitFor();
         // Neither a used link nor an answer that is lost ends the tab's session.
         await first.goto(link);
         await first.getByText("guacamole console").waitFor();
         await first.route("**/v1/console/session", (route) => route.abort(), { times: 1 });
         await first.reload();
-        await first.getByRole("button", { name: "Switch over" }).waitFor();
+        await first.getByRole("button", { name: wording("switch-over") }).waitFor();
         expect(await first.context().cookies()).toEqual([]);
-        await first.getByRole("button", { name: "Sign out" }).click();
+        await first.getByRole("button", { name: wording("sign-out") }).click();
         await first.getByText(wording("you-are-signed-out")).waitFor();
 
         const page = await newTab(browser);
@@ -54,16 +54,23 @@ describeLife(
         const { id, token } = JSON.parse(
           await life.command("token", "create", "ann", "--scope", "viewer", "-o", "json"),
         );
-        await page.getByLabel("Paste an API token").fill(` ${token} `);
+        await page.getByLabel(wording("paste-api-token")).fill(` ${token} `);
         await page.keyboard.press("Enter");
-        await page.getByText("may only read").waitFor();
+        await page.getByText(wording("frame-may-only-read")).waitFor();
         await card(page, member).waitFor();
         expect(
-          await page.getByRole("button", { name: /Switch over|restart|Maintenance|Pause/i }).count(),
+          await page
+            .getByRole("button", {
+              name: new RegExp(
+                regex`${wording("switch-over")}|restart|Maintenance|${wording("pause-failover")}`,
+                "i",
+              ),
+            })
+            .count(),
         ).toBe(0);
         expect(await page.evaluate("JSON.stringify([sessionStorage, localStorage])")).not.toContain(token);
         await life.command("token", "revoke", id);
-        await page.getByRole("heading", { name: "Sign in" }).waitFor();
+        await page.getByRole("heading", { name: wording("sign-in") }).waitFor();
         expect(await page.content()).not.toContain("orders");
       });
     });
@@ -77,7 +84,7 @@ describeLife(
         await card(page, next).getByText("primary", { exact: true }).waitFor();
         await card(page, former).getByText("unreachable").waitFor();
         await page
-          .getByRole("row", { name: `${next.name} hears` })
+          .getByRole("row", { name: `${next.name}${wording("hears")}` })
           .getByText("no", { exact: true })
           .waitFor();
         await page.locator(".lines g").nth(1).waitFor({ state: "detached" });
@@ -89,9 +96,11 @@ describeLife(
         await card(page, former).getByText(`${next.name}, synchronously`).waitFor();
 
         await visit(page, "History");
-        await page.getByText(`Failover from ${former.name} to ${next.name}`).click();
+        await page
+          .getByText(wording("from", "Failover", `${former.name}${wording("to", next.name)}`))
+          .click();
         await page.getByRole("heading", { name: "Evidence" }).waitFor();
-        await page.getByText("commits acknowledged").waitFor();
+        await page.getByText(wording("commits-acknowledged")).waitFor();
         await judgeScreens(page);
       });
     });
@@ -101,7 +110,10 @@ describeLife(
       const target = (await life.standbys())[1] as LocalMember;
       await onConsole(life, await life.primary(), async (page) => {
         await card(page, target).getByText("synchronously").waitFor();
-        await page.getByRole("button", { name: "Switch over" }).and(page.locator(":enabled")).focus();
+        await page
+          .getByRole("button", { name: wording("switch-over") })
+          .and(page.locator(":enabled"))
+          .focus();
         await page.keyboard.press("Enter");
         const dialog = page.getByRole("dialog");
         await dialog.getByRole("radio", { name: target.name }).focus();
@@ -127,8 +139,8 @@ describeLife(
         await dialog.locator("button[type=submit]:enabled").focus();
         await page.keyboard.press("Enter");
         await dialog.getByText(wording("it-is-not-known-whether")).waitFor();
-        await dialog.getByRole("button", { name: "Send it again" }).press("Enter");
-        await dialog.getByText(`${target.name} is primary.`).waitFor();
+        await dialog.getByRole("button", { name: wording("send-it-again") }).press("Enter");
+        await dialog.getByText(wording("is-primary", target.name)).waitFor();
         expect(await life.sql(target, "select pg_is_in_recovery()")).toBe("f");
         await page.keyboard.press("Escape");
         await card(page, target).getByText("primary", { exact: true }).waitFor();
@@ -146,11 +158,11 @@ describeLife(
         await life.untilWhole();
         const former = await life.primary();
         await onConsole(life, await standbyOf(life), async (page) => {
-          await press(page, "Pause failover");
+          await press(page, wording("now-screen-pause-failover"));
           await page.getByRole("textbox", { name: "Reason" }).fill(MARKUP);
-          await confirm(page, "Automatic failover is paused");
+          await confirm(page, wording("outcome-automatic-failover-is-paused"));
           await life.cluster.killEverything(former);
-          await headline(page, "Writes are not accepted");
+          await headline(page, wording("writes-are-not-accepted"));
           const verdict = page.locator(".verdict");
           await verdict.getByText(/since \d\d:\d\d:\d\d/i).waitFor();
           await verdict.locator("code", { hasText: "guacamole resume" }).waitFor();
@@ -158,8 +170,8 @@ describeLife(
           expect(await page.locator("main img, main b").count()).toBe(0);
           expect(await judgePage(page)).toEqual([]);
           await press(page, "Resume");
-          await confirm(page, "Automatic failover is on.");
-          await headline(page, "Writes are accepted");
+          await confirm(page, wording("automatic-failover-is-on"));
+          await headline(page, wording("writes-are-accepted"));
         });
         await life.cluster.start(former);
         await life.untilWhole();

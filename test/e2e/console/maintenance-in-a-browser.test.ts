@@ -34,28 +34,28 @@ describeLife(
           .getByText(`150${wording("after-restart")}`)
           .first()
           .waitFor();
-        await press(page, "Restart these members");
-        await confirm(page, "The restart succeeded.");
+        await press(page, wording("restart-these-members"));
+        await confirm(page, wording("succeeded", "restart"));
         for (const member of life.cluster.members)
           expect(await life.sql(member, "show max_connections")).toBe("150");
-        await page.getByText("No restart is pending.").waitFor();
+        await page.getByText(wording("no-restart-is-pending")).waitFor();
 
         await life.untilWhole();
         const standby = await standbyOf(life);
         await visit(page, "Overview");
         await press(page, `Maintenance ${standby.name}`);
-        await confirm(page, `PostgreSQL on ${standby.name} is stopped.`);
+        await confirm(page, wording("postgresql-on-is-stopped", standby.name));
         expect(await life.sql(standby, "select 1")).toContain("failed");
-        await press(page, `End maintenance ${standby.name}`);
-        await confirm(page, `${standby.name} runs, and follows the primary.`);
+        await press(page, `${wording("end-maintenance")} ${standby.name}`);
+        await confirm(page, wording("runs-and-follows-primary", standby.name));
 
         await life.sql(await life.primary(), "alter database template1 set synchronous_commit = off");
         await page.getByText(wording("may-be-lost-synchronous-commit")).waitFor();
         await life.sql(await life.primary(), "alter database template1 reset synchronous_commit");
 
         await visit(page, "Backups");
-        await press(page, "Back up now");
-        await confirm(page, "The backup succeeded.");
+        await press(page, wording("back-up-now"));
+        await confirm(page, wording("succeeded", "backup"));
         await page.getByRole("rowheader").nth(1).waitFor();
       });
     });
@@ -74,27 +74,29 @@ describeLife(
         const [first, last] = (await life.standbys()) as [LocalMember, LocalMember];
         await onConsole(life, first, async (page) => {
           await life.cluster.killEverything(first);
-          await headline(page, `No answer from ${first.name}`);
+          await headline(page, wording("verdict-no-answer-from", first.name));
           expect(await page.evaluate("getComputedStyle(document.querySelector('.screen')).filter")).toBe(
             "grayscale(1)",
           );
-          expect(await page.getByRole("button", { name: "Switch over" }).isDisabled()).toBe(true);
+          expect(await page.getByRole("button", { name: wording("switch-over") }).isDisabled()).toBe(true);
           expect(await judgePage(page)).toEqual([]);
           const [opened] = await Promise.all([
             page.waitForEvent("popup"),
-            press(page, `Open on ${last.name}`),
+            press(page, `${wording("open-on")}${last.name}`),
           ]);
-          await opened.getByText(`Live, as ${last.name} sees it`).waitFor();
+          await opened.getByText(`${wording("live-as")}${last.name}${wording("sees-it")}`).waitFor();
           expect(opened.url()).toBe(`${originOf(last)}/console`);
         });
         await life.cluster.killEverything(primary);
         await onConsole(life, last, async (page) => {
-          await headline(page, `${last.name} cannot tell whether writes are accepted`);
+          await headline(page, wording("cannot-tell-whether-writes", last.name));
           await page.getByText(wording("so-console-is-read-only")).waitFor();
-          expect(await page.getByRole("button", { name: "Pause failover" }).isDisabled()).toBe(true);
+          expect(
+            await page.getByRole("button", { name: wording("now-screen-pause-failover") }).isDisabled(),
+          ).toBe(true);
           await judgeScreens(page);
           for (const member of [primary, first]) await life.cluster.start(member);
-          await headline(page, "Writes are accepted");
+          await headline(page, wording("writes-are-accepted"));
         });
         await life.untilWhole();
         await life.expectNothingLost();

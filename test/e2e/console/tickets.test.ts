@@ -98,7 +98,7 @@ describeLife(
       expect(await ended.json()).toEqual({ isKnownToAll: false });
       expect([await look(m1, first), await look(m1, ann)]).toEqual(["session-ended", "ok"]);
       const changes = (await life.trail(m1)).filter((record) => record.outcome === "changed");
-      const why = "recorded on m1: no majority has confirmed it in time";
+      const why = wording("recorded-on", "m1", wording("no-majority-has-confirmed"));
       expect(changes.slice(-3)).toMatchObject([
         { by: "local", address: null, request: "POST /v1/console/links", why },
         { by: "local", address: "127.0.0.1", request: "POST /v1/console/links/redeem", why },

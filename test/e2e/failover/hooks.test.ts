@@ -10,6 +10,7 @@ import type { ScheduledSwitchoverDocument } from "../../../src/api/status/cluste
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { withNearTime } from "../../support/near-time.ts";
+import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
 
 /** Where PostgreSQL's user may write. */
 const placeOf = (member: LocalMember) => dirname(member.dataDirectory);
@@ -90,7 +91,7 @@ describeLife("three members with hooks", makeHookedCluster, (part) => {
         return operations.some((operation) => operation.id === id && operation.status === "failed");
       });
       expect((await life.ask(third, "events")).stdout).toMatch(
-        /before-switchover of .* failed: .*the batch run is not over/,
+        regex`${wordingLike("hook-of", "before-switchover", /.*/, "failed")}: .*the batch run is not over`,
       );
       expect(await life.now()).toMatchObject({ switchoverCount: 0, switchover: null, reign: { epoch: 1 } });
       rmSync(objectionOf(primary));
@@ -126,7 +127,9 @@ describeLife("three members with hooks", makeHookedCluster, (part) => {
         const after = hooks.filter(({ hook }) => hook === "after-switchover");
         return after.length === 3 && after.every(({ last }) => last?.isOk === true);
       });
-      expect((await life.ask(third, "events")).stdout).toContain("the hook after-switchover of");
+      expect((await life.ask(third, "events")).stdout).toContain(
+        wording("event-sentences-hook-of", "after-switchover"),
+      );
       await life.untilWritesGoOn();
     },
   );

@@ -32,7 +32,7 @@ describeLife(
       expect((await explained()).leader?.wayOut).toContain(wording("stop-old-primary"));
       const refused = await life.ask(standby, "failover");
       expect(refused.exitCode).not.toBe(0);
-      expect(refused.stderr).toContain("still runs");
+      expect(refused.stderr).toContain(wording("still-runs"));
       expect((await life.now()).reign).toMatchObject({ epoch: 1, primary: primary.name });
     });
 

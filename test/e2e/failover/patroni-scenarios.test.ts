@@ -110,7 +110,10 @@ describeLife(
         life.ask(other, "switchover", "--to", target.name, "--at", inSeconds(seconds));
       await other.api.post("/v1/pause", { reason: "as Patroni is accepted" });
       const refused = await schedule(3_600);
-      expect([refused.exitCode, refused.stderr]).toEqual([3, expect.stringContaining("is paused")]);
+      expect([refused.exitCode, refused.stderr]).toEqual([
+        3,
+        expect.stringContaining(wording("automatic-failover-is-paused-switchover")),
+      ]);
       await other.api.delete("/v1/pause");
       // One that is taken back is as if it had never been.
       expect((await schedule(3_600)).exitCode).toBe(0);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import type { LocalCluster } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const objectionOf = (cluster: LocalCluster) => join(cluster.member("m1").directory, "objection");
 
@@ -43,13 +43,15 @@ describeLife("a preferred zone", makeHookedCluster, (part) => {
     await life.command("member", "set", "m1", "--zone", "b");
     await life.command("member", "set", "m2", "--zone", "b", "--failover-priority", "9");
     const refused = await life.ask(await life.primary(), "topology", "set", "--preferred-zone", "a");
-    expect(refused.stderr).toContain("no member with PostgreSQL is in zone a, only in b");
+    expect(refused.stderr).toContain(
+      `${wording("no-member-with-postgresql", "a")}${wording("only-in", "b")}`,
+    );
     await life.command("member", "set", "m3", "--zone", "a");
     expect(await life.command("topology", "set", "--preferred-zone", "a")).toContain(
       wording("primary-should", "a"),
     );
     expect(await life.command("status")).toContain(
-      "m1 is in zone b, and the preferred zone is a. It does not",
+      wording("and-preferred-zone-is", "m1", wording("is-in-zone", "b"), "a", wording("it-does-not")),
     );
   });
 
@@ -80,12 +82,17 @@ describeLife("a preferred zone", makeHookedCluster, (part) => {
     async (life) => {
       await life.command("pause", "--reason", "network work");
       await life.command("topology", "set", "--return-after", "2s");
-      await untilSaid(life, "not yet: automatic failover is paused");
+      await untilSaid(
+        life,
+        wording("it-returns-by-itself", "yet", wording("unattended-automatic-failover-is-paused")),
+      );
       expect(await returns(life)).toEqual([]);
       writeFileSync(objectionOf(life.cluster), "");
       await life.command("resume");
       await untilSaid(life, wording("last-return-is-too-recent"));
-      expect(await outside(life)).toMatch(/not before \d{4}-.* The last return failed: .*a batch runs/);
+      expect(await outside(life)).toMatch(
+        regex`${wording("it-returns-by-itself-but-not", wording("before"))}\d{4}-.* ${wording("last-return-failed")} .*a batch runs`,
+      );
       expect(await returns(life)).toEqual(["failed"]);
       rmSync(objectionOf(life.cluster));
     },
@@ -109,7 +116,9 @@ describeLife("a preferred zone", makeHookedCluster, (part) => {
       ),
     );
     expect((await life.primary()).name).toBe("m1");
-    expect(await life.command("topology", "set", "--preferred-zone", "")).not.toContain("should be in");
+    expect(await life.command("topology", "set", "--preferred-zone", "")).not.toContain(
+      wording("primary-should-be-in-it-returns"),
+    );
     await life.expectNothingLost();
   });
 });

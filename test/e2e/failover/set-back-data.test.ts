@@ -6,6 +6,23 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
+
+/** Each of these reasons says that the data is not what the member had. The test cannot choose which one is found first. */
+const OTHER_DATA = new RegExp(
+  [
+    wording("this-member-had"),
+    wording("its-volume-is-earlier-copy"),
+    wording("known-data-this-member-had"),
+    wording("noted-data-this-member-had"),
+    wording("wal-that-this-member-had"),
+    wording("its-wal-at-is-other"),
+    wording("it-lacks-wal-at-which-this-member"),
+    wording("cluster-this-member-had"),
+  ]
+    .map((words) => regex`${words}`.source)
+    .join("|"),
+);
 
 const volumeOf = ({ dataDirectory }: LocalMember) => dirname(dataDirectory);
 
@@ -82,7 +99,7 @@ describeLife(
       const [standby] = (await life.standbys()) as [LocalMember];
       await setBack(life, standby, "first");
       await life.cluster.start(standby);
-      expect(await untilAsked(life, standby)).toContain("this member had");
+      expect(await untilAsked(life, standby)).toMatch(OTHER_DATA);
       const state =
         "SELECT to_regclass('first'), current_setting('primary_conninfo'), count(*) FROM pg_stat_wal_receiver";
       await life.until("it can be read", async () => (await life.sql(standby, "SELECT 1")) === "1");
@@ -107,7 +124,7 @@ describeLife(
         // Then it has more WAL than the right one.
         runAlone(life, primary, "CREATE TABLE by_hand AS SELECT generate_series(1, 300000)");
         await life.cluster.start(primary);
-        expect(await untilAsked(life, primary)).toContain("this member had");
+        expect(await untilAsked(life, primary)).toMatch(OTHER_DATA);
         await life.cluster.killEverything(dead);
         await life.until(
           "failovers are resumed",

@@ -7,7 +7,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
 import { configuration, startWith } from "../../support/tested-configuration.ts";
-import { regex, wording } from "../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
 
 const EXIT_USAGE = 2;
 const EXIT_FAILED = 5;
@@ -18,15 +18,17 @@ test("a configuration file with an unknown key and a wrong type is refused, with
     configuration(trial, { more: 'init = 7\nnmae = "m2"' }),
   );
   expect(exitCode).toBe(EXIT_USAGE);
-  expect(stderr).toContain("the configuration is not valid");
-  expect(stderr).toMatch(regex`line 3: ${wording("must-be-string", "'init'")}`);
-  expect(stderr).toMatch(/line 4: there is no key 'nmae': did you mean 'name'\?/);
+  expect(stderr).toContain(wording("configuration-is-not-valid"));
+  expect(stderr).toMatch(regex`line 3: ${wording("must-be-but-is", "init", wording("string"))}`);
+  expect(stderr).toMatch(
+    regex`line 4: ${wording("config-there-is-no-key", "nmae", wording("did-you-mean", "name"))}`,
+  );
 });
 
 test("a missing configuration file is reported by its name", async () => {
   const { exitCode, stderr } = await guacamole("run", "--config", "/nowhere/guacamole.toml");
   expect(exitCode).toBe(EXIT_USAGE);
-  expect(stderr).toContain("/nowhere/guacamole.toml cannot be read");
+  expect(stderr).toContain(wording("read-text-cannot-be-read", "/nowhere/guacamole.toml"));
 });
 
 test("a directory without PostgreSQL's programs is reported, with the names of the missing ones", async () => {
@@ -36,7 +38,9 @@ test("a directory without PostgreSQL's programs is reported, with the names of t
   });
   expect(exitCode).toBe(EXIT_FAILED);
   expect(stderr).toContain(wording("postgresql-programs-in-are-incomplete", join(trial.directory, "bin")));
-  expect(stderr).toContain(`${PROGRAMS.join(", ")} missing`);
+  expect(stderr).toContain(
+    wording("postgresql-programs-in-are-incomplete-missing-install", PROGRAMS.join(", ")),
+  );
   expect(stderr).toContain(wording("install-complete-server-package"));
 });
 
@@ -64,9 +68,7 @@ test("a data-dir without write permission is reported by its name", async () => 
     return configuration(trial, { binDirectory, dataDir: join(trial.directory, "occupied", "member") });
   });
   expect(exitCode).toBe(EXIT_FAILED);
-  expect(stderr).toMatch(
-    /data-dir .*occupied\/member cannot be written: .*Make it writable for this user, or set data-dir/,
-  );
+  expect(stderr).toMatch(wordingLike("data-dir-cannot-be-written", /.*occupied\/member/, /.*/));
 });
 
 test("an API port that is in use is reported, with its key in the configuration file", async () => {
@@ -78,7 +80,7 @@ test("an API port that is in use is reported, with its key in the configuration 
     });
     expect(exitCode).toBe(EXIT_FAILED);
     expect(stderr).toContain(wording("port-on-is-in-use", trial.apiPort, "127.0.0.1"));
-    expect(stderr).toContain("[api] listen in guacamole.toml");
+    expect(stderr).toContain(wording("api-in-guacamole-toml", "listen"));
   } finally {
     stop(blocked);
   }
@@ -96,7 +98,7 @@ describeLife(
         const refused = await life.ask(member, "form");
         expect(refused.exitCode).not.toBe(0);
         expect(refused.stderr).toContain(String(member.peerPort));
-        expect(refused.stderr).toContain("in use");
+        expect(refused.stderr).toContain(wording("port-on-for-connections-between"));
         expect(refused.stderr).toContain("[peer] listen");
       } finally {
         blocked.stop(true);
@@ -112,16 +114,18 @@ describeLife(
         const { exitCode, stderr } = await guacamole("run", "--config", member.configPath);
         expect(exitCode).toBe(EXIT_FAILED);
         expect(stderr).toContain(String(member.peerPort));
-        expect(stderr).toContain("in use");
+        expect(stderr).toContain(wording("port-is-in-use"));
         const doctor = await guacamole("doctor", "--config", member.configPath);
         expect(doctor.exitCode).toBe(EXIT_FAILED);
-        expect(doctor.stdout).toContain(`${member.peerPort} (peer.listen) is used by another program`);
+        expect(doctor.stdout).toContain(
+          `${member.peerPort} (peer.listen) ${wording("is-used-by-another-program")}`,
+        );
       } finally {
         blocked.stop(true);
       }
       await life.cluster.start(member);
       const doctor = await guacamole("doctor", "--config", member.configPath);
-      expect(doctor.stdout).toContain("guacamole uses ");
+      expect(doctor.stdout).toContain(wording("guacamole-uses"));
       expect(doctor).toMatchObject({ exitCode: 0, stderr: "" });
     });
   },
@@ -154,7 +158,7 @@ describeLife(
         expect(refused.exitCode).toBe(4);
         expect(refused.stderr).toContain(wording("does-not-report", "m1"));
         expect(refused.stderr).toContain(wording("must-be-writable-by-system", place));
-        expect(refused.stderr).toContain("Nothing was changed.");
+        expect(refused.stderr).toContain(wording("nothing-was-changed-repair"));
         expect((await life.now()).isInitialized).toBe(false);
       } finally {
         chownSync(place, uid, gid);
@@ -241,7 +245,7 @@ test("a database of another cluster is refused, with the ids of both clusters", 
     swapDatabases(first, second);
     const { exitCode, stderr } = await guacamole("run", "--config", first.configPath);
     expect(exitCode).toBe(EXIT_FAILED);
-    expect(stderr).toContain(`belongs to cluster ${ids[1]}`);
+    expect(stderr).toContain(wording("belongs-to-cluster-but-says", ids[1]));
     expect(stderr).toContain(wording("says-cluster-database-was-taken", ids[0]));
   } finally {
     for (const life of lives) await life.remove();

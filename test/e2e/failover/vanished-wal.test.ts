@@ -6,6 +6,7 @@ import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const HISTORY = /\.history$/;
 
@@ -102,7 +103,12 @@ describeLife(
       await Promise.all(standbys.map((member) => life.cluster.start(member)));
       await life.seen("it still waits", (seen) => seen.decision?.reason === "confirmed-wal-damaged");
       const [asked] = standbys as [LocalMember];
-      expect((await life.ask(asked, "history", "show", "1")).stdout).not.toMatch(/no acknowledged commit/i);
+      expect((await life.ask(asked, "history", "show", "1")).stdout).not.toMatch(
+        new RegExp(
+          regex`${wording("no-acknowledged-commit")}|${wording("no-acknowledged-commit-to-logged-table")}`,
+          "i",
+        ),
+      );
       await acceptLoss(life, asked);
       await life.successorOf(primary);
       expect((await failoversOf(life)).map(({ loss }) => loss !== null)).toEqual([true]);

@@ -100,9 +100,11 @@ describeLife(
       expect(await greeting(primary, "app", true)).toContain("SCRAM-SHA-256");
       const explain = ["hba", "explain", "--user", "app", "--address", "192.0.2.7"];
       expect((await life.ask(primary, ...explain)).stdout).toContain(wording("connection-is-refused"));
-      expect((await life.ask(primary, ...explain, "--ssl")).stdout).toContain("scram-sha-256 decides");
+      expect((await life.ask(primary, ...explain, "--ssl")).stdout).toContain(
+        wording("decides", "scram-sha-256"),
+      );
       const { advice } = await life.seen("it is seen", () => true);
-      expect(advice).toMatchObject([{ text: expect.stringContaining("no backup") }]);
+      expect(advice).toMatchObject([{ text: expect.stringContaining(wording("no-backup")) }]);
     });
 
     part("are set on every member, and apply to the primary and the standbys", async (life) => {

@@ -197,12 +197,12 @@ describeLife(
       await life.cluster.killEverything(other);
       await certificates(life, leader, "rotate-authority", "--no-wait");
       const seen = await life.seen("that it is waited for", (each) =>
-        warned(each).some((text) => text.includes(`${other.name} (it does not answer)`)),
+        warned(each).some((text) => text.includes(`${other.name} (${wording("it-does-not-answer")})`)),
       );
       const [operation = ""] = seen.runningOperations;
       await life.until("the operation says so", async () => {
         const { phase } = await leader.api.get<OperationDocument>(`/v1/operations/${operation}`);
-        return phase === `waiting for ${other.name}`;
+        return phase === `${wording("waiting-for")}${other.name}`;
       });
       expect((await authorityAt(leader)).fingerprint).toBe(was);
       await life.untilWritesGoOn();
@@ -301,7 +301,7 @@ describeLife(
       await life.cluster.killEverything(gone);
       await certificates(life, m1, "rotate-authority", "--no-wait");
       await life.seen("it is waited for", (each) =>
-        warned(each).some((text) => text.includes(`${gone.name} (it does not answer)`)),
+        warned(each).some((text) => text.includes(`${gone.name} (${wording("it-does-not-answer")})`)),
       );
       const removed = await life.ask(m1, "member", "remove", gone.name);
       expect({ code: removed.exitCode, said: removed.exitCode === 0 ? "" : removed.stderr }).toEqual({

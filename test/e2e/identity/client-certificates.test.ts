@@ -74,7 +74,7 @@ describeLife("client certificates", withDoors, (part) => {
       expect(refused).toMatchObject([
         { outcome: "refused", address: "127.0.0.1", member: first.name, code: "certificate-invalid" },
       ]);
-      expect(refused[0]?.why).toStartWith("no trusted authority has signed the certificate: CN=ann");
+      expect(refused[0]?.why).toStartWith(`${wording("no-trusted-authority-has-signed")}: CN=ann`);
     },
   );
 

@@ -77,11 +77,11 @@ describeLife(
         const whys = (await life.trail(first)).flatMap(({ why }) => (why === null ? [] : [why]));
         expect(whys).toEqual([
           wording("its-signature-is-wrong", "corp"),
-          "token expired (corp)",
-          "wrong audience (corp)",
+          `${wording("token-expired")} (corp)`,
+          `${wording("wrong-audience")} (corp)`,
         ]);
         const log = readFileSync(first.logPath, "utf8");
-        expect(log).toContain("wrong audience (corp)");
+        expect(log).toContain(`${wording("wrong-audience")} (corp)`);
         for (const token of [forged, expired, elsewhere]) expect(log).not.toContain(token.split(".")[2]);
       },
     );

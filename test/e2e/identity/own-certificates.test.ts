@@ -66,7 +66,7 @@ describeLife(
       putFiles(primary, ca, ca.issue(primary.name, { key: ["rsa:2048"], signature: PSS }));
       await switchTo(life, primary, ALL_KEYS);
       await untilIn(life, primary);
-      await untilWarned(life, "shows the cluster's certificate", "does not trust a CA");
+      await untilWarned(life, wording("shows-cluster-certificate"), wording("does-not-trust-ca"));
       await reconnect(life);
       for (const member of standbys) {
         // It lets members in without a password, as a server would that does not know it.
@@ -116,7 +116,7 @@ describeLife(
       await untilWarned(life, wording("does-not-belong-to-certificate"));
       expect(await logIn(life, primary, ca, "app", app)).toBe("app");
       putFile(primary, "key-file", readFileSync(next.keyFile, "utf8"));
-      await untilWarned(life, "PostgreSQL's own certificate is valid until");
+      await untilWarned(life, wording("postgresqls-own-certificate", wording("is-valid-until")));
       const leaf = readFileSync(next.certificateFile, "utf8").split("\n").slice(1, 4).join("\n");
       const command = [
         "openssl",
@@ -149,7 +149,7 @@ describeLife(
 
       const directory = join(primary.directory, "ca");
       expect(await life.command("role", "certificate", "app", "--out", directory)).toContain(
-        "a certificate of CN=Company Issuing",
+        wording("note-postgresql-shows-certificate", "CN=Company Issuing"),
       );
       const ours = { certificateFile: join(directory, "app.crt"), keyFile: join(directory, "app.key") };
       expect(await logIn(life, primary, ca, "app", ours)).toBe("app");
@@ -196,7 +196,7 @@ describeLife(
     part("gives them up on one host, and fails over from there", async (life) => {
       const primary = await life.primary();
       await switchTo(life, primary, []);
-      await untilWarned(life, "shows the cluster's certificate", "does not trust a CA");
+      await untilWarned(life, wording("shows-cluster-certificate"), wording("does-not-trust-ca"));
       const rule = `SELECT DISTINCT auth_method FROM pg_hba_file_rules WHERE type = 'hostssl' AND user_name = '{${REPLICATOR}}'`;
       await life.until("it asks for no password", async () => (await life.sql(primary, rule)) === "cert");
       await reconnect(life);

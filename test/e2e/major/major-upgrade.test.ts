@@ -41,7 +41,9 @@ for (const from of [15, 17]) {
         await life.sql(primary, "DROP TABLE odd");
 
         await life.sql(primary, "SELECT pg_create_physical_replication_slot('barman')");
-        expect((await life.upgrade("--dry-run")).stderr).toContain("does not keep the physical slots barman");
+        expect((await life.upgrade("--dry-run")).stderr).toContain(
+          wording("does-not-keep", `${wording("physical-slots")} barman`),
+        );
         await life.sql(primary, "SELECT pg_drop_replication_slot('barman')");
         await life.sql(primary, "CREATE UNLOGGED SEQUENCE numbers");
 
@@ -75,8 +77,10 @@ for (const from of [15, 17]) {
         const [primary, clones, identity] = [await life.primary(), life.clones, await identityOf(life)];
         const { exitCode, stderr } = await life.upgrade();
         expect(exitCode).toBe(0);
-        expect(stderr).toContain("unlogged tables: postgres.public.numbers, postgres.public.scratch");
-        expect(stderr).not.toContain("that differed");
+        expect(stderr).toContain(
+          wording("unlogged-tables", "postgres.public.numbers, postgres.public.scratch"),
+        );
+        expect(stderr).not.toContain(wording("and-copied-that-differed-from-primary"));
         expect(await life.primary()).toBe(primary);
         await life.untilWritesGoOn();
         await life.expectNothingLost();
@@ -110,7 +114,7 @@ for (const from of [15, 17]) {
           );
           await life.command("config", "reset", "io_workers");
           expect((await life.ask(primary, "postgres", "rollback")).stderr).toContain(
-            "This would be lost: every commit since",
+            wording("this-would-be-lost-nothing", wording("every-commit-since")),
           );
           await life.ledger.stop();
           await life.command("postgres", "rollback", "--accept-loss");
@@ -130,7 +134,7 @@ for (const from of [15, 17]) {
           await life.until("the newer data is gone", async () => life.leftOvers.length === 0);
           await life.seen(
             "no warning is left",
-            ({ warnings }) => !warnings.some(({ text }) => text.includes("cannot log in")),
+            ({ warnings }) => !warnings.some(({ text }) => text.includes(wording("cannot-log-in"))),
           );
           const clones = life.clones;
           expect(await life.upgrade("--way-back", "0s")).toMatchObject({ exitCode: 0 });

@@ -3,11 +3,12 @@ import { expect } from "bun:test";
 import { existsSync, readdirSync } from "node:fs";
 import { describeStory } from "../../support/cluster-story.ts";
 import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
 
 const ODD = `odd=name '"`;
 /** Its bytes differ between the cluster's encoding and UTF-8. */
 const UMLAUT = 'U&"m\\00FCller"';
+const ALL_TRIED = wordingLike("schema-of-of-databases", /(\d)/, regex`\1`);
 const TRIAL = "application_name = 'guacamole-schema-trial'";
 const HOLDER = "SET application_name = holder; BEGIN; LOCK orders; SELECT pg_sleep(3600)";
 
@@ -77,7 +78,7 @@ describeStory(
       );
       const started = await sql(life, "SELECT pg_postmaster_start_time()");
       expect(await said(life, 5)).toMatch(
-        /refuses VIEW "public.checkpoints" in the database postgres: column .*checkpoints_timed.* does not exist.*Nothing was changed/,
+        regex`${wording("postgresql-refuses", wording("in-database", 'VIEW "public.checkpoints"', "postgres"), "column")} .*checkpoints_timed.* does not exist.*${wording("apply-upgrade-nothing-was-changed")}`,
       );
       expect(await sql(life, "SELECT pg_postmaster_start_time()")).toBe(started);
       expect(readdirSync(space)).toEqual([expect.stringContaining("PG_15_")]);
@@ -87,7 +88,9 @@ describeStory(
     part("a role's setting is named without its value", async (life) => {
       await run(life, "ALTER ROLE app SET force_parallel_mode = regress");
       const text = await said(life, 5, "--dry-run");
-      expect(text).toContain('refuses ALTER ROLE "app" SET "force_parallel_mode" TO: unrecognized');
+      expect(text).toContain(
+        wording("postgresql-refuses", 'ALTER ROLE "app" SET "force_parallel_mode" TO', "unrecognized"),
+      );
       expect(text).not.toContain("regress");
       await run(life, "ALTER ROLE app RESET ALL");
     });
@@ -96,7 +99,7 @@ describeStory(
       const id = await beginLongDump(life);
       await run(life, "ALTER TABLE orders ADD later int");
       const { status, log } = await life.ended(id);
-      expect([status, log.at(-1)?.message]).toEqual(["succeeded", expect.stringMatching(/ (\d) of \1 data/)]);
+      expect([status, log.at(-1)?.message]).toEqual(["succeeded", expect.stringMatching(ALL_TRIED)]);
     });
 
     part("a database is copied and dropped beside its dump", async (life) => {
@@ -114,14 +117,14 @@ describeStory(
           WHILE NOT EXISTS (SELECT FROM pg_locks WHERE relation = 'orders'::regclass AND NOT granted) LOOP PERFORM pg_sleep(0.05); END LOOP; END $$`,
       );
       await untilAny(life, "application_name = 'renamer' AND wait_event = 'PgSleep'");
-      expect(await said(life, 0, "--dry-run")).toMatch(/ (\d) of \1 data/);
+      expect(await said(life, 0, "--dry-run")).toMatch(ALL_TRIED);
       expect(await renamed).toBe("");
     });
 
     part("a lock that stays is a notice", async (life) => {
       const endMigration = await beginMigration(life);
       expect(await said(life, 0, "--dry-run")).toContain(
-        "postgres was not tried: other sessions have needed",
+        wording("was-not-tried", "postgres", wording("other-sessions-have-needed")),
       );
       await endMigration();
     });
@@ -150,9 +153,13 @@ describeStory(
         CREATE INDEX ON empty ((id + one()));
         CREATE VIEW checkpoints AS SELECT checkpoints_timed FROM pg_stat_bgwriter`,
       );
-      expect(await said(life, 0, "--dry-run")).toContain("postgres was not tried: that may run code");
+      expect(await said(life, 0, "--dry-run")).toContain(
+        wording("was-not-tried", "postgres", wording("that-may-run-code")),
+      );
       expect(existsSync(mark)).toBe(false);
-      expect(await said(life, 5)).toMatch(/refuses VIEW.*Nothing was changed/);
+      expect(await said(life, 5)).toMatch(
+        regex`${wording("try-schema-postgresql-refuses", "VIEW")}.*${wording("apply-upgrade-nothing-was-changed")}`,
+      );
       await run(life, "DROP VIEW checkpoints");
       expect(await said(life, 0)).toContain(wording("accepts-roles-and-schema-of"));
       expect(existsSync(mark)).toBe(true);

@@ -7,6 +7,7 @@ import { stateDirectoryOf } from "../../support/cluster-life.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { UpgradedLife } from "../../support/major/upgraded-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const POLL_MS = 2;
 let contents = "";
@@ -59,14 +60,20 @@ describeStory(
       const { id, standby } = await begin(life, 16);
       await untilStep(standby, "check working");
       killSupervisor(life, standby);
-      await expectEnd(life, id, "failed", "Nothing was changed", 15);
+      await expectEnd(life, id, "failed", wording("apply-upgrade-nothing-was-changed"), 15);
     });
 
     part("the primary's host dies while it stops", async (life) => {
       const { id, primary } = await begin(life, 16);
       await at("it hands over", () => life.countMemberEvents(primary, "handing-over") > 0);
       await life.cluster.killEverything(primary);
-      await expectEnd(life, id, "failed", "It was undone, and PostgreSQL 15 accepts writes", 15);
+      await expectEnd(
+        life,
+        id,
+        "failed",
+        wording("decide-upgrade-it-was-undone-and", wording("postgresql-accepts-writes", "15")),
+        15,
+      );
     });
 
     part("the primary's supervisor dies, and leaves pg_upgrade's server running", async (life) => {
@@ -74,7 +81,7 @@ describeStory(
       await untilStep(primary, "upgrade working");
       await at("the old server runs", () => existsSync(join(primary.dataDirectory, "postmaster.pid")));
       killSupervisor(life, primary);
-      await expectEnd(life, id, "failed", `PostgreSQL 15 accepts writes on ${primary.name}`, 15);
+      await expectEnd(life, id, "failed", wording("postgresql-accepts-writes-on", "15", primary.name), 15);
     });
 
     part("the primary's host dies while pg_upgrade links", async (life) => {
@@ -83,14 +90,14 @@ describeStory(
         existsSync(join(primary.dataDirectory, "global", "pg_control.old")),
       );
       await life.cluster.killEverything(primary);
-      await expectEnd(life, id, "failed", `${primary.name} does not answer`, 15);
+      await expectEnd(life, id, "failed", wording("decide-upgrade-does-not-answer", primary.name), 15);
     });
 
     part("a standby's host dies while it relinks", async (life) => {
       const { id, standby } = await begin(life, 16);
       await untilStep(standby, "relink working");
       await life.cluster.killEverything(standby);
-      await expectEnd(life, id, "failed", `${standby.name} does not answer`, 15);
+      await expectEnd(life, id, "failed", wording("decide-upgrade-does-not-answer", standby.name), 15);
     });
 
     part("the leader's process dies during pg_upgrade", async (life) => {
@@ -102,9 +109,9 @@ describeStory(
       await life.cluster.start(leader);
       // It goes on if that member is back within seconds, which depends on the machine.
       const isUndone = (await life.ended(id)).status === "failed";
-      if (isUndone) await expectEnd(life, id, "failed", "It was undone", 15);
+      if (isUndone) await expectEnd(life, id, "failed", wording("it-was-undone-and"), 15);
       const last = isUndone ? (await begin(life, 16, "--way-back", "0s")).id : id;
-      await expectEnd(life, last, "succeeded", "PostgreSQL 16 accepts writes", 16);
+      await expectEnd(life, last, "succeeded", wording("postgresql-accepts-writes", "16"), 16);
     });
 
     part(
@@ -113,7 +120,13 @@ describeStory(
         const { id, primary, standby } = await begin(life, 17);
         await at("the data changes places", () => existsSync(`${primary.dataDirectory}.aside`));
         await life.cluster.killEverything(primary);
-        await expectEnd(life, id, "succeeded", `PostgreSQL 17 accepts writes on ${standby.name}`, 17);
+        await expectEnd(
+          life,
+          id,
+          "succeeded",
+          wording("postgresql-accepts-writes-on", "17", standby.name),
+          17,
+        );
         expect((await life.major()).wayBack).toBeNull();
       },
     );
@@ -123,7 +136,7 @@ describeStory(
       await untilStep(primary, "complete working");
       await Promise.all(life.cluster.members.map((member) => life.cluster.killEverything(member)));
       await Promise.all(life.cluster.members.map((member) => life.cluster.start(member)));
-      await expectEnd(life, id, "succeeded", "Its tables are analyzed", 18);
+      await expectEnd(life, id, "succeeded", wording("its-tables-are-analyzed"), 18);
     });
   },
 );

@@ -18,7 +18,7 @@ import { describeStory } from "../../support/cluster-story.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
 import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
 import { allMajors } from "../../support/postgres/postgres-majors.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 /** The start of a command that sees a directory under another path. */
 function seeing(directory: string, path: string): readonly string[] {
@@ -102,9 +102,11 @@ describeStory(
       setChecksums(life, "--disable");
       await life.command("member", "start", "m2");
       await untilSecondStreams(life);
-      await life.seen("status tells", ({ warnings }) => JSON.stringify(warnings).includes("off for m2"));
+      await life.seen("status tells", ({ warnings }) =>
+        JSON.stringify(warnings).includes(wording("data-checksums-are-on-for-and-off", "m2")),
+      );
       expect((await life.upgrade()).stderr).toMatch(
-        /m2 has no data checksums.*--clone m2. Nothing was changed/,
+        regex`${wording("has-no-data-checksums", "m2")}.*--clone m2. ${wording("apply-upgrade-nothing-was-changed")}`,
       );
       await life.command("member", "stop", "m2");
       setChecksums(life, "--enable");
@@ -116,7 +118,9 @@ describeStory(
       const { cluster } = life;
       await cluster.killEverything(cluster.member("m3"));
       await life.until("it is refused", async () =>
-        (await life.upgrade("--dry-run")).stderr.includes("m3 does not answer: --clone m3"),
+        (await life.upgrade("--dry-run")).stderr.includes(
+          wording("clone-gives-it-new-copy", "m3", wording("draft-upgrade-does-not-answer")),
+        ),
       );
       expect((await life.upgrade("--clone", "m2,m3")).stderr).toContain(wording("commits-need-standby", "1"));
     });
@@ -126,7 +130,9 @@ describeStory(
       chmodSync(disk, 0o500);
       const { stderr } = await life.upgrade("--clone", "m3", "--dry-run");
       chmodSync(disk, 0o700);
-      expect(stderr).toMatch(/on m2: a trial of the standbys' step fails: EACCES/);
+      expect(stderr).toContain(
+        wording("decide-upgrade-on", "m2", wording("trial-of-standbys-step-fails", "EACCES")),
+      );
       await life.until("nothing is left", async () => leftOnAnyDisk(life).length === 0);
     });
 

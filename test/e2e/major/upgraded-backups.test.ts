@@ -124,9 +124,9 @@ describeStory(
         return stderr;
       };
       expect(await refusal()).toContain("--archive-command");
-      expect(await refusal(...commandsOf(`${archiveOf(life)}/.`))).toContain("Name an empty place");
+      expect(await refusal(...commandsOf(`${archiveOf(life)}/.`))).toContain(wording("name-empty-place"));
       expect(await refusal(...commandsOf(`${archiveOf(life)}-missing`))).toContain(
-        "the new archive_command failed",
+        wording("new", wording("run-archive-command-archive-command-failed")),
       );
     });
 
@@ -143,7 +143,7 @@ describeStory(
       const { exitCode, stderr } = await life.upgrade(...commandsOf(place));
       expect({ exitCode, stderr }).toEqual({
         exitCode: 0,
-        stderr: expect.stringContaining("wal-dir under [backup]"),
+        stderr: expect.stringContaining(wording("wal-dir-under-backup")),
       });
       expect(readdirSync(archiveOf(life))).toContain(lastWal);
       for (const change of [
@@ -155,7 +155,7 @@ describeStory(
           wording("their-wal-would-mix"),
         );
       await expectBackups(life, [false, true]);
-      expect(await life.command("backup", "list")).toContain("full, other major");
+      expect(await life.command("backup", "list")).toContain(wording("other-major", "full"));
       expect(readdirSync(place)).toContain((await life.now()).archive?.lastWal ?? "");
     });
 

@@ -5,7 +5,7 @@ import { describeStory, LOGIN } from "../../support/cluster-story.ts";
 import { NEWEST, UpgradedLife } from "../../support/major/upgraded-life.ts";
 import { ChangeReader, LoneServer } from "../../support/replication/logical-consumers.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
-import { wording, wordingLike } from "../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
 
 const SLOTS =
   "SELECT string_agg(slot_name, ',' ORDER BY slot_name) FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary";
@@ -87,12 +87,15 @@ class ReplicatedLife extends UpgradedLife {
     await this.seen("status names the slot and the subscription", ({ warnings, advice = [] }) => {
       const text = [...warnings, ...advice].map((each) => each.text).join("\n");
       return (
-        text.includes("slot changes: the primary does not have it") &&
-        text.includes(wording("has-paused-these-subscriptions", by, "news"))
+        text.includes(
+          wording("warnings-logical-replication-slot", "changes", wording("primary-does-not-have-it")),
+        ) && text.includes(wording("has-paused-these-subscriptions", by, "news"))
       );
     });
     await this.until("the slot counts as lost", async () =>
-      (await this.command("database", "show", LOGIN.database)).includes("logical slot changes was lost"),
+      (await this.command("database", "show", LOGIN.database)).includes(
+        `logical slot changes ${wording("was-lost-by-change")}`,
+      ),
     );
     expect(await this.onPrimary(SLOTS)).toBe("");
     expect(await this.onPrimary("SELECT bool_or(subenabled) FROM pg_subscription")).toBe("f");
@@ -239,14 +242,14 @@ describeStory(
     part("it is refused, and names what would be lost", async (life) => {
       await life.replicate();
       expect((await life.upgrade()).stderr).toMatch(
-        /slots changes, nor .* subscriptions news.*--give-up-replication/,
+        regex`${wording("judge-checks-logical-slots")} changes${wording("nor")}.* ${wording("positions-of-subscriptions")} news.*--give-up-replication`,
       );
     });
 
     part("given up, nothing goes on by itself, and a new copy works", async (life) => {
       expect(await life.upgrade("--give-up-replication")).toMatchObject({ exitCode: 0 });
       life.other.sql("INSERT INTO news VALUES (2)");
-      await life.expectGivenUp("major upgrade");
+      await life.expectGivenUp(wording("major-upgrade"));
       await life.command("subscription", "drop", "postgres", "news");
       await life.until("it is gone", async () => (await life.onPrimary("TABLE pg_subscription")) === "");
       await life.onPrimary("TRUNCATE news");

@@ -52,7 +52,7 @@ describeLife(
       const [first, second, third] = life.cluster.members as [LocalMember, LocalMember, LocalMember];
       await life.cluster.start(third);
       await life.cluster.start(second);
-      await untilLogged(life, second, `no answer from 127.0.0.1:${first.apiPort}`);
+      await untilLogged(life, second, wording("no-answer-from", `127.0.0.1:${first.apiPort}`));
       expect(countLogged(life, "member.formed")).toBe(0);
       const { stderr } = await life.ask(second, "status");
       expect(stderr).toContain(wording("no-answer-from", `127.0.0.1:${first.apiPort}`));

@@ -7,6 +7,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { runAs } from "../../support/takeover/old-servers.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const FILL =
   "DROP TABLE IF EXISTS carts; CREATE UNLOGGED TABLE carts AS SELECT generate_series(1, 1000) AS id";
@@ -60,7 +61,8 @@ async function fill(life: ClusterLife, primary: LocalMember): Promise<() => Prom
   expect(await life.sql(primary, `SET client_min_messages = warning; ${FILL}`)).toBe("");
   const timeline = await life.sql(primary, TIMELINE);
   const history = await life.command("history", "list");
-  const resumed = async () => (await life.ask(primary, "events")).stdout.split("after a clean stop").length;
+  const resumed = async () =>
+    (await life.ask(primary, "events")).stdout.split(wording("after-clean-stop")).length;
   const before = await resumed();
   return async () => {
     await life.until("the start is recorded", async () => (await resumed()) === before + 1);

@@ -112,7 +112,7 @@ describeLife(
     part("an operator's confirmation stops it, and its hosts join", async (life) => {
       const { cluster } = life;
       expect((await life.ask(survivor, "recover", "confirm", "other")).stderr).toContain(
-        "Nothing was changed",
+        wording("this-cluster-name-is-nothing"),
       );
       expect(await life.ask(survivor, "recover", "confirm", "e2e")).toMatchObject({ exitCode: 0 });
       for (const each of [primary, other]) {

@@ -19,9 +19,9 @@ function obstruct(member: LocalMember, file: string): () => void {
 
 /** Each of these stops the command at a later step than the one before. The last is read when Raft already runs. */
 const OBSTACLES = [
-  { file: "tls/member.key", step: "could not be written" },
-  { file: "guacamole.db", step: "could not be written" },
-  { file: "life", step: "could not start" },
+  { file: "tls/member.key", step: wording("files-in-could") },
+  { file: "guacamole.db", step: wording("files-in-could") },
+  { file: "life", step: wording("could-not-start") },
 ];
 
 /** Runs the command until it succeeds, and removes one obstacle after each failure. @returns what it printed at last. */
@@ -31,13 +31,13 @@ async function repeatThroughObstacles(life: ClusterLife, member: LocalMember, co
     const clear = obstruct(member, file);
     const failed = await life.ask(member, ...command);
     expect(failed.stderr).toContain(`${join(member.directory, "member")} ${step}: `);
-    expect(failed.stderr).toContain("run the same command again");
+    expect(failed.stderr).toContain(wording("remove-cause-and-run-same"));
     expect(failed.exitCode).toBe(EXIT_FAILED);
     expect((await life.ask(member, "status")).stderr).toBe(failed.stderr);
     const other = await life.ask(member, "form", "--name", "other");
     expect(other).toMatchObject({
       exitCode: EXIT_REFUSED,
-      stderr: expect.stringContaining("finished first"),
+      stderr: expect.stringContaining(wording("finished-first")),
     });
     clear();
   }
@@ -77,13 +77,13 @@ describeLife(
     part("lets in clients without TLS, until the command that form and status print is run", async (life) => {
       const explain = ["hba", "explain", "--user", "app", "--address", "192.0.2.7"];
       const [printed = "", words = ""] = /'guacamole (hba change [^']+)'/.exec(formed) ?? [];
-      expect(await life.command("status")).toContain(`${printed} requires TLS`);
-      expect(await life.command(...explain)).toContain("scram-sha-256 decides");
+      expect(await life.command("status")).toContain(`${printed} ${wording("requires-tls")}`);
+      expect(await life.command(...explain)).toContain(wording("decides", "scram-sha-256"));
 
       await life.command(...words.split(" "));
       expect(await life.command(...explain)).toContain(wording("connection-is-refused"));
-      expect(await life.command(...explain, "--ssl")).toContain("scram-sha-256 decides");
-      expect(await life.command("status")).not.toContain("without TLS");
+      expect(await life.command(...explain, "--ssl")).toContain(wording("decides", "scram-sha-256"));
+      expect(await life.command("status")).not.toContain(wording("without-tls"));
     });
   },
 );

@@ -13,6 +13,7 @@ import {
   stateDirectoryOf,
 } from "../../support/cluster-life.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const NAMES = ["m1", "m2", "m3"];
 const HOSTS = `127.0.0.1 localhost ${NAMES.map((name) => `${name}.test`).join(" ")}\n`;
@@ -81,7 +82,9 @@ describeLife(
     part("warns of names that do not resolve, while open connections still work", async (life) => {
       write("hosts", "127.0.0.1 localhost m1.test m2.test\n");
       const seen = await life.seen("both others miss the name", (cluster) =>
-        /m1 cannot resolve m3\.test.*m2 cannot resolve m3\.test/.test(warningOf(cluster, "name-unresolved")),
+        regex`${wording("cannot-resolve", "m1", "m3.test")}.*${wording("cannot-resolve", "m2", "m3.test")}`.test(
+          warningOf(cluster, "name-unresolved"),
+        ),
       );
       expect(seen.isWritable).toBe(true);
       write("hosts", HOSTS);

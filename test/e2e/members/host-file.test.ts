@@ -14,6 +14,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 async function restartWith(
   life: ClusterLife,
@@ -68,7 +69,7 @@ describeLife(
       await life.untilWhole();
       expect((await shown(life, primary))?.postgresAddress).toEndWith(`:${primary.postgresPort}`);
       expect(life.cluster.postmasterPid(primary)).toBe(pid);
-      expect(await doctor(primary)).toContain(`PostgreSQL uses ${primary.postgresPort}`);
+      expect(await doctor(primary)).toContain(wording("postgresql-uses", primary.postgresPort));
 
       await life.command("restart", "--pending-only", "--strategy", "in-place");
       Object.assign(primary, { postgresPort: port, socketDirectory });
@@ -91,7 +92,7 @@ describeLife(
         "status warns",
         async () => (await warned())?.includes("postgres.backup-dir") === true,
       );
-      expect(await doctor(primary)).toContain("postgres.backup-dir: A path of guacamole.toml is inside");
+      expect(await doctor(primary)).toContain(`postgres.backup-dir: ${wording("path-of-guacamole-toml")}`);
       await restartWith(life, primary, () => before);
       await life.until("the warning has ended", async () => (await warned()) === undefined);
       await life.untilWhole();
@@ -103,8 +104,10 @@ describeLife(
       await restartWith(life, standby, (text) =>
         text.replace(`:${standby.postgresPort}"`, `:${other.postgresPort}"`),
       );
-      await life.until("that is said", async () => (await ignored(life)).includes("cannot be opened"));
-      expect(await doctor(standby)).toContain("cannot be opened");
+      await life.until("that is said", async () =>
+        (await ignored(life)).includes(wording("cannot-be-opened")),
+      );
+      expect(await doctor(standby)).toContain(wording("cannot-be-opened"));
       await life.command("member", "restart", standby.name);
       expect(await life.sql(standby, "SHOW port")).toBe(`${standby.postgresPort}`);
 
@@ -135,8 +138,10 @@ describeLife(
         () => `${text}[supervisor]\nsocket = "${standby.socketDirectory}/s.sock"\n`,
       ]) {
         await restartWith(life, standby, edit);
-        await life.until("that is said", async () => (await ignored(life)).includes("would lose"));
-        expect(await doctor(standby)).toContain("would lose");
+        await life.until("that is said", async () =>
+          (await ignored(life)).includes(wording("stays-because-member-would-lose")),
+        );
+        expect(await doctor(standby)).toContain(wording("stays-because-member-would-lose"));
         await restartWith(life, standby, () => text);
         await life.until("that is over", async () => (await ignored(life)) === "");
       }

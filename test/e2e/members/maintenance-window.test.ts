@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
 
 const shown = (life: ClusterLife) =>
   Promise.all(life.cluster.members.map((member) => life.sql(member, "SHOW max_connections")));
@@ -34,11 +34,15 @@ describeLife(
         "15s",
       );
       expect(set).toContain(wording("maintenance-window-opens-at-for", "every 20s", "UTC", "15s"));
-      expect(await life.command("config", "set", "max_connections=150")).toContain("maintenance window");
+      expect(await life.command("config", "set", "max_connections=150")).toMatch(
+        regex`${wording("maintenance-window")}|${wording("maintenance-window-is-open-until")}`,
+      );
       await life.until("a window has passed", async () => (await missed(life)) !== "");
-      expect(await missed(life)).toMatch(/pending on m1, m2, m3, .* passed: automatic failover is paused/);
+      expect(await missed(life)).toMatch(
+        regex`${wording("describe-window-restart-is-pending-on", "m1, m2, m3")}, .* ${wording("although-maintenance-window", wording("unattended-automatic-failover-is-paused"))}`,
+      );
       expect(await life.command("status")).toMatch(
-        /window from \S+ to \S+\.|maintenance window is open until/,
+        regex`${wordingLike("describe-window-pending-restarts-happen-in-maintenance", /\S+/, /\S+/)}|${wording("describe-window-maintenance-window-is-open-until")}`,
       );
       expect([await shown(life), await restarts(life)]).toEqual([before, []]);
     });

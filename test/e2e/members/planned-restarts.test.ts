@@ -6,6 +6,7 @@ import { join } from "node:path";
 import type { OperationDocument } from "../../../src/api/http/operation-document.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 /** `max_connections` of each member, in the order of the members. */
 async function shown(life: ClusterLife): Promise<readonly string[]> {
@@ -128,7 +129,7 @@ describeLife(
       const cancelled = await ended(life, second);
       expect([cancelled.status, told(cancelled)]).toEqual([
         "failed",
-        expect.stringContaining("cancelled the restart"),
+        expect.stringContaining(wording("cancelled-restart")),
       ]);
       await life.untilWhole();
     });
@@ -162,7 +163,7 @@ describeLife(
         const { id } = await begun(life, "restart");
         const failed = await ended(life, id);
         expect(failed.status).toBe("failed");
-        expect(told(failed)).toContain(`${first.name} does not start with the configured parameters`);
+        expect(told(failed)).toContain(wording("does-not-start-with-configured-parameters", first.name));
         expect(told(failed)).toContain('unrecognized configuration parameter "no_such_parameter"');
         const touched = life.cluster.members.filter((_, index) => pids(life)[index] !== before[index]);
         expect(touched).toEqual([first]);

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const dataDirOf = ({ directory }: LocalMember) => join(directory, "member");
 const backupOf = ({ directory }: LocalMember) => join(directory, "state.backup");
@@ -99,7 +99,9 @@ describeLife(
       for (const each of cluster.members) await cluster.killEverything(each);
       loseState(survivor);
       const restore = ["restore", backupOf(survivor), "--member", survivor.name];
-      expect(await recover(...restore, "--config", survivor.configPath)).toContain("as a standby");
+      expect(await recover(...restore, "--config", survivor.configPath)).toContain(
+        wording("postgresql-of-as-standby-because"),
+      );
       await cluster.start(survivor);
       await life.seen("it holds", ({ decision }) => decision?.reason === "reign-abandoned");
       await life.until(
@@ -118,7 +120,7 @@ describeLife(
       await life.cluster.killEverything(survivor);
       loseState(survivor);
       const restore = ["restore", backupOf(survivor), "--member", survivor.name, "--make-primary"];
-      expect(await recover(...restore, "--data-dir", dataDirOf(survivor))).toContain("not checked");
+      expect(await recover(...restore, "--data-dir", dataDirOf(survivor))).toContain(wording("not-checked"));
       expect(await untilItWrites(life, survivor)).toBeGreaterThan(before);
       await joinAgain(life, survivor);
     });
@@ -154,7 +156,7 @@ describeLife(
       const { ranked, best } = JSON.parse(await recover("compare", ...files, "--output=json"));
       expect([ranked[0].memberName, best]).toEqual([behind.name, ahead.name]);
       expect(await recover("inspect", "--config", ahead.configPath)).toMatch(
-        new RegExp(`^end of WAL +epoch \\d+, \\d+:${lsn}$`, "m"),
+        new RegExp(regex`^${wording("end-of-wal")} +epoch \d+, \d+:${lsn}$`, "m"),
       );
 
       expect(await life.sql(ahead, "select pg_promote()")).toBe("t");

@@ -66,7 +66,9 @@ describeLife(
       expect(await away.process?.exited).toBe(77);
       expect(filesWith(away, secrets)).toEqual([]);
       await life.until("that is recorded", async () =>
-        (await life.command("events")).includes(`${away.name} has erased`),
+        (await life.command("events")).includes(
+          wording("has-erased-cluster-secrets-from-its-disk", away.name),
+        ),
       );
     });
 
@@ -76,7 +78,7 @@ describeLife(
       const gone = life.cluster.member(names.find((name) => name !== primary.name) ?? "");
       const secrets = secretsOf(gone);
       const removed = await life.ask(primary, "member", "remove", gone.name);
-      expect(removed.stdout).toContain(`${gone.name} has erased the cluster's secrets`);
+      expect(removed.stdout).toContain(wording("has-erased-cluster-secrets", gone.name));
       expect(await gone.process?.exited).toBe(77);
       expect(filesWith(gone, secrets)).toEqual([]);
       expect(existsSync(ownFile(gone, "guacamole.db"))).toBe(false);

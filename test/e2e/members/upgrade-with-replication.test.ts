@@ -24,6 +24,7 @@ import {
 } from "../../support/releases/releases.ts";
 import { commandOf, finishUpgrade, moveMembers } from "../../support/releases/upgrade-steps.ts";
 import { testedBinary } from "../../support/tested-binary.ts";
+import { verbatim, wording } from "../../support/wording/wording.ts";
 
 const SLOT = "nightly_backup";
 
@@ -108,8 +109,10 @@ for (const release of releasesFrom(RELEASE_0_3_0))
           const members = slots.find(({ name }) => name === SLOT)?.members ?? [];
           return members.length === life.cluster.members.length && members.every(({ isReady }) => isReady);
         });
+        // Either release may have worded it.
+        const details: unknown[] = [verbatim("1h late"), wording("late", "1h")];
         await life.seen("the delayed standby replays late", ({ members }) =>
-          members.some(({ name, detail }) => name === late.name && detail === "1h late"),
+          members.some(({ name, detail }) => name === late.name && details.includes(detail)),
         );
         expect(await life.sql(late, "SELECT to_regclass('after_delay')")).toBe("");
         // A later release may add fields.
@@ -177,7 +180,8 @@ for (const release of releasesFrom(RELEASE_0_3_0))
       part("members of both releases work side by side, and agree on changes of the spec", async (life) => {
         const [first = late] = await promptStandbys(life);
         await moveMembers(life, installed, null, [late, first]);
-        expect(await life.command("status")).toContain("Members run different releases: ");
+        // The primary answers, and it runs the old release.
+        expect(await life.command("status")).toContain(verbatim("Members run different releases: "));
         await expectAllIsThere(life);
 
         expect(await life.ask(first, "config", "set", "work_mem=12MB")).toMatchObject({ exitCode: 0 });
@@ -189,7 +193,9 @@ for (const release of releasesFrom(RELEASE_0_3_0))
         });
         exported = await old(life, "spec", "export");
         expect((await life.ask(first, "spec", "export")).stdout).toBe(exported);
-        expect((await life.ask(first, "upgrade", "finish")).stderr).toContain("still runs the old release");
+        expect((await life.ask(first, "upgrade", "finish")).stderr).toContain(
+          wording("still-runs-old-release"),
+        );
       });
 
       part(

@@ -28,6 +28,7 @@ import {
 import { finishUpgrade, moveMembers } from "../../support/releases/upgrade-steps.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
 import { runBinary, testedBinary } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const SIZE = 3;
 const THIS_BUILD = null;
@@ -156,7 +157,7 @@ for (const release of releasesFrom(RELEASE_0_4_0))
             }
           });
           expect((await first.ask(upgraded, "upgrade", "finish")).stderr).toContain(
-            "still runs the old release",
+            wording("still-runs-old-release"),
           );
           await untilScheduledBackup(release, first);
           await expectAllIsThere(sites, first);

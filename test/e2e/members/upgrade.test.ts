@@ -22,6 +22,7 @@ import {
 } from "../../support/releases/releases.ts";
 import { commandOf, finishUpgrade, postmastersOf, stopMember } from "../../support/releases/upgrade-steps.ts";
 import { testedBinary } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 /** A member is started again within it, on a busy machine too. */
 const LEASE_MS = 20_000;
@@ -80,7 +81,7 @@ async function upgrade(life: ClusterLife, from: Release): Promise<LocalMember> {
     await life.untilWhole();
     if (member === primary) continue;
     const { stdout } = await life.ask(member, "status");
-    expect(stdout).toContain("Members run different releases: ");
+    expect(stdout).toContain(wording("members-run-different-releases"));
     await life.until(
       "it hears the members of the old release, which report their links from 0.4.0 on",
       async () => {
@@ -88,7 +89,7 @@ async function upgrade(life: ClusterLife, from: Release): Promise<LocalMember> {
         const old = hosts.find((each) => each.member === primary.name);
         const isUnderstood =
           from.featureLevel < RELEASE_0_4_0.featureLevel
-            ? old?.problem?.includes("before 0.4.0")
+            ? old?.problem?.includes(wording("it-runs-release-before"))
             : old?.links.length === 2;
         const links = hosts.find((each) => each.member === member.name)?.links ?? [];
         return isUnderstood === true && links.filter(({ isHeard }) => isHeard).length === 2;

@@ -9,6 +9,7 @@ import { addApiPort, type ClusterLife, describeLife, makeCluster } from "../../s
 import { pgBouncerProgram } from "../../support/pooler/pgbouncer.ts";
 import { nextPort } from "../../support/ports-in-turn.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 let healthPorts: ReadonlyMap<string, number>;
 
@@ -41,7 +42,7 @@ function untilLine(life: ClusterLife, code: string, isThere: boolean): Promise<v
     const found = await findings(life);
     return (
       found.some((each) => each.code === code) === isThere &&
-      !found.some(({ detail }) => detail.startsWith("it is not known"))
+      !found.some(({ detail }) => detail.startsWith(wording("it-is-not-known-what-cluster-lacks")))
     );
   });
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { LocalCluster, LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, socketOf } from "../../support/cluster-life.ts";
 import { guacamole, testedBinary } from "../../support/tested-binary.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const planted = new Set<string>();
 let bundles = 0;
@@ -145,12 +145,15 @@ describeLife("a support bundle", makePlantedCluster, (part) => {
       expect(read(`members/${name}/postgresql-control.txt`)).toContain("Database cluster state");
       const log = read(`members/${name}/postgresql${name === "m1" ? "" : "-collector"}.log`);
       expect(log).toContain("LOG:  database system is ready");
-      expect(log).toMatch(/\(left out: .*ERROR/);
+      expect(log).toMatch(regex`${wording("server-messages-left-out")}.*ERROR`);
     }
     expect(JSON.stringify(await life.trail(m2))).toContain("GET /v1/support-files");
     const bytes = readFileSync(file);
     const again = await life.ask(m2, "support-bundle", file);
-    expect(again).toMatchObject({ exitCode: 2, stderr: expect.stringContaining("already exists") });
+    expect(again).toMatchObject({
+      exitCode: 2,
+      stderr: expect.stringContaining(wording("support-bundle-command-already-exists")),
+    });
     expect(readFileSync(file)).toEqual(bytes);
   });
 
@@ -160,7 +163,9 @@ describeLife("a support bundle", makePlantedCluster, (part) => {
     const successor = await life.successorOf(dead);
     const { said, read } = await bundleAt(life, successor);
     for (const text of [said, read("CONTENTS.txt")])
-      expect(text).toContain(`all of ${dead.name}: it does not answer`);
+      expect(text).toContain(
+        wording("bundle-contents-of", "all", dead.name, wording("support-routes-it-does-not-answer")),
+      );
     expect(read(`members/${successor.name}/failovers.json`)).toContain("evidence");
 
     const alone = await bundleAt(life, dead);
@@ -179,7 +184,9 @@ describeLife("a support bundle", makePlantedCluster, (part) => {
       });
       const { said, read } = await bundleAt(life, last);
       expect(said).toContain(wording("with-files-of", last.name));
-      expect(said).toContain(`all of ${frozen.name}: it does not answer`);
+      expect(said).toContain(
+        wording("bundle-contents-of", "all", frozen.name, wording("support-routes-it-does-not-answer")),
+      );
       expect(read(`members/${last.name}/events.jsonl`)).toContain("primary.appointed");
     } finally {
       life.cluster.thawEverything(frozen);

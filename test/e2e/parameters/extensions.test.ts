@@ -8,6 +8,7 @@ import { inspectInstallation } from "../../../src/postgres/versions.ts";
 import { DEBIANS, makeOwned, OWN_BACKUPS, withBackupDirectory } from "../../support/backup/backup-tools.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { binWithPgvector, PGVECTOR } from "../../support/postgres/pgvector.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const hasDebians = ["pg_cron", "pg_partman", "pgaudit", "postgis"].every((name) =>
   existsSync(`/usr/share/postgresql/${DEBIANS?.major}/extension/${name}.control`),
@@ -90,10 +91,12 @@ describeLife(
         ...["config", "set", "shared_preload_libraries=pg_cron,pgaudit", "cron.databse_name=shop"],
         ...["cron.log_run=often", "pgaudit.log=ddl,dml", "pg_stat_statements.max=500"],
       );
-      expect(said).toContain("cron.databse_name is not a parameter of the extension 'cron'");
-      expect(said).toContain("cron.log_run must be");
-      expect(said).toContain("pgaudit.log has a value that its library rejects");
-      expect(said).toContain("pg_stat_statements.max needs the library pg_stat_statements");
+      expect(said).toContain(
+        `cron.databse_name ${wording("check-parameters-is-not-parameter-of-extension", "cron")}`,
+      );
+      expect(said).toContain(`cron.log_run ${wording("parameter-value-must-be-on-or-off")}`);
+      expect(said).toContain(`pgaudit.log ${wording("has-value-that-its-library")}`);
+      expect(said).toContain(`pg_stat_statements.max ${wording("needs-library", "pg_stat_statements")}`);
     });
 
     part("pg_cron is set up with one restart, and its job logs in at the socket", async (life) => {
@@ -190,7 +193,7 @@ describeLife(
 
     part("a drop names the worker that keeps the database, and follows when that has left", async (life) => {
       expect(await refusal(life, "database", "drop", "shop")).toContain(
-        "'pg_cron launcher' is connected to shop",
+        wording("background-worker-is-connected", "pg_cron launcher", "shop"),
       );
       await life.command(
         "config",
@@ -225,9 +228,11 @@ describeLife(
     part("has its parameters checked, although only its first use defines them", async (life) => {
       await life.bringUp();
       const said = await refusal(life, "config", "set", "hnsw.ef_search=5000", "hnsw.ef_serach=100");
-      expect(said).toContain("hnsw.ef_search must be");
-      expect(said).toContain("hnsw.ef_serach is defined by no library");
-      expect(await life.command("config", "set", "hnsw.ef_search=100")).toContain("have loaded vector");
+      expect(said).toContain(`hnsw.ef_search ${wording("parameter-value-must-be")}`);
+      expect(said).toContain(`hnsw.ef_serach ${wording("is-defined-by-no-library")}`);
+      expect(await life.command("config", "set", "hnsw.ef_search=100")).toContain(
+        wording("takes-effect-in-sessions", "vector"),
+      );
       await life.command("database", "set", "shop", "--extension", "vector");
       await inShop(
         life,

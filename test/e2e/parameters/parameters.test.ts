@@ -77,8 +77,8 @@ describeLife(
 
     part("are refused if PostgreSQL would not accept them, with what it accepts", async (life) => {
       const before = (await parametersOf(life.cluster.member("m1"), "work_mem")).generation;
-      expect(await refusal(life, "work_mem=1kB")).toContain("from 64 to");
-      expect(await refusal(life, "work_memory=1MB")).toContain("not a parameter of this PostgreSQL");
+      expect(await refusal(life, "work_mem=1kB")).toContain(wording("parameter-value-from-to", "64"));
+      expect(await refusal(life, "work_memory=1MB")).toContain(wording("not-parameter-of-this-postgresql"));
       expect(await refusal(life, "synchronous_standby_names=*")).toContain("guacamole topology set");
       expect(await refusal(life, "timezone=Mars/Olympus")).toContain(
         wording("would-not-start-with-these", "invalid value"),
@@ -112,12 +112,13 @@ describeLife(
 
     part("that ALTER SYSTEM has changed stay and are reported if the policy says so", async (life) => {
       const m3 = life.cluster.member("m3");
-      const isTold = async (what: string): Promise<boolean> =>
-        (await life.ask(m3, "events")).stdout.includes(`ALTER SYSTEM sets work_mem on m3: ${what}`);
-      expect(await isTold("it was undone")).toBe(true);
+      const drift = wording("alter-system-sets-on", "work_mem", "m3");
+      const isTold = async (words: string): Promise<boolean> =>
+        (await life.ask(m3, "events")).stdout.includes(words);
+      expect(await isTold(wording("it-was-undone", drift))).toBe(true);
       await config(life, m3, "drift", "report");
       await life.sql(m3, "ALTER SYSTEM SET work_mem = '1GB'");
-      await life.until("it is told", () => isTold("it stays"));
+      await life.until("it is told", () => isTold(wording("it-stays-and-overrides-settings", drift)));
       await life.sql(m3, "SELECT pg_reload_conf()");
       await untilShown(life, "work_mem", ["64MB", "16MB", "1GB"]);
       expect(await config(life, m3, "diff")).toContain("alter-system");
@@ -138,7 +139,7 @@ describeLife(
       });
       expect(workMem?.overrides.count).toBe(2);
       const shownHere = await config(life, m1, "show", "work_mem");
-      expect(shownHere).toContain("2 roles or databases have their own");
+      expect(shownHere).toContain(wording("own", "2", wording("roles-or-databases-have-their")));
       expect(shownHere).toContain("  role reports in database postgres: 2GB\n  role reports: 1GB\n");
       expect(await config(life, m1, "show")).toContain("search_path");
       await life.sql(m1, "ALTER DATABASE postgres RESET ALL");
@@ -175,7 +176,9 @@ describeLife(
         await life.seen("all three wait", ({ members }) =>
           members.every(({ pendingRestart }) => pendingRestart.includes("max_connections")),
         );
-        expect((await life.ask(m1, "status")).stdout).toContain("pending restart for max_connections");
+        expect((await life.ask(m1, "status")).stdout).toContain(
+          wording("pending-restart-for-guacamole-restart", "max_connections"),
+        );
         for (const standby of await life.standbys()) await restart(life, standby);
         await untilShown(life, "max_connections", ["100", "150", "150"]);
         const done = await life.ask(m1, "switchover", "--to", "m2");
