@@ -42,14 +42,10 @@ test("the demo loses nothing and leaves nothing, started from a directory that P
   expect(stdout.match(/^.*(PgBouncer|pooler).*$/gm)).toEqual([
     expect.stringContaining(wording("this-would-also-show")),
   ]);
-  expect(stdout).toMatch(
-    new RegExp(
-      regex`^${wordingLike("demo-failovers-gap-ms-acknowledged", "2", /\d+,\d+/, /\d+/, "0", "2")}$`,
-      "m",
-    ),
-  );
+  expect(stdout).toMatch(/^demo: failovers=2 gap_ms=\d+,\d+ acknowledged=\d+ lost=0 rejoined=2$/m);
   expect(exitCode).toBe(0);
-  const place = /members in (.+)$/m.exec(stdout)?.[1] ?? "";
+  const place =
+    new RegExp(regex`${wordingLike("postgresql-members-in", /(.+)/)}$`, "m").exec(stdout)?.[1] ?? "";
   expect(basename(place)).toStartWith("guacamole-demo-");
   expect(existsSync(place)).toBe(false);
   expect(existsSync(join(home, "missing"))).toBe(false);
@@ -62,7 +58,7 @@ test("the demo refuses a PgBouncer that is named and will not do", async () => {
     exitCode: EXIT_USAGE,
     stdout: "",
     stderr: expect.stringMatching(
-      /^guacamole: --pgbouncer: .* 1\.18\.0, which is too old\. .*1\.24 or later/,
+      regex`^guacamole: --pgbouncer: .* ${wording("which-is-too-old", "1.18.0")}.*${wording("pgbouncer-or-later-is-needed", "1.24")}`,
     ),
   });
 });
@@ -78,13 +74,16 @@ test("a demo that fails shows why, and keeps its logs and nothing else", async (
   writeFileSync(join(programs, "postgres"), postgres, { mode: 0o755 });
 
   const { exitCode, stdout } = await demo({}, "--bin-dir", programs);
-  const place = /members in (.+)$/m.exec(stdout)?.[1] ?? "";
+  const place =
+    new RegExp(regex`${wordingLike("postgresql-members-in", /(.+)/)}$`, "m").exec(stdout)?.[1] ?? "";
   const kept =
     new RegExp(regex`^${wordingLike("all-logs-are-kept-in", /(.+)/)}$`, "m").exec(stdout)?.[1] ?? "";
   try {
     expect(exitCode).toBe(EXIT_FAILED);
-    expect(stdout).toMatch(/the demo failed: 'guacamole form .* is not finished, .*postgres/);
-    expect(stdout).toMatch(/^m1, guacamole\.log:\n {2}.*could not start/m);
+    expect(stdout).toMatch(
+      regex`${wording("demo-failed")}'guacamole form .*${wording("is-not-finished")}.*postgres`,
+    );
+    expect(stdout).toMatch(new RegExp(regex`^m1, guacamole\.log:\n {2}.*${wording("could-not-start")}`, "m"));
     expect(readdirSync(kept)).toContain("m3-guacamole.log");
     expect(readFileSync(join(kept, "m1-guacamole.log"), "utf8")).toContain("member.formed");
     expect(existsSync(place)).toBe(false);
@@ -100,7 +99,9 @@ test("the demo says in one sentence that the host has no user to run PostgreSQL 
   const { binDirectory } = newestPostgres();
   const path = `${programs}:${bareEnvironment()["PATH"]}`;
   const { exitCode, stdout, stderr } = await demo({ PATH: path }, "--bin-dir", binDirectory);
-  expect(stderr).toMatch(/^guacamole: the demo cannot begin: .*start this as another user\n$/);
+  const advice =
+    process.getuid?.() === 0 ? wording("start-this-as-another-user") : wording("this-host-knows-no-user");
+  expect(stderr).toMatch(regex`^${wording("guacamole-demo-cannot-begin")}.*${advice}\n$`);
   expect(stdout).toBe("");
   expect(exitCode).toBe(EXIT_FAILED);
 });

@@ -102,7 +102,7 @@ describeLife(
         const switched = await life.ask(primary, "switchover", "--to", target.name);
         expect(switched).toMatchObject({
           exitCode: 0,
-          stdout: `${target.name} is primary.\n`,
+          stdout: `${wording("is-primary", target.name)}\n`,
         });
         const after = await life.untilWhole();
         expect(after.reign).toMatchObject({
@@ -143,10 +143,10 @@ describeLife(
         const primary = await life.primary();
         const itself = await life.ask(primary, "switchover", "--to", primary.name);
         expect(itself.exitCode).toBe(3);
-        expect(itself.stderr).toContain("is the primary already");
+        expect(itself.stderr).toContain(wording("is-primary-already"));
         const nobody = await life.ask(primary, "switchover", "--to", "m9");
         expect(nobody.exitCode).toBe(3);
-        expect(nobody.stderr).toContain(wording("members-are-m-m-m"));
+        expect(nobody.stderr).toContain(wording("members-are", "m1, m2, m3"));
       },
     );
 

@@ -5,7 +5,7 @@ import type { ExplanationDocument, FailoverDocument } from "../../src/api/failov
 import { type ClusterLife, describeLife, makeCluster } from "../support/cluster-life.ts";
 import { followAdvice } from "../support/follow-advice.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
-import { wording } from "../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../support/wording/wording.ts";
 
 /** Several times as long as the rest of a change of the primary. */
 const HOLD_MS = 2_500;
@@ -125,7 +125,14 @@ describeLife(
         "--restart",
       );
       expect(exitCode).toBe(5);
-      expect(stderr).toContain(`max_files_per_process is not in force on ${primary.name}: ALTER SYSTEM`);
+      expect(stderr).toContain(
+        wording(
+          "not-in-force-is-not-in-force-on",
+          "max_files_per_process",
+          primary.name,
+          wording("alter-system"),
+        ),
+      );
       expect(await started()).toBe(before);
       await life.sql(primary, "ALTER SYSTEM RESET max_files_per_process");
       await life.command("config", "reset", "max_files_per_process");
@@ -139,7 +146,10 @@ describeLife(
         for (let number = 10; number < 22; number += 1)
           await life.sql(primary, `CREATE UNLOGGED TABLE t${number} AS SELECT 1`, "shop");
         expect(await life.command("explain")).toMatch(
-          /empties these unlogged tables: shop\.public\.t10, .*t19, and 2 more\./,
+          wordingLike(
+            "empties-these-unlogged-tables-alter-table-set",
+            regex`shop\.public\.t10, .*t19${wording("price-and-more", "2")}`,
+          ),
         );
         expect((await life.ask(primary, "restart", primary.name)).stderr).toContain(
           wording("stays-primary-so-that"),
@@ -197,7 +207,9 @@ describeLife(
         const explain = () => standby.api.get<ExplanationDocument>("/v1/explain");
         await life.until("explain knows", async () => (await explain()).reason === "paused");
         const { sentence, wayOut, unlogged } = await explain();
-        expect(sentence).toMatch(/^Not writable now: .* No automatic failover/);
+        expect(sentence).toMatch(
+          regex`^${wording("not-writable-now")}.* ${wording("describe-explanation-no-automatic-failover")}`,
+        );
         expect(unlogged?.count).toBe(12);
         await realClock.sleep(HOLD_MS);
         await followAdvice(standby, wayOut ?? "");

@@ -19,6 +19,7 @@ import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { until, untilTrue } from "../support/until.ts";
+import { wording } from "../support/wording/wording.ts";
 
 const STILL_MS = 1_500;
 const STOP = { kind: "stop", mode: "fast", deadlineMs: STILL_MS, whileAdvancing: true } as const;
@@ -94,9 +95,11 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
 
     test("with a checkpointer that stands still both are given up", async () => {
       using held = hold(m1, "checkpoint");
-      await expect(checkpoint()).rejects.toThrow("it stands still");
+      await expect(checkpoint()).rejects.toThrow(wording("it-stands-still"));
       const stopping = m1.ask(STOP);
-      await until("the stop is escalated", async () => (log().includes("stood still") ? true : null));
+      await until("the stop is escalated", async () =>
+        log().includes(wording("stood-still")) ? true : null,
+      );
       held[Symbol.dispose]();
       await stopping;
     });
@@ -131,8 +134,8 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         await lease();
         const [stopped] = await Promise.all([m1.ask(END), untilLeaseEnded()]);
         expect(stopped.dataDirectory).toMatchObject({ state: "in production" });
-        expect(log()).toContain("took too long");
-        expect(log()).not.toContain("stood still");
+        expect(log()).toContain(wording("took-too-long"));
+        expect(log()).not.toContain(wording("stood-still"));
       });
     });
 
@@ -180,9 +183,9 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       expect(m1.sql("SELECT count(*) FROM u")).toBe("1");
       m1.sql("DROP TABLE u");
       const escalated = () =>
-        until("the stop is escalated", async () => log().includes("stood still") || null);
+        until("the stop is escalated", async () => log().includes(wording("stood-still")) || null);
       const forced = restartBeside((session) => escalated().then(() => session[Symbol.dispose]()));
-      await expect(forced).rejects.toThrow("did not end cleanly");
+      await expect(forced).rejects.toThrow(wording("did-not-end-cleanly"));
     });
 
     test.each([STOP, END])(

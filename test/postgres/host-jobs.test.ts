@@ -60,7 +60,7 @@ describe.each(Object.keys(JOBS) as JobKind[])("the job '%s'", (kind) => {
       const scene = sceneOn(host);
       programs.hold();
       await cancel(job, scene);
-      const refusal = { ok: false, message: "it was cancelled" };
+      const refusal = { ok: false, message: wording("it-was-cancelled") };
       expect(await host.respond(await job.request(scene))).toMatchObject(refusal);
       expect(programs.states).toEqual([]);
     });

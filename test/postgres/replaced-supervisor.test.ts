@@ -72,7 +72,7 @@ describe.skipIf(noHistory !== null)(
       writeFileSync(m1.paths.promisesFile, promises);
 
       expect(replaced).toMatchObject({ ok: false });
-      expect(replaced.ok ? "" : replaced.error).toContain("is damaged");
+      expect(replaced.ok ? "" : replaced.error).toContain(wording("is-damaged-it-contains-promises"));
       expect(isThere()).toBe(true);
       expect((await m1.look()).supervisor).toBeUndefined();
     });

@@ -22,7 +22,7 @@ import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
 import { until, untilTrue } from "../support/until.ts";
-import { wording } from "../support/wording/wording.ts";
+import { verbatim } from "../support/wording/wording.ts";
 
 const INITDB = {
   kind: "initdb",
@@ -326,7 +326,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
         "its beginning is on m3",
         async () => (await m3.look()).timelineMark ?? null,
       );
-      expect(received).toBe(defined(timelineMark, "it is the same on both"));
+      expect(received).toBe(defined(timelineMark, verbatim("it is the same on both")));
       await m3.ask({ kind: "pledge", epoch: epoch(2) });
       const seen = await m3.probed("standby", ({ walReceiver }) => walReceiver === null);
       expect(seen.timeline).toBe(3 as TimelineId);
@@ -405,7 +405,7 @@ describe.each(majors.map((installation) => [installation.major, installation] as
         JSON.stringify({ reason: "a rewind was interrupted", directory }),
       );
       await m1.supervise();
-      expect((await m1.look()).needsClone).toBe(wording("rewind-was-interrupted"));
+      expect((await m1.look()).needsClone).toBe(verbatim("a rewind was interrupted"));
       expect(await m1.refusal({ kind: "start", epoch: epoch(2) })).toBe("unavailable");
       const anew = {
         kind: "clone",

@@ -8,6 +8,7 @@ import { placesForCopies } from "../../src/postgres/tablespaces.ts";
 import { WAIT_MS_MAX } from "../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../support/postgres/postgres-majors.ts";
+import { wording } from "../support/wording/wording.ts";
 
 describe.each(postgresMajors().map((installation) => [installation.major, installation] as const))(
   "PostgreSQL %d with a tablespace",
@@ -178,8 +179,10 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         forkLsn: defined((await m3.look()).ancestors.at(-1), "m3 left timeline 4").endLsn,
       };
       await m3.ask({ kind: "stop", mode: "fast", deadlineMs: WAIT_MS_MAX });
-      await expect(m3.ask({ ...rewind, ...again, epoch: epoch(5) })).rejects.toThrow("data checksums");
-      expect((await m3.look()).needsClone).toContain("data checksums");
+      await expect(m3.ask({ ...rewind, ...again, epoch: epoch(5) })).rejects.toThrow(
+        wording("source-has-data-checksums"),
+      );
+      expect((await m3.look()).needsClone).toContain(wording("source-has-data-checksums"));
     });
   },
 );

@@ -14,6 +14,7 @@ import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { APP, bringUpPooled, makePooledCluster, untilPooled } from "../../support/pooler/pooled-life.ts";
 import { DRIVERS, NODE_POSTGRES, type Printed } from "../../support/status/drivers.ts";
 import { Haproxy, whyNoHaproxy } from "../../support/status/haproxy.ts";
+import { wordingLike } from "../../support/wording/wording.ts";
 
 /** psycopg and asyncpg keep 100 prepared statements, and free the oldest for the next. */
 const STATEMENTS = 110;
@@ -105,7 +106,7 @@ async function sql(life: ClusterLife, text: string): Promise<string> {
 async function warnedRoles(life: ClusterLife): Promise<readonly string[]> {
   const { warnings } = await life.now();
   return warnings.flatMap(({ code, text }) =>
-    code === "commits-lost" ? (/of the role (\w+)/.exec(text)?.[1] ?? []) : [],
+    code === "commits-lost" ? (wordingLike("pooled-client-of-role", /(\w+)/).exec(text)?.[1] ?? []) : [],
   );
 }
 

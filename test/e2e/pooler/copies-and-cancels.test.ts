@@ -17,6 +17,7 @@ import {
 } from "../../support/pooler/pooled-life.ts";
 import { NodeLoad } from "../../support/pooler/pooled-load.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording, wordingLike } from "../../support/wording/wording.ts";
 
 function psql(life: ClusterLife, conninfo: string, ...options: string[]) {
   const command = [join(life.binDirectory, "psql"), "-XAtqw", ...options, conninfo];
@@ -71,7 +72,16 @@ describeLife(
         await life.command("switchover", "--yes");
         expect(await life.primary()).not.toBe(primary);
         expect(await life.command("operation", "list", "--output", "json")).toMatch(
-          new RegExp(`the stop disconnects pid \\d+ \\(${APP.user} on ${APP.database}, loader from`),
+          wordingLike(
+            "stop-disconnects",
+            wordingLike(
+              "planned-stop-pid-on",
+              /\d+/,
+              APP.user,
+              APP.database,
+              `loader ${wording("decision-from")}`,
+            ),
+          ),
         );
         loader.kill();
         await untilPooled(life);

@@ -151,7 +151,7 @@ describeLife(
       expect(await setPassword(APP.password)).toMatchObject({ exitCode: 0, stderr: "" });
       expect(await verifier()).toBe(before);
       expect((await setPassword("another")).stderr).toContain(
-        wording("this-changes-password", "2 connected clients"),
+        wording("this-changes-password", wording("connected-client", "2", "s")),
       );
       await life.until("the idle one is ended", async () => idle.hasEnded);
       await untilWarned(life, wording("its-password-was-set-anew"));
@@ -168,8 +168,13 @@ describeLife(
       await life.command("role", "set", "readers");
       await life.command("role", "set", "app", "--member-of", "readers");
       const granted = await life.ask(host(life), "role", "set", "readers", "--member-of", "pg_read_all_data");
-      expect(granted.stderr).toContain("This puts app out of the poolers (1 connected client)");
-      const hint = await untilWarned(life, "Poolers refuse logins of app, because it is powerful");
+      expect(granted.stderr).toContain(
+        wording("this-puts-out-of-poolers", "app", wording("announce-put-out-connected-client", "1")),
+      );
+      const hint = await untilWarned(
+        life,
+        wording("poolers-refuse-logins-of-because", "app", wording("it-is-powerful-by-attribute")),
+      );
       expect(await attempt(life)).toContain(WRONG);
       expect(await session.ask("SELECT pg_backend_pid()")).toBe(String(pid));
       await session.end();
@@ -177,15 +182,20 @@ describeLife(
       expect(await attempt(life)).toBe("in");
       await life.seen(
         "app is not warned of",
-        ({ warnings }) => !warnings.some(({ text }) => text.includes("logins of app")),
+        ({ warnings }) =>
+          !warnings.some(({ text }) =>
+            text.includes(wording("describe-pooler-access-poolers-refuse-logins-of-because", "app")),
+          ),
       );
       expect((await life.ask(host(life), "pooler", "admit", "app", "--revoke")).stderr).toContain(
         wording("this-puts-out", "app"),
       );
       expect(await attempt(life)).toContain(WRONG);
-      await untilWarned(life, "logins of app");
+      await untilWarned(life, wording("describe-pooler-access-poolers-refuse-logins-of-because", "app"));
       await life.command("role", "set", "readers", "--not-member-of", "pg_read_all_data");
-      expect((await life.ask(host(life), "pooler", "admit", "nobody")).stderr).toContain("There is no role");
+      expect((await life.ask(host(life), "pooler", "admit", "nobody")).stderr).toContain(
+        wording("there-is-no-role-nothing"),
+      );
     });
 
     part("groups in rules admit and refuse, and follow their members", async (life) => {
@@ -202,7 +212,8 @@ describeLife(
         "host all +readers all scram-sha-256",
         "host samerole all all scram-sha-256",
       );
-      expect(said).not.toContain("cannot match");
+      expect(said).not.toContain(wording("cannot-match"));
+      expect(said).not.toContain(wording("pooler-cannot-match"));
       expect([await attempt(life), await attempt(life, bob)]).toEqual([
         "in",
         expect.stringContaining(REJECTED),
@@ -293,7 +304,10 @@ describeLife(
       await followAdvice(host(life), warnings.find(isRefused)?.hint ?? "");
       const after = await life.seen("that is over", (seen) => !seen.warnings.some(isRefused));
       expect(after.warnings.find(({ code }) => code === "pooler-rule-unenforced")?.text).toEndWith(
-        "connections. Rule 4: a pooler cannot check 'cert', so it refuses these clients.",
+        wording(
+          "poolers-are-stricter-than-rules",
+          wording("describe-pooler-rules-rule", "4", wording("pooler-cannot-check", "cert")),
+        ),
       );
       for (const member of life.cluster.members)
         await life.sql(

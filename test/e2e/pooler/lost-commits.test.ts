@@ -9,7 +9,7 @@ import {
   makePooledCluster,
   through,
 } from "../../support/pooler/pooled-life.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 function whyNoPhp(): string | null {
   if (Bun.which("php") === null) return "PHP is not installed";
@@ -51,7 +51,7 @@ async function failAs(life: ClusterLife, user: string): Promise<void> {
   await life.sql(await life.primary(), `CREATE ROLE ${user} LOGIN PASSWORD '${APP.password}'`);
   await life.until(`${user} is warned of`, async () => {
     await through(life, m2(life), "DEALLOCATE mine", { user });
-    return (await warnings(life)).includes(`role ${user} `);
+    return (await warnings(life)).includes(`${wording("describe-deallocate-pooled-client-of-role", user)} `);
   });
 }
 
@@ -90,18 +90,22 @@ describeLife(
       // With libpq 17, later releases of PHP free their statements without SQL.
       if (lost === "5 5") await through(life, m2(life), "DEALLOCATE pdo_stmt_00000001");
       await life.until("all poolers have moved the role", async () =>
-        /role app .* has moved the role to session pooling, which ends/.test(await warnings(life)),
+        regex`${wording("describe-deallocate-pooled-client-of-role", "app")} .* ${wording("session-pooling", wording("has-moved-role-to"), wording("which-ends-such-failures"))}`.test(
+          await warnings(life),
+        ),
       );
       holder.stdin.write("\n");
       await holder.stdin.end();
       expect(new TextDecoder().decode((await said.read()).value)).toBe("error");
       expect(await commit(life)).toBe("5 5");
-      expect(await life.command("events")).toContain("of the pooled role app has failed");
+      expect(await life.command("events")).toContain(
+        wording("deallocate-of-has-failed", wording("pooled-role", "app")),
+      );
     });
 
     part("the warning outlasts a switchover, until it is confirmed", async (life) => {
       await life.command("switchover", "--yes");
-      await untilWarned(life, "role app ");
+      await untilWarned(life, `${wording("describe-deallocate-pooled-client-of-role", "app")} `);
       await life.command("confirm", "lost-commits");
       await life.until("it has ended", async () => (await warnings(life)) === "");
     });

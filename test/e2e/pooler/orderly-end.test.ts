@@ -14,7 +14,7 @@ import {
   untilPooled,
 } from "../../support/pooler/pooled-life.ts";
 import { guacamole } from "../../support/tested-binary.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { verbatim, wording } from "../../support/wording/wording.ts";
 
 const shutdown = ({ configPath }: LocalMember, ...more: readonly string[]) =>
   guacamole("shutdown", "--config", configPath, "--seconds", "3600", ...more);
@@ -104,7 +104,11 @@ describeLife(
         const idlers = await Promise.all([direct(primary), new OpenSession(primary)].map(idle));
         const writers = [direct(primary), direct(primary), direct(primary)];
         const written = Promise.all(writers.map((each) => keepWriting(each, 0.5)));
-        const waits = untilNoted(life, primary, "Waiting for running transactions.");
+        const waits = untilNoted(
+          life,
+          primary,
+          wording("orderly-end-waiting-for", wording("running-transactions")),
+        );
         const ended = shutdown(primary);
         await waits;
         await life.until("its pooler is withdrawn", async () => (await poolerCheck(primary)) === 404);
@@ -128,7 +132,7 @@ describeLife(
         );
         expect(controlState(life, primary)).toBe("shut down");
         expect(await life.ask(other, "switchover", primary.name, "--yes")).toMatchObject({
-          stderr: expect.stringContaining("shuts down"),
+          stderr: expect.stringContaining(wording("shuts-down")),
         });
         expect([life.cluster.postmasterPid(primary), life.cluster.poolerPid(primary)]).toEqual([null, null]);
         await Promise.all([...sessions, ...idlers, ...writers].map((each) => each.end()));
@@ -144,20 +148,28 @@ describeLife(
       const endReading = await begin(reader, "SELECT count(*) FROM rows");
       const idlers = await Promise.all([new OpenSession(standby), direct(standby)].map(idle));
       standby.process?.kill("SIGSTOP");
-      const drains = untilNoted(life, standby, "Waiting for the pooler's transactions.");
+      const drains = untilNoted(
+        life,
+        standby,
+        wording("orderly-end-waiting-for", wording("pooler-transactions")),
+      );
       const ended = shutdown(standby);
       await drains;
       await life.until(
         "its port is closed",
         async () => (await through(life, standby, "SELECT")).exitCode !== 0,
       );
-      const waits = untilNoted(life, standby, "Waiting for running transactions.");
+      const waits = untilNoted(
+        life,
+        standby,
+        wording("orderly-end-waiting-for", wording("orderly-end-running-transactions")),
+      );
       await commit();
       await waits;
       await endReading();
       expect(await ended).toMatchObject({ exitCode: 0 });
       expect([controlState(life, standby), await count(life, "through")]).toEqual([
-        "shut down in recovery",
+        verbatim("shut down in recovery"),
         "1",
       ]);
       standby.process?.kill("SIGCONT");
@@ -170,7 +182,10 @@ describeLife(
       await life.sql(primary, "CREATE UNLOGGED TABLE kept AS SELECT 1");
       const session = direct(primary);
       const commit = await begin(session, "INSERT INTO rows VALUES ('last')");
-      const note = `Waiting for the primary ${primary.name}, which ends too.`;
+      const note = wording(
+        "orderly-end-waiting-for",
+        wording("decide-ending-primary-which-ends-too", primary.name),
+      );
       const waits = Promise.all(standbys.map((each) => untilNoted(life, each, note)));
       const ended = Promise.all(life.cluster.members.map((each) => shutdown(each)));
       await waits;
@@ -178,8 +193,8 @@ describeLife(
       expect((await ended).map(({ exitCode }) => exitCode)).toEqual([0, 0, 0]);
       expect([primary, ...standbys].map((each) => controlState(life, each))).toEqual([
         "shut down",
-        "shut down in recovery",
-        "shut down in recovery",
+        verbatim("shut down in recovery"),
+        verbatim("shut down in recovery"),
       ]);
       await session.end();
       await Promise.all(life.cluster.members.map((each) => life.cluster.killEverything(each)));
@@ -208,7 +223,7 @@ describeLife(
       expect(await written).toEqual([]);
       await life.successorOf(primary);
       expect((await life.now()).failoverCount).toBe(before.failoverCount);
-      expect(await life.command("audit", "--output", "json")).toContain("shuts down");
+      expect(await life.command("audit", "--output", "json")).toContain(wording("its-host-or-pod-shuts"));
       await session.end();
       await comeBack(life, primary);
     });
@@ -246,7 +261,7 @@ describeLife(
           expect([exitCode, controlState(life, primary)]).toEqual([0, "shut down"]);
           if (durability === "quorum") {
             expect(stderr).toContain(wording("nothing-is-handed-over"));
-            expect(stderr).not.toContain("no time left");
+            expect(stderr).not.toContain(wording("no-time-left"));
           }
           expect((await written).exitCode === 0).toBe(durability === "async");
           for (const each of standbys) life.cluster.thawEverything(each);

@@ -78,7 +78,15 @@ describeLife(
       ]) {
         const { exitCode, stdout, stderr } = await life.ask(primary, ...command, "--yes");
         expect(exitCode).toBe(EXIT.failed);
-        expect(stdout + stderr).toContain(`pid ${pid} (app on orders, kept-open from 127.0.0.1 through m3)`);
+        expect(stdout + stderr).toContain(
+          wording(
+            "pid-on",
+            pid,
+            "app",
+            "orders",
+            `kept-open ${wording("planned-stop-from", "127.0.0.1")} ${wording("through", "m3")}`,
+          ),
+        );
         await load.untilRowsArrive();
       }
       expect(life.cluster.postmasterPid(primary)).toBe(postmaster);

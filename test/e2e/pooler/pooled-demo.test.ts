@@ -7,6 +7,7 @@ import { newestPostgres } from "../../support/cluster-life.ts";
 import { useDemoHome } from "../../support/demo-home.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const noPgBouncer = whyNoPgBouncer();
 const { home, demo } = useDemoHome();
@@ -34,7 +35,7 @@ test.skipIf(noPgBouncer !== null)(
       const psql = [join(binDirectory, "psql"), "-XAtc", "SELECT pg_is_in_recovery()", printed("pooler")];
       const asked = Bun.spawnSync(psql, { env: bareEnvironment() });
       expect(`${asked.stdout}${asked.stderr}`).toBe("f\n");
-      const another = Bun.spawnSync(["sh", "-c", printed("new link")], { env: bareEnvironment() });
+      const another = Bun.spawnSync(["sh", "-c", printed(wording("new-link"))], { env: bareEnvironment() });
       for (const line of [printed("console"), another.stdout.toString()]) {
         const [, page, code] = /^(\S+)#code=(\S+)/.exec(line) ?? [];
         const signedIn = await fetch(new URL("/v1/console/links/redeem", page), {
@@ -46,7 +47,7 @@ test.skipIf(noPgBouncer !== null)(
         expect(await signedIn.json()).toMatchObject({ scope: "operator" });
       }
     } finally {
-      Bun.spawnSync(["sh", "-c", printed("stop it")]);
+      Bun.spawnSync(["sh", "-c", printed(wording("stop-it-kill-sleep-rm"))]);
     }
     expect(Bun.spawnSync([join(binDirectory, "pg_isready"), "-d", printed("pooler")]).success).toBe(false);
   },

@@ -7,6 +7,7 @@ import { OpenSession } from "../../support/pooler/open-session.ts";
 import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { bringUpPooled, makePooledCluster, untilPooled } from "../../support/pooler/pooled-life.ts";
 import { NodeLoad } from "../../support/pooler/pooled-load.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const refusal = NamespaceNetwork.refusal() ?? whyNoPgBouncer();
 const network = refusal === null ? new NamespaceNetwork(3) : null;
@@ -69,7 +70,7 @@ describeLife(
       const host = network?.hosts.find((each) => each.address === address);
       if (host === undefined) throw new Error(`no host has ${address}`);
       network?.unplug(host);
-      const cuts = () => life.countEvents(primary, "their server does not answer");
+      const cuts = () => life.countEvents(primary, wording("their-server-does-not-answer"));
       const before = cuts();
       expect(await reader.ask("SELECT 1")).toContain("Error");
       await life.until("the supervisor has said why", async () => cuts() > before);

@@ -9,6 +9,7 @@ import { ALL_KEYS, putFiles, switchTo } from "../../support/identity/company-hos
 import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import { bringUpPooled, makePooledCluster, through, untilPooled } from "../../support/pooler/pooled-life.ts";
 import { NodeLoad } from "../../support/pooler/pooled-load.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const SECOND_HOP = "SELECT ssl, client_dn FROM pg_stat_ssl WHERE pid = pg_backend_pid()";
 const POOLED = "t|/CN=guacamole_pooler/O=guacamole-roles";
@@ -116,7 +117,11 @@ describeLife(
         await untilPooled(life);
       }
       await untilVerified(life, verifying(first));
-      await untilVerifying(life, "verify-ca", "on m1, m2, m3 the certificate does not name the host");
+      await untilVerifying(
+        life,
+        "verify-ca",
+        wording("describe-pooler-access-on", "m1, m2, m3", wording("certificate-does-not-name-host")),
+      );
       const names = "DNS:db.company.example,IP:127.0.0.1";
       for (const member of life.cluster.members) putFiles(member, next, next.issue(member.name, { names }));
       await untilVerifying(life, "verify-full", null);
@@ -125,7 +130,11 @@ describeLife(
       const m3 = life.cluster.member("m3");
       // Its root is nowhere on the host.
       putFiles(m3, next, first.issue("m3", { names }));
-      await untilVerifying(life, "require", "on m3 no valid chain");
+      await untilVerifying(
+        life,
+        "require",
+        wording("describe-pooler-access-on", "m3", wording("no-valid-chain")),
+      );
       await life.until("m3 shows it", async () => {
         const login = { database: "orders_ro", more: `sslmode=verify-full ${verifying(first)}` };
         return (await through(life, m3, SECOND_HOP, login)).stdout === POOLED;

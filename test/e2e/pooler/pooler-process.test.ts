@@ -96,7 +96,7 @@ describeLife(
       await untilSaid(life, m3, "serving", wording("there-is-no-program", "/nowhere/pgbouncer"));
       expect(life.cluster.poolerPid(m3)).toBe(pid);
       kill(pid);
-      await untilSaid(life, m3, "down", wording("apt-install-pgbouncer"));
+      await untilSaid(life, m3, "down", "apt install pgbouncer");
     });
 
     part("too old, or its port taken: the cluster switches over as ever", async (life) => {

@@ -12,6 +12,7 @@ import {
   through,
 } from "../../support/pooler/pooled-life.ts";
 import { unnoticed } from "../../support/pooler/pooled-load.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 /** It has no types. */
 const pg = import.meta.require("pg");
@@ -178,7 +179,7 @@ describeLife(
         "/v1/access/roles/app/disconnect",
       );
       expect((await life.ask(m2(life), "role", "disconnect", "it's nobody")).stderr).toContain(
-        "There is no role",
+        wording("connection-routes-there-is-no-role"),
       );
     });
 

@@ -18,7 +18,7 @@ import {
 } from "../../support/backup/clone-story.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
-import { regex, wordingLike } from "../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
 
 /** The one file of the backups or the archive that fits. */
 function fileOf({ cluster }: ClusterLife, pattern: string): string {
@@ -38,7 +38,7 @@ function flipBit(file: string, at: number): void {
 async function expectFallback(life: ClusterLife, why: RegExp): Promise<void> {
   const [standby, sent] = [await aStandby(life), baseBackupsSent(life)];
   const clones = life.countEvents(standby, "supervisor.clone.started");
-  expect(await reinit(life, standby)).toMatch(new RegExp(`is not cloned from a backup: .*${why.source}`));
+  expect(await reinit(life, standby)).toMatch(regex`${wording("is-not-cloned-from-backup")}.*${why}`);
   await expectEqual(life, standby);
   expect(baseBackupsSent(life)).toBeGreaterThan(sent);
   expect(life.countEvents(standby, "supervisor.clone.started") - clones).toBeLessThanOrEqual(2);
@@ -54,7 +54,7 @@ for (const tool of BACKUP_TOOLS)
         await tool.backUp(life);
         const file = fileOf(life, "global/1262{,.lz4}");
         flipBit(file, 100);
-        await expectFallback(life, /(checksum mismatch|the command that brings the backup failed)/);
+        await expectFallback(life, regex`checksum mismatch|${wording("command-that-brings-backup-failed")}`);
         flipBit(file, 100);
       });
 
@@ -65,14 +65,17 @@ for (const tool of BACKUP_TOOLS)
         const command = await life.sql(await life.primary(), "show archive_command");
         await life.command("config", "set", `archive_command=test %f != ${second} && ${command}`);
         flipBit(file, 200);
-        await expectFallback(life, /(its replay does not go on|the archive has a gap)/);
+        await expectFallback(life, regex`${wording("its-replay-does-not-go")}|${wording("archive-has-gap")}`);
         rmSync(file);
-        await expectFallback(life, new RegExp(`the archive has a gap at ${second}`));
+        await expectFallback(life, wordingLike("archive-has-gap-at", second));
       });
 
       part("a tablespace is newer than the backup", async (life) => {
         await onPrimary(life, `create tablespace late location '${join(diskOf(life), "late")}'`);
-        await expectFallback(life, /tablespace .*is newer than/);
+        await expectFallback(
+          life,
+          regex`${wording("tablespace-is-newer-than")}|${wordingLike("tablespace-in-is-newer-than", /.+/)}`,
+        );
       });
 
       part(
@@ -86,7 +89,7 @@ for (const tool of BACKUP_TOOLS)
           await life.command("member", "start", standby.name);
           await tool.backUp(life);
           expect(await reinit(life, standby)).toMatch(
-            regex` ${wordingLike("is-cloned-from-backup", /\S+/)}\n\S+ streams$`,
+            regex` ${wordingLike("is-cloned-from-backup", /\S+/)}\n\S+ ${wording("decide-cluster-streams")}$`,
           );
           await expectEqual(life, standby);
           expect(readlinkSync(link)).toBe(separate);
@@ -97,12 +100,11 @@ for (const tool of BACKUP_TOOLS)
         const [standby, sent] = [await aStandby(life), baseBackupsSent(life)];
         // A backup takes the place of another once later WAL is archived.
         await life.command("config", "set", "archive_timeout=3s");
-        const [, used = ""] =
-          wordingLike("clone-from-backup", /(\S+):/).exec(await beginHeldClone(life, standby)) ?? [];
+        const [, used = ""] = /clone from backup (\S+):/.exec(await beginHeldClone(life, standby)) ?? [];
         await tool.backUp(life);
         await life.command("backup", "set", "--keep-full", "1");
         const expiry = () => life.command("backup", "expire", "--dry-run");
-        const held = new RegExp(`${used} .*stays: a clone runs on ${standby.name}`);
+        const held = regex`${used} .*${wording("stays", wording("decide-retention-runs-on", "clone", standby.name))}`;
         await life.until("only the clone keeps its backup", async () => held.test(await expiry()));
         openGate(life);
         await expectEqual(life, standby);

@@ -18,7 +18,7 @@ import {
 } from "../../support/backup/clone-story.ts";
 import { describeLife, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
-import { regex, wordingLike } from "../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
 
 const WAL_FILES = 40;
 
@@ -30,7 +30,9 @@ for (const tool of BACKUP_TOOLS)
       part("without a backup the primary is copied, and the operation says why", async (life) => {
         await setUpForClones(life, tool);
         const standby = await aStandby(life);
-        expect(await reinit(life, standby)).toContain("not cloned from a backup: this host sees no backup");
+        expect(await reinit(life, standby)).toContain(
+          wording("not-cloned-from-backup", wording("this-host-sees-no-backup")),
+        );
         await expectEqual(life, standby);
         expect(baseBackupsSent(life)).toBeGreaterThan(0);
       });
@@ -54,7 +56,7 @@ for (const tool of BACKUP_TOOLS)
           );
 
           expect(await reinit(life, standby)).toMatch(
-            regex` ${wordingLike("is-cloned-from-backup", /2\S+/)}\n\S+ streams$`,
+            regex` ${wordingLike("is-cloned-from-backup", /2\S+/)}\n\S+ ${wording("decide-cluster-streams")}$`,
           );
           await expectEqual(life, standby);
           // Its copy never had all that WAL at once.
@@ -88,9 +90,7 @@ for (const tool of BACKUP_TOOLS)
           rmSync(place, { recursive: true });
         makeOwned(join(standby.directory, "disk", "fast"));
         await life.cluster.start(standby);
-        expect(await beginHeldClone(life, standby)).toMatch(
-          regex`${wordingLike("clone-from-backup-has-not-streamed", /2\S+:/)}.*archive`,
-        );
+        expect(await beginHeldClone(life, standby)).toMatch(/clone from backup 2\S+: .*archive/);
         expect(await life.sql(standby, "select 1")).not.toBe("1");
 
         await life.cluster.killEverything(standby);

@@ -17,6 +17,7 @@ import {
 } from "../../support/backup/clone-story.ts";
 import { describeLife } from "../../support/cluster-life.ts";
 import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
+import { wording, wordingLike } from "../../support/wording/wording.ts";
 
 describeLife(
   "clones whose storage hangs",
@@ -28,7 +29,9 @@ describeLife(
       await writeWal(life, 2);
       const [standby, sent] = [await aStandby(life), baseBackupsSent(life)];
       await beginHeldClone(life, standby);
-      expect(await reinit(life, standby, "--from-primary")).toEndWith(`${standby.name} streams`);
+      expect(await reinit(life, standby, "--from-primary")).toEndWith(
+        wording("decision-streams", standby.name),
+      );
       await expectEqual(life, standby);
       expect(baseBackupsSent(life)).toBeGreaterThan(sent);
       openGate(life);
@@ -40,7 +43,7 @@ describeLife(
       await beginHeldClone(life, standby, hardGateOf(life));
       await life.cluster.killEverything(other);
       await life.until("the primary is copied", async () =>
-        /no progress for \d+ s, and commits need this member/.test(
+        wordingLike("and-commits-need-this-member", wordingLike("no-progress-for", /\d+/)).test(
           (await life.ask(await life.primary(), "operation", "list", "--output", "json")).stdout,
         ),
       );

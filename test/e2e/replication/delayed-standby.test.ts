@@ -61,7 +61,7 @@ describeLife(
       await life.cluster.killEverything(late);
       await life.cluster.start(late);
       await life.command("member", "start", late.name);
-      await untilItSays(life, "it is past the chosen moment, and cannot go back: it stays where it is");
+      await untilItSays(life, wording("it-is-past-chosen-moment"));
       await life.command("member", "replay", late.name, "--continue");
       await untilItSays(life, "1h late");
       expect(rebuilds(life)).toBe(before);
@@ -93,7 +93,7 @@ describeLife(
       await life.command("topology", "set", "--apply-delay", `${late.name}=1s`);
       await life.cluster.killEverything(late);
       await life.cluster.start(late);
-      await untilItSays(life, "stays where it is until the archive has WAL of the new primary");
+      await untilItSays(life, wording("stays-where-it-is-until"));
       await life.sql(other, "create table after_failover ()");
       await life.sql(other, "select pg_switch_wal()");
       await untilItHas(life, "after_failover");
@@ -132,7 +132,7 @@ describeLife(
       await life.sql(primary, "select pg_switch_wal()");
       expect(await life.sql(late, "select to_regclass('orders')")).toBe("");
       await life.command("member", "replay", late.name, "--until", moment);
-      await untilItSays(life, "stays at the chosen moment");
+      await untilItSays(life, wording("stays-at-chosen-moment"));
       expect(await life.sql(late, "select count(*) from orders")).toBe("1000");
 
       await life.cluster.killEverything(late);
@@ -149,7 +149,7 @@ describeLife(
 
     part("is not promoted by pg_wal_replay_resume()", async (life) => {
       const before = rebuilds(life);
-      await untilItSays(life, "stays at the chosen moment");
+      await untilItSays(life, wording("stays-at-chosen-moment"));
       const ask = "select pg_postmaster_start_time()";
       const started = await life.sql(late, ask);
       await life.sql(late, "select pg_wal_replay_resume()");
@@ -160,7 +160,7 @@ describeLife(
         logsOf(late)
           .map((path) => readFileSync(path, "utf8"))
           .join(""),
-      ).toContain("is not promoted");
+      ).toContain(wording("is-not-promoted"));
       expect(rebuilds(life)).toBe(before);
     });
 

@@ -46,7 +46,7 @@ function subscribe(life: ClusterLife, name: string): Promise<string> {
 async function expectPaused(life: ClusterLife): Promise<void> {
   await life.seen("status names all of them", ({ warnings }) => {
     const told = warnings.filter(({ code }) => code === "subscriptions-paused").map(({ text }) => text);
-    return NAMES.every((name) => told.join().includes(`${name} in reports`));
+    return NAMES.every((name) => told.join().includes(wording("describe-paused-in", name, "reports")));
   });
   await life.until("the primary has looked at the declaration", async () =>
     (await life.command("subscription", "list")).includes(wording("restored-data-does")),
@@ -121,7 +121,7 @@ describeLife(
       expect(starts()).toBe(startsBefore);
       const listed = await life.command("subscription", "list");
       expect(listed).toContain("guacamole subscription resume reports resumed");
-      expect(listed).toContain(wording("alter-subscription-enable", '"by_sql"'));
+      expect(listed).toContain('ALTER SUBSCRIPTION "by_sql" ENABLE');
     });
 
     part("stay paused through a failover, and a change of their declaration", async (life) => {
@@ -171,7 +171,7 @@ describeLife(
       await untilAsked(life, member);
       await life.command("restore", "adopt", member.name, "--yes");
       await life.seen("status names the one that SQL made", ({ warnings }) =>
-        warnings.some(({ text }) => text.includes("by_sql in reports")),
+        warnings.some(({ text }) => text.includes(wording("describe-paused-in", "by_sql", "reports"))),
       );
       expect(await enabledOf(life)).toBe("by_sql false, copied false, resumed false");
       publisher.stop();

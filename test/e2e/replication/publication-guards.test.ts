@@ -68,7 +68,7 @@ describeLife(
         await inSales(life, "SELECT pg_create_logical_replication_slot('reader', 'pgoutput')");
         const { exitCode, stderr } = await life.ask(await life.primary(), ...DUTCH);
         expect(exitCode).toBe(0);
-        for (const words of [CURE, "will send also update, delete, truncate"])
+        for (const words of [CURE, wording("publication-in-will-send", "also update, delete, truncate")])
           expect(stderr).toContain(words);
         expect(await inSales(life, WRITES)).toContain("cannot update");
         await untilWarned(life, "publication-stops-writes", CURE);
@@ -116,7 +116,10 @@ describeLife(
               "reports",
               name,
             );
-            expect([exitCode, stderr]).toEqual([0, expect.stringContaining(`its slot ${name} on 127.0.0.1`)]);
+            expect([exitCode, stderr]).toEqual([
+              0,
+              expect.stringContaining(wording("subscription-in-is-dropped", `${name} on 127.0.0.1`)),
+            ]);
           }
           expect(await inReports("SELECT count(*) FROM pg_subscription")).toBe("0");
 

@@ -6,6 +6,7 @@ import type { SlotsDocument } from "../../../src/api/replication/slot-documents.
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const SLOT = "nightly_backup";
 const SEGMENT = /^[0-9A-F]{24}$/;
@@ -135,7 +136,7 @@ describeLife(
       await life.command("switchover");
       await fill(life);
       await life.until("the list shows for whom WAL is kept", async () =>
-        new RegExp(`\\(for ${away.name}\\) .* MB`).test(await life.command("slot", "list")),
+        regex`${wording("slot-commands-for", away.name)} .* MB`.test(await life.command("slot", "list")),
       );
       await life.command("member", "start", away.name);
       await life.until("no slot keeps a megabyte", async () =>

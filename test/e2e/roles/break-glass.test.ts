@@ -40,7 +40,9 @@ describeLife(
       for (const member of life.cluster.members)
         await life.until(`${member.name} lets it in`, async () => logIn(life, member, key) === "superuser");
       const status = await life.ask(standby, "status");
-      expect(status.stdout).toContain(wording("break-glass-access-is-open", "for local from 127.0.0.1/32"));
+      expect(status.stdout).toContain(
+        wording("break-glass-access-is-open", wording("for-from", "local", "127.0.0.1/32")),
+      );
       const elsewhere = await ask(life, primary, "30m", "127.0.0.9");
       await life.until("the role is there", async () =>
         (await rolesOf(life, primary)).includes(elsewhere.role),

@@ -124,7 +124,7 @@ describeLife(
 
       await life.sql(primary, "create database shop");
       await life.until("the later database is reported", async () =>
-        (await life.ask(standby, "database", "show", "shop")).stdout.includes("is not dropped"),
+        (await life.ask(standby, "database", "show", "shop")).stdout.includes(wording("is-not-dropped")),
       );
       expect(await life.sql(primary, shop)).not.toBe("");
       expect(await life.ask(standby, "database", "drop", "shop")).toMatchObject({ exitCode: 0 });
@@ -202,7 +202,9 @@ describeLife(
       const successor = await life.successorOf(former);
       await untilInForce(life, successor, "shop");
       expect([logIn(successor, "shop"), logIn(successor, login, password)]).toEqual(["shop", "shop"]);
-      expect((await life.ask(successor, "status")).stdout).toContain("(login shop;");
+      expect((await life.ask(successor, "status")).stdout).toContain(
+        wording("until-login-new-one-is", "shop"),
+      );
       expect(await life.ask(successor, "role", "overlap", "shop", "--end")).toMatchObject({ exitCode: 0 });
       expect(logIn(successor, "shop")).toContain("password authentication failed");
       expect(logIn(successor, login, password)).toBe("shop");

@@ -70,8 +70,8 @@ describeLife(
     part(
       "adds the access to the audit trail once when the member is back, however often it restarts",
       async (life) => {
-        const expected = ["opened: INC-1", "closed: INC-1", "opened: INC-2", "closed: INC-2"].map(
-          (each) => `LOCAL break-glass ${each}`,
+        const expected = ["opened: INC-1", "closed: INC-1", "opened: INC-2", "closed: INC-2"].map((each) =>
+          wording("break-glass-loop-local-break-glass", each),
         );
         await life.cluster.start(member(life));
         await life.until("it is told", async () => (await trail(life)).length === expected.length);

@@ -90,7 +90,7 @@ describeLife(
       expect(early).toContain(wording("no-rule-for-connections-accepts"));
       await ask("hba", "add", "hostssl", "all", "app,other", "127.0.0.1/32", "cert", "--before", "1");
       const made = await ask("role", "certificate", "app", "--for", "90d", "--out", filesIn(life));
-      expect(made).not.toContain("No rule");
+      expect(made).not.toContain(wording("no-rule"));
       await ask("role", "certificate", "other", "--out", filesIn(life));
       for (const member of life.cluster.members) {
         await life.until(

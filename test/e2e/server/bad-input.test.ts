@@ -28,15 +28,15 @@ describeLife(
       const another = life.token.endsWith("-") ? "x" : "-";
       const wrong = await askHttps(first, "/v1/cluster", { token: `${life.token.slice(0, -1)}${another}` });
       expect(wrong.problem).toMatchObject({ status: 401, code: "token-invalid" });
-      expect(wrong.problem.detail).toContain("not valid here");
+      expect(wrong.problem.detail).toContain(wording("not-valid-here"));
 
       const endpoint = ["--endpoint", `127.0.0.1:${first.apiPort}`, "--ca", caOf(first)];
       const refused = await guacamole("status", ...endpoint, "--token", "gcm_nobody_0123456789abcdef");
       expect(refused.exitCode).toBe(3);
-      expect(refused.stderr).toContain("The token is not valid here.");
+      expect(refused.stderr).toContain(wording("token-is-not-valid-here"));
       const untrusted = await guacamole("status", ...endpoint.slice(0, 2), "--token", life.token);
       expect(untrusted.exitCode).toBe(4);
-      expect(untrusted.stderr).toContain("its certificate is not trusted");
+      expect(untrusted.stderr).toContain(wording("client-its-certificate-is-not-trusted"));
       expect(untrusted.stderr).toContain("--ca FILE");
       expect((await guacamole("status", ...endpoint, "--token", life.token)).exitCode).toBe(0);
     });
@@ -46,16 +46,16 @@ describeLife(
       const post = (body: string) => askHttps(first, "/v1/cluster/initialize", { token: life.token, body });
       const torn = await post('{"primary":');
       expect(torn.problem).toMatchObject({ status: 400, code: "bad-json" });
-      expect(torn.problem.detail).toContain("not valid JSON");
+      expect(torn.problem.detail).toContain(wording("not-valid-json"));
       const large = await post(JSON.stringify({ primary: "m".repeat(1024 * 1024) }));
       expect(large.problem).toMatchObject({ status: 413, code: "body-too-large" });
       expect(large.problem.detail).toContain(wording("larger-than-bytes", "1048576"));
       const unknown = await post('{"primray":"m1"}');
       expect(unknown.problem).toMatchObject({ status: 422, code: "invalid-request" });
-      expect(unknown.problem.detail).toBe("primray: there is no such field");
+      expect(unknown.problem.detail).toBe(`primray: ${wording("there-is-no-such-field")}`);
       const nobody = await post('{"primary":"m9"}');
       expect(nobody.problem).toMatchObject({ status: 409, code: "member-unknown" });
-      expect(nobody.problem.hint).toBe("Members are: m1.");
+      expect(nobody.problem.hint).toBe(wording("read-snapshot-members-are", "m1"));
       expect((await life.now()).isInitialized).toBe(false);
     });
 
@@ -71,7 +71,7 @@ describeLife(
         const refused = await life.ask(second, "join", address, "--token", another);
         expect(refused.exitCode).toBe(3);
         expect(refused.stderr).toContain(wording("does-not-belong-to-join"));
-        expect(refused.stderr).toContain("somebody may intercept the connection");
+        expect(refused.stderr).toContain(wording("somebody-may-intercept-connection"));
         expect(refused.stderr).not.toContain(token);
 
         const nonsense = await life.ask(second, "join", address, "--token", "gcm_join.nonsense");
@@ -83,7 +83,7 @@ describeLife(
         spentToken = token;
         const again = await life.ask(second, "join", address, "--token", token);
         expect(again.exitCode).toBe(3);
-        expect(again.stderr).toContain("This member belongs to a cluster already.");
+        expect(again.stderr).toContain(wording("this-member-belongs-to-cluster-already"));
       },
     );
 
@@ -96,8 +96,8 @@ describeLife(
       const token = await joinToken(life, first);
       const taken = await life.ask(third, "join", address, "--token", token);
       expect(taken.exitCode).toBe(3);
-      expect(taken.stderr).toContain("Another member has this name.");
-      expect(taken.stderr).toContain("`name` in guacamole.toml");
+      expect(taken.stderr).toContain(wording("another-member-has-this-name"));
+      expect(taken.stderr).toContain(wording("name-in-guacamole-toml"));
 
       await life.cluster.killEverything(third);
       writeFileSync(third.configPath, configured);
@@ -121,7 +121,7 @@ describeLife(
           expect(refused.stderr).toContain(wording("postgresql-cannot-be-created-on", occupied.name));
           expect(refused.stderr).toContain(wording("has-files-but-no-postgresql", "precious.txt"));
           expect(refused.stderr).toContain(
-            "Nothing was changed. Set postgres.data-dir of that member to another directory",
+            wording("nothing-was-changed-then-try", wording("set-postgres-data-dir")),
           );
           expect(readFileSync(file, "utf8")).toBe(bytes);
           expect(readdirSync(occupied.dataDirectory)).toEqual(["precious.txt"]);
@@ -153,7 +153,7 @@ describeLife(
         const [failed] = JSON.parse(operations.stdout) as { status: string; log: { message: string }[] }[];
         expect(failed?.status).toBe("failed");
         expect(failed?.log.at(-1)?.message).toContain(
-          "has files, but no PostgreSQL data (precious.txt); nothing was changed",
+          wording("nothing-was-changed-then-run", wording("has-files-but-no-postgresql", "precious.txt")),
         );
         expect(readFileSync(place.file, "utf8")).toBe(place.bytes);
         rmSync(first.dataDirectory, { recursive: true });

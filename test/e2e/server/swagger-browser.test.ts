@@ -46,7 +46,7 @@ describeLife(
         const topology = operation(page, "patch", "/v1/topology");
         expect(await execute(topology)).toContain(wording("is-more-than-number", "2", "0"));
         const member = operation(page, "patch", "/v1/members/{name}");
-        expect(await execute(member)).toContain("Members are: m1.");
+        expect(await execute(member)).toContain(wording("read-snapshot-members-are", "m1"));
         await member.getByPlaceholder("name").fill("m1");
         expect(await execute(member)).toContain('"zone": "a"');
         // The browser itself tells of answers that are refusals.

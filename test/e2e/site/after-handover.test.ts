@@ -104,7 +104,9 @@ describeStory(
       await sites.untilSettled();
       const check = await first.client.get("/v1/site/handover");
       expect(check.objections.join()).toContain(wording("wal-level-logical"));
-      expect(check.notices.join()).toContain("The archive of west would not do");
+      expect(check.notices.join()).toContain(
+        wording("writer-checks-of", wording("archive"), "west", wording("would-not-do")),
+      );
       await second.command("config", "set", "wal_level=logical", ...archiving(second), "--restart");
       await sites.until("nothing is lacking", async () => {
         const { objections, notices } = await first.client.get("/v1/site/handover");

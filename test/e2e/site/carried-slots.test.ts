@@ -97,11 +97,15 @@ for (const installation of postgresMajors().filter(({ major }) => major >= 17)) 
         ).not.toContain("ERROR");
 
         await first.seen("the slot that nothing reads is a warning", ({ warnings }) =>
-          warnings.some(({ text }) => /slot batch has no complete copy on .*the site west/.test(text)),
+          warnings.some(({ text }) =>
+            regex`${wording("slot-has-no-complete-copy", "batch")}.*${wording("site", "west")}`.test(text),
+          ),
         );
         const { reign } = await first.now();
         const refused = await first.run("site", "handover", "--yes");
-        expect(refused.stderr).toContain("the logical slot batch could not go on there (nothing reads");
+        expect(refused.stderr).toContain(
+          wording("logical-slot-could-not-go", "batch", wording("nothing-reads")),
+        );
         expect(refused.stderr).toContain("--leave-slots");
         expect((await first.now()).reign?.epoch).toBe(reign?.epoch);
         expect(await first.command("site", "handover", "--dry-run", "--leave-slots")).toMatch(
@@ -118,7 +122,7 @@ for (const installation of postgresMajors().filter(({ major }) => major >= 17)) 
         expect(await readBatch(first)).toBe("read");
         await write(first, "insert into notes values ('unread 1'), ('unread 2')");
         expect(await first.command("site", "handover", "--yes")).toContain(
-          "These logical slots go on there: batch, live, orders",
+          wording("these-logical-slots-go", "batch, live, orders"),
         );
         await write(second, "insert into notes values ('west')");
         expect(await write(second, SLOTS)).toBe(CARRIED);

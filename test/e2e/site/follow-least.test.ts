@@ -50,7 +50,9 @@ describeStory(
       plain.sql(one, grant.replace("GRANT", "REVOKE").replace(" TO ", " FROM "));
       await life.seen("it warns", isWarned);
       life.setRules(one, RULES);
-      expect(await life.succeed("site", "set", `${life.hosts} sslmode=disable`)).toContain("follows");
+      expect(await life.succeed("site", "set", `${life.hosts} sslmode=disable`)).toContain(
+        wording("this-site-follows"),
+      );
       await life.untilFollows(one, "first");
       await life.seen("it still warns", isWarned);
       life.source.cluster.thawEverything(two);

@@ -8,7 +8,7 @@ import { stateDirectoryOf } from "../../support/cluster-life.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { CompanyCa } from "../../support/identity/company-ca.ts";
 import { besideOf, FollowingLife, SOURCE_PASSWORD } from "../../support/site/following-life.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, verbatim, wording } from "../../support/wording/wording.ts";
 
 const CLONES = "supervisor.clone.started";
 const REWINDS = "supervisor.rewind.started";
@@ -87,7 +87,7 @@ describeStory(
     part("it follows and serves reads, under its own settings", async (life) => {
       const { exitCode, stdout, stderr } = await follow(life, "--slot", "second_site");
       expect(exitCode).toBe(0);
-      expect(stdout + stderr).toContain("are not copied");
+      expect(stdout + stderr).toContain(wording("are-not-copied"));
       await life.untilFollows(life.one, "first");
       const senders =
         "SELECT count(*), min(application_name) FROM pg_stat_replication WHERE usename = 'follower'";
@@ -146,7 +146,7 @@ describeStory(
       const other = `host=127.0.0.1 port=${one.postgresPort} user=postgres sslmode=disable`;
       const { stderr } = await life.run("site", "set", other);
       expect(stderr).toContain(wording("has-system-identifier"));
-      expect(stderr).toContain("'guacamole config set max_worker_processes=12'");
+      expect(stderr).toContain(verbatim("'guacamole config set max_worker_processes=12'"));
       plain.stop(one);
       await life.untilFollows(life.two, "as before");
     });
@@ -186,7 +186,8 @@ describeStory(
         rmSync(two.dataDirectory, { recursive: true });
         renameSync(snapshot, two.dataDirectory);
         plain.start(two);
-        await life.seen("it has halted", ({ site }) => site?.problem?.includes("it was set back") === true);
+        const setBack = regex`${wording("it-was-set-back")}|${wording("has-other-wal-before")}`;
+        await life.seen("it has halted", ({ site }) => setBack.test(site?.problem ?? ""));
         for (const member of life.cluster.members) {
           await life.until(
             `${member.name} receives nothing`,
@@ -275,7 +276,9 @@ describeStory(
       await life.startWritingTo(two, besideOf(two));
       const early = await life.run("site", "promote", "--yes");
       expect(early.exitCode).not.toBe(0);
-      expect(early.stderr).toContain("accepts writes");
+      expect(early.stderr).toMatch(
+        regex`${wording("accepts-writes")}|${wording("plan-promotion-accepts-writes")}`,
+      );
       plain.stop(two);
       const archived = readdirSync(archiveOf(life));
       expect(await life.succeed("site", "promote", "--yes")).toContain(

@@ -73,15 +73,15 @@ describeStory(
       const follow = await sites.invitation();
       const token = follow.at(-1) ?? "";
       const secret = token.split(".")[2] ?? "";
-      expect((await first.run(...follow)).stderr).toContain("cannot follow itself");
+      expect((await first.run(...follow)).stderr).toContain(wording("this-cluster-has-made-token"));
       const wrong = await second.run(...follow.with(-1, token.replace(secret, "x".repeat(32))));
       expect(wrong.stderr).toContain(wording("does-not-know-this-link"));
       await second.command(...follow);
       expect(await sites.untilSettled()).toBe(first);
 
-      expect((await second.run(...follow)).stderr).toContain("has data already");
+      expect((await second.run(...follow)).stderr).toContain(wording("has-data-already"));
       expect((await first.run("site", "link")).stderr).toContain(wording("cluster-has-one-link"));
-      expect((await second.run("site", "link")).stderr).toContain("no circle");
+      expect((await second.run("site", "link")).stderr).toContain(wording("no-circle"));
       expect((await second.run("site", "handover")).stderr).toContain(
         wording("run-guacamole-site-handover-there"),
       );
@@ -243,7 +243,7 @@ describeStory(
     part("an unlinked site gets no more WAL", async (sites) => {
       const writer = await sites.untilSettled();
       const other = sites.otherThan(writer);
-      expect((await other.run("site", "unlink")).stderr).toContain("follows a primary elsewhere");
+      expect((await other.run("site", "unlink")).stderr).toContain(wording("follows-primary-elsewhere"));
       await writer.command("site", "unlink");
       await other.seen("it knows", ({ site }) => site?.isStreaming === false && site.problem !== null);
       const count = "select count(*) from pg_roles where rolname = 'guacamole_link'";

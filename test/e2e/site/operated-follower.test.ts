@@ -7,7 +7,7 @@ import { archiveOf, makeOwned } from "../../support/backup/backup-tools.ts";
 import { describeStory } from "../../support/cluster-story.ts";
 import { replaceMachine } from "../../support/hosts/new-machine.ts";
 import { FollowingLife } from "../../support/site/following-life.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const onEach = (life: FollowingLife, text: string) =>
   Promise.all(life.cluster.members.map((member) => life.sql(member, text)));
@@ -130,7 +130,9 @@ describeStory(
         ["slot", "add", "nightly"],
         ["backup", "rehearse"],
       ])
-        expect((await life.run(...words)).stderr).toMatch(/follows one elsewhere.*guacamole site promote/s);
+        expect((await life.run(...words)).stderr).toMatch(
+          new RegExp(regex`${wording("follows-one-elsewhere")}.*guacamole site promote`, "s"),
+        );
       expect([readdirSync(archiveOf(life)), await operations(life, "backup")]).toEqual([[], []]);
     });
 

@@ -53,7 +53,7 @@ describeStory(
       await writer.begin();
       const held = await first.run("site", "handover");
       expect(held.stderr).toContain(wording("did-not-end-within"));
-      expect(held.stderr).toContain("that use these servers lose their sessions");
+      expect(held.stderr).toContain(wording("that-use-these-servers", wording("lose-their-sessions")));
       await writer.ask("COMMIT");
       expect(writer.hasEnded).toBe(false);
 

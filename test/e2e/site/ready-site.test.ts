@@ -59,7 +59,7 @@ describeStory(
       await first.untilWhole();
       const invitation = await sites.invitation();
       const refused = await second.run(...invitation);
-      expect(refused.stderr).toContain("share an archive");
+      expect(refused.stderr).toContain(wording("share-archive"));
       useOwn(second);
       await second.command(...invitation);
       await sites.untilSettled();
@@ -67,19 +67,31 @@ describeStory(
 
     part("is not ready without an archive, and ready once that has taken a file", async (sites) => {
       const { second } = sites;
-      await untilBothSay(sites, "lacking", "The archive of west would not do on m1, m2: none is in force");
+      await untilBothSay(
+        sites,
+        "lacking",
+        wording(
+          "cluster-of",
+          wording("archive"),
+          "west",
+          wording("would-not-do"),
+          wording("writer-checks-on", "m1, m2", wording("none-is-in-force")),
+        ),
+      );
       await second.command("backup", "set", "--archive-stanza", "orders", "--restart");
       await untilBothSay(sites, "ready", "");
       expect(await second.command("site", "show")).toContain(wording("has-taken-file", "stanza orders"));
-      expect(await dryRun(sites)).toContain("The site west is ready to take over.");
+      expect(await dryRun(sites)).toContain(
+        wording("site-take-over", "west", wording("link-commands-is-ready-to")),
+      );
     });
 
     part("is not ready with a wrong passphrase, which a handover finds at once", async (sites) => {
       useRepository(sites.second, repositoryOf(sites.second), "wrong");
       const told = await dryRun(sites);
       expect(told).toContain(wording("repo-cipher-pass-or-repo"));
-      expect(told).not.toContain("is ready");
-      await untilBothSay(sites, "lacking", "cannot read repository");
+      expect(told).not.toContain(wording("is-ready-to"));
+      await untilBothSay(sites, "lacking", wording("pgbackrest-cannot-read-repository"));
       useOwn(sites.second);
     });
 
@@ -101,11 +113,11 @@ describeStory(
     part("gets no handover once it shares the archive", async (sites) => {
       useRepository(sites.second, aliasOf(sites), "east-phrase");
       const { exitCode, stderr } = await sites.first.run("site", "handover", "--yes");
-      expect([exitCode, stderr]).toEqual([3, expect.stringContaining("share an archive")]);
-      await untilBothSay(sites, "lacking", "share an archive");
+      expect([exitCode, stderr]).toEqual([3, expect.stringContaining(wording("share-archive"))]);
+      await untilBothSay(sites, "lacking", wording("share-archive"));
       await sites.until("the trial is over", async () => !filesOf(sites.first).join().includes("trial"));
       useOwn(sites.second);
-      expect(await dryRun(sites)).toContain(wording("is-ready-to-take-over"));
+      expect(await dryRun(sites)).toContain(wording("take-over", wording("link-commands-is-ready-to")));
     });
 
     part(
@@ -124,7 +136,7 @@ describeStory(
         for (const member of second.cluster.members)
           expect(second.countEvents(member, "supervisor.limits.raised")).toBe(0);
         await second.command("config", "set", "max_connections=120");
-        await untilBothSay(sites, "lacking", "is set to max_connections = 120");
+        await untilBothSay(sites, "lacking", wording("is-set-to-and-primary", "max_connections", "120"));
         await first.command("config", "set", "max_connections=120");
         await untilBothSay(sites, "ready", "");
         const { postgres } = (await second.client.get("/v1/spec")).spec;

@@ -7,6 +7,7 @@ import { makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { ClusterStory, describeStory } from "../../support/cluster-story.ts";
 import { Site } from "../../support/site/two-sites.ts";
 import { guacamole } from "../../support/tested-binary.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 /** Each host has its own copy of the file and of the secrets. */
 class FiledSites extends ClusterStory {
@@ -122,20 +123,20 @@ describeStory(
       await story.start(east);
       await story.untilStatusSays(east, "spec.yaml: line 6");
       story.put("spec.yaml", story.specWith({ locale: "xx_XX" }), [second]);
-      await story.untilStatusSays(east, "the spec files of m1 and m2 differ");
+      await story.untilStatusSays(east, wording("spec-files-of-differ", "m1 and m2"));
     });
 
     part("wait for each other, and try a failed initdb again once the file is mended", async (story) => {
       const { east, west } = story;
       story.put("spec.yaml", story.specWith({ locale: "xx_XX" }));
-      await story.untilStatusSays(east, "waits until the site west");
+      await story.untilStatusSays(east, wording("waits-until-site", "west"));
       story.put("link", "another-secret-than-that-of-east", west.cluster.members);
       await story.start(west);
-      await story.untilStatusSays(west, "does not know the link's secret");
+      await story.untilStatusSays(west, wording("does-not-know-link-secret"));
       story.put("link", "the-first-secret-of-the-link");
-      await story.untilStatusSays(west, "it has no primary yet");
+      await story.untilStatusSays(west, wording("it-has-no-primary-yet"));
       await story.until("east tells why initdb has failed", async () =>
-        /line 1: initdb has failed.*invalid locale name "xx_XX"/.test(
+        regex`line 1: ${wording("initdb-has-failed")}.*invalid locale name "xx_XX"`.test(
           (await east.run("status")).stdout.replaceAll(/\s+/g, " "),
         ),
       );
@@ -167,19 +168,19 @@ describeStory(
     part("begin no empty cluster when the first is lost", async (story) => {
       const { east, west } = story;
       await story.lose(east);
-      await story.untilStatusSays(east, "this site was lost and must not begin empty");
+      await story.untilStatusSays(east, wording("this-site-was-lost"));
       await story.untilReads(west, "table kept", "42");
     });
 
     part("rebuild that as a follower: after an unlink, and only with a new secret", async (story) => {
       const { east, west } = story;
       story.put("spec.yaml", story.specWith({ writer: west }));
-      await story.untilStatusSays(east, "west still follows an earlier cluster east");
+      await story.untilStatusSays(east, wording("still-follows-earlier-cluster", "west", "east"));
       const { token } = await west.client.get("/v1/site/promotion", { deadlineMs: 60_000 });
       await west.command("site", "promote", "--accept-loss", token ?? "");
-      await story.untilStatusSays(east, "west is linked to another cluster");
+      await story.untilStatusSays(east, wording("is-linked-to-another-cluster", "west"));
       await west.command("site", "unlink", "--yes");
-      await story.untilStatusSays(east, "the secret has made a link before");
+      await story.untilStatusSays(east, wording("secret-has-made-link-before"));
       story.put("link", "the-second-secret-of-the-link");
       await story.untilReads(east, "table kept", "42");
       await west.seen("east streams", ({ site }) => site?.other === "east" && site.isStreaming === true);

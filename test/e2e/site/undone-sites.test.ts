@@ -16,7 +16,7 @@ import {
   write,
 } from "../../support/site/sites-across-majors.ts";
 import { TwoSites } from "../../support/site/two-sites.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 describeStory("an upgrade of two sites that does not go through", sitesOf(2), (part) => {
   let library = "";
@@ -30,7 +30,9 @@ describeStory("an upgrade of two sites that does not go through", sitesOf(2), (p
       "select 'shared_preload_libraries=' || setting || '/pg_stat_statements' from pg_config where name = 'PKGLIBDIR'",
     );
     await second.command("config", "set", library);
-    expect((await first.run(...UPGRADE)).stderr).toMatch(/on m1: .*would not start.*pg_stat_statements/);
+    expect((await first.run(...UPGRADE)).stderr).toMatch(
+      regex`${wording("check-linked-site-on", "m1")}.*${wording("would-not-start")}.*pg_stat_statements`,
+    );
     await second.command("config", "reset", "shared_preload_libraries");
   });
 
@@ -51,7 +53,7 @@ describeStory("an upgrade of two sites that does not go through", sitesOf(2), (p
     await first.command("topology", "set", "--durability", "async", "--yes");
     await first.command(...UPGRADE);
     await write(first, "insert into t values ('lost')");
-    await untilSays(second, "as the way back");
+    await untilSays(second, wording("as-way-back"));
     await first.command("postgres", "rollback", "--accept-loss", "--yes");
     await write(first, "insert into t values ('c')");
     await untilEachHas(second, FROM, "a,b,c");
@@ -67,14 +69,14 @@ describeStory("an upgrade of two sites that does not go through", sitesOf(2), (p
       await first.command(...UPGRADE);
       await second.command("config", "set", library);
       await first.command("postgres", "finish", "--yes");
-      await untilSays(second, "would not start");
+      await untilSays(second, wording("would-not-start"));
       await untilEachHas(second, FROM, "a,b,c");
       await second.command("config", "reset", "shared_preload_libraries");
-      await untilSays(second, "copies it");
+      await untilSays(second, wording("copies-it"));
       await promote(second);
       await write(second, "insert into t values ('d')");
       await untilEachHas(second, FROM, "a,b,c,d");
-      await untilSays(first, "is only here");
+      await untilSays(first, wording("is-only-here"));
     },
   );
 });
@@ -88,16 +90,16 @@ describeStory(
       await link(sites);
       await second.command("topology", "set", "--clone-rate-max", "100kB", "--yes");
       await first.command(...UPGRADE, "--way-back", "0s");
-      await untilSays(second, "copies it");
+      await untilSays(second, wording("copies-it"));
       sites.cutApart();
-      await untilSays(second, "reaches no primary");
-      await untilSays(second, "its own data, on m1");
-      expect((await second.run("site", "promote")).stderr).not.toContain("those before");
+      await untilSays(second, wording("reaches-no-primary"));
+      await untilSays(second, wording("its-own-data-on", "m1"));
+      expect((await second.run("site", "promote")).stderr).not.toContain(wording("those-before"));
       await promote(second);
       await write(second, "insert into t values ('b')");
       await untilEachHas(second, FROM, "a,b");
       sites.network.mend();
-      await untilSays(first, "is only here");
+      await untilSays(first, wording("is-only-here"));
     });
   },
 );

@@ -4,6 +4,7 @@ import type { ClusterDocument } from "../../../src/api/status/cluster-documents.
 import { describeStory } from "../../support/cluster-story.ts";
 import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
 import { type Site, TwoSites } from "../../support/site/two-sites.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const rivalIn = ({ warnings }: ClusterDocument) =>
   warnings.find(({ code }) => code === "unlinked-site-writes")?.text;
@@ -43,7 +44,10 @@ describeStory(
 
     part("cannot stop the other by a promotion, which is a warning there", async ({ first, second }) => {
       await promote(first);
-      const seen = await second.seen("it warns", (each) => rivalIn(each)?.includes("has a primary") === true);
+      const seen = await second.seen(
+        "it warns",
+        (each) => rivalIn(each)?.includes(wording("has-primary-of-its-own")) === true,
+      );
       expect(seen.isWritable).toBe(true);
       await first.seen("it writes", ({ isWritable }) => isWritable);
     });
@@ -51,7 +55,10 @@ describeStory(
     part("is independent once both have unlinked and confirmed", async ({ first, sites }) => {
       await first.command("site", "unlink", "--yes");
       for (const site of sites)
-        await site.seen("it warns", (seen) => rivalIn(seen)?.includes("too") === true);
+        await site.seen(
+          "it warns",
+          (seen) => rivalIn(seen)?.includes(wording("has-removed-link-too")) === true,
+        );
       for (const site of sites) {
         await site.command("confirm", "unlinked-site");
         await site.seen("it is calm", (seen) => seen.isWritable && rivalIn(seen) === undefined);

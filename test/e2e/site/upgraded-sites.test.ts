@@ -25,12 +25,12 @@ describeStory("a major upgrade of two sites", sitesOf(2), (part) => {
     const { first, second } = sites;
     await link(sites);
     await second.command("backup", "set", "--archive-dir", makeOwned(archiveOf(second)), "--yes");
-    expect((await second.run(...UPGRADE)).stderr).toContain("This site follows east");
+    expect((await second.run(...UPGRADE)).stderr).toContain(wording("this-site-follows-and-upgrade", "east"));
     await second.command("config", "set", "shared_preload_libraries=pg_stat_statements");
     const checked = await first.run(...UPGRADE, "--dry-run");
     expect(checked).toMatchObject({ exitCode: 0 });
     expect(checked.stdout + checked.stderr).toContain(wording("site-have-postgresql", "west", NEWEST.major));
-    expect(checked.stderr).toContain("no current second site until west has copied");
+    expect(checked.stderr).toContain(wording("no-current-second-site-until", "west"));
   });
 
   part("leaves the second site as the way back, with every earlier commit", async (sites) => {
@@ -40,14 +40,18 @@ describeStory("a major upgrade of two sites", sitesOf(2), (part) => {
     await first.command(...UPGRADE);
     await write(first, "insert into t values ('c')");
     for (const site of sites.sites) {
-      const seen = await untilSays(site, "with every commit from before the upgrade");
+      const seen = await untilSays(site, wording("with-every-commit-from-before"));
       expect(seen.site?.isStreaming).toBe(false);
       const { stdout } = await site.run("status");
       expect(stdout).not.toMatch(/--anew|unlink|reinit|site promote/);
     }
     await untilEachHas(second, FROM, "a,b");
-    expect((await first.run("site", "handover", "--yes")).stderr).toContain("as the way back");
-    expect((await second.run("site", "set", "--anew", "--yes")).stderr).toContain("as the way back");
+    expect((await first.run("site", "handover", "--yes")).stderr).toContain(
+      wording("site-keeps-postgresql-as-way"),
+    );
+    expect((await second.run("site", "set", "--anew", "--yes")).stderr).toContain(
+      wording("standby-is-kept-stopped"),
+    );
     expect(second.dataIds).toEqual(before);
   });
 
@@ -74,13 +78,13 @@ describeStory("the way back by the second site", sitesOf(1), (part) => {
     await link(sites);
     await first.command(...UPGRADE);
     await write(first, "insert into t values ('lost')");
-    await untilSays(second, "as the way back");
+    await untilSays(second, wording("as-way-back"));
     await promote(second);
     await write(second, "insert into t values ('b')");
-    await untilSays(first, "is only here");
+    await untilSays(first, wording("is-only-here"));
     await untilEachHas(first, NEWEST.major, "a,lost");
     expect(await first.sql(first.anyMember, "select pg_is_in_recovery()")).toBe("t");
-    await untilSays(second, `keeps its data of PostgreSQL ${NEWEST.major}`);
+    await untilSays(second, wording("keeps-its-data-of-postgresql", NEWEST.major));
   });
 
   part("has that site follow the old major at a person's word", async (sites) => {

@@ -7,7 +7,7 @@ import { stringify } from "yaml";
 import type { ParametersDocument } from "../../../src/api/parameters/parameter-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
-import { wordingLike } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const RULES = [
   { type: "local", databases: ["all"], users: ["all"], method: "peer" },
@@ -44,9 +44,12 @@ describeLife(
       await life.form("east");
       const withParameters = (cluster: object) => ({ postgres: { parameters: { cluster } } });
       const wrong: readonly (readonly [object, string])[] = [
-        [withParameters({ wrok_mem: "1MB" }), "wrok_mem is not a parameter"],
-        [withParameters({ shared_preload_libraries: "missing" }), "would not start"],
-        [{ access: { rules: [{ ...RULES[1], users: ["/("], method: "ldap" }] } }, "PostgreSQL rejected"],
+        [withParameters({ wrok_mem: "1MB" }), `wrok_mem ${wording("is-not-parameter")}`],
+        [withParameters({ shared_preload_libraries: "missing" }), wording("postgresql-on-would-not-start")],
+        [
+          { access: { rules: [{ ...RULES[1], users: ["/("], method: "ldap" }] } },
+          wording("postgresql-rejected"),
+        ],
         [{ declared: { roles: { app: { settings: { work_mem: "much" } } } } }, "work_mem"],
       ];
       for (const [spec, cause] of wrong) {
@@ -130,7 +133,7 @@ describeLife(
         expect(await apply(west, spec)).toMatchObject({ exitCode: 0 });
         const printed = await life.command("site", "link");
         const [, token = "", address = ""] =
-          wordingLike("guacamole-site-follow", "LINK_TOKEN", /(\S+)/, /(\S+)/).exec(printed) ?? [];
+          /LINK_TOKEN=(\S+) guacamole site follow (\S+)/.exec(printed) ?? [];
         expect(await west.ask(m1, "site", "follow", address, "--link-token", token)).toMatchObject({
           exitCode: 0,
         });
@@ -140,7 +143,12 @@ describeLife(
         const exported = async () => (await west.ask(m1, "spec", "export", "--full")).stdout;
         await west.until("the roles are copied", async () => (await exported()).includes("orders:"));
         expect(await exported()).toMatch(/encoding: LATIN1.*site: east/s);
-        const stdout = expect.stringMatching(/this site has: declared\..*Nothing to change/s);
+        const stdout = expect.stringMatching(
+          new RegExp(
+            regex`${wording("skipped-and-different", "declared")}.*${wording("nothing-to-change")}`,
+            "s",
+          ),
+        );
         expect(await apply(west, spec, "--dry-run")).toMatchObject({ exitCode: 0, stdout });
         expect(await apply(west, spec)).toMatchObject({ exitCode: 0, stdout });
       } finally {

@@ -14,7 +14,7 @@ import type {
 import { CliError } from "../../../src/cli/client/exit-code.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster } from "../../support/cluster-life.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 async function done(life: ClusterLife, member: LocalMember, ...args: readonly string[]): Promise<string> {
   const { exitCode, stdout, stderr } = await life.ask(member, ...args);
@@ -60,7 +60,9 @@ describeLife(
       const [m1] = life.cluster.members as readonly [LocalMember];
       const before = await generation(m1);
       const { exitCode, stderr } = await life.ask(m1, "spec", "rollback", "9999");
-      expect({ exitCode, stderr }).toMatchObject({ stderr: expect.stringContaining("is not stored") });
+      expect({ exitCode, stderr }).toMatchObject({
+        stderr: expect.stringContaining(wording("is-not-stored")),
+      });
       expect(exitCode).not.toBe(0);
       expect(await generation(m1)).toBe(before);
     });
@@ -91,7 +93,9 @@ describeLife(
           return values.join() === "48MB,48MB,48MB" && members.every(({ state }) => state === "in-force");
         });
         await life.until("every member says so", async () =>
-          (await done(life, m1, "spec", "show")).includes("in force on every member."),
+          (await done(life, m1, "spec", "show")).includes(
+            wording("generation-in-force-on", wording("every-member")),
+          ),
         );
         const blamed = await done(life, m3, "spec", "blame", "access");
         expect(blamed).toContain("from git");
@@ -117,7 +121,10 @@ describeLife(
         expect(await life.ask(m2, "apply", "-f", file)).toMatchObject({ exitCode: 3 });
         write(shown);
         const stale = await life.ask(m2, "apply", "-f", file, "--if-generation", `${before}`);
-        expect(stale).toMatchObject({ exitCode: 3, stderr: expect.stringContaining("made for") });
+        expect(stale).toMatchObject({
+          exitCode: 3,
+          stderr: expect.stringContaining(wording("settings-have-generation-request-was-made")),
+        });
         expect(await generation(m3)).toBe(after);
 
         await done(life, m3, "spec", "rollback", `${before}`);
@@ -148,7 +155,7 @@ describeLife(
         return members.every(({ state }) => state === "in-force");
       });
       expect(await done(life, m1, "spec", "blame", "access")).toContain(
-        `back to generation ${first.generation}`,
+        wording("back-to-generation", first.generation),
       );
       await m1.api.delete("/v1/access/hba");
     });
@@ -192,6 +199,10 @@ const RULES = `access:
   rules:
     - {type: host, databases: [sales], users: [app], address: 10.0.0.0/8, method: radius, options: {radiusservers: 10.0.0.9, radiussecrets: hush-hush}}
     - {type: host, databases: [all], users: [all], address: all, method: scram-sha-256}`;
+const STALE = new RegExp(
+  regex`${wording("spec-version-settings-have-generation-request")}|${wording("somebody-else")}`,
+  "i",
+);
 const REJECT = "    - {type: host, databases: [all], users: [nobody], address: all, method: reject}\n";
 
 const SWITCHES =
@@ -211,7 +222,7 @@ async function changeOne({ api }: LocalMember, index: number): Promise<void> {
       else await api.put("/v1/spec", { failover: { ...failover, calmMs: failover.calmMs + 1 } }, { ifMatch });
       return;
     } catch (error) {
-      if (!(error instanceof CliError) || !/generation|somebody else/i.test(error.message)) throw error;
+      if (!(error instanceof CliError) || !STALE.test(error.message)) throw error;
     }
   }
 }
@@ -225,7 +236,7 @@ async function addOne({ api }: LocalMember): Promise<void> {
       await api.patch("/v1/topology", { failover: { calmMs: failover.calmMs + 1 } }, { ifMatch });
       return;
     } catch (error) {
-      if (!(error instanceof CliError) || !/generation|somebody else/i.test(error.message)) throw error;
+      if (!(error instanceof CliError) || !STALE.test(error.message)) throw error;
     }
   }
 }

@@ -138,7 +138,9 @@ describeLife(
         const early = (await clusterOf(one)).unwritableSince;
         expect([early?.isExact, late?.isExact]).toEqual([true, false]);
         expect(Date.parse(early?.at ?? "")).toBeLessThan(Date.parse(late?.at ?? ""));
-        expect((await life.ask(one, "status")).stdout).toContain(`not writable since ${early?.at}`);
+        expect((await life.ask(one, "status")).stdout).toContain(
+          wording("cli-not-writable", ` since ${early?.at}`),
+        );
         await life.until("the pause is ended", async () => (await life.ask(one, "resume")).exitCode === 0);
         await life.until("the outage is over", async () => (await clusterOf(one)).unwritableSince === null);
       },

@@ -77,7 +77,9 @@ describeLife(
       await life.command("member", "set", paused.name, "--failover", "no");
       process.kill(await processOf(life, paused, "walreceiver"), "SIGTERM");
       await life.seen("it is not said to receive WAL", ({ warnings }) =>
-        warnings.some(({ code, text }) => code === "replay-paused" && text.includes("receives no WAL")),
+        warnings.some(
+          ({ code, text }) => code === "replay-paused" && text.includes(wording("receives-no-wal")),
+        ),
       );
       await life.untilWritesGoOn();
       expect(await life.sql(paused, "SELECT pg_is_wal_replay_paused()")).toBe("t");
@@ -86,7 +88,11 @@ describeLife(
       await life.sql(paused, "SELECT pg_wal_replay_pause()");
       await life.untilWritesGoOn();
       await failOver(life, primary, successor);
-      await untilTold(life, successor, `replay on ${paused.name}, so guacamole ended its pause`);
+      await untilTold(
+        life,
+        successor,
+        wording("commits-waited-for-replay", paused.name, wording("guacamole-ended-its-pause")),
+      );
       await life.command("member", "set", paused.name, "--failover", "yes");
       await life.expectNothingLost();
     });
@@ -121,7 +127,11 @@ describeLife(
         await life.command("member", "restart", primary.name);
         expect(await report).toContain("terminating connection");
         await life.untilWritesGoOn();
-        await untilTold(life, primary, `replay on ${reporting.name}, so guacamole ended`);
+        await untilTold(
+          life,
+          primary,
+          wording("commits-waited-for-replay", reporting.name, wording("guacamole-ended")),
+        );
         await life.command("member", "start", other.name);
         await life.expectNothingLost();
       });
@@ -219,14 +229,14 @@ describeLife(
       const [primary] = await roles(life);
       await life.sql(primary, "BEGIN; CREATE TABLE kept (); PREPARE TRANSACTION 'kept'");
       const refused = await life.ask(primary, "config", "set", "max_prepared_transactions=0", "--restart");
-      expect(refused.stderr).toContain("Nothing was changed");
+      expect(refused.stderr).toContain(wording("validate-parameters-nothing-was-changed"));
       const reset = await life.ask(primary, "config", "reset", "max_prepared_transactions");
       expect(reset.exitCode).toBe(0);
       const pending = await life.ask(primary, "restart", "--pending-only");
       expect(pending.stderr).toContain(wording("transaction-is-prepared"));
       expect(pending.exitCode).toBe(3);
       const all = await life.ask(primary, "restart");
-      expect(all.stderr).toContain("not in force");
+      expect(all.stderr).toContain(wording("not-in-force"));
       expect(all.exitCode).toBe(5);
       await life.sql(await life.primary(), "COMMIT PREPARED 'kept'");
       await life.command("config", "set", "max_prepared_transactions=0", "--restart");
@@ -241,7 +251,8 @@ describeLife(
         "max_worker_processes=12",
         "--restart",
       );
-      expect(said).not.toContain("pending restart");
+      expect(said).not.toContain(wording("pending-restart"));
+      expect(said).not.toContain(wording("render-parameters-pending-restart"));
       expect(await shown(life, "max_connections")).toEqual(["90", "90", "90"]);
       expect(await shown(life, "max_worker_processes")).toEqual(["12", "12", "12"]);
       await life.expectNothingLost();

@@ -142,7 +142,7 @@ describeLife(
         ({ reign }) => reign?.cohort.standbys.join() === sound.name && reign.pendingCohort === null,
       );
       expect((await warning(life, "database-unusable"))?.text).toContain(
-        wording("cannot-be-used-on", "shop", lacking.name),
+        wording("cannot-be-on", "shop", "used", lacking.name),
       );
       await life.until("it gets no readers", async () => !(await isHealthy(life, lacking, "/replica")));
       expect(await isHealthy(life, sound, "/replica")).toBe(true);
@@ -171,7 +171,9 @@ describeLife(
         3,
         expect.stringContaining(wording("only-if-you-name-it")),
       ]);
-      expect(await life.command("explain", "--if", `${sound.name} lost`)).toContain("takes over");
+      expect(await life.command("explain", "--if", `${sound.name} lost`)).toContain(
+        wording("takes-over-writes-stop"),
+      );
       await life.cluster.killEverything(sound);
       const successor = await life.successorOf(sound);
       expect((await warning(life, "database-unusable"))?.text).toContain(successor.name);

@@ -10,6 +10,7 @@ import { type ClusterLife, describeLife, makeCluster } from "../../support/clust
 import { CompanyCa, type Issued } from "../../support/identity/company-ca.ts";
 import { ALL_KEYS, fileOf, logIn, putFiles, switchTo, whoIs } from "../../support/identity/company-hosts.ts";
 import { runAs } from "../../support/takeover/old-servers.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const RULES = "local all all trust\nlocal replication all trust\nhostssl all app all cert\n";
 
@@ -74,7 +75,9 @@ describeLife(
       expect((await life.ask(m1, "adopt", "m1", "--yes")).exitCode).toBe(3);
       for (const member of life.cluster.members) await switchTo(life, member, ALL_KEYS);
       await life.until("nothing is in the way", async () => (await planOf(life))?.obstacles.length === 0);
-      expect((await life.ask(m1, "adopt", "m1", "--dry-run")).stdout).toContain("can sign for every role");
+      expect((await life.ask(m1, "adopt", "m1", "--dry-run")).stdout).toContain(
+        wording("can-sign-for-every-role"),
+      );
     });
 
     part(

@@ -13,7 +13,7 @@ import {
   startOldStandby,
 } from "../../support/takeover/old-servers.ts";
 import { guacamole } from "../../support/tested-binary.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const RULES =
   "local all all trust\nhost replication all 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 trust\nhost sales app 10.9.0.0/16 scram-sha-256\n";
@@ -37,7 +37,7 @@ describeLife(
       await life.form("orders");
 
       const examined = await guacamole("doctor", "--config", member.configPath);
-      expect(examined.stdout).toMatch(/its server runs.*\n.*'guacamole adopt'/);
+      expect(examined.stdout).toMatch(regex`${wording("its-server-runs")}.*\n.*'guacamole adopt'`);
       const refused = await life.ask(member, "init", "--primary", "m1");
       expect(refused.exitCode).toBe(3);
       expect(refused.stderr).toContain("guacamole adopt");
@@ -122,7 +122,7 @@ describeLife(
       await life.until("WAL is kept for its standbys", async () => (await life.sql(primary, slots)) === "2");
       const release = (member: LocalMember) =>
         guacamole("release", "--config", member.configPath, "--yes", "--output", "json");
-      expect((await release(primary)).stderr).toContain("stop it first");
+      expect((await release(primary)).stderr).toContain(wording("stop-it-first"));
       await life.cluster.killMemberProcess(primary);
       expect((await release(primary)).stderr).toContain("guacamole pause");
       await life.cluster.start(primary);

@@ -10,7 +10,7 @@ import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { ChangeReader, LoneServer } from "../../support/replication/logical-consumers.ts";
 import { PlainServers } from "../../support/takeover/plain-servers.ts";
 import { bareEnvironment } from "../../support/tested-binary.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const membersOf = ({ cluster }: ClusterLife) =>
   [cluster.member("m1"), cluster.member("m2"), cluster.member("m3")] as const;
@@ -153,12 +153,14 @@ for (const installation of postgresMajors().filter(({ major }) => major === 17))
           ({ member, subject, after }) => `${member ?? "all"} ${subject}: ${after}`,
         );
         expect(changes.filter((line) => / slot (?!guacamole_)\w+:/.test(line)).sort()).toEqual([
-          "all slot barman: declared, on every member",
-          "m1 slot standby2: dropped once m2 runs in the cluster",
-          "m2 slot cascade3: dropped once m3 runs in the cluster",
+          `all slot barman: ${wording("declared-on-every-member")}`,
+          `m1 slot standby2: ${wording("dropped-once-runs-in-cluster", "m2")}`,
+          `m2 slot cascade3: ${wording("dropped-once-runs-in-cluster", "m3")}`,
         ]);
         expect(changes).toContainEqual(expect.stringMatching(/^m1 synchronized_standby_slots: /));
-        expect(changes).toContain("m3 rule: host all reporter 10.8.0.0/16 md5, with members=m3");
+        expect(changes).toContain(
+          `m3 rule: ${wording("with-members", "host all reporter 10.8.0.0/16 md5", "m3")}`,
+        );
       });
 
       part("goes on feeding them after the takeover, with the rules of all its files", async (life) => {
@@ -166,7 +168,9 @@ for (const installation of postgresMajors().filter(({ major }) => major === 17))
         // The servers replicate asynchronously, and then a failover may lose rows.
         const adopted = await life.ask(m1, "adopt", "m1", "--yes", "--durability", "quorum");
         expect(adopted).toMatchObject({ exitCode: 0 });
-        expect(adopted.stderr).toContain("m1 accepts writes, and streams to m2, m3");
+        expect(adopted.stderr).toContain(
+          `${wording("takeover-end-accepts-writes", "m1")}${wording("and-streams-to", "m2, m3")}`,
+        );
         await untilConsumed(life, (text) => life.sql(m1, text));
         const users =
           "SELECT string_agg(user_name::text, ' ') FROM pg_hba_file_rules WHERE address LIKE '10.%'";
@@ -177,20 +181,30 @@ for (const installation of postgresMajors().filter(({ major }) => major === 17))
 
       part("has every slot on every member, once the plan's advice is followed", async (life) => {
         const [m1] = membersOf(life);
-        await life.sql(m1, advice(plan.toDo, "slot forgotten", DROP));
-        await followAdvice(m1, advice(plan.toDo, "slot weekly", /'guacamole .*/));
+        await life.sql(m1, advice(plan.toDo, wording("nothing-uses-replication-slot", "forgotten"), DROP));
+        await followAdvice(
+          m1,
+          advice(plan.toDo, wording("nothing-uses-replication-slot", "weekly"), /'guacamole .*/),
+        );
         await life.command("slot", "remove", "weekly");
-        await followAdvice(m1, advice(plan.warnings, "no copies of logical slots", /'guacamole .*/));
-        await life.sql(m1, advice(plan.toDo, "subscription news", /ALTER SUBSCRIPTION .*/));
+        await followAdvice(m1, advice(plan.warnings, wording("no-copies-of-logical-slots"), /'guacamole .*/));
+        await life.sql(
+          m1,
+          advice(plan.toDo, wording("subscription-confirms-changes", "news"), /ALTER SUBSCRIPTION .*/),
+        );
         await reader.stop();
         const sockets = await life.sql(m1, "SHOW unix_socket_directories");
         new PlainServers(life).shell(
-          advice(plan.toDo, "slot changes", /psql .*true\)'/),
+          advice(plan.toDo, wording("to-keep-slot-through-failovers", "changes"), /psql .*true\)'/),
           sockets,
           m1.postgresPort,
         );
         reader = readChanges(life);
-        const steps = advice(plan.toDo, "slot legacy", /(?<=ALTER SUBSCRIPTION )….*/).split(", then ");
+        const steps = advice(
+          plan.toDo,
+          wording("to-keep-slot-through-failovers", "legacy"),
+          /(?<=ALTER SUBSCRIPTION )….*/,
+        ).split(wording("to-keep-slot-through-failovers-stop"));
         for (const step of steps)
           expect(other.sql(`ALTER SUBSCRIPTION ${step.replace("…", "legacy")}`, "legacy")).toBe("");
         // A copy is complete once its consumer has moved on.
@@ -251,26 +265,40 @@ describeLife(
       plain.write(m3, "pg_hba.conf", "host all all all ldap ldapserver=ldap ldapbindpasswd=open sesame");
       const refused = await plain.plan(1);
       expect(refused.obstacles).toHaveLength(3);
-      expect(refused.obstacles[2]).toMatch(/^On m3, \S+pg_hba.conf:\d+: /);
+      expect(refused.obstacles[2]).toMatch(
+        regex`^${wording("on-correct-it-and-reload", "m3")}\S+pg_hba.conf:\d+: `,
+      );
       expect(JSON.stringify(refused)).not.toContain("sesame");
-      plain.sql(m1, `${advice(refused.obstacles, "The role", /ALTER ROLE .* TO/)} theirs`);
-      plain.sql(m1, advice(refused.obstacles, "The database", /ALTER DATABASE .*/));
+      plain.sql(
+        m1,
+        `${advice(refused.obstacles, wording("role-has-name-that-guacamole"), /ALTER ROLE .* TO/)} theirs`,
+      );
+      plain.sql(
+        m1,
+        advice(refused.obstacles, wording("database-postgres-lets-only-superusers"), /ALTER DATABASE .*/),
+      );
       plain.stop(m3);
 
       plain.write(m1, "pg_hba.conf", "host all late 10.6.0.0/16 md5");
       const edited = await plain.plan(1);
       expect(edited.obstacles).toEqual([]);
-      plain.sql(m1, advice(edited.warnings, "changed after", /SELECT .*/));
+      plain.sql(m1, advice(edited.warnings, wording("changed-after"), /SELECT .*/));
       await life.until("the rules are those in force", async () =>
-        (await plain.plan(1)).warnings.every((warning) => !warning.includes("changed after")),
+        (await plain.plan(1)).warnings.every((warning) => !warning.includes(wording("changed-after"))),
       );
-      expect(edited.warnings.join()).toContain(wording("standby-on-is-behind", "m3", "stopped"));
+      expect(edited.warnings.join()).toContain(
+        wording("standby-on-so-this-plan", "m3", wording("is-stopped")),
+      );
       // What m3 needs is gone only after the takeover's checkpoints.
       plain.copy(m1, m2, "-C", "-S", "fresh");
       plain.start(m2);
       const untilStreams = "SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'";
       await life.until("m2 streams", async () => plain.sql(m2, untilStreams) === "1");
-      plain.sql(m1, advice(edited.toDo, "slot away", DROP), "SELECT pg_switch_wal()");
+      plain.sql(
+        m1,
+        advice(edited.toDo, wording("nothing-uses-replication-slot", "away"), DROP),
+        "SELECT pg_switch_wal()",
+      );
     });
 
     part("ends its takeover with the reason why that one is left, and clones it as advised", async (life) => {
@@ -279,7 +307,7 @@ describeLife(
       const adopted = await life.ask(m1, "adopt", "m1", "--yes");
       expect(adopted).toMatchObject({ exitCode: 5 });
       expect(adopted.stderr).toMatch(
-        /streams to m2, but m3 is not taken over\. m3: .*does not have its newest WAL.*rename/,
+        regex`${wording("but-not-taken-over", wording("takeover-end-and-streams-to", "m2"), "m3", "is", "m3:")}.*${wording("does-not-have-its-newest")}.*${wording("to-have-it-cloned-stop")}`,
       );
       renameSync(m3.dataDirectory, `${m3.dataDirectory}.former`);
       await life.untilWhole();
@@ -325,7 +353,7 @@ for (const installation of postgresMajors().filter(({ major }) => major === 15))
         await life.form("orders");
         const plan = await plain.plan(2);
         expect(plan.warnings.join()).toMatch(
-          /m3 does not stream.*slot changes goes on .* PostgreSQL 15 cannot copy/,
+          regex`${wording("does-not-stream", "m3")}.*${wording("slot-goes-on", "changes")}.* ${wording("postgresql-cannot-copy", "15")}`,
         );
         expect(plan.changes).toContainEqual(
           expect.objectContaining({ member: "m2", subject: "slot changes", after: "dropped" }),
@@ -333,7 +361,9 @@ for (const installation of postgresMajors().filter(({ major }) => major === 15))
 
         const adopted = await life.ask(m1, "adopt", "m1", "--yes");
         expect(adopted).toMatchObject({ exitCode: 5 });
-        expect(adopted.stderr).toMatch(/m3 is not taken over\. m3: .*does not have its newest WAL/);
+        expect(adopted.stderr).toMatch(
+          regex`${wording("not-taken-over", "m3", "is", "m3:")}.*${wording("does-not-have-its-newest")}`,
+        );
         expect(plain.sql(m3, "SELECT a FROM t")).toBe("3");
         expect(await life.sql(m2, OTHERS_SLOTS)).toBe("");
         expect(

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { dirname } from "node:path";
 import { describeLife, makeCluster } from "../../support/cluster-life.ts";
 import { PlainServers } from "../../support/takeover/plain-servers.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 describeLife(
   "a primary with a cascade and a delayed standby",
@@ -35,7 +35,7 @@ describeLife(
         (await plain.plan(3)).warnings.join().includes(wording("goes-on-following", "m3", "m2")),
       );
       expect((await plain.plan(3)).warnings.join()).toMatch(
-        /Durability is async.*m4 goes on replaying 1h late/,
+        regex`${wording("durability-is", "async")}.*${wording("goes-on-replaying-late", "m4", "1h")}`,
       );
 
       expect(await life.ask(m1, "adopt", "m1", "--yes")).toMatchObject({ exitCode: 0 });

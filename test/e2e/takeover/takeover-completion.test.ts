@@ -7,7 +7,7 @@ import { RELEASE_0_3_0, whyNoHistory } from "../../support/releases/releases.ts"
 import { commandOf, postmastersOf, stopMember } from "../../support/releases/upgrade-steps.ts";
 import { runAs, startOldPrimary } from "../../support/takeover/old-servers.ts";
 import { runBinary, testedBinary } from "../../support/tested-binary.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const installed = new InstalledBinary(testedBinary());
 afterAll(() => installed.remove());
@@ -61,12 +61,14 @@ describeLife(
           runAs(life, "postgres", "-D", dataDirectory, "-C", "unix_socket_directories"),
         );
       const plan = await life.command("adopt", "--complete", "--dry-run");
-      expect(plan).toContain("max_connections: in the data directory -> in the spec: 150");
+      expect(plan).toContain(
+        `max_connections: ${wording("in-data-directory")} -> ${wording("in-spec", "150")}`,
+      );
       expect(plan).toContain("random_page_cost: 4 -> 1.5");
-      expect(plan).toContain("not in force: shared_buffers = 200MB");
+      expect(plan).toContain(wording("files-on-have-values", "shared_buffers = 200MB"));
       expect(plan).toContain("max_slot_wal_keep_size=-1");
       expect(plan).toContain(wording("starts-none-without-guacamole"));
-      expect(plan).toMatch(/may have lost the values of.*tcp_keepalives_idle/);
+      expect(plan).toMatch(regex`${wording("may-have-lost-values-of")}.*tcp_keepalives_idle`);
       // This release's supervisor guards every member's data, also before the completion.
       expect(socketsWithoutUs()).toEqual(Array(3).fill(wording("unix-socket-directories-only-guacamole")));
 
@@ -90,7 +92,9 @@ describeLife(
         "a standby has it",
         async () => (await life.sql(standby, "SHOW random_page_cost")) === "1.5",
       );
-      expect(await life.command("adopt", "--complete", "--dry-run")).not.toContain("This changes");
+      const left = await life.command("adopt", "--complete", "--dry-run");
+      expect(left).not.toContain(wording("this-changes"));
+      expect(left).not.toContain(wording("this-changes-on"));
       expect((await life.untilWhole()).members.flatMap(({ pendingRestart }) => pendingRestart)).toEqual([]);
       expect(postmastersOf(life)).toEqual(postmasters);
     });

@@ -11,7 +11,7 @@ import {
   startOldPrimary,
   startOldStandby,
 } from "../../support/takeover/old-servers.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const RULES = `local all postgres trust
 local all visitor trust
@@ -63,7 +63,7 @@ function seenOn(life: ClusterLife, member: LocalMember): readonly string[] {
     ...observe(
       life,
       member,
-      `SELECT CASE WHEN user_name = '{postgres}' AND type = 'local' THEN 'login of postgres on the Unix socket'
+      `SELECT CASE WHEN user_name = '{postgres}' AND type = 'local' THEN '${wording("login-of-postgres-on-unix")}'
         ELSE 'rules for ' || who END, type, database, address, netmask, auth_method, options
         FROM pg_hba_file_rules, unnest(user_name) AS who`,
     ),
@@ -154,7 +154,10 @@ describeLife(
       );
       await life.until("no host could start with it", async () => {
         const { obstacles } = await dryRun(life);
-        return obstacles.filter((text) => text.includes("would not start")).length === 3;
+        return (
+          obstacles.filter((text) => text.includes(wording("postgresql-on-would-not-start-with-these")))
+            .length === 3
+        );
       });
     });
 
@@ -180,12 +183,15 @@ describeLife(
         const refused = await life.ask(primary, "adopt", "m1", "--yes");
         expect(refused.exitCode).toBe(3);
         expect(refused.stderr).toContain(
-          "would empty these unlogged tables and sequences: model.public.s, sales.public.carts, those in shut, which takes no connections. ",
+          wording(
+            "would-empty-these-unlogged-tables",
+            `model.public.s, sales.public.carts, ${wording("those-in-which-takes", "shut")}`,
+          ),
         );
-        expect(refused.stderr).toContain(`cannot read ${closed},`);
+        expect(refused.stderr).toContain(wording("on-postgresqls-system-user-cannot", closed));
         const given = await life.ask(primary, "adopt", "m1", "--dry-run", "--empty-unlogged");
         expect(given.stdout).toContain("sales.public.carts, sales.public.idle");
-        expect(given.stdout).not.toContain("would empty");
+        expect(given.stdout).not.toContain(wording("takeover-would-empty-these-unlogged"));
         rmSync(closed);
         await life.sql(primary, "DROP DATABASE shut");
         await life.sql(primary, "ALTER SEQUENCE s SET LOGGED", "model");
@@ -203,7 +209,7 @@ describeLife(
       for (const name of ["m1", "m2"]) before.set(name, seenOn(life, life.cluster.member(name)));
       plan = await dryRun(life);
       expect(plan.warnings.join("\n")).toContain(
-        "not in force: app.late = 1, geqo = off, shared_buffers = 64MB.",
+        wording("parameters-not-in-force", "app.late = 1, geqo = off, shared_buffers = 64MB"),
       );
       expect(before.get("m1")).toContain("login old sales tcp right|true");
       expect(before.get("m1")).toContain("login barred sales tcp right|false");
@@ -227,7 +233,12 @@ describeLife(
           /^[\w.]+$/.test(subject) && seen.some((each) => each.startsWith(`${subject}|`));
         const unchanged = planned
           // These depend on the role and the durability, and say so.
-          .filter((change) => !/on a standby|none with async/.test(change.after))
+          .filter(
+            (change) =>
+              !regex`${wording("slot-of-guacamole-on-standby")}|${wording("on-on-standby")}|${wording("none-with-async")}`.test(
+                change.after,
+              ),
+          )
           .map(({ subject }) => subject)
           .filter((each) => isParameter(each) && !differing.includes(each));
         expect({ name, unchanged }).toEqual({ name, unchanged: [] });

@@ -10,7 +10,7 @@ import { FreezableDisk, freezeRefusal, mountRefusal, TinyDisk } from "../../supp
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
 
 const CHECKPOINTER = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'";
 const SENDERS = "SELECT count(*) FROM pg_stat_progress_basebackup";
@@ -75,7 +75,7 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
     /** As the refusal of a backup says it. */
     async function createStanza(): Promise<void> {
       if (isOwn) return;
-      const advice = /system user: (.*)$/.exec((await problemOfBackup()) ?? "")?.[1];
+      const advice = regex`${wordingLike("system-user", /(.*)/)}$`.exec((await problemOfBackup()) ?? "")?.[1];
       m1.runAsOwner(["sh", "-c", advice ?? "false"]);
     }
 
@@ -118,8 +118,10 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
 
     test("a storage that is missing is an error, and no empty list", async () => {
       tool = toolFor(place("missing"));
-      await expect(list()).rejects.toThrow(/not (be )?mounted/);
-      expect(await problemOfBackup()).toContain(isOwn ? "cannot write to" : "has no stanza s");
+      await expect(list()).rejects.toThrow(regex`${wording("not-be-mounted")}|${wording("not-mounted")}`);
+      expect(await problemOfBackup()).toContain(
+        isOwn ? wording("cannot-write-to") : wording("has-no-stanza", "s"),
+      );
       expect(existsSync(place("missing"))).toBe(false);
     });
 
@@ -159,12 +161,12 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
         await m1.ask({ kind: "cancel-work", operationId: "op-1" });
         expect((await progress()).running).not.toBeNull();
         await m1.ask({ kind: "cancel-work", operationId });
-        expect((await ended()).problem).toBe("it was cancelled");
+        expect((await ended()).problem).toBe(wording("it-was-cancelled"));
         await untilGone(programPid());
       });
       expect(written()).toEqual(before);
       await m1.ask({ kind: "cancel-work", operationId: `op-${count + 1}` });
-      expect(await problemOfBackup()).toEndWith("it was cancelled");
+      expect(await problemOfBackup()).toEndWith(wording("it-was-cancelled"));
     });
 
     test("ends with a supervisor that is killed, and the next one removes its rest", async () => {
@@ -213,7 +215,9 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
       expect(await problemOfBackup()).toBeNull();
       other.unmount();
       own(other.directory);
-      expect(await problemOfBackup()).toContain("is not mounted");
+      expect(await problemOfBackup()).toContain(
+        isOwn ? wording("is-not-mounted-and-backups") : wording("pgbackrest-repository-has-no-stanza"),
+      );
       expect(readdirSync(other.directory)).toEqual([]);
     });
 
@@ -246,7 +250,7 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
           } finally {
             hanging.thaw();
           }
-          expect((await ended()).problem).toBe("it was cancelled");
+          expect((await ended()).problem).toBe(wording("it-was-cancelled"));
           expect(written(hanging.directory)).toEqual([]);
           expect(await problemOfBackup()).toBeNull();
         } finally {
@@ -282,7 +286,7 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
           } finally {
             process.kill(checkpointer, "SIGCONT");
           }
-          expect((await ended()).problem).toBe("it was cancelled");
+          expect((await ended()).problem).toBe(wording("it-was-cancelled"));
           await untilGone(programPid());
           await until("its slot is gone", async () => (slots("true") === "0" ? true : null));
           expect(written(hanging.directory)).toEqual([]);
@@ -310,7 +314,7 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
             const report = await m2.backups({ kind: "list-backups", tool: toolFor(disk.directory) });
             return report.running === null ? report : null;
           });
-          expect(problem).toBe("this member became primary during the backup");
+          expect(problem).toBe(wording("during-backup", wording("this-member-became-primary")));
           expect(written().filter((name) => name.includes("m2"))).toEqual([]);
         } finally {
           process.kill(checkpointer, "SIGCONT");
@@ -322,7 +326,7 @@ for (const kind of ["pg_basebackup", "pgbackrest"] as const) {
       const before = written();
       await whileHeld(async () => {
         await m1.ask({ kind: "stop", mode: "immediate", deadlineMs: 20_000 });
-        expect((await ended()).problem).toMatch(/PostgreSQL was stopped|connection|COPY/);
+        expect((await ended()).problem).toMatch(regex`${wording("postgresql-was-stopped")}|connection|COPY`);
         await untilGone(programPid());
       });
       expect(written()).toEqual(before);

@@ -163,10 +163,10 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
     test("fails within a DROP, and names a time that works", async () => {
       const named = await restore({ kind: "name", value: "within" });
       expect(named.problem).toContain(
-        'within a DROP: database "shop" is half dropped, and cannot be used. Restore with --to',
+        wording("within-drop-restore-with", wording("database-is-half-dropped", '"shop"'), "--to"),
       );
       expect((await restore(moment("within").time)).problem).toBe(named.problem);
-      expect((await restore(/--to (\S+),/.exec(named.problem ?? "")?.[1] ?? "")).problem).toBeNull();
+      expect((await restore(/--to (\S+Z)/.exec(named.problem ?? "")?.[1] ?? "")).problem).toBeNull();
       expect(inCopy("shop", "SELECT 1")).toBe("1");
       expect(inCopy("postgres", ROWS)).toBe(moment("database").rows);
     });
@@ -306,7 +306,7 @@ describe.each([...postgresMajors()])("before a DROP, PostgreSQL $major", (instal
         await until("it is refused", async () => {
           const answer = await late.respond({ kind: "start", epoch: epoch(1) });
           expect(answer.ok).toBe(false);
-          return JSON.stringify(answer).includes("64 savepoints") || null;
+          return JSON.stringify(answer).includes(wording("transaction-with-more-than-savepoints")) || null;
         });
       }
       await replay(moment("ended").time);

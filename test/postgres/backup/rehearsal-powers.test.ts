@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { RehearsedServer } from "../../support/backup/rehearsed-server.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { ALL_WIRES, TRIP_ALL, Tripwires } from "../../support/postgres/tripwires.ts";
-import { regex, wording } from "../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
 
 const inShop = (...queries: readonly string[]) => ({
   checks: queries.map((sql) => ({ database: "shop", sql })),
@@ -31,7 +31,9 @@ describe.each([...postgresMajors()])("a rehearsal on PostgreSQL $major", (instal
   test("counts and queries run an owner's code without powers", async () => {
     sql(TRIP_ALL);
     expect(wires.take()).toEqual([...ALL_WIRES]);
-    expect(await m1.rehearse(inShop(TRIP_ALL))).toMatch(/^succeeded.* by pg_amcheck.*1 query/);
+    expect(await m1.rehearse(inShop(TRIP_ALL))).toMatch(
+      regex`^succeeded.*${wording("check-copy-by-pg-amcheck")}.*${wording("query")}`,
+    );
     expect(wires.take()).toEqual([]);
   });
 
@@ -72,7 +74,10 @@ describe.each([...postgresMajors()])("a rehearsal on PostgreSQL $major", (instal
         "SELECT NOT EXISTS (SELECT FROM pg_statistic WHERE starelid = 'pg_authid'::regclass)",
       ),
     );
-    expect(result.match(/query \d/g)).toEqual(["query 1", "query 2"]);
+    expect(result.match(new RegExp(wordingLike("postgres-query-in-database", /\d/), "g"))).toEqual([
+      wording("postgres-query-in-database", "1"),
+      wording("postgres-query-in-database", "2"),
+    ]);
     expect(result).toMatch(regex`42501.*${wording("role-that-only-reads")}; .*42501`);
     expect(await m1.fault()).toBeUndefined();
     expect(m1.sql("SELECT count(*) FROM pg_roles WHERE rolname ~ 'rehearsal'")).toBe("0");
@@ -98,7 +103,9 @@ describe.each([...postgresMajors()])("a rehearsal on PostgreSQL $major", (instal
       CREATE INDEX wrong ON public.wired (public.next(id));
       ${adding(2)}`);
     wires.take();
-    expect(await m1.rehearse()).toStartWith('failed: pg_amcheck reports "shop.public.wrong" in file base/');
+    expect(await m1.rehearse()).toStartWith(
+      `failed: ${wording("check-copy-pg-amcheck-reports", wording("in-file", "shop.public.wrong", "base/"))}`,
+    );
     expect(wires.take()).toEqual([]);
   });
 });

@@ -8,7 +8,7 @@ import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { CLUSTER_ID, epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { allMajors, postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { verbatim, wording } from "../../support/wording/wording.ts";
 
 const target = { kind: "latest", value: "" } as const;
 const noMount = mountRefusal();
@@ -84,13 +84,13 @@ describe("data that only a clone can repair", () => {
     writeFileSync(rewindMarkFile, JSON.stringify({ reason: "a rewind was interrupted", directory }));
     linkSync(join(dataDirectory, "global", "pg_control"), distrustedFile);
     await m1.supervise();
-    expect(await m1.look()).toMatchObject({ needsClone: wording("rewind-was-interrupted") });
+    expect(await m1.look()).toMatchObject({ needsClone: verbatim("a rewind was interrupted") });
 
     rmSync(dataDirectory, { recursive: true });
     renameSync(backup, dataDirectory);
     const { needsClone, foundRestore } = await m1.look();
     expect(needsClone).toBeNull();
-    expect(foundRestore?.foundBy).toContain("which this member had");
+    expect(foundRestore?.foundBy).toContain(wording("which-this-member-had"));
   });
 });
 
@@ -114,7 +114,9 @@ test("a backup that was recovered by itself raises no alarm once the right data 
     m1.runAsOwner(["touch", join(dataDirectory, "recovery.signal")]);
     for (const kind of ["start", "adopt-restored"] as const)
       expect(await m1.refusal({ kind, epoch: epoch(1) })).toBe("unavailable");
-    expect((await m1.look()).foundRestore?.problem).toContain("'guacamole restore forget NAME' removes");
+    expect((await m1.look()).foundRestore?.problem).toContain(
+      wording("guacamole-restore-forget-name-removes"),
+    );
     rmSync(dataDirectory, { recursive: true });
 
     renameSync(`${dataDirectory}.right`, dataDirectory);

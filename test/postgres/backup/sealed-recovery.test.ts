@@ -7,7 +7,7 @@ import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
-import { regex, wording } from "../../support/wording/wording.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 let farm: PostgresFarm;
 let m1: TestServer;
@@ -62,7 +62,7 @@ test("it replays two-phase commits, keeps commit timestamps, and shows nobody th
     join(m1.binDirectory, "pg_controldata"),
     restoreDirectory,
   ]).stdout.toString();
-  expect(control).toMatch(regex`${wording("max-prepared-xacts-setting")} +5\n`);
+  expect(control).toMatch(/max_prepared_xacts setting: +5\n/);
   expect(statSync(join(restoreDirectory, "pg_tblspc")).mode & 0o777).toBe(0o700);
 });
 
@@ -71,7 +71,7 @@ test("it stops before a tablespace that was created after the backup", async () 
   const writtenAtMs = statSync(file).mtimeMs;
   const { phase, problem } = await recover({ kind: "latest", value: "" });
   expect(phase).toBe("failed");
-  expect(problem).toContain("a tablespace was created after the backup");
+  expect(problem).toContain(wording("tablespace-was-created-after-backup"));
   expect(statSync(file).mtimeMs).toBe(writtenAtMs);
   await m1.restore({ kind: "forget-restore" });
   expect(existsSync(file)).toBe(true);
@@ -83,7 +83,7 @@ test("all that the archive has is not the bare backup, unless an operator accept
   const short = await recover(latest, { restoreCommand: "false", lastWal });
   expect(short.phase).toBe("failed");
   expect(short.problem).toContain(
-    `restore_command returned no WAL, but the archive has all up to ${lastWal}`,
+    wording("but-archive-has-all-up", wording("restore-command-returned-no-wal"), lastWal),
   );
   expect((await recover(latest, { restoreCommand: "false", lastWal: null })).problem).toContain(
     wording("no-member-knows"),
@@ -127,7 +127,7 @@ test("a doubt about data that a clone has replaced since makes nothing restored"
 test("a time may be written as status prints it", async () => {
   const value = m1.sql(`SELECT to_char(now() AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')`);
   expect((await recover({ kind: "time", value })).problem).toContain(
-    "a tablespace was created after the backup",
+    wording("tablespace-was-created-after-backup"),
   );
 });
 

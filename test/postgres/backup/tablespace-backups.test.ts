@@ -167,7 +167,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
         wording("which-this-member-data-has"),
       );
       m1.runAsOwner(["rm", link]);
-      await expect(beginRestore(fromDirectory(place("copy")))).rejects.toThrow("has no link");
+      await expect(beginRestore(fromDirectory(place("copy")))).rejects.toThrow(wording("has-no-link"));
     });
 
     test("tablespace_map names a home that nobody knows, and PostgreSQL does not see it", async () => {
@@ -177,7 +177,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       );
       const naming = (home: string) =>
         byCommand(unrecorded, `echo '${oids.gone} ${home}' > %p/tablespace_map`);
-      expect((await recover(naming(place("nowhere")))).problem).toContain("Make that directory");
+      expect((await recover(naming(place("nowhere")))).problem).toContain(wording("make-that-directory"));
       expect(await recover(naming(place(homes.gone)))).toMatchObject({ phase: "ready", problem: null });
       expect(linkOf(oids.gone)).toBe(join(place(homes.gone), "guacamole-1"));
       await expectAllForgotten();

@@ -82,7 +82,7 @@ test("a note that is written meanwhile makes no other data of it", async () => {
   notes.note({ ...noted, page: { ...noted.page, hash: "of other data" } });
   changeControlFile();
   await look();
-  expect(notes.other?.why).toContain("is other than this member had");
+  expect(notes.other?.why).toContain(wording("is-other-than-this-member"));
 });
 
 test("a copy that is under way is other data only until it is complete, and nothing is written for it", async () => {
@@ -155,5 +155,5 @@ test("a copy of an idle server that lacks one small commit is other data, althou
     echo "${emit(30_000)}" | "${idle.binDirectory}/postgres" --single -D . postgres && mv kept postgresql.conf &&
     mv "${dataDirectory}" "${copy}.own" && mv "${copy}" "${dataDirectory}"`;
   idle.runAsOwner(["sh", "-c", byHand]);
-  expect((await idle.look()).foundRestore?.foundBy).toContain("is other than this member had");
+  expect((await idle.look()).foundRestore?.foundBy).toContain(wording("is-other-than-this-member-had"));
 });

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { epoch } from "../../support/postgres/postgres-farm.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const ROOM = { wal_level: "logical", max_replication_slots: "12", max_prepared_transactions: "5" };
 
@@ -24,9 +24,11 @@ describePrimary(
         wording("logical-replication-slots", "cdc"),
       );
       await expect(tried({ max_replication_slots: "1" })).rejects.toThrow(
-        /replication slots: (?=.*cdc).*nightly/,
+        regex`${wording("replication-slots")}(?=.*cdc).*nightly`,
       );
-      await expect(tried({ max_prepared_transactions: "0" })).rejects.toThrow("prepared transactions: 1");
+      await expect(tried({ max_prepared_transactions: "0" })).rejects.toThrow(
+        wording("prepared-transactions", "1"),
+      );
       await tried({ max_replication_slots: "2", work_mem: "5MB" });
     });
 

@@ -96,7 +96,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       const before = readFileSync(baseFile, "utf8");
       appendFileSync(baseFile, "\nunix_socket_group = 'no_such_group'\n");
       await expect(server.ask({ kind: "start", epoch: epoch(1) })).rejects.toThrow(
-        'before it had looked at its data: group "no_such_group" does not exist',
+        wording("postgresql-ended", wording("before-it-had-looked"), 'group "no_such_group" does not exist'),
       );
       expect(server.events.findLast(({ kind }) => kind === "postmaster-exited")).toMatchObject({
         isBeforeData: true,

@@ -11,7 +11,7 @@ import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { Catalog } from "../../../src/postgres/roles/catalog.ts";
 import { describePrimary, type OnePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const declare = (databases: Readonly<Record<string, Omit<DatabaseSpec, "since">>>): DeclaredSpec => {
   const spec = changedDeclaration(undefined, { databases }, 1);
@@ -146,7 +146,9 @@ describePrimary(
         expect(await settle(primary, declare({ shop: { publications } }))).toEqual({
           done: ["create-publication"],
           impossible: [
-            expect.stringMatching(/^The publication bad: .* public.t: (syntax error|unterminated)/),
+            expect.stringMatching(
+              regex`^${wording("publication", "bad")}.* public.t: (syntax error|unterminated)`,
+            ),
           ],
         });
       }
@@ -191,7 +193,7 @@ describePrimary(
         ["many = '{2}'", "within security-definer function"],
         ["many = '{3}'", "within security-definer function"],
         ["many = '{4}'", "within security-definer function"],
-        ["many = '{5}'", "has not parsed it within"],
+        ["many = '{5}'", wording("has-not-parsed-it-within")],
         ["many = '{0}'", "User-defined types are not allowed"],
         ["public.who(id)", "User-defined or built-in mutable functions are not allowed"],
       ] as const)

@@ -70,7 +70,11 @@ describePrimary(
       sql("shop", 'CREATE PUBLICATION "all" FOR TABLE orders, customers');
       sql("copy", "CREATE TABLE orders (id int PRIMARY KEY, extra int NOT NULL)");
       expect(await settle(COPY)).toBe(
-        "The subscription all: the table public.customers is missing here; the column extra of public.orders must have a value here, and the publisher sends none.",
+        wording(
+          "plan-subscriptions",
+          wording("subscription", "all"),
+          `${wording("table-is-missing-here", "public.customers")}; ${wording("column-of-must-have-value", "extra", "public.orders")}`,
+        ),
       );
       sql("copy", "ALTER TABLE orders DROP extra; CREATE TABLE customers (id int PRIMARY KEY)");
       expect(await settle(COPY)).toBe("");
@@ -183,7 +187,7 @@ describePrimary(
       sql("shop", "CREATE PUBLICATION next FOR TABLE orders, customers");
       expect(
         await settle(declare({ copy: { subscriptions: { all: { ...next, isEnabled: false } } } })),
-      ).toContain("waits for its earlier changes");
+      ).toContain(wording("waits-for", wording("its-earlier-changes")));
       for (const all of [next, subscriptions.all]) {
         await until(
           "it has moved",
@@ -211,7 +215,9 @@ describePrimary(
       await untilStopped();
       sql("shop", "INSERT INTO orders VALUES (4)");
       sql("shop", "ALTER PUBLICATION late ADD TABLE orders, customers");
-      expect(await settle(naming(["late"], false))).toContain("waits for its earlier changes");
+      expect(await settle(naming(["late"], false))).toContain(
+        wording("waits-for", wording("its-earlier-changes")),
+      );
       for (const publication of ["late", "all"]) await untilMoved([publication]);
       await untilRows("copy", "orders", "1,2,3,4");
 
@@ -224,7 +230,9 @@ describePrimary(
       sql("shop", "ALTER PUBLICATION late ADD TABLE orders");
       await settle(naming(["all", "late"], false));
       sql("shop", 'ALTER PUBLICATION "all" DROP TABLE orders');
-      expect(await settle(naming(["late"], false))).toContain("waits for its earlier changes");
+      expect(await settle(naming(["late"], false))).toContain(
+        wording("waits-for", wording("its-earlier-changes")),
+      );
       await untilMoved(["late"]);
       sql("shop", 'ALTER PUBLICATION "all" ADD TABLE orders');
       await untilMoved(["all"]);
@@ -275,7 +283,7 @@ describePrimary(
       expect(await settle(spec)).toBe("");
       sql("shop", "ALTER TABLE parts DETACH PARTITION part; ALTER TABLE s.moved SET SCHEMA public");
       sql("shop", "ALTER TABLE parts ATTACH PARTITION part DEFAULT; ALTER TABLE moved SET SCHEMA s");
-      expect(await settle(spec)).toContain("public.part, s.moved was out of its publication");
+      expect(await settle(spec)).toContain(wording("was-out-of-its-publication", "public.part, s.moved"));
       await settle(declare({ second: { subscriptions: { indirect: null } } }));
     });
 
@@ -289,7 +297,13 @@ describePrimary(
         other: {},
       };
       const reasons = await settle(declare({ shop: { publications }, copy: { subscriptions } }));
-      expect(reasons).toContain(wording("waits-for-lock", "subscription all"));
+      expect(reasons).toContain(
+        wording(
+          "plan-subscriptions-waits-for",
+          wording("subscription", "all"),
+          wording("lock-on-published-table"),
+        ),
+      );
       expect(sql("shop", "SELECT count(*) FROM pg_publication WHERE pubname = 'other'")).toBe("1");
       expect(sql("shop", "SELECT count(*) FROM pg_locks WHERE NOT granted")).toBe("0");
       await release();
@@ -308,7 +322,7 @@ describePrimary(
           second: { subscriptions: { all: { source, password: "secret", publications: ["all"] } } },
         }),
       );
-      expect(reasons).toContain("public.customers is unlogged here");
+      expect(reasons).toContain(wording("is-unlogged-here", "public.customers"));
       expect(reasons).toContain(wording("row-security-hides-rows-of", "public.orders"));
     });
 
@@ -371,7 +385,7 @@ describePrimary(
 
     test("a lost slot is not created again under its consumer (L3)", async () => {
       sql("shop", "SELECT pg_drop_replication_slot('cdc')");
-      expect(await settle(declare({ shop: cdc }))).toContain("copy everything anew");
+      expect(await settle(declare({ shop: cdc }))).toContain(wording("drop-it-guacamole-slot-remove"));
       await settle(declare({ shop: removed }));
       expect(await settle(declare({ shop: cdc }))).toBe("");
     });

@@ -11,6 +11,7 @@ import { planPublications } from "../../../src/decision/replication/plan-publica
 import { openAsSuperuser } from "../../../src/postgres/own-session.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
+import { wordingLike } from "../../support/wording/wording.ts";
 
 const COLUMNS = "id int NOT NULL, c int NOT NULL, n int";
 const KEYED = `CREATE TABLE t (${COLUMNS}, PRIMARY KEY (id))`;
@@ -144,7 +145,7 @@ describePrimary(
         expect([at, linesOf(foreseen), linesOf(await look())]).toEqual([at, real, real]);
         if (major === 18)
           expect([at, foreseen.tables.map(({ table }) => table).join(" ")]).toEqual([at, refusing]);
-        const statements = /Run in postgres: (.*;)/.exec(curesFor(foreseen))?.[1];
+        const statements = wordingLike("run-in", "postgres", /(.*;)/).exec(curesFor(foreseen))?.[1];
         if (statements === undefined) continue;
         const left = linesOf({ ...foreseen, tables: foreseen.tables.filter(({ cure }) => cure === null) });
         expect([at, sql(statements), refused()]).toEqual([at, "", left]);

@@ -10,6 +10,7 @@ import { BreakGlassRoles } from "../../../src/postgres/roles/break-glass-roles.t
 import { epoch, PostgresFarm, type TestServer } from "../../support/postgres/postgres-farm.ts";
 import { postgresMajors } from "../../support/postgres/postgres-majors.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const PASSWORD = "only-for-this-test";
 const LONG_MS = 3_600_000;
@@ -152,7 +153,7 @@ describe.each(postgresMajors().map((installation) => [installation.major, instal
       grants = grants.map((each) => (each.id === "f" ? { ...each, isOver: true } : each));
       await server.ask({ kind: "guard-break-glass", grants });
       expect(await session.ended).toContain("terminating connection");
-      expect(await overWhy("f")).toBe("it was ended");
+      expect(await overWhy("f")).toBe(wording("it-was-ended"));
     });
 
     test("ends with the role, its objects and its privileges removed from every database", async () => {

@@ -100,7 +100,14 @@ describePrimary((primary) => {
     });
     const reasons = await converge(fields);
     expect(reasons).toContain(wording("there-is-no-in-schema", "table", "none", "shop", ""));
-    expect(reasons.join(" ")).toContain("There is no function total(int) in schema shop; there is total(");
+    expect(reasons.join(" ")).toContain(
+      wording(
+        "plan-grants-there-is-no-in-schema",
+        "function",
+        "total(int)",
+        `shop${wording("there-is", "total(")}`,
+      ),
+    );
     expect(reasons.join(" ").includes("maintain")).toBe(major < 17);
     if (major >= 17) expect(has("table_privilege('app', 'shop.fresh', 'maintain')")).toBe("t");
   });

@@ -8,6 +8,7 @@ import type { CatalogPlan } from "../../../src/decision/roles/catalog-step.ts";
 import { planCatalog } from "../../../src/decision/roles/plan-catalog.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { until } from "../../support/until.ts";
+import { verbatim } from "../../support/wording/wording.ts";
 
 /** MANY_ROLES=10000 measures: PostgreSQL needs milliseconds for each verifier that it is given. */
 const MANY = Number(process.env["MANY_ROLES"] ?? 1_000);
@@ -129,7 +130,7 @@ describePrimary((primary) => {
     expect(said["create-role fine"]).toBeNull();
     expect(said["drop-role owner"]).toMatchObject({ isPassing: false });
     expect(said["drop-role owner"]?.message).toMatch(/cannot be dropped.*owner of table public\.theirs/s);
-    expect(said["grant-role sales"]?.message).toContain('role "app" is a member of role "sales"');
+    expect(said["grant-role sales"]?.message).toContain(verbatim('role "app" is a member of role "sales"'));
     expect(said["set-role app"]?.message).toContain("invalid value for parameter");
     // Nobody owns anything any more: it goes.
     primary.server.sql("REASSIGN OWNED BY owner TO postgres; DROP OWNED BY owner");

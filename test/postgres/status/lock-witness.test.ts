@@ -8,6 +8,7 @@ import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { until } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const QUESTION = { isPrimary: true, withParameters: true };
 const DEADLINE_MS = 1_000;
@@ -58,7 +59,7 @@ describePrimary((primary) => {
       expect(
         before.kind === "primary" && after.kind === "primary" && after.writtenLsn > before.writtenLsn,
       ).toBe(true);
-      await expect(probe.checkpoint(WAIT_MS_MAX)).rejects.toThrow("wait for a lock");
+      await expect(probe.checkpoint(WAIT_MS_MAX)).rejects.toThrow(wording("wait-for-lock"));
     }),
   );
 

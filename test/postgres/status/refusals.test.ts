@@ -9,7 +9,6 @@ import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { until } from "../../support/until.ts";
-import { regex, wording } from "../../support/wording/wording.ts";
 
 const QUESTION = { isPrimary: true, withParameters: true };
 
@@ -131,7 +130,7 @@ describePrimary(
           return null;
         });
         // Sessions that are still ending can hold the reserved connections, too.
-        expect(primary.logIn("app", "pass")).toMatch(regex`reserved|${wording("too-many-clients")}`);
+        expect(primary.logIn("app", "pass")).toMatch(/reserved|too many clients/);
       } finally {
         await Promise.all(sessions.map((sql) => sql.end()));
       }
