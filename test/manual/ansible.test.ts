@@ -6,7 +6,7 @@ import { CONFIGURATION } from "../support/hosts/debian-cluster.ts";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
 import { type DebianPackage, makePackages } from "../support/hosts/debian-packages.ts";
 import { ROOT } from "../support/source-tree.ts";
-import { regex, wording } from "../support/wording/wording.ts";
+import { regex, verbatim, wording } from "../support/wording/wording.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
@@ -89,7 +89,9 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     const admin = story.host("admin");
     admin.write(SPEC, page.text("spec").replace("work_mem", "work_men"));
     const output = await play(story, "-e guacamole_retries=15", FAILED);
-    expect(output).toMatch(/Fail with what the member says.*line 4: work_men is not a parameter/s);
+    expect(output).toMatch(
+      new RegExp(regex`Fail with what the member says.*line 4: work_men ${wording("is-not-parameter")}`, "s"),
+    );
     expect((await story.now()).systemIdentifier).toBeNull();
     await page.write("spec", admin);
   });
@@ -150,7 +152,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
     const admin = story.host("admin");
     const good = read(admin, SPEC);
     admin.write(SPEC, good.replace("work_mem", "work_men"));
-    expect(await play(story, "", FAILED)).toMatch(/"detail": "work_men is not a parameter/);
+    expect(await play(story, "", FAILED)).toMatch(regex`"detail": "work_men ${wording("is-not-parameter")}`);
     admin.write(SPEC, good.replace("48MB,", "48MB"));
     expect(await play(story, "", FAILED)).not.toContain("key-of-the-archive");
     expect((await story.now()).generation).toBe(generation);
@@ -215,7 +217,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
   part("refuses another secret, and a port of PostgreSQL that is not advertised", async (story) => {
     const before = await invocations(story);
     expect(await play(story, `--limit m2 -e guacamole_secret=${secret.slice(0, 40)}`, FAILED)).toContain(
-      "is not the one",
+      verbatim("is not the one"),
     );
     const moved = ["GUACAMOLE_POSTGRES_LISTEN=0.0.0.0:5433", "GUACAMOLE_POSTGRES_ADVERTISE=10.0.0.2:5432"];
     expect((await story.host("m2").run("env", ...moved, "guacamole", "doctor")).stdout).toMatch(

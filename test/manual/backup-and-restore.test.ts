@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { readdirSync, rmdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { wording } from "../support/wording/wording.ts";
+import { verbatim, wording } from "../support/wording/wording.ts";
 import { BACKUP, MOMENT, newestBackup, page, restoreByHand, setUpBackups } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, makeM1Primary, TABLESPACE, writersOf } from "./runner/example-data.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
@@ -26,7 +26,9 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     );
     await archiveNow(story);
     await story.until("the list says what can be restored", async () =>
-      (await page.inline("guacamole backup list", m1)).includes("Restorable from"),
+      (await page.inline("guacamole backup list", m1)).includes(
+        wording("render-status-restorable-from-verified-up-to"),
+      ),
     );
   });
 
@@ -36,7 +38,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const { output } = await page.start("one-table", m1, { user: "postgres", fill }).ended;
     expect(output).toContain("pg_dump: error");
     expect(await m1.succeed("cat", "/var/lib/postgresql/restore.log")).toContain(
-      wording("recovery-ended-before-configured-recovery"),
+      verbatim("recovery ended before configured recovery target was reached"),
     );
     expect(await m1.succeed("ls", "/var/lib/postgresql")).not.toMatch(/^restore$/m);
   });

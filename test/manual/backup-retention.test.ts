@@ -13,7 +13,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await setUpBackups(story);
     await story.untilWhole();
     expect(await page.run("dry-run", story.host("m2"))).toContain(
-      `stays: ${wording("it-ended-within-window")}`,
+      wording("stays", wording("it-ended-within-window")),
     );
     await page.run("keep", story.host("m1"));
   });
@@ -27,7 +27,10 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await page.run("keep", m1, { fill: { "14d": "1s", "--keep-full 2": "--keep-full 1" } });
     await story.until("the removal is recorded", async () =>
       (await m1.succeed("guacamole", "events")).includes(
-        `has removed the backup ${first}, and the WAL before`,
+        wording(
+          "retention-has-removed",
+          `${wording("event-sentences", "backup", first)}, and ${wording("wal-before")}`,
+        ),
       ),
     );
     expect(await m1.succeed("ls", "/backup/base")).not.toContain(first);

@@ -1,5 +1,6 @@
 /** "Schedule backups" in docs/guide/backups.md, from a cluster with its first backup. */
 import { expect } from "bun:test";
+import { regex, wording, wordingLike } from "../support/wording/wording.ts";
 import { setUpBackups } from "./runner/backup-steps.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
@@ -12,8 +13,12 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await setUpBackups(story);
     await page.run("schedule", story.host("m1"));
     const shown = await page.run("show", story.host("m2"));
-    expect(shown).toMatch(/backup: the last succeeded at .*; the next is due at \S+T02:00:00/);
-    expect(shown).toMatch(/rehearsal: none has succeeded yet; the next is due at \S+T04:00:00/);
+    expect(shown).toMatch(
+      regex`backup: ${wordingLike("last-succeeded-at", /\S+/)}.*${wordingLike("render-jobs-next-is-due-at", /\S+T02:00:00/)}`,
+    );
+    expect(shown).toMatch(
+      regex`rehearsal: ${wording("none-has-succeeded-yet")}${wordingLike("render-jobs-next-is-due-at", /\S+T04:00:00/)}`,
+    );
   });
 
   part("a destination that is away costs a backup, which is made when it is back", async (story) => {

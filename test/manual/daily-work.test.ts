@@ -3,9 +3,10 @@ import { expect } from "bun:test";
 import { copyFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { documentAt } from "../support/documents.ts";
+import { regex, wording, wordingLike } from "../support/wording/wording.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, type Running, succeed } from "./runner/page.ts";
-import { Terminal } from "./runner/terminal.ts";
+import { newPassword, Terminal } from "./runner/terminal.ts";
 
 const PATHS = ["docs/guide/operations.md", "docs/daily-work.md"];
 const page = new Page(...PATHS);
@@ -99,13 +100,22 @@ describeManual(import.meta.path, {}, (part) => {
     await story.seen("a failover", ({ failoverCount }) => failoverCount === 1);
     await story.untilWhole();
     const how = new Page("docs/how-it-works.md");
+    const open = [
+      wording("failover-steps-not-known"),
+      wording("it-is-not-known-whether-slots"),
+      wording("whether-commit-is-lost"),
+    ];
     let shown = "";
     await story.until("its history is complete", async () => {
       shown = await how.inline("guacamole history show 1", m1);
-      return shown.includes("everybody streams") && !shown.includes("not known");
+      return shown.includes(wording("everybody-streams")) && !open.some((words) => shown.includes(words));
     });
     // Either standby may win, and how far the old primary has come by then is chance.
-    const chance = [/\bm[23]\b/, /(?<=^ {2}m1 ).*/, /(?<=yes +)(?:appointed|as good|behind by .*)$/];
+    const chance = [
+      /\bm[23]\b/,
+      /(?<=^ {2}m1 ).*/,
+      regex`(?<=yes +)(?:appointed|${wording("as-good")}|${wordingLike("behind-by-bytes", /\d+/)})$`,
+    ];
     how.compare("history", shown, [...chance, /(?<= )[#.]+(?= )/]);
     await story.startLedger();
   });
@@ -141,7 +151,7 @@ describeManual(import.meta.path, {}, (part) => {
     expect(await type(story, "explain --if")).toContain("majority");
     const [, id = ""] = /^(key-\w{4})\w+ +initialize/m.exec(await type(story, "operation list")) ?? [];
     const show = page.code("operation show", { fill: { "key-f496": id } });
-    expect(await succeed(story.host("m1"), `guacamole ${show}`)).toContain("PostgreSQL cluster");
+    expect(await succeed(story.host("m1"), `guacamole ${show}`)).toContain(wording("postgresql-cluster"));
     expect(await type(story, "consensus")).toContain("leader");
     expect(await type(story, "member list")).toContain("10.0.0.3");
     expect(await type(story, "member hosts")).toContain("m3");
@@ -180,7 +190,7 @@ describeManual(import.meta.path, {}, (part) => {
   part("roles and databases are made and dropped", async (story) => {
     await type(story, "role set readers");
     await type(story, "role set app");
-    await type(story, "role password app", { answers: { "Password:": PASSWORD, "Again:": PASSWORD } });
+    await type(story, "role password app", { answers: newPassword(PASSWORD) });
     await type(story, "database set orders");
     await onPrimary(story, "SET ROLE app; CREATE TABLE shop.wares AS SELECT 'a=>1'::hstore", "orders");
     await type(story, "database grant orders usage");
@@ -295,7 +305,9 @@ describeManual(import.meta.path, {}, (part) => {
     await story.until("a loss is offered", async () =>
       (await m3.run("guacamole", "explain")).stdout.includes("--accept-loss"),
     );
-    await page.inline(row("failover --accept-loss"), m3, { answers: { "type the member's name:": "m3" } });
+    await page.inline(row("failover --accept-loss"), m3, {
+      answers: { [wording("type-member-name")]: "m3" },
+    });
     await story.seen("m3 is appointed", ({ reign }) => reign?.primary === "m3");
     renameSync(`${disk}-elsewhere`, disk);
     await m1.boot();
@@ -306,16 +318,18 @@ describeManual(import.meta.path, {}, (part) => {
 
   part("the policy changes", async (story) => {
     const shown = {
-      "on-quorum-loss": "continue with fewer copies",
-      "stale-reads": "a primary that is cut off stops",
-      "durability async": "more than 16.0 MB behind",
-      timing: "suspicion 6000 ms",
-      patience: "is waited for 15",
-      calm: "for 60 s after one",
+      "on-quorum-loss": wording("continue-with-fewer-copies"),
+      "stale-reads": wording("primary-that-is-cut-off"),
+      "durability async": wording("more-than-behind", "16.0 MB"),
+      timing: wording("suspicion-ms", "6000"),
+      patience: wording("patience-silent-host-disk", "15"),
+      calm: wording("for-after-one", "60 s"),
     };
     for (const [option, words] of Object.entries(shown)) {
       expect(await typeOfModes(story, "topology show")).not.toContain(words);
-      await typeOfModes(story, `topology set --${option}`, { answers: { "to continue:": "async" } });
+      await typeOfModes(story, `topology set --${option}`, {
+        answers: { [wording("careful-type-async-to-continue")]: "async" },
+      });
       expect(await typeOfModes(story, "topology show")).toContain(words);
     }
     await story.until(

@@ -4,7 +4,7 @@
  */
 import { expect } from "bun:test";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
-import { wording } from "../support/wording/wording.ts";
+import { regex, verbatim, wording, wordingLike } from "../support/wording/wording.ts";
 import {
   BIN,
   createDebiansCluster,
@@ -29,6 +29,7 @@ import { describeManual } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
 const page = new Page("docs/guide/migrating.md", "docs/existing-databases.md");
+const AS_ROOT = wording("as-root");
 
 /** As Red Hat's, but it restarts its server. */
 const OWN_UNIT = `[Service]
@@ -97,9 +98,11 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
       );
       const { obstacles, changes } = await planOf(story);
       expect(obstacles).toEqual([
-        expect.stringMatching(/^On m2, database\.service would start PostgreSQL again.*systemctl mask/),
         expect.stringMatching(
-          /^On m3, ha\.service starts patroni at each boot.*systemctl disable ha\.service$/,
+          regex`^${wording("former-ways-on", "m2")}${wording("would-start-postgresql-again", "database.service")}.*systemctl mask`,
+        ),
+        expect.stringMatching(
+          regex`^${wording("former-ways-on", "m3")}${wording("at-each-boot", "ha.service", wording("starts", "patroni"))}.*systemctl disable ha\.service$`,
         ),
       ]);
       for (const { name: member } of story.hosts) {
@@ -112,7 +115,8 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
       await page.run("adopt", m1, { exitCode: 3 });
       expect(await m1.succeed("cat", `${ETC}/start.conf`)).toMatch(/^auto$/m);
       for (const obstacle of obstacles) {
-        const [, name = "", command = ""] = /^On (\w+), .*As root: (.*)$/.exec(obstacle) ?? [];
+        const [, name = "", command = ""] =
+          regex`^${wordingLike("former-ways-on", /(\w+)/)}.*${AS_ROOT}(.*)$`.exec(obstacle) ?? [];
         await succeed(story.host(name), command);
       }
       expect((await planOf(story)).obstacles).toEqual([]);
@@ -129,7 +133,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     const started = await startTimes(story);
     for (const host of story.hosts) {
       expect(await host.succeed("cat", `${ETC}/start.conf`)).toMatch(/^disabled$/m);
-      expect(await host.succeed("cat", `${ETC}/postgresql.conf`)).toStartWith(wording("not-in-use"));
+      expect(await host.succeed("cat", `${ETC}/postgresql.conf`)).toStartWith(verbatim("# NOT IN USE"));
       expect((await host.run("pg_ctlcluster", "15", "main", "reload")).stderr).toContain("disabled");
       expect((await host.run("pg_ctlcluster", "15", "main", "stop")).stdout).toContain("not running");
       // As an upgrade of Debian's packages may do it.
@@ -137,7 +141,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
       await host.run("systemctl", "stop", "postgresql");
       expect(await debiansSql(host, "SHOW work_mem")).toBe("7MB");
       expect(await page.inline("pg_lsclusters", host)).toContain("down");
-      expect((await host.run("guacamole", "doctor")).stdout).not.toContain("former service");
+      expect((await host.run("guacamole", "doctor")).stdout).not.toContain(wording("former-service"));
     }
     expect(await startTimes(story)).toEqual(started);
     await m1.succeed("systemctl", "start", "pg_dump@15-main");
@@ -164,7 +168,8 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     expect(await m1.succeed("journalctl", "--boot", "--unit=postgresql@15-main")).toContain(
       "only_guacamole_starts_this_server",
     );
-    await m1.succeed("sh", "-c", JSON.parse(`"${/As root: (printf .*?start\.conf)"/.exec(advice)?.[1]}"`));
+    const remedy = regex`${AS_ROOT}(printf .*?start\.conf)"`.exec(advice)?.[1];
+    await m1.succeed("sh", "-c", JSON.parse(`"${remedy}"`));
 
     await m1.succeed("systemctl", "enable", "guacamole");
     await m1.reboot();
@@ -183,8 +188,11 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
       await untilEachSays(story, "SHOW synchronous_standby_names", "", { hosts: [primary] });
       await page.run("hold", primary);
       for (const host of [...story.hosts.filter((each) => each !== primary), primary]) {
-        const said = await page.run("release", host, { answers: { "Release it? [y/N]": "y" } });
-        await succeed(host, /As root:\n(.*)/.exec(said)?.[1] ?? "false");
+        const said = await page.run("release", host, { answers: { [wording("release-it-y-n")]: "y" } });
+        await succeed(
+          host,
+          regex`${wording("postgresql-is-debian-cluster-again")}\n(.*)`.exec(said)?.[1] ?? "false",
+        );
         await page.inline("systemctl daemon-reload", host);
         await story.untilWritesGoOn();
       }
@@ -229,9 +237,11 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
       );
     };
     await story.until("status warns", async () => (await warned()).length > 0);
-    expect(await warned()).toMatchObject([{ text: expect.stringMatching(/^On m2, /) }]);
+    expect(await warned()).toMatchObject([
+      { text: expect.stringMatching(regex`^${wording("warnings-on", "m2")}`) },
+    ]);
     expect((await m2.run("guacamole", "doctor")).stdout).toContain("apt purge");
-    await succeed(m2, (await warned())[0]?.hint.replace("As root: ", "") ?? "false");
+    await succeed(m2, (await warned())[0]?.hint.replace(AS_ROOT, "") ?? "false");
     await story.until("the warning ends", async () => (await warned()).length === 0);
     await story.until(
       "m1 has mended its files",

@@ -1,6 +1,7 @@
 /** The major upgrade of docs/guide/upgrades.md: from 15 to 18 under a writer, back, and there again, with an archive, a tablespace and a subscription. */
 import { expect } from "bun:test";
 import { LOGIN } from "../support/cluster-story.ts";
+import { wording } from "../support/wording/wording.ts";
 import { expectSound, threeOf, untilAllStream, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
@@ -74,15 +75,17 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
   part("the checks want the programs, and change nothing", async (story) => {
     const { m1 } = threeOf(story);
     const { reign } = await story.now();
-    expect(await page.run("dry-run", m1, { exitCode: 5 })).toContain("PostgreSQL 18 is not installed");
+    expect(await page.run("dry-run", m1, { exitCode: 5 })).toContain(
+      wording("postgresql-is-not-installed", "18"),
+    );
     for (const host of story.hosts) await host.installPostgres(18);
-    expect(await page.run("dry-run", m1)).toContain("passed the checks");
+    expect(await page.run("dry-run", m1)).toContain(wording("passed-checks"));
     // Its WAL would lead a standby's copy into that standby's own tablespace.
     await story.sql(m1, "CREATE TABLESPACE late LOCATION '/srv/late'");
     await untilEachSays(story, "SELECT count(*) FROM pg_tablespace WHERE spcname = 'late'", "1");
-    expect(await page.run("rehearse", m1, { exitCode: 5 })).toContain("Run CHECKPOINT on the primary");
+    expect(await page.run("rehearse", m1, { exitCode: 5 })).toContain(wording("run-checkpoint-on-primary"));
     await story.sql(m1, "CHECKPOINT");
-    expect(await page.run("rehearse", m1)).toContain("Expect writes to pause");
+    expect(await page.run("rehearse", m1)).toContain(wording("expect-writes-to-pause"));
     expect((await story.now()).reign?.epoch).toBe(reign?.epoch);
     await untilEachSays(story, MAJOR, "15");
   });
@@ -93,7 +96,9 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await page.run("upgrade", m1);
     expect(await story.sql(m1, MAJOR)).toBe("18");
     await story.sql(m1, "INSERT INTO kept VALUES (1001)", LOGIN.database);
-    expect(await page.run("rollback", m1)).toContain("would lose every commit since");
+    expect(await page.run("rollback", m1)).toContain(
+      wording("guacamole-postgres-rollback-would-lose", wording("every-commit-since")),
+    );
     await untilAllStream(story);
     await untilEachSays(story, MAJOR, "15");
     await untilEachSays(story, "SELECT sum(id) FROM kept", "500500", IN_LEDGER);
@@ -102,7 +107,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     if ((await story.primary()) !== m1) await succeed(m1, "guacamole switchover m1");
     await untilAllStream(story);
     const used = { exitCode: 5, fill: { "--to 18": "--to 18 --archive-dir /backup/wal/major-18" } };
-    expect(await page.run("dry-run", m1, used)).toContain("Name an empty place");
+    expect(await page.run("dry-run", m1, used)).toContain(wording("new-archive-has-already-name"));
   });
 
   part("a subscription has to be given up, and all else stays without a clone", async (story) => {
@@ -118,12 +123,12 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await story.sql(m2, "ALTER SYSTEM SET cursor_tuple_fraction = 0.5");
     await suitOlderMinor(story);
     // PostgreSQL 15 loses the publisher's slot, so the terminal asks.
-    const answers = { "Is that meant? [y/N]": "y" };
+    const answers = { [wording("is-that-meant-y-n")]: "y" };
     expect(await page.run("upgrade", m1, { exitCode: 5, answers })).toContain("--give-up-replication");
 
     const [inodes, ca] = [await tableInodes(story), await m1.succeed("guacamole", "certificates", "ca")];
     await page.run("upgrade", m1, { ...GIVING_UP, answers });
-    expect(await page.run("afterwards", m1)).toContain("other major");
+    expect(await page.run("afterwards", m1)).toContain(wording("backup-commands-other-major"));
     expect(await expectSound(story)).toBe(m1);
     await untilEachSays(story, `${MAJOR}, current_setting('work_mem')`, "18|64MB");
     await untilEachSays(story, "SELECT sum(id) FROM kept", "500500", IN_LEDGER);

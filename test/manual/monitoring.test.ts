@@ -1,5 +1,6 @@
 /** docs/guide/monitoring.md and docs/monitoring.md: from the README's cluster to an alert for a killed primary, with Debian's Prometheus. */
 import { expect } from "bun:test";
+import { wording } from "../support/wording/wording.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
 
@@ -41,6 +42,8 @@ describeManual(import.meta.path, {}, (part) => {
     await story.until("m1 misses the majority", async () =>
       ((await story.seenBy(m1))?.warnings ?? []).some(({ code }) => code === "majority-lost"),
     );
-    expect(await new Page("docs/troubleshooting.md").run("first", m1)).toContain("There is no majority");
+    expect(await new Page("docs/troubleshooting.md").run("first", m1)).toContain(
+      wording("there-is-no-majority"),
+    );
   });
 });

@@ -1,5 +1,6 @@
 /** The guide's webhook and docs/notifications.md, with a receiver on a host of its own. */
 import { expect } from "bun:test";
+import { regex, wording } from "../support/wording/wording.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
 
@@ -70,7 +71,7 @@ describeManual(import.meta.path, {}, (part) => {
     await restart(story, 2);
     await m1.succeed("guacamole", "pause", "--reason", "a drill");
     await story.until("the journal has it", async () =>
-      /\[orders\] warning: .* paused automatic failover: a drill/.test(
+      regex`\[orders\] warning: .*${wording("paused-automatic-failover", "a drill")}`.test(
         await m1.succeed("journalctl", "-t", "guacamole-event"),
       ),
     );

@@ -3,6 +3,7 @@ import { expect } from "bun:test";
 import { describeStory } from "../support/cluster-story.ts";
 import { documentAt } from "../support/documents.ts";
 import { DebianHosts } from "../support/hosts/debian-hosts.ts";
+import { wording } from "../support/wording/wording.ts";
 import { inlineCodeOf } from "./runner/blocks.ts";
 import {
   answerOf,
@@ -117,7 +118,9 @@ describeStory(
     part("the commands that change replication and failovers", async (story) => {
       const { m1, m3 } = threeOf(story);
       const set = async (words: string) => {
-        await type(story, `topology set ${words}`, "", { answers: { "Type 'async' to continue:": "async" } });
+        await type(story, `topology set ${words}`, "", {
+          answers: { [wording("type-async-to-continue")]: "async" },
+        });
         return Bun.YAML.parse(await m1.succeed("guacamole", "spec", "export"));
       };
       expect(await set("--patience 30s")).toMatchObject({ timing: { suspectMs: 30_000 } });

@@ -84,7 +84,7 @@ describeManual(import.meta.path, {}, (part) => {
   });
 
   part("one role gets transaction pooling, and is told what that breaks", async (story) => {
-    expect(await page.run("role", story.host("m1"))).toContain("transaction pooling for app");
+    expect(await page.run("role", story.host("m1"))).toContain(wording("pooling-for", "transaction", "app"));
     expect((await story.now()).warnings.map(({ code }) => code)).not.toContain("pooler-mode-unchosen");
   });
 
@@ -164,7 +164,7 @@ describeManual(import.meta.path, {}, (part) => {
 
   part("'pooler stop', a removal of the package and 'release' leave no PgBouncer", async (story) => {
     const [m1, m2, m3] = [story.host("m1"), story.host("m2"), story.host("m3")];
-    expect((await m1.run("guacamole", "pooler", "stop")).stderr).toContain("stop it first");
+    expect((await m1.run("guacamole", "pooler", "stop")).stderr).toContain(wording("stop-it-first"));
     expect(await page.run("replace", m1)).toContain(wording("pooler-has-ended"));
     await untilServing(story);
     await m1.succeed("guacamole", "pause", "--reason", "the end");

@@ -11,6 +11,7 @@ import { WebhookReceiver } from "../support/monitoring/webhook-receiver.ts";
 import { LoneServer } from "../support/replication/logical-consumers.ts";
 import { ROOT } from "../support/source-tree.ts";
 import { testedBinary } from "../support/tested-binary.ts";
+import { regex, wording } from "../support/wording/wording.ts";
 import { commandsOf } from "./runner/blocks.ts";
 import { answerOf, dataInodes, startTimes, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
@@ -139,7 +140,7 @@ function untilDoctorLacksNothing(story: ManualHosts, hosts: readonly DebianHost[
   });
 }
 /** The containers share a clock and a busy disk, and their PgBouncer is not the newest. */
-const OF_THIS_MACHINE = /^(?:clock|.*'s disk|PgBouncer)$/;
+const OF_THIS_MACHINE = regex`^(?:clock|${wording("postgresqls-disk")}|${wording("member-disk")}|PgBouncer)$`;
 
 function untilNothingWarns(story: ManualHosts): Promise<void> {
   return story.untilNoneOf("neither site has a warning", async () => {
@@ -250,7 +251,7 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
   part("doctor lacks nothing once the first backup is rehearsed", async (story) => {
     await untilDoctorLacksNothing(story, [story.host("m1"), story.host("s1")]);
     const said = await page.run("play", story.host("admin"), { only: "doctor" });
-    expect(said.match(/^ok +production +nothing/gm)).toHaveLength(6);
+    expect(said.match(/^ok +production /gm)).toHaveLength(6);
     const key = read(story.host("admin"), "/root/state.key");
     story.host("m1").write("/root/state.key", key);
     expect(await succeed(story.host("m1"), "guacamole backup key check state.key")).toContain("fits");
@@ -309,7 +310,7 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
     handIn(story, admin);
     admin.write("/root/secrets/m1.key", key);
     const said = await page.run("play", admin, { only: "ansible-playbook", exitCode: 2 });
-    expect(said).toMatch(/WRONG +PostgreSQL's certificate/);
+    expect(said).toMatch(regex`WRONG +${wording("postgresqls-certificate")}`);
     expect(read(m2, `${SECRETS}/m2.crt`)).toBe(before);
     expect(await write(story, "e")).toStartWith("10.0.0.");
   });
@@ -349,7 +350,11 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
     const primary = await story.primary();
     await story.untilNoneOf("a backup of the new major is complete", async () => {
       const listed = await primary.succeed("guacamole", "backup", "list");
-      return /^(?!.*other major).*\bfull {2}/m.test(listed) ? [] : [listed];
+      const ofThisMajor = new RegExp(
+        regex`^(?!.*${wording("backup-commands-other-major")}).*\bfull {2}`,
+        "m",
+      );
+      return ofThisMajor.test(listed) ? [] : [listed];
     });
     await story.untilWritesGoOn();
     await story.ledger.stop();

@@ -1,8 +1,10 @@
 /** docs/guide/quick-start.md, from three hosts without guacamole. */
 import { expect } from "bun:test";
 import { basename } from "node:path";
+import { wordingLike } from "../support/wording/wording.ts";
 import { describeManual, tokenIn } from "./runner/manual-hosts.ts";
 import { Page } from "./runner/page.ts";
+import { newPassword } from "./runner/terminal.ts";
 
 const page = new Page("docs/guide/quick-start.md");
 const PASSWORD = "only-on-the-first-day";
@@ -31,7 +33,7 @@ describeManual(import.meta.path, { data: "/var/lib/postgresql/orders" }, (part) 
 
   part("the application logs in to its database on the primary, with TLS", async (story) => {
     await page.session("init", story.hosts, {
-      answers: { "Password:": PASSWORD, "Again:": PASSWORD },
+      answers: newPassword(PASSWORD),
       // A member may be applying a change just then.
       varying: [/ {2}(?:serving|streaming|configuring)$/],
     });
@@ -47,7 +49,7 @@ describeManual(import.meta.path, { data: "/var/lib/postgresql/orders" }, (part) 
 
   part("m2 becomes primary, with the table", async (story) => {
     await story.untilWhole();
-    await page.session("switchover", story.hosts, { varying: [/m[23] takes over/] });
+    await page.session("switchover", story.hosts, { varying: [wordingLike("takes-over", /m[23]/)] });
     expect(await story.sql(story.host("m2"), "DELETE FROM seen RETURNING ssl", "orders")).toBe("t");
   });
 });

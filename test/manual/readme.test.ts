@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { testedBinary } from "../support/tested-binary.ts";
 import { describeManual } from "./runner/manual-hosts.ts";
 import { Page, succeed } from "./runner/page.ts";
+import { newPassword } from "./runner/terminal.ts";
 
 const readme = new Page("README.md");
 const install = new Page("docs/guide/install.md", "docs/install.md");
@@ -55,7 +56,7 @@ describeManual(import.meta.path, { image: "bare" }, (part) => {
       const printed = await readme.run("form", m1, { only: "member add" });
       await succeed(host, /^ +(.*guacamole join .*)$/m.exec(printed)?.[1] ?? "false");
     }
-    await readme.run("init", story.host("m2"), { answers: { "Password:": PASSWORD, "Again:": PASSWORD } });
+    await readme.run("init", story.host("m2"), { answers: newPassword(PASSWORD) });
     await readme.run("psql", story.host("m3"), {
       answers: {
         "Password for user app:": PASSWORD,

@@ -20,7 +20,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const m1 = story.host("m1");
     await story.sql(await story.primary(), "CREATE TABLE orders AS SELECT 1 AS n");
     await page.write("checks", m1);
-    expect(await page.run("apply", m1)).toContain("1 query");
+    expect(await page.run("apply", m1)).toContain(wording("query"));
   });
 
   part("the host's rehearsal-dir is used, once it exists", async (story) => {
@@ -32,11 +32,11 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
       return stdout !== "" && doAllStream(JSON.parse(stdout));
     });
     const rehearse = () => m2.succeed("guacamole", "backup", "rehearse", "--member", "m2");
-    await expect(rehearse()).rejects.toThrow("/srv/rehearsals does not exist");
+    await expect(rehearse()).rejects.toThrow(wording("rehearsal-dir-does-not-exist", "/srv/rehearsals"));
     await page.inline("install -d -o postgres -m 700 /srv/rehearsals", m2);
     const changedAt = () => m2.succeed("stat", "--format=%y", "/srv/rehearsals");
     const before = await changedAt();
-    expect(await rehearse()).toContain("The rehearsal succeeded");
+    expect(await rehearse()).toContain(wording("operation-words-succeeded", "rehearsal"));
     expect(await changedAt()).not.toBe(before);
     expect(await m2.succeed("ls", "-A", "/srv/rehearsals")).toBe("");
   });

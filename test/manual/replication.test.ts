@@ -1,7 +1,7 @@
 /** docs/replication.md, on five members that archive their WAL, while an application writes. */
 import { expect } from "bun:test";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
-import { wording } from "../support/wording/wording.ts";
+import { regex, wording } from "../support/wording/wording.ts";
 import { setUpBackups } from "./runner/backup-steps.ts";
 import { archiveNow, ExampleTable, isUp, NEW_PASSWORD, PASSWORD, writersOf } from "./runner/example-data.ts";
 import { runsPostgres, untilEachSays } from "./runner/looks.ts";
@@ -40,7 +40,9 @@ describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => 
     const m1 = story.host("m1");
     await page.run("zone", m1);
     expect(await page.inline("guacamole topology show", m1)).toContain(wording("primary-should-be-in", "a"));
-    expect(await page.inline("guacamole topology set --preferred-zone ''", m1)).not.toContain("should be in");
+    expect(await page.inline("guacamole topology set --preferred-zone ''", m1)).not.toContain(
+      wording("primary-should-be-in-it-returns"),
+    );
   });
 
   part("a dropped table comes back from the delayed standby", async (story) => {
@@ -110,15 +112,19 @@ describeManual(import.meta.path, { members: 5, shared: ["/backup"] }, (part) => 
 
   part("a standby is cloned from the backup", async (story) => {
     const [m1, m5] = [story.host("m1"), story.host("m5")];
+    const [cloned, notCloned] = [
+      wording("backup-clone-watch-is-cloned-from-backup"),
+      wording("is-not-cloned-from"),
+    ];
     const clones = async () => {
       const logged = await m5.succeed("guacamole", "operation", "list", "--output", "json");
-      return logged.match(/m5 is (?:not )?cloned from/g);
+      return logged.match(new RegExp(regex`m5 (?:${cloned}|${notCloned})`, "g"));
     };
     await page.run("clone-once", m1);
     await page.run("clone-always", m1);
     await story.untilWhole();
     await m1.succeed("guacamole", "member", "reinit", "m5", "--yes");
-    expect(await clones()).toEqual(["m5 is cloned from", "m5 is cloned from"]);
+    expect(await clones()).toEqual([`m5 ${cloned}`, `m5 ${cloned}`]);
     await ordersOf(story).untilRows(await ordersOf(story).rowsOn(m1));
     await story.untilWhole();
   });

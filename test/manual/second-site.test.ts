@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { LOGIN } from "../support/cluster-story.ts";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
-import { wording, wordingLike } from "../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../support/wording/wording.ts";
 import { createDebiansCluster } from "./runner/former-servers.ts";
 import { answerOf, dataInodes, untilEachSays } from "./runner/looks.ts";
 import { describeManual, type ManualHosts } from "./runner/manual-hosts.ts";
@@ -54,7 +54,7 @@ describeManual(import.meta.path, { members: 2 }, (part) => {
     await untilEachSays(story, STREAMS, "streaming", { hosts: [s1, s2] });
     for (const host of [m1, s2])
       await story.until(`${host.name} shows the link`, async () =>
-        / streams/.test(await page.run("show", host)),
+        regex`${wording("it-streams-behind")}|${wording("streams")}`.test(await page.run("show", host)),
       );
     expect(await healthOf([s1, s2], page.code("/standby-leader"))).toEqual(["200", "503"]);
     expect(await healthOf([s1, s2], page.code("/replica"))).toEqual(["200", "200"]);
@@ -98,8 +98,10 @@ describeManual(import.meta.path, { members: 2 }, (part) => {
     expect((await second[0].run("guacamole", "site", "promote")).stderr).toContain(
       page.code("--accept-loss"),
     );
-    const said = await page.run("promote", second[0], { answers: { "orders-west:": "orders-west" } });
-    expect(said).toContain("This would be lost");
+    const said = await page.run("promote", second[0], {
+      answers: { [wording("to-accept-that-type", "orders-west")]: "orders-west" },
+    });
+    expect(said).toContain(wording("this-would-be-lost"));
     expect(await write(story, "d")).toStartWith("10.2.0.");
 
     await Promise.all(story.hosts.map((host) => host.boot()));

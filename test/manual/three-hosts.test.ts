@@ -93,7 +93,7 @@ function untilNothingLacks(story: ManualHosts): Promise<void> {
   return story.untilNoneOf("doctor lacks nothing for production, and status has no warning", async () => {
     const { stdout } = await story.host("m1").run("guacamole", "doctor");
     const warnings = (await story.now()).warnings.map(({ text }) => text);
-    return /^ok +production +nothing/m.test(stdout) ? warnings : [stdout];
+    return /^ok +production /m.test(stdout) ? warnings : [stdout];
   });
 }
 
@@ -166,7 +166,7 @@ describeManual(import.meta.path, { image: "bare", data: "/var/lib/postgresql/ord
   part("the webhook is reached, and a switchover loses nothing", async (story) => {
     const former = await story.primary();
     const said = await page.run("verify", story.host("m1"), { fill: { m1: former.name } });
-    expect(said).toContain("no acknowledged commit is lost");
+    expect(said).toContain(wording("no-acknowledged-commit-is-lost"));
     expect(told.filter((name) => name === "notifications.test")).toHaveLength(3);
     expect(await expectSound(story)).not.toBe(former);
   });

@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { join } from "node:path";
 import type { DebianHost } from "../support/hosts/debian-hosts.ts";
+import { regex, wording } from "../support/wording/wording.ts";
 import {
   dataInodes,
   expectSound,
@@ -91,7 +92,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const said = await page.run("window", m1);
     expect(said).toMatch(/^Sun \S+ 03:00:00 \+0[12]:00/m);
     expect(said).toMatch(
-      /pending restart for shared_buffers\s+Pending restarts happen in the maintenance window/,
+      regex`${wording("render-parameters-pending-restart-for", "shared_buffers")}\s+${wording("api-pending-restarts-happen-in-maintenance")}`,
     );
     expect(await startTimes(story)).toEqual(started);
     // A member's status has it only after its next check.
@@ -107,7 +108,9 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await expectSound(story);
     for (const host of story.hosts) expect(await story.sql(host, "SHOW shared_buffers")).toBe("192MB");
     expect(await page.inline("guacamole maintenance window show", m1)).toContain("every 20s");
-    expect(await page.inline("guacamole maintenance window remove", m1)).toContain("no maintenance window");
+    expect(await page.inline("guacamole maintenance window remove", m1)).toContain(
+      wording("no-maintenance-window"),
+    );
   });
 
   part("a host in maintenance stays without PostgreSQL, also after a reboot", async (story) => {
@@ -213,7 +216,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await m3.cutPower();
     await story.untilWritesGoOn();
     await m2.cutPower();
-    await page.run("new-group", m1, { answers: { "to continue:": "orders" } });
+    await page.run("new-group", m1, { answers: { [wording("type-cluster-name-to-continue")]: "orders" } });
     expect(await expectSound(story, [m1])).toBe(m1);
     await joinAgain(story);
   });
@@ -240,7 +243,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
       await page.inline("sudo -u postgres guacamole recover inspect", host, { fill: { m1: host.name } });
     m1.receive(join(m3.root, "root/m3.json"));
     expect(await page.inline("guacamole recover compare", m1)).toMatch(
-      /^m1 .*^m3 .*a majority: start them instead/ms,
+      new RegExp(regex`^m1 .*^m3 .*${wording("majority-start-them-instead")}`, "ms"),
     );
     for (const host of [m1, m3]) await host.succeed("systemctl", "start", "guacamole");
     await story.untilWhole();

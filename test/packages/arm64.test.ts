@@ -11,6 +11,7 @@ import { PatientCluster } from "../support/patient-cluster.ts";
 import { nextPort } from "../support/ports-in-turn.ts";
 import { realClock } from "../support/postgres/postgres-clock.ts";
 import { bareEnvironment, guacamole, runBinary } from "../support/tested-binary.ts";
+import { wording } from "../support/wording/wording.ts";
 
 const refusal = whyNoArm64();
 const memberRefusal = refusal ?? whyNoOwnFormats();
@@ -42,7 +43,12 @@ describe.skipIf(refusal !== null)(
       expect(JSON.parse(stdout)).toEqual({
         architecture: "arm64",
         ...{ locks: true, processes: true, pipes: true, clocks: true },
-        ...{ datagrams: true, owners: true, flags: true, connections: true },
+        ...{ owners: true, flags: true, connections: true },
+        datagrams: [
+          wording("there-is-no-such-socket"),
+          wording("it-is-no-socket"),
+          wording("error-of-system", "9"),
+        ],
       });
     });
   },

@@ -13,7 +13,7 @@ import { PodCluster } from "../support/hosts/pod-cluster.ts";
 import { type ImageChoices, PodImages } from "../support/hosts/pod-images.ts";
 import { CompanyCa } from "../support/identity/company-ca.ts";
 import { testedBinary } from "../support/tested-binary.ts";
-import { wording } from "../support/wording/wording.ts";
+import { regex, verbatim, wording } from "../support/wording/wording.ts";
 
 const PAGES = ["install", "major-upgrade", "backup-and-restore"];
 const BLOCKS = PAGES.flatMap((page) => blocksOf(documentAt(`docs/${page}.md`)));
@@ -130,7 +130,7 @@ describeStory(
         images.build("localhost/tried", testedBinary(), choices);
       expect(trying({ SECOND_MAJOR: "17" })).toThrow("POSTGRES_IMAGE has 17 already");
       expect(trying({ SECOND_MAJOR: "18.1" })).toThrow("'18.1' is no major version");
-      expect(trying({ MINIMAL: "true" })).toThrow(wording("is-neither-yes-nor-no", "'true'"));
+      expect(trying({ MINIMAL: "true" })).toThrow(verbatim("'true' is neither yes nor no"));
       expect(trying({ PACKAGES: "no-such-package" })).toThrow("no-such-package. MINIMAL=yes");
 
       // A base of the user's own keeps its programs, and its files where a package has one too.
@@ -272,7 +272,8 @@ describeStory(
         "--accept-loss",
         "--yes",
       );
-      expect(rollback.stderr).toContain("Nothing was changed");
+      const [noData, noTrial] = [wording("is-not-seen"), wording("major-routes-nothing-was-changed")];
+      expect(rollback.stderr).toMatch(regex`${noData}|${noTrial}`);
       await command(story, "postgres", "finish", "--yes");
       await untilBack(story, kept);
 

@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { describeStory } from "../support/cluster-story.ts";
 import { ChartCluster, IMAGE } from "../support/kubernetes/chart-cluster.ts";
-import { wording, wordingLike } from "../support/wording/wording.ts";
+import { regex, wording } from "../support/wording/wording.ts";
 
 const specWith = (parameters: object) => ({
   backups: { archive: { directory: "/backup" } },
@@ -30,9 +30,7 @@ const HOLD_PORT = `use IO::Socket::INET; open my $held, ">", "/tmp/held"; my $po
 const uidsOf = (story: ChartCluster) => story.pods.map(({ pod }) => pod.metadata.uid).toSorted();
 /** Those in the log of the hook that has failed, by the command that Helm has printed. */
 async function commandsIn(story: ChartCluster, printed: string): Promise<readonly string[]> {
-  const log = await story.run(
-    wordingLike("kubectl-n-logs-job", /\w+/, /[\w-]+/).exec(printed)?.[0] ?? "false",
-  );
+  const log = await story.run(/kubectl -n \w+ logs job\/[\w-]+/.exec(printed)?.[0] ?? "false");
   return log.match(/(?<=^ {2})kubectl .*/gm) ?? ["false"];
 }
 const untilPoolers = (story: ChartCluster, ...ordinals: readonly number[]) =>
@@ -53,7 +51,7 @@ describeStory(
         kubectl create -f - <<< '{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backup"},
           "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}'`);
       const printed = await story.refusedByHelm({ ...FIRST, spec: { durabilty: {} } });
-      expect(printed).toMatch(/The spec is refused: .*durabilty/);
+      expect(printed).toMatch(regex`${wording("spec-is-refused")}.*durabilty`);
       expect(printed).not.toContain("PodSecurity");
       expect(await story.run("kubectl get statefulsets -o name")).toBe("");
     });
@@ -61,9 +59,14 @@ describeStory(
     part("fail an install whose spec PostgreSQL refuses, and pass once it is applied", async (story) => {
       await story.run("helm uninstall orders");
       const printed = await story.refusedByHelm({ ...FIRST, spec: specWith({ work_mem: "much" }) });
-      expect(printed).toMatch(/The spec is refused: .*work_mem/);
+      expect(printed).toMatch(regex`${wording("spec-is-refused-members-go")}.*work_mem`);
       expect(await story.now()).toMatchObject({ systemIdentifier: null });
-      expect(await story.helm(FIRST, "")).toMatch(/guacamole status' says why.*The spec is applied/s);
+      expect(await story.helm(FIRST, "")).toMatch(
+        new RegExp(
+          regex`${wording("says-why", "guacamole status'")}.*${wording("helm-hook-spec-is-applied")}`,
+          "s",
+        ),
+      );
       await untilPoolers(story, 0, 1, 2);
       expect(await story.run("kubectl get jobs,roles,serviceaccounts -o name")).not.toMatch(/hook|job/);
     });
@@ -83,7 +86,7 @@ describeStory(
     part("fail an upgrade whose spec is refused, and restart nothing", async (story) => {
       const pods = uidsOf(story);
       const printed = await story.refusedByHelm({ ...FIRST, spec: specWith({ work_mem: "more" }) });
-      expect(printed).toMatch(/The spec is refused: .*work_mem/);
+      expect(printed).toMatch(regex`${wording("spec-is-refused-members-go")}.*work_mem`);
       await story.run("helm rollback orders");
       expect(uidsOf(story)).toEqual(pods);
     });
@@ -98,7 +101,9 @@ describeStory(
         const pods = uidsOf(story);
         await story.helm({ ...FIRST, disruptionBudget: { enabled: false } }, "");
         const printed = await story.refusedByHelm(TOLERANT);
-        expect(printed).toContain("The restart of orders-2 would take the majority");
+        expect(printed).toContain(
+          `${wording("restart-of-if-this-change", "orders-2")} ${wording("would-take-majority")}`,
+        );
         const [byHand = "false", ...rest] = await commandsIn(story, printed);
         await story.run(byHand);
         await story.helm(TOLERANT, "");
@@ -129,7 +134,7 @@ describeStory(
         await story.run(`helm uninstall orders; kubectl delete pod --all --force
         kubectl delete pvc data-orders-{0..2}`);
         await story.helm(FIRST, "--no-hooks");
-        await story.untilLogged("orders-0", "/backup has 0000");
+        await story.untilLogged("orders-0", wording("has", "/backup", "0000"));
         const { output } = await story.pod("orders-0").exec("postgres", "guacamole", "status");
         expect(output.replaceAll(/\s+/g, " ")).toMatch(/recover from-backup.*guacamole form --name orders/);
         expect(await story.seenByAny()).toBeNull();

@@ -9,7 +9,7 @@ import { describeStory, LOGIN } from "../support/cluster-story.ts";
 import { DOCUMENTS } from "../support/documents.ts";
 import { ChartCluster, IMAGE, NAMESPACE } from "../support/kubernetes/chart-cluster.ts";
 import type { PlayedService } from "../support/kubernetes/played-service.ts";
-import { wording } from "../support/wording/wording.ts";
+import { regex, wording } from "../support/wording/wording.ts";
 
 const BLOCKS = DOCUMENTS.filter(({ path }) => path === "docs/kubernetes.md").flatMap(blocksOf);
 const block = (name: string) =>
@@ -213,7 +213,7 @@ describeStory(
       const pooler = story.service("orders-pooler");
       await story.until("the poolers' Service has all pods", async () => pooler.names.length === 3);
       for (const _ of pooler.names) expect(await query(pooler, "SELECT pg_is_in_recovery()")).toBe(false);
-      expect(await guacamole(story, "pooler", "show")).toStartWith("session pooling");
+      expect(await guacamole(story, "pooler", "show")).toStartWith(wording("pooling", "session"));
     });
 
     part("applies a changed spec without a restart, and says why one is refused", async (story) => {
@@ -224,9 +224,9 @@ describeStory(
           async () => (await query(story.service("orders-primary"), "SHOW work_mem")) === value,
         );
       await story.helm({ ...LATER, spec: specWith({ work_mem: "much" }) }, "--no-hooks");
-      expect((await untilWarned(story, "kubernetes-not-kept", "spec is refused"))?.text).toContain(
-        "work_mem",
-      );
+      expect(
+        (await untilWarned(story, "kubernetes-not-kept", wording("chart-spec-is-refused")))?.text,
+      ).toContain("work_mem");
       await guacamole(story, "config", "set", "archive_timeout=7min");
       await story.helm({ ...LATER, spec: specWith({ work_mem: "6MB" }) });
       await untilWorkMem("6MB");
@@ -260,7 +260,11 @@ describeStory(
         await patch({
           metadata: { annotations: { "guacamole/cluster": "other", "guacamole/writer": "other-0" } },
         });
-        const warning = await untilWarned(story, "kubernetes-not-kept", "another cluster");
+        const warning = await untilWarned(
+          story,
+          "kubernetes-not-kept",
+          wording("it-belongs-to-another-cluster"),
+        );
         await story.run(commandIn(warning?.hint));
         await settle(story);
       },
@@ -272,7 +276,7 @@ describeStory(
       await untilWarned(story, "kubernetes-not-kept", wording("would-not-follow", "orders-primary"));
       await story.untilWritesGoOn();
       await story.pod(primary).crash("postgres");
-      await untilWarned(story, "service-astray", "no answer");
+      await untilWarned(story, "service-astray", wording("no-answer-within"));
       story.api.freezeApi(false);
       expect(await settle(story)).not.toBe(primary);
       // The leader has read the chart's spec again by now, and has left this later change alone.
@@ -298,7 +302,7 @@ describeStory(
       await story.run(
         `kubectl delete pvc data-${primary} data-${standby} --wait=false; kubectl delete pod ${primary} ${standby} --force`,
       );
-      await story.untilLogged(primary, `${survivor} knows no leader`);
+      await story.untilLogged(primary, wording("knows-no-leader", survivor));
       await recover(story, survivor);
       expect(await settle(story)).toBe(survivor);
     });
@@ -355,7 +359,7 @@ describeStory(
       // Their originals are down, so the rest of that cluster would take the copies for them.
       await story.helm(LATER, "--no-hooks");
       for (const name of [first, "orders-2"]) {
-        await story.untilLogged(name, `belongs to a member in the namespace ${NAMESPACE}`);
+        await story.untilLogged(name, wording("belongs-to-member-in-namespace", NAMESPACE));
         expect(
           (await story.pod(name).exec("postgres", "sh", "-c", "grep -lx postgres /proc/*/comm")).output,
         ).toBe("");
@@ -375,7 +379,7 @@ describeStory(
       );
       for (const pod of story.pods) await pod.kill();
       await story.run("kubectl delete pvc --all --wait=false; kubectl delete pod --all --force");
-      await story.run(commandIn(await story.untilLogged("orders-0", "has had a cluster")));
+      await story.run(commandIn(await story.untilLogged("orders-0", wording("has-had-cluster"))));
       await story.untilWhole();
     });
   },
@@ -406,9 +410,11 @@ describeStory(
         await story.run(`kubectl create secret generic orders --from-literal cluster-secret=$(openssl rand -hex 32)
         kubectl create secret generic passwords --from-literal ledger=${LOGIN.password}`);
         expect(await story.refusedByHelm(valuesWith({ wal_level: "most" }))).toMatch(
-          /The spec is refused: .*wal_level/,
+          regex`${wording("spec-is-refused-members-go")}.*wal_level`,
         );
-        expect(await story.untilLogged("orders-0", "the chart's spec: line")).toContain("wal_level");
+        expect(
+          await story.untilLogged("orders-0", wording("line", wording("read-plan-chart-spec"))),
+        ).toContain("wal_level");
         expect(await story.now()).toMatchObject({ systemIdentifier: null });
         await story.helm(valuesWith({ wal_level: "logical" }));
         const primary = story.service("orders-primary");
@@ -422,7 +428,7 @@ describeStory(
           (await story.run("kubectl get secret orders-wanted -o json")).includes("guacamole/applied"),
         );
         expect((await story.pod("orders-0").exec("member", "guacamole", "doctor")).output).toContain(
-          "the chart's spec, for orders",
+          wording("spec-file-for", wording("chart-spec"), "orders"),
         );
       },
     );

@@ -6,6 +6,7 @@ import { describeStory } from "../support/cluster-story.ts";
 import { CONFIGURATION, DebianCluster } from "../support/hosts/debian-cluster.ts";
 import { type DebianHost, DebianHosts } from "../support/hosts/debian-hosts.ts";
 import { makeTestedPackage } from "../support/hosts/debian-packages.ts";
+import { regex, verbatim, wording } from "../support/wording/wording.ts";
 
 const MOUNT = "/srv/disk";
 const DATA_DIRECTORY = `${MOUNT}/orders`;
@@ -23,7 +24,10 @@ async function stateAfterReboot(host: DebianHost): Promise<string | undefined> {
   await host.reboot();
   const journal = await host.succeed("journalctl", "--boot=-1", "--output=cat", "--no-pager");
   const shutdown = journal.slice(journal.lastIndexOf("Stopping guacamole-handover.service"));
-  expect(shutdown).toMatch(/PostgreSQL is stopped.*Stopped guacamole-handover.*Unmounted srv-disk\.mount/s);
+  const stopped = regex`${wording("postgresql-is-stopped")}|${wording("postgresql-is-stopped-next-supervisor")}`;
+  expect(shutdown).toMatch(
+    new RegExp(regex`${stopped}.*Stopped guacamole-handover.*Unmounted srv-disk\.mount`, "s"),
+  );
   expect(shutdown).not.toMatch(/SIGKILL|timed out|Failed unmounting srv-disk|guacamole.*Failed with result/);
   // What is left after the units gets systemd's last signals.
   expect(host.consoleText).not.toMatch(/Waiting for process|SIGKILL to PID/);
@@ -73,7 +77,7 @@ describeStory(
       const [host] = await story.standbys();
       if (host === undefined) throw new Error("there are standbys");
       await host.succeed("systemctl", "stop", "guacamole");
-      expect(await stateAfterReboot(host)).toBe("shut down in recovery");
+      expect(await stateAfterReboot(host)).toBe(verbatim("shut down in recovery"));
       await story.untilWhole();
     });
   },

@@ -11,6 +11,7 @@ import { CONFIGURATION, DebianCluster } from "../support/hosts/debian-cluster.ts
 import { type DebianHost, DebianHosts } from "../support/hosts/debian-hosts.ts";
 import { type DebianPackage, makePackages } from "../support/hosts/debian-packages.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../support/pooler/pgbouncer.ts";
+import { verbatim } from "../support/wording/wording.ts";
 
 const DATA_DIRECTORY = "/var/lib/pgsql/15/orders";
 const UNITS = ["guacamole", "guacamole-handover"];
@@ -98,7 +99,7 @@ describeStory(
       const [host] = await story.standbys();
       if (host === undefined) throw new Error("there are standbys");
       const postmaster = await story.postmaster(host);
-      expect(await rpm(host, "--erase", "guacamole")).toContain("keep running on this host");
+      expect(await rpm(host, "--erase", "guacamole")).toContain(verbatim("keep running on this host"));
       expect(await ask(host, "is-active", "guacamole")).toEqual(["inactive"]);
       expect(await pooler(host)).toBe("");
       expect(await host.succeed("find", "/etc/systemd", "/usr/bin", "-name", "guacamole*.service")).toBe("");

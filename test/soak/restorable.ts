@@ -1,6 +1,6 @@
 /** What `status` offers as restorable, for the actions that need a backup. */
 
-import { wording } from "../support/wording/wording.ts";
+import { SAYS } from "./messages.ts";
 import { insist } from "./operator.ts";
 import type { World } from "./world.ts";
 
@@ -18,7 +18,7 @@ export async function offered(world: World): Promise<{ readonly found: readonly 
 export async function untilOffered(world: World): Promise<void> {
   const offer = await offered(world);
   if (typeof offer !== "string") return;
-  if (!offer.includes(wording("not-checked-yet"))) {
+  if (!SAYS.notCheckedYet.test(offer)) {
     const { outcome } = await insist(world, ["backup", "create"], { isNeedless: /has tablespaces/ });
     if (outcome !== "done") return;
   }

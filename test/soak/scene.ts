@@ -1,7 +1,7 @@
 /** One round, as its steps see it. */
 
-import { wording } from "../support/wording/wording.ts";
 import type { Host } from "./host.ts";
+import { SAYS } from "./messages.ts";
 import { type Answer, guacamole, type Where } from "./operator.ts";
 import type { Round } from "./script.ts";
 import { Finding } from "./subject.ts";
@@ -38,11 +38,7 @@ export class Scene {
   async operate(words: readonly string[], where: Where = {}): Promise<Answer> {
     const answer = await guacamole(this.world, words, where);
     // The manual has that exit code also for a step that is refused after an earlier one.
-    if (
-      this.isCalm &&
-      answer.outcome === "open" &&
-      !answer.told.includes(wording("earlier-step-was-carried-out"))
-    )
+    if (this.isCalm && answer.outcome === "open" && !SAYS.earlierStepDone.test(answer.told))
       throw new Finding(
         `'${words.slice(0, 2).join(" ").replace(/ m\d$/, "")}' succeeds with nothing in its way`,
         answer.told,

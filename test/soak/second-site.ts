@@ -1,7 +1,6 @@
 /** A second cluster of two members, which is linked to the world's. Between rounds the first site has the writes. */
 import { readFileSync } from "node:fs";
 import type { ClusterDocument } from "../../src/api/status/cluster-documents.ts";
-import { wordingLike } from "../support/wording/wording.ts";
 import { DATA_DIRECTORY, type Host } from "./host.ts";
 import { joinAsPrinted, prepareHost, scrap } from "./joining.ts";
 import { type Answer, guacamole, insist } from "./operator.ts";
@@ -55,7 +54,7 @@ export class SecondSite {
     const made = await guacamole(this.#world, ["site", "link"]);
     if (made.outcome !== "done") return made;
     const [, token, address] =
-      wordingLike("guacamole-site-follow", "GUACAMOLE_LINK_TOKEN", /(\S+)/, /(\S+)/).exec(made.stdout) ?? [];
+      /GUACAMOLE_LINK_TOKEN=(\S+) guacamole site follow (\S+)/.exec(made.stdout) ?? [];
     if (token === undefined || address === undefined)
       throw new Error(`no command to follow is in: ${made.stdout}`);
     return this.operate(["site", "follow", address, "--link-token", token]);

@@ -11,6 +11,7 @@ import {
   storiesOf,
   storyOutsideTests,
 } from "../support/runner/test-report.ts";
+import { verbatim } from "../support/wording/wording.ts";
 
 const report = (tests: number, failures: number, skipped: number): string =>
   `<?xml version="1.0"?>\n<testsuites name="bun test" tests="${tests}" assertions="9" failures="${failures}" skipped="${skipped}" time="0.1">\n</testsuites>`;
@@ -54,7 +55,7 @@ describe("run-tests", () => {
     const message = ["m2 ended", "1", "2", "3", "4", "the port is in use"].join("&#10;");
     const xml = `<testcase name="starts" file="x.test.ts" line="1"><failure message="${message}">`;
     expect(storiesOf(xml)).toEqual([
-      "FAILED x.test.ts:1: starts\n  m2 ended\n  1\n  2\n  4\n  the port is in use",
+      verbatim("FAILED x.test.ts:1: starts\n  m2 ended\n  1\n  2\n  4\n  the port is in use"),
     ]);
   });
 
@@ -97,7 +98,7 @@ describe("find-postgres", () => {
   test("whyNotAllMajors() names those that are missing", () => {
     const majors = (...all: readonly number[]) => all.map((major) => ({ major }));
     expect(whyNotAllMajors(majors(15, 16, 17, 18, 19))).toBeNull();
-    expect(whyNotAllMajors(majors(15, 17))).toStartWith("there is no PostgreSQL 16, 18: ");
+    expect(whyNotAllMajors(majors(15, 17))).toStartWith(verbatim("there is no PostgreSQL 16, 18: "));
   });
 
   test("choosePostgres() returns complete installations of 15 and newer, newest first, each once", () => {

@@ -1,6 +1,7 @@
 /** "Migrate from Patroni" of docs/guide/migrating.md, while an application writes through HAProxy. */
 import { expect } from "bun:test";
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
+import { regex, verbatim, wording } from "../../support/wording/wording.ts";
 import { formCluster, planOf, startApplication, TAKE_IT_OVER } from "../runner/former-servers.ts";
 import {
   dataInodes,
@@ -45,7 +46,9 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     });
     await story.startGuacamole([m1], page.text("data-dir"));
     await story.until("guacamole has said it", async () =>
-      /If it is Patroni.*8018.*health-listen/.test(await m1.succeed("journalctl", "--unit=guacamole")),
+      regex`${wording("if-it-is-patroni")}.*8018.*health-listen`.test(
+        await m1.succeed("journalctl", "--unit=guacamole"),
+      ),
     );
     await m1.succeed("systemctl", "stop", "guacamole");
   });
@@ -58,7 +61,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     await formCluster(story);
     await page.inline("export PATRONICTL_CONFIG_FILE", m1);
     expect(await page.run("plan-beside-patroni", m1, { exitCode: 3 })).toMatch(
-      /local all postgres peer.*patroni\.yml/s,
+      verbatim(/local all postgres peer.*patroni\.yml/s),
     );
     for (const host of story.hosts)
       changeFile(host, PATRONI_FILE, (text) => text.replace('"pg_hba":[', '$&"local all postgres peer",'));
@@ -71,12 +74,17 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     const plan = await planOf(story);
     expect(JSON.stringify(plan)).not.toContain(PASSWORD);
     expect(plan.kept).toContainEqual({ name: "max_connections", value: "150" });
-    expect(plan.others.join()).toMatch(/standby is taken over as it is.*standby is taken over as it is/);
+    const taken = wording("standby-is-taken-over");
+    expect(plan.others.join()).toMatch(regex`${taken}.*${taken}`);
     expect(plan.obstacles).toEqual(Array(6).fill(expect.stringContaining("patroni")));
-    expect(plan.warnings.join()).toMatch(/Durability is quorum.*degrade.*commits wait for no standby/);
+    expect(plan.warnings.join()).toMatch(
+      regex`${wording("durability-is", "quorum")}.*degrade.*${wording("commits-wait-for-no-standby")}`,
+    );
     expect(plan.warnings.join()).toContain("failsafe_mode");
     const chosen = await planOf(story, "--durability", "async");
-    expect(chosen.warnings.join()).toMatch(/Durability is async.*your choice. Until now: quorum/);
+    expect(chosen.warnings.join()).toMatch(
+      regex`${wording("durability-is", "async")}.*${wording("your-choice")}.${wording("until-now", "quorum")}`,
+    );
     expect(await page.run("adopt-from-patroni", m1, { exitCode: 3 })).toContain("patronictl pause");
     expect(await startTimes(story)).toEqual(started);
   });
@@ -86,7 +94,9 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     await m3.succeed("systemctl", "stop", "patroni");
     await story.until("the member has seen that Patroni is gone", async () => {
       const { obstacles } = await planOf(story);
-      return !obstacles.some((text) => /patroni.*process.* on m3|On m3.* runs patroni/.test(text));
+      const manages = regex`patroni.*${wording("still-manages-postgresql-on", "m3")}`;
+      const runs = regex`${wording("cluster-on", "m3")}.*${wording("runs", "patroni")}`;
+      return !obstacles.some((text) => manages.test(text) || runs.test(text));
     });
     await m3.succeed("systemctl", "start", "patroni");
     await untilAnswers(story, m3, "/health", "patroni 200");

@@ -52,8 +52,7 @@ describeManual(import.meta.path, {}, (part) => {
     expect(await expectSound(story)).toBe(m1);
     expect((await planOf(story)).obstacles).toEqual([]);
     const said = await page.run("adopt", m1, TAKE_IT_OVER);
-    for (const standby of [m2, m3])
-      await story.sql(standby, /there: (SELECT .*)\n$/.exec(said)?.[1] ?? "none");
+    for (const standby of [m2, m3]) await story.sql(standby, /(SELECT .*)\n$/.exec(said)?.[1] ?? "none");
     await page.run("drop-roles", m1);
     await untilEachSays(story, "SELECT count(*) FROM pg_roles WHERE rolname LIKE 'pgauto%'", "0");
     expect(await expectSound(story)).toBe(m1);

@@ -2,10 +2,11 @@
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import { untilEachSays } from "./looks.ts";
 import type { ManualHosts } from "./manual-hosts.ts";
+import { newPassword } from "./terminal.ts";
 
 export const PASSWORD = "only-on-these-hosts";
 /** For `guacamole role password`. */
-export const NEW_PASSWORD = { "Password:": PASSWORD, "Again:": PASSWORD };
+export const NEW_PASSWORD = newPassword(PASSWORD);
 /** On a disk of its own, as far as guacamole knows. */
 export const TABLESPACE = "/srv/fast";
 

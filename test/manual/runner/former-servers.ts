@@ -5,12 +5,13 @@ import type { ExistingServerDocument } from "../../../src/api/takeover/existing-
 import type { LedgerServer } from "../../../src/postgres/ledger-writer.ts";
 import { LOGIN } from "../../support/cluster-story.ts";
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
+import { wording } from "../../support/wording/wording.ts";
 import type { ManualHosts } from "./manual-hosts.ts";
 
 export const DATA = "/var/lib/postgresql/15/main";
 export const ETC = "/etc/postgresql/15/main";
 export const BIN = "/usr/lib/postgresql/15/bin";
-export const TAKE_IT_OVER = { answers: { "Take it over? [y/N]": "y" } };
+export const TAKE_IT_OVER = { answers: { [wording("take-it-over-y-n")]: "y" } };
 
 /** Debian's cluster `main`, which does not run yet. It takes passwords from the other hosts, where none of these rules comes first. */
 export async function createDebiansCluster(

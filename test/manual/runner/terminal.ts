@@ -5,6 +5,7 @@
 import { writeFileSync } from "node:fs";
 import type { DebianHost } from "../../support/hosts/debian-hosts.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 export interface Typing {
   /** Root, if it does not say. */
@@ -21,8 +22,14 @@ export interface Typed {
   readonly output: string;
 }
 
-const ANSWERS = { "or Ctrl-C to cancel.": "" };
+const ANSWERS = { [wording("or-ctrl-c-to-cancel")]: "" };
 let count = 0;
+
+/** The answers to `guacamole role password`. */
+export const newPassword = (password: string) => ({
+  [wording("password")]: password,
+  [wording("again")]: password,
+});
 
 export const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
 

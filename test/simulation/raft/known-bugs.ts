@@ -4,6 +4,7 @@
  * changed, and the simulation must notice.
  */
 
+import { regex, wording } from "../../support/wording/wording.ts";
 export interface Change {
   readonly file: string;
   /** Found exactly once, or the change has grown old and must be mended. */
@@ -34,6 +35,8 @@ const READS = "src/raft/engine/reads.ts";
 const RESTORE = "src/raft/engine/restore.ts";
 const TRANSFER = "src/raft/engine/transfer.ts";
 const CONFIG_CHANGE = "src/raft/engine/config-change.ts";
+
+const ASSERTION = wording("broken-promise");
 
 export const KNOWN_BUGS: readonly KnownBug[] = [
   // --- What is durable ----------------------------------------------------------------------------------------------
@@ -110,7 +113,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       },
     ],
     kind: "safety",
-    expect: /leader completeness|overwrote|is committed|broken promise/,
+    expect: regex`leader completeness|overwrote|is committed|${ASSERTION}`,
   },
   {
     name: "pre-vote-answer-in-own-term",
@@ -236,7 +239,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       },
     ],
     kind: "safety",
-    expect: /dropped what it acknowledged|certainly holds only|believes its log ends|broken promise/,
+    expect: regex`dropped what it acknowledged|certainly holds only|believes its log ends|${ASSERTION}`,
   },
   {
     name: "compacted-previous-is-a-conflict",
@@ -250,7 +253,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       },
     ],
     kind: "safety",
-    expect: /dropped what it acknowledged|believes its log ends|broken promise/,
+    expect: regex`dropped what it acknowledged|believes its log ends|${ASSERTION}`,
   },
   {
     name: "heartbeat-commit-beyond-match",
@@ -263,7 +266,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       },
     ],
     kind: "safety",
-    expect: /is committed|state machine safety|broken promise/,
+    expect: regex`is committed|state machine safety|${ASSERTION}`,
   },
   {
     name: "previous-not-compared",
@@ -276,7 +279,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       },
     ],
     kind: "safety",
-    expect: /log matching|is committed|broken promise/,
+    expect: regex`log matching|is committed|${ASSERTION}`,
   },
   {
     name: "term-zero-for-compacted",
@@ -289,7 +292,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       },
     ],
     kind: "safety",
-    expect: /broken promise/,
+    expect: regex`${ASSERTION}`,
   },
   {
     name: "window-bytes-leak",
@@ -369,7 +372,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       },
     ],
     kind: "safety",
-    expect: /believes its log ends|log matching|broken promise/,
+    expect: regex`believes its log ends|log matching|${ASSERTION}`,
   },
   {
     name: "snapshot-takes-back",
@@ -387,19 +390,19 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       },
       {
         file: LOG,
-        find: '    assert(index > this.#commit, "a snapshot never takes back what is committed");\n',
+        find: `    assert(index > this.#commit, "${wording("snapshot-never-takes-back")}");\n`,
         replace: "",
       },
     ],
     kind: "safety",
-    expect: /takes back|went back|broken promise/,
+    expect: regex`takes back|went back|${ASSERTION}`,
   },
   {
     name: "snapshot-without-configuration",
     was: "whoever gets a snapshot keeps the configuration that it had (etcd-io/raft e515a67)",
     changes: [{ file: RESTORE, find: "  membership.restore(meta.config);\n", replace: "" }],
     kind: "safety",
-    expect: /acts upon a configuration|broken promise/,
+    expect: regex`acts upon a configuration|${ASSERTION}`,
   },
   {
     name: "stuck-after-failed-snapshot",
@@ -439,8 +442,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       },
     ],
     kind: "safety",
-    expect:
-      /leader completeness|election safety|log matching|is committed|no quorum|stale read|broken promise/,
+    expect: regex`leader completeness|election safety|log matching|is committed|no quorum|stale read|${ASSERTION}`,
   },
   {
     name: "even-quorum-off-by-one",
@@ -462,7 +464,7 @@ export const KNOWN_BUGS: readonly KnownBug[] = [
       },
     ],
     kind: "safety",
-    expect: /acts upon a configuration|broken promise/,
+    expect: regex`acts upon a configuration|${ASSERTION}`,
   },
   {
     name: "configuration-before-own-term",

@@ -1,5 +1,6 @@
 /** Backups, and restores to a moment that `status` offers. The ledger's judge says whether the rows are those of that moment. */
 import { SHARED } from "../host.ts";
+import { recoveredMember } from "../messages.ts";
 import { insist } from "../operator.ts";
 import { offered, untilOffered } from "../restorable.ts";
 import { hasArchive } from "../shape.ts";
@@ -51,7 +52,7 @@ const restore = action({
     const beganMs = Date.now();
     const begin = ["restore", "begin", "--to", new Date(toMs).toISOString()];
     let answer = await scene.operate(how === "at-once" ? begin : [...begin, "--only-recover"]);
-    const member = /(m\d) has recovered/.exec(answer.told)?.[1];
+    const member = recoveredMember(answer.told);
     const isAdopted = how === "in-two-steps" && answer.outcome === "done" && member !== undefined;
     if (isAdopted) answer = await scene.operate(["restore", "adopt", member]);
     if ((how === "at-once" || isAdopted) && answer.outcome !== "refused")

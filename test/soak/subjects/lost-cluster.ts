@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { DISKS, type Host } from "../host.ts";
 import { letIn, prepareHost, scrap } from "../joining.ts";
+import { SAYS } from "../messages.ts";
 import { guacamole, insist } from "../operator.ts";
 import { hasArchive } from "../shape.ts";
 import { archivedFiles } from "../storage.ts";
@@ -65,7 +66,7 @@ async function recover(world: World, host: Host, key: string, cutAfter: string):
     answer = guacamole(world, words, { on: host, input: key });
   }
   const { outcome, told } = await answer;
-  if (outcome !== "done" && !(cutAfter !== "never" && told.includes("belongs to a cluster already")))
+  if (outcome !== "done" && !(cutAfter !== "never" && SAYS.formedAlready.test(told)))
     throw new Finding("a lost cluster comes back with one command", told);
   world.members.add(host);
 }

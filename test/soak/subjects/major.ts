@@ -1,7 +1,7 @@
 /** PostgreSQL's major is upgraded to the newest. Whatever gets in the way, all members end on one major, with every row. */
 
 import { NEWEST_TESTED_MAJOR } from "../../../src/cluster/members/tested-majors.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { SAYS } from "../messages.ts";
 import { guacamole, insist } from "../operator.ts";
 import { SecondSite } from "../second-site.ts";
 import { action, Finding, type Subject } from "../subject.ts";
@@ -25,7 +25,7 @@ const upgrade = action({
     const { outcome, told } = await guacamole(world, ["postgres", "upgrade", "--to", TO, ...how]);
     if (outcome === "refused") return;
     // Prepared transactions, and slots and subscriptions of earlier rounds, are a reason for the checks to say no.
-    const isRefused = told.includes("Nothing was changed");
+    const isRefused = SAYS.nothingChanged.test(told);
     if (
       scene.isCalm &&
       outcome === "open" &&
@@ -36,9 +36,9 @@ const upgrade = action({
     await world.comesTrue("an upgrade ends", async () =>
       (await world.status()).runningOperations.length === 0 ? null : "it runs",
     );
-    await insist(world, ["postgres", "finish"], { isNeedless: /No standby is kept/ });
+    await insist(world, ["postgres", "finish"], { isNeedless: SAYS.noWayBack });
     const after = await world.onPrimary([MAJOR]);
-    const isUnchanged = isRehearsal || isRefused || told.includes(wording("it-was-undone-and"));
+    const isUnchanged = isRehearsal || isRefused || SAYS.upgradeUndone.test(told);
     if (isUnchanged ? after !== before : outcome === "done" && after !== TO)
       throw new Finding("the major is the one that the upgrade says", `it is ${after}, after ${told}`);
     if (after !== before) world.binDirectory = world.newestBinDirectory;

@@ -1,7 +1,9 @@
 /** Members that stop, are rebuilt, come, go, and are replaced by a new machine. */
 
+import { regex } from "../../support/wording/wording.ts";
 import { DATA_DIRECTORY, type Host } from "../host.ts";
 import { addMember, letIn, scrap } from "../joining.ts";
+import { SAYS } from "../messages.ts";
 import { insist } from "../operator.ts";
 import { untilOffered } from "../restorable.ts";
 import { hasArchive } from "../shape.ts";
@@ -25,7 +27,7 @@ const stop = action({
     );
     await scene.troubles;
     await insist(scene.world, [by, on, host.name], {
-      isNeedless: /No operator stopped/,
+      isNeedless: SAYS.notStopped,
     });
   },
 });
@@ -104,8 +106,10 @@ const remove = action({
     world.members.delete(host);
     if (outcome === "open") {
       // It may not have begun; and by now the member may be primary.
-      const { told } = await insist(world, words, { isNeedless: /No member has this name|→ 3: .*primary/ });
-      if (/→ 3: .*primary/.test(told)) return void world.members.add(host);
+      const { told } = await insist(world, words, {
+        isNeedless: regex`${SAYS.noSuchMember}|${SAYS.isPrimary}`,
+      });
+      if (SAYS.isPrimary.test(told)) return void world.members.add(host);
     }
     world.delayed.delete(host);
     await world.comesTrue("a removed member runs no PostgreSQL", async () =>

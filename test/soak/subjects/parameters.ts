@@ -1,4 +1,6 @@
 /** PostgreSQL's parameters: what is called set is in force on every member, and what is refused on none. */
+
+import { SAYS } from "../messages.ts";
 import { insist } from "../operator.ts";
 import { action, type Subject } from "../subject.ts";
 import type { World } from "../world.ts";
@@ -90,7 +92,7 @@ export const subject = (): Subject => {
       if (mayBePending) {
         const stall = world.promptServers.length < 3 ? ["--allow-stall"] : [];
         await insist(world, ["restart", "--pending-only", ...stall], {
-          isNeedless: /no restart is pending|nothing to restart/i,
+          isNeedless: SAYS.noPendingRestart,
         });
       }
       mayBePending = false;

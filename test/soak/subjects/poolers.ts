@@ -5,6 +5,7 @@ import { connect } from "../../faults/recorder.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { DATA_DIRECTORY, type Host } from "../host.ts";
 import { fileOf } from "../joining.ts";
+import { SAYS } from "../messages.ts";
 import { guacamole, insist } from "../operator.ts";
 import { ROLES, type Scene } from "../scene.ts";
 import { hasPoolers } from "../shape.ts";
@@ -107,7 +108,7 @@ const change = action({
       const { outcome } = await scene.operate(words[by]);
       if (by !== "maintenance" || outcome === "refused") return;
       await scene.troubles;
-      await insist(scene.world, ["maintenance", "off", name], { isNeedless: /No operator stopped/ });
+      await insist(scene.world, ["maintenance", "off", name], { isNeedless: SAYS.notStopped });
     }),
 });
 

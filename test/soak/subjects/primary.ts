@@ -1,5 +1,6 @@
 /** Planned changes of the primary, and restarts. */
 import type { Host } from "../host.ts";
+import { SAYS } from "../messages.ts";
 import { insist } from "../operator.ts";
 import { action, type Subject } from "../subject.ts";
 
@@ -67,7 +68,7 @@ const pause = action({
   async run(scene) {
     const { outcome } = await scene.operate(["pause", "--reason", "soak"]);
     await scene.troubles;
-    if (outcome !== "refused") await insist(scene.world, ["resume"], { isNeedless: /not paused/ });
+    if (outcome !== "refused") await insist(scene.world, ["resume"], { isNeedless: SAYS.notPaused });
   },
 });
 

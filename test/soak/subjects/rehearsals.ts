@@ -1,5 +1,6 @@
 /** Rehearsals, and work that is cancelled. However a backup, a rehearsal or a clone ends, no process and no copy of it stays on a host. */
 import { DISKS } from "../host.ts";
+import { SAYS } from "../messages.ts";
 import { guacamole, insist } from "../operator.ts";
 import { untilOffered } from "../restorable.ts";
 import { hasArchive } from "../shape.ts";
@@ -43,7 +44,7 @@ const rehearse = action({
     const { world, cast } = scene;
     const where = on === "any" ? [] : ["--member", cast[on].name];
     const { outcome, told } = await scene.operate(["backup", "rehearse", ...where]);
-    if (scene.isCalm && outcome === "refused" && !/is under way/.test(told) && (await world.isUpToDate()))
+    if (scene.isCalm && outcome === "refused" && !SAYS.hostIsBusy.test(told) && (await world.isUpToDate()))
       throw new Finding("a rehearsal begins with nothing in its way", told);
   },
 });

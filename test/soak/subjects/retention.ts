@@ -1,6 +1,6 @@
 /** The retention. It removes what it does not need and nothing else, and what `status` offers afterwards restores. */
 
-import { wording } from "../../support/wording/wording.ts";
+import { recoveredMember, SAYS } from "../messages.ts";
 import { guacamole, insist } from "../operator.ts";
 import { offered } from "../restorable.ts";
 import { hasArchive } from "../shape.ts";
@@ -28,11 +28,11 @@ async function restoreEarliest(world: World): Promise<void> {
   const promise = "what status offers restores after a removal";
   await world.comesTrue(promise, async () => {
     const offer = await offered(world);
-    if (typeof offer === "string") return /a tablespace was created|was replaced/.test(offer) ? null : offer;
+    if (typeof offer === "string") return SAYS.nothingToRestore.test(offer) ? null : offer;
     const to = new Date(offer.found[0]).toISOString();
     const { outcome, told } = await guacamole(world, ["restore", "begin", "--to", to, "--only-recover"]);
     if (outcome === "refused") return told;
-    const member = /(m\d) has recovered/.exec(told)?.[1];
+    const member = recoveredMember(told);
     if (member === undefined) throw new Finding(promise, told);
     await insist(world, ["restore", "forget", member]);
     return null;
@@ -75,7 +75,7 @@ export const subject = (): Subject => {
           // A trouble may have kept `backup set` from ending the day of grace.
           const { told } = await guacamole(world, ["backup", "expire"]);
           const left = storedBackups(world);
-          const passed = Number(told.includes(wording("no-newer-backup-has-passed")));
+          const passed = Number(SAYS.keptAsRehearsed.test(told));
           return fullIn(left) <= 1 + passed
             ? null
             : `the storage has ${left.map(({ name }) => name).join(", ")}`;

@@ -3,8 +3,8 @@
  * ledger's judges see a commit that a handover loses, and two sites that write.
  */
 
-import { wordingLike } from "../../support/wording/wording.ts";
 import { judgeCopies } from "../judges/copies.ts";
+import { SAYS } from "../messages.ts";
 import { guacamole, insist } from "../operator.ts";
 import { SecondSite } from "../second-site.ts";
 import type { Shape } from "../shape.ts";
@@ -122,7 +122,7 @@ const promotion = action({
     await Promise.all(off.map((host) => host.cutPower()));
     const kept = await Promise.all(site.hosts.map((host) => host.ask("select id from ledger")));
     const { outcome, told } = await site.operate(["site", "promote", "--yes"]);
-    const token = wordingLike("site-promote-accept-loss", /([\w:]+)/).exec(told)?.[1];
+    const token = /site promote --accept-loss ([\w:]+)/.exec(told)?.[1];
     if (outcome !== "refused" || token === undefined)
       throw new Finding("a promotion that may lose commits is refused, with a token", told);
     const promoted = await site.operate(["site", "promote", "--accept-loss", token]);
@@ -148,7 +148,7 @@ async function requireFork(world: World): Promise<void> {
   const told: string[] = [];
   for (const { name } of world.promptServers) {
     const { stdout } = await insist(world, ["member", "forks", name]);
-    if (wordingLike("transactions-in-doubt", /[1-9]\d*/).test(stdout)) return;
+    if (SAYS.commitsInDoubt.test(stdout)) return;
     told.push(stdout);
   }
   throw new Finding("commits that a site gives up are kept as a fork", told.join(" "));

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { writeAnotherBuild } from "../../support/releases/installed-binary.ts";
 import { testedBinary } from "../../support/tested-binary.ts";
 import type { Host } from "../host.ts";
+import { SAYS } from "../messages.ts";
 import { insist } from "../operator.ts";
 import { formerRelease } from "../shape.ts";
 import { action, Finding, type Subject } from "../subject.ts";
@@ -50,7 +51,7 @@ export const subject = (): Subject => {
       if (isCalm && after !== before)
         throw new Finding("PostgreSQL runs on through an upgrade", `${before} became ${after}`);
       if (finish === "no" || world.borneMs > 0) return;
-      await insist(world, ["upgrade", "finish"], { isNeedless: /already|no upgrade/i });
+      await insist(world, ["upgrade", "finish"], { isNeedless: SAYS.upgradeFinished });
       await insist(world, ["topology", "set", "--patience", "6500ms"]);
       world.borneMs = BORNE_MS;
     },

@@ -5,7 +5,7 @@ import { basename, join } from "node:path";
 import { timelineOfWal } from "../../../src/cluster/backup/archive.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife } from "../cluster-life.ts";
-import { wording } from "../wording/wording.ts";
+import { regex, wording } from "../wording/wording.ts";
 import { archiveOf, type BackupTool, commandOf, OWN_BACKUPS } from "./backup-tools.ts";
 import { keyFileOf, ROWS, recovered, refused, wipe, writeArchived } from "./lost-hosts.ts";
 
@@ -65,7 +65,9 @@ export function describeLostWal(tool: BackupTool): void {
 
       part("is found in the listing if the command hides it", async (life) => {
         const hiding = fetching(life, `[ %f != ${wals.last} ] && `, " >/dev/null 2>&1");
-        expect(await refused(life, hostOf(life), ...hiding)).toContain(`listing has ${wals.last}`);
+        expect(await refused(life, hostOf(life), ...hiding)).toContain(
+          wording("but-archive-listing-has", wals.last),
+        );
       });
 
       part("is left out only on request if it is unreadable", async (life) => {
@@ -73,7 +75,7 @@ export function describeLostWal(tool: BackupTool): void {
         for (const file of files) chmodSync(file, 0);
         const said = await refused(life, host, ...fetching(life));
         expect(said).toContain(wording("archive-may-have", wals.second));
-        expect(said).toMatch(/the command said: .*Permission denied/);
+        expect(said).toMatch(regex`${wording("from-backup-command-command-said")}.*Permission denied`);
         const { missing } = await recovered(life, host, ...fetching(life), "--accept-shorter");
         expect(missing).toContain(wals.second);
         expect(await life.sql(host, ROWS)).toBe("1");
@@ -88,7 +90,9 @@ export function describeLostWal(tool: BackupTool): void {
         await loseAll(life);
         for (const file of filesIn(life))
           if (/^[0-9A-F]{24}/.test(basename(file)) && timelineOfWal(basename(file)) > timeline) rmSync(file);
-        expect(await refused(life, host, ...fetching(life))).toContain(`--timeline ${timeline} follows it`);
+        expect(await refused(life, host, ...fetching(life))).toContain(
+          wording("timeline-follows-it", timeline),
+        );
         const file = fileOf(life, wals.last);
         truncateSync(file, Math.floor(statSync(file).size / 2));
         const options = [...fetching(life), "--timeline", `${timeline}`];

@@ -4,6 +4,7 @@ import { OWN_BACKUPS } from "../backup/backup-tools.ts";
 import { withBrowser } from "../browser.ts";
 import { ClusterLife } from "../cluster-life.ts";
 import { ROOT } from "../source-tree.ts";
+import { wording } from "../wording/wording.ts";
 import { furnish } from "./furnish.ts";
 import { linkOf, newTab } from "./open-console.ts";
 
@@ -24,7 +25,7 @@ try {
       reducedMotion: "reduce",
     });
     await page.goto(await linkOf(life, primary));
-    for (const shown of ["takes over", "Writes paused for", "free"])
+    for (const shown of [wording("outcomes-takes-over"), wording("writes-paused-for"), "free"])
       await page.getByText(shown).first().waitFor();
     await page.screenshot({ path: join(ROOT, PICTURE) });
   });

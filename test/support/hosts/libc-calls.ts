@@ -54,13 +54,11 @@ function clocks(): boolean {
   return before <= own + 1 && own <= after + 11 && libc.isClockKept() !== null;
 }
 
-function datagrams(): boolean {
+/** Returns the three refusals, whose words the test compares. */
+function datagrams(): readonly unknown[] {
   using _stream = Bun.listen({ unix: place("stream"), socket: { data: () => undefined } });
   const refusals = [place("none"), place("stream")].map(libc.openDatagram);
-  return (
-    refusals.join() === "there is no such socket,it is no socket for datagrams" &&
-    libc.sendDatagram(-1, Buffer.from("x")) === "error 9 of the system"
-  );
+  return [...refusals, libc.sendDatagram(-1, Buffer.from("x"))];
 }
 
 function owners(): boolean {

@@ -4,6 +4,7 @@ import { FEATURE_LEVEL } from "../../../src/cluster/feature-level.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, socketOf } from "../cluster-life.ts";
 import { bareEnvironment, runBinary, testedBinary } from "../tested-binary.ts";
+import { wording } from "../wording/wording.ts";
 import { type InstalledBinary, testedRelease } from "./installed-binary.ts";
 import { releasedBinary } from "./released-binary.ts";
 import { nameOf, type Release } from "./releases.ts";
@@ -59,7 +60,9 @@ export async function finishUpgrade(
   member: LocalMember,
 ): Promise<void> {
   await life.until("the status says that the way back is open", async () =>
-    (await life.ask(member, "status")).stdout.includes("a downgrade is possible until"),
+    (await life.ask(member, "status")).stdout.includes(
+      wording("every-member-is-upgraded-downgrade-is-possible"),
+    ),
   );
   const finished = await life.ask(member, "upgrade", "finish", "--output", "json");
   expect(JSON.parse(finished.stdout)).toMatchObject({ featureLevel: FEATURE_LEVEL, finishesAt: null });

@@ -21,7 +21,6 @@ import { ClusterStory, LOGIN } from "../cluster-story.ts";
 import { NamespaceNetwork } from "../hosts/network-namespaces.ts";
 import { realClock } from "../postgres/postgres-clock.ts";
 import type { Run } from "../tested-binary.ts";
-import { wordingLike } from "../wording/wording.ts";
 
 /** One of the two clusters. */
 export class Site extends ClusterLife {
@@ -123,7 +122,7 @@ export class TwoSites extends ClusterStory {
   async invitation(): Promise<readonly string[]> {
     const printed = await this.first.command("site", "link");
     const [, token = "", address = ""] =
-      wordingLike("guacamole-site-follow", "GUACAMOLE_LINK_TOKEN", /(\S+)/, /(\S+)/).exec(printed) ?? [];
+      /GUACAMOLE_LINK_TOKEN=(\S+) guacamole site follow (\S+)/.exec(printed) ?? [];
     return ["site", "follow", address, "--link-token", token];
   }
 

@@ -7,6 +7,7 @@ import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { postgresUser } from "../../../src/demo/postgres-user.ts";
 import type { ClusterLife } from "../cluster-life.ts";
 import { bareEnvironment } from "../tested-binary.ts";
+import { wording } from "../wording/wording.ts";
 
 const { uid, gid } = postgresUser();
 /** PostgreSQL refuses root. */
@@ -77,7 +78,9 @@ export class PlainServers {
     };
     await this.#life.until(
       "the members have said what is there",
-      async () => (await look()).others.filter((fate) => fate.includes("its standby")).length === others,
+      async () =>
+        (await look()).others.filter((fate) => fate.includes(wording("servers-its-standby-is-taken-over")))
+          .length === others,
     );
     return look();
   }
