@@ -96,8 +96,10 @@ test("a switchover is not sent to another member than the chosen one", () => {
 
 test("nothing is offered on an old answer, or without a leader", () => {
   expect(whyNoAction(HEALTHY, false)).toBeNull();
-  expect(whyNoAction(HEALTHY, true)).toContain("until");
-  expect(whyNoAction({ ...HEALTHY, raft: { ...HEALTHY.raft, leader: null } }, false)).toContain("read-only");
+  expect(whyNoAction(HEALTHY, true)).toContain(wording("nothing-can-be-changed"));
+  expect(whyNoAction({ ...HEALTHY, raft: { ...HEALTHY.raft, leader: null } }, false)).toContain(
+    wording("read-only"),
+  );
 });
 
 test.each([

@@ -16,8 +16,8 @@ const LEADERLESS = { ...HEALTHY.raft, leader: null };
 test("a healthy cluster accepts writes, and its primary's name keeps its case", () => {
   expect(verdictOf(HEALTHY, false)).toMatchObject({
     tone: "good",
-    headline: "Writes are accepted",
-    reason: expect.stringMatching(/^m1 accepts/),
+    headline: wording("writes-are-accepted"),
+    reason: expect.stringMatching(regex`^${wording("accepts-writes-and-synchronous", "m1")}`),
   });
 });
 
@@ -36,7 +36,7 @@ test.each([
 ])("one that is %s accepts them, and is not called well", (_what, over) => {
   expect(verdictOf({ ...HEALTHY, ...over }, false)).toMatchObject({
     tone: "warn",
-    headline: "Writes are accepted",
+    headline: wording("writes-are-accepted"),
   });
 });
 

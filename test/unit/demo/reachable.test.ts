@@ -68,7 +68,7 @@ describe("the directory of a demo cluster", () => {
     const make = (): string => makeReachablePlace(user, "trial-", [comma, missing]);
     expect(make).toThrow(`${comma}: ${wording("comma-in-path-of-unix")}`);
     expect(make).toThrow(`${missing}: ENOENT`);
-    expect(make).toThrow("set TMPDIR");
+    expect(make).toThrow(wording("set-tmpdir"));
     expect(readdirSync(comma)).toEqual([]);
   });
 
@@ -117,7 +117,9 @@ describe("programs", () => {
     test("that cannot run anywhere are named, with the users who cannot run them", () => {
       const closed = directory("closed", 0o700);
       const broken = program(join(closed, "bin", "postgres"), "exit 1");
-      expect(() => reachableCommand(user, [broken], root)).toThrow(`the user '${user.name}'`);
+      expect(() => reachableCommand(user, [broken], root)).toThrow(
+        wording("user-who-runs-postgresql-can", user.name),
+      );
       expect(() => reachableBinDirectory(user, dirname(broken), root)).toThrow(dirname(broken));
       expect(existsSync(broken)).toBe(true);
     });

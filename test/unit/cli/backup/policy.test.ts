@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { regex, wording } from "../../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../../support/wording/wording.ts";
 import { applyCommands } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -43,9 +43,11 @@ const stored = () => member.fake.state?.spec.backups;
 
 test("each setting changes alone, and 'off' takes it out", async () => {
   const first = await set("--full", "0 2 * * *", "--keep", "14 days", "--time-zone", "Europe/Berlin");
-  expect(first.out).toMatch(
-    /keep +14d\nbackup: none has succeeded yet; the next is due at \S+\n {2}if no backup exists, the first does not wait for that time.*\nNo backup can be restored/,
-  );
+  expect(first.out).toMatch(/keep +14d\nbackup: /);
+  expect(first.out).toContain(wording("none-has-succeeded-yet"));
+  expect(first.out).toMatch(wordingLike("next-is-due-at", /\S+/));
+  expect(first.out).toContain(wording("if-no-backup-exists-first"));
+  expect(first.out).toContain(wording("no-backup-can-be-restored"));
   await set("--keep-full", "3", "--rehearse", "@weekly", "--time-zone", "off");
   expect(stored()).toEqual({
     schedule: { full: "0 2 * * *" },
@@ -54,31 +56,26 @@ test("each setting changes alone, and 'off' takes it out", async () => {
   });
   await set("--full", "off", "--keep", "off", "--keep-full", "off", "--rehearse", "off");
   expect(stored()).toBeUndefined();
-  expect((await member.guacamole(["backup", "show"])).out).toContain("guacamole removes nothing");
+  expect((await member.guacamole(["backup", "show"])).out).toContain(wording("guacamole-removes-nothing"));
 });
 
 test("a retention can be tried, and says what it removes before it is set", async () => {
-  expect((await set("--keep-full", "1", "--dry-run")).out).toMatch(
-    /b2 .* goes\nb3 .* stays.*Nothing was changed/s,
-  );
+  const tried = await set("--keep-full", "1", "--dry-run");
+  expect(tried.out).toMatch(regex`b2 .* goes\nb3 .* ${wording("stays", "it is new")}`);
+  expect(tried.out).toContain(wording("nothing-was-changed"));
   expect(stored()).toBeUndefined();
   expect((await set("--keep-full", "3")).err).toBe("");
-  expect((await set("--keep-full", "1")).err).toContain(
-    "This REMOVES 2 of 3 backups with their WAL, up to that of 1970-01-03",
-  );
+  const going = wording("of-backups-with-their-wal", "2", "3", "1970-01-03");
+  expect((await set("--keep-full", "1")).err).toContain(wording("this-removes", going));
   expect(stored()).toEqual({ retention: { fullBackups: 1 } });
 });
 
 test("clones begin with a backup until that is taken out, whatever else is set", async () => {
-  expect((await set("--clone-from", "backup")).out).toMatch(
-    regex`${wording("clone-from-backup-is-being")} +backup\n`,
-  );
+  expect((await set("--clone-from", "backup")).out).toMatch(regex`${wording("clone-from")} +backup\n`);
   await set("--keep-full", "2");
   expect(stored()).toEqual({ cloneFrom: "backup", retention: { fullBackups: 2 } });
-  expect((await member.guacamole(["backup", "show"])).out).toMatch(
-    regex`${wording("clone-from-backup-is-being")} +backup\n`,
-  );
-  expect((await set("--clone-from", "off")).out).not.toContain("clone from");
+  expect((await member.guacamole(["backup", "show"])).out).toMatch(regex`${wording("clone-from")} +backup\n`);
+  expect((await set("--clone-from", "off")).out).not.toContain(wording("clone-from"));
   expect(stored()).toEqual({ retention: { fullBackups: 2 } });
 });
 
@@ -101,7 +98,7 @@ test.each([
 
 test("nothing is set before every member knows schedules", async () => {
   atLevel(5);
-  expect((await set("--full", "@daily")).err).toContain("Upgrade every member");
+  expect((await set("--full", "@daily")).err).toContain(wording("upgrade-every-member"));
   expect(stored()).toBeUndefined();
 });
 

@@ -59,9 +59,9 @@ async function onTerminal(argv: readonly string[], typed: string | null, isInput
 }
 
 describe.each([
-  [["config", "reset", "archive_command"], "the archiving of WAL", "archive"],
-  [["backup", "set", "--full", "off"], "the schedule of backups", "backup-schedule"],
-  [["backup", "set", "--keep-full", "off"], "the retention", "retention"],
+  [["config", "reset", "archive_command"], wording("archiving-of-wal"), "archive"],
+  [["backup", "set", "--full", "off"], wording("schedule-of-backups"), "backup-schedule"],
+  [["backup", "set", "--keep-full", "off"], wording("retention"), "retention"],
 ])("%j", (argv, name, subject) => {
   test("says it in a script, and the warning stays until it is confirmed", async () => {
     const ran = await member.guacamole(argv);
@@ -95,18 +95,24 @@ describe.each([
 
 test("an edit, a rollback and the removal of the last key ask too, and other changes do not", async () => {
   expect((await onTerminal(["config", "edit"], "n")).asked[0]).toContain("restore_command");
-  expect((await onTerminal(["backup", "key", "remove", keyIdOf(KEY)], "n")).asked[0]).toContain("the CA");
+  expect((await onTerminal(["backup", "key", "remove", keyIdOf(KEY)], "n")).asked[0]).toContain(
+    wording("new-backups-lack-spec-tokens"),
+  );
   expect(await onTerminal(["backup", "set", "--full", "@weekly"], "n")).toMatchObject({ code: 0, asked: [] });
   const rollback = ["spec", "rollback", String(defined(fake.state, "it is formed").generation)];
   await member.guacamole(["backup", "set", "--rehearse", "@weekly"]);
   expect((await onTerminal(rollback, "n")).asked[0]).toContain(wording("schedule-of-rehearsals"));
-  expect((await member.guacamole(rollback)).out).toContain("This ENDS the schedule of rehearsals");
+  expect((await member.guacamole(rollback)).out).toContain(
+    wording("this-ends", wording("schedule-of-rehearsals")),
+  );
 });
 
 test("a dry run says it, and an answer without notices says it in a header", async () => {
   const keep = { "x-keep-protections": "true" };
   const tried = await request(fake, "PUT", "/v1/spec?dryRun=true", { postgres: null }, keep);
-  expect((await read<{ notices: string[] }>(tried)).notices[0]).toStartWith("This ENDS the archiving");
+  expect((await read<{ notices: string[] }>(tried)).notices[0]).toStartWith(
+    wording("this-ends", wording("archiving-of-wal")),
+  );
   const refused = await request(fake, "PUT", "/v1/spec", { postgres: null }, keep);
   expect(await read(refused)).toMatchObject({ status: 409, ends: ["archive", "restore-command"] });
   expect(fake.commands).toEqual([]);

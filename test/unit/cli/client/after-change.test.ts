@@ -29,7 +29,11 @@ afterEach(() => member.close());
 test("Ctrl-C during a wait keeps the next change from being sent", async () => {
   member.onSleep = () => member.interrupt.abort();
   const { code, err } = await member.guacamole(["restart", "--pending-only"]);
-  expect([code, err, member.fake.commands]).toEqual([3, expect.stringContaining("Interrupted"), []]);
+  expect([code, err, member.fake.commands]).toEqual([
+    3,
+    expect.stringContaining(wording("interrupted-nothing-was-changed")),
+    [],
+  ]);
 });
 
 describe("config set --restart", () => {
@@ -38,6 +42,7 @@ describe("config set --restart", () => {
     for (const { code, out, err } of [await member.guacamole(argv), await member.guacamole(argv)]) {
       expect({ code, err }).toEqual({ code: 0, err: wording("no-restart-is-needed") });
       expect(out).not.toContain("pending");
+      expect(out).not.toContain(wording("pending-until-postgresql-restarts"));
     }
   });
 

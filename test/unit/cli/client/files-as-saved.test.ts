@@ -56,13 +56,14 @@ describe("pg_hba.conf", () => {
   });
 
   test("in Latin-1 is refused with the line, and no letter is lost", async () => {
-    expect(await usersAfter(LATIN1(TEXT))).toContain("hba is not UTF-8 in line 2: save it as UTF-8");
+    expect(await usersAfter(LATIN1(TEXT))).toContain(`hba ${wording("is-not-utf-in-line", "2")}`);
   });
 
   test("with many errors is refused with all of them", async () => {
     const { err } = await guacamole("hba", "set", "--file", save("hba", "host all all\n".repeat(3)));
-    expect(err).toContain(`${directory}/hba:1: the line ends before the address; and 2 more`);
-    for (const line of [2, 3]) expect(err).toContain(`\n  ${directory}/hba:${line}: the line ends before`);
+    const flaw = wording("line-ends-before-address");
+    expect(err).toContain(`${directory}/hba:1: ${flaw}${wording("and-more", "2")}`);
+    for (const line of [2, 3]) expect(err).toContain(`\n  ${directory}/hba:${line}: ${flaw}`);
   });
 
   test("that is far too large is refused before it is read completely", async () => {
@@ -75,9 +76,9 @@ describe("pg_hba.conf", () => {
     const file = save("hba", "host all a ::ffff:10.0.0.7/128 md5\nhost all b db1.example.com. md5\n");
     const { code, out } = await guacamole("hba", "set", "--no-wait", "--file", file);
     expect(code).toBe(0);
-    expect(out).toContain("rule 1: it never matches: PostgreSQL sees these clients by their IPv4 addresses");
-    expect(out).toContain("write 10.0.0.7/32");
-    expect(out).toContain("rule 2: it never matches: PostgreSQL compares names without a final dot");
+    const never = (rule: number, why: string) => wording("rule", rule, wording("it-never-matches", why));
+    expect(out).toContain(never(1, wording("postgresql-sees-these-clients", "10.0.0.7/32")));
+    expect(out).toContain(never(2, wording("postgresql-compares-names-without-final")));
   });
 });
 
@@ -86,6 +87,8 @@ describe("a spec", () => {
     parseSpecFile(text, "spec.yaml").content as {
       readonly [section in "access" | "declared" | "postgres"]: object;
     };
+
+  const at = (line: number, column: number) => wording("line-column", line, column);
 
   test("keeps names as they are written", () => {
     const roles =
@@ -105,12 +108,12 @@ describe("a spec", () => {
     });
     expect(declared).toEqual({ roles: { a: { connectionLimit: 5, settings: { "x.y": "007" } } } });
     expect(() => read("access:\n  rules: [{users: [0815]}]")).toThrow(
-      "spec.yaml: line 2, column 20: '0815' may be a number or a name",
+      `spec.yaml${wording("may-be-number-or-name", at(2, 20), "0815")}`,
     );
   });
 
   test("can use its anchors any number of times, also for merging", () => {
-    const names = Array.from({ length: 500 }, (_, at) => `r${at}`);
+    const names = Array.from({ length: 500 }, (_, index) => `r${index}`);
     const roles = names.map((name) => `    ${name}: {settings: *s}`).join("\n");
     const { declared } = read(
       `declared:\n  roles:\n    first: {settings: &s {work_mem: 8MB}}\n${roles}\n    last: {settings: {<<: *s, a.b: 1}}`,
@@ -123,11 +126,13 @@ describe("a spec", () => {
 
   test("has its errors reported in words for people", () => {
     expect(() => read("a: !vault x")).toThrow("spec.yaml: ");
-    expect(() => read("a: &n 5\nb: {<<: *n}")).toThrow(wording("takes-what-holds", "line 2, column 5:", "n"));
+    expect(() => read("a: &n 5\nb: {<<: *n}")).toThrow(wording("takes-what-holds", at(2, 5), "n"));
     expect(() => read("timing:\n  leaseMs: 5\n\u00a0 suspectMs: 2")).toThrow(
-      "spec.yaml: line 3, column 1: a no-break space (U+00A0) stands there",
+      `spec.yaml${wording("stands-there", at(3, 1), `${wording("no-break-space")} (U+00A0)`)}`,
     );
-    expect(() => read("timing:\n  leaseMs: 5\u200b")).toThrow("a zero-width space (U+200B) stands there");
+    expect(() => read("timing:\n  leaseMs: 5\u200b")).toThrow(
+      wording("stands-there", at(2, 12), `${wording("zero-width-space")} (U+200B)`),
+    );
   });
 
   test.each([
@@ -145,7 +150,7 @@ describe("a spec", () => {
       "-f",
       save("s.yaml", LATIN1("declared:\n  roles: {jürgen: {}}\n")),
     );
-    expect([code, err.includes("s.yaml is not UTF-8 in line 2")]).toEqual([2, true]);
+    expect([code, err.includes(`s.yaml ${wording("is-not-utf-in-line-save", "2")}`)]).toEqual([2, true]);
   });
 });
 
@@ -162,12 +167,12 @@ describe("certificates", () => {
       "ou=a:admin",
     );
     expect(set.err).toBe("");
-    expect(set.out).toContain("authority: CN=Corp CA");
+    expect(set.out).toContain(wording("authority-until", "CN=Corp CA"));
   });
 
   test.each([
-    ["", "ca.crt holds no certificate in PEM: it is empty"],
-    ["hello", "ca.crt holds no certificate in PEM"],
+    ["", `ca.crt ${wording("pem-holds-no-certificate-in-pem", wording("it-is-empty"))}`],
+    ["hello", `ca.crt ${wording("holds-no-certificate-in-pem")}`],
   ])("--ca of %j is refused with the reason", async (contents, reason) => {
     const { code, err } = await guacamole(
       "status",
@@ -212,7 +217,7 @@ describe("values", () => {
   test("a token loses characters that were copied with it, and is refused if others remain", async () => {
     expect((await connection({}, { GUACAMOLE_TOKEN: " gcm_abc\r" })).token).toBe("gcm_abc");
     expect(connection({ token: "gcm_…" })).rejects.toThrow(wording("character-of-token-is", "5", "'…'"));
-    expect(connection({ token: "gcm\u200b_x" })).rejects.toThrow("a zero-width space (U+200B)");
+    expect(connection({ token: "gcm\u200b_x" })).rejects.toThrow(`${wording("zero-width-space")} (U+200B)`);
   });
 
   test.each([
@@ -231,7 +236,7 @@ describe("values", () => {
   });
 
   test.each([
-    ["12.01.2026", "could be 12 January or 1 December 2026"],
+    ["12.01.2026", wording("could-be-or", "12", "January", "1", "December", "2026")],
     ["90", wording("duration-has-no-unit", "90")],
     ["2026-02-30", `'2026-02-30' ${wording("is-not-valid-date")}`],
   ])("audit --since %s is refused", async (since, reason) => {
@@ -241,6 +246,9 @@ describe("values", () => {
 
   test("a role's expiry is refused if it could mean two days", async () => {
     const { code, err } = await guacamole("role", "set", "x", "--valid-until", "01/03/2027 10:00Z");
-    expect([code, err]).toEqual([3, expect.stringContaining("could be 1 March or 3 January 2027")]);
+    expect([code, err]).toEqual([
+      3,
+      expect.stringContaining(wording("could-be-or", "1", "March", "3", "January", "2027")),
+    ]);
   });
 });

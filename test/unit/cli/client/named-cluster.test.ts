@@ -46,11 +46,11 @@ describe("a file of clusters", () => {
   });
 
   test("says what is wrong in it", async () => {
-    expect(await refusal(ORDERS, { cluster: "billing" })).toContain(
-      "has no cluster 'billing' The file has orders.",
-    );
+    const unknown = await refusal(ORDERS, { cluster: "billing" });
+    expect(unknown).toContain(wording("has-no-cluster", "billing"));
+    expect(unknown).toContain(wording("file-has", "orders"));
     expect(await refusal("[a]\nendpoints = 'x'\n", { cluster: "a" })).toContain(
-      "endpoints of [a] is unknown",
+      wording("named-cluster-of", "endpoints", "a", wording("is-unknown-keys-are")),
     );
     expect(await refusal("[a]\ntoken = 'x'\n", { cluster: "a" })).toContain(wording("has-no-endpoint", "a"));
     expect(await refusal("[a]\nendpoint = 3\n", { cluster: "a" })).toContain(wording("must-be-text"));

@@ -27,18 +27,18 @@ const generation = () => member.fake.state?.generation ?? 0;
 
 describe("on a terminal", () => {
   const cases: readonly [readonly string[], string][] = [
-    [["database", "drop", "sales"], "drops the database sales with everything in it"],
-    [["role", "drop", "app"], "drops the role app"],
-    [["member", "reinit", "m2"], "replaces its data with a new copy"],
-    [["member", "remove", "m2"], "removes m2 from the cluster"],
-    [["member", "restart", "m2"], "restarts PostgreSQL on m2"],
-    [["restart"], "on all members, one after another"],
-    [["restart", "m2", "m3"], "on m2, m3, one after another"],
-    [["config", "set", "work_mem=1MB", "--restart"], "does a rolling restart"],
-    [["switchover", "m2"], "makes m2 primary"],
-    [["failover", "m2"], "replaces the primary"],
-    [["hba", "set", "--none"], "removes all rules"],
-    [["upgrade", "finish"], "a downgrade is impossible afterwards"],
+    [["database", "drop", "sales"], wording("drops-database-with-everything", "sales")],
+    [["role", "drop", "app"], wording("drops-role", "app")],
+    [["member", "reinit", "m2"], wording("replaces-its-data-with-new")],
+    [["member", "remove", "m2"], wording("removes-from-cluster", "m2")],
+    [["member", "restart", "m2"], wording("restarts-postgresql-on", "m2")],
+    [["restart"], wording("on-one-after-another", wording("all-members"))],
+    [["restart", "m2", "m3"], wording("on-one-after-another", "m2, m3")],
+    [["config", "set", "work_mem=1MB", "--restart"], wording("does-rolling-restart")],
+    [["switchover", "m2"], wording("makes-primary", "m2")],
+    [["failover", "m2"], wording("replaces-primary")],
+    [["hba", "set", "--none"], wording("removes-all-rules")],
+    [["upgrade", "finish"], wording("downgrade-is-impossible-afterwards")],
   ];
   test.each(cases)(
     "%p says what it will do, and Ctrl-C keeps it from being asked for",
@@ -47,7 +47,7 @@ describe("on a terminal", () => {
       member.onSleep = () => member.interrupt.abort();
       const { code } = await member.guacamole(argv, onTerminal);
       expect(said).toContain(words);
-      expect(said).toEndWith("guacamole: Nothing was changed.\n");
+      expect(said).toEndWith(`guacamole: ${wording("warn-first-nothing-was-changed")}\n`);
       expect(code).toBe(3);
       expect([member.fake.commands.length, member.fake.state]).toEqual([...before]);
     },
@@ -68,7 +68,7 @@ describe("on a terminal", () => {
     expect((await member.guacamole(drop, enter)).code).toBe(0);
     said = "";
     expect((await member.guacamole([...drop, "--yes"], { ...onTerminal, clock: asleep })).code).toBe(0);
-    expect(said).not.toContain("This drops");
+    expect(said).not.toContain(wording("drops-role", "app"));
   });
 
   test("a file that drops a database says which one", async () => {

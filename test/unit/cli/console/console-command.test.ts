@@ -16,8 +16,13 @@ afterEach(() => member.close());
 test("the link is alone on stdout, and a note on stderr", async () => {
   const { code, out, err } = await member.guacamole(["console"]);
   expect([code, out]).toEqual([0, `https://m1.test:8008/console${CODE}\n`]);
-  for (const words of ["once, for 5 minutes", "scope operator", "CA"]) expect(err).toContain(words);
-  expect((await member.guacamole(["console", "--read-only"])).err).toContain("may only read");
+  for (const words of [
+    wording("once-for-minutes"),
+    wording("link-works-once-for-minutes", "operator"),
+    wording("cluster-ca"),
+  ])
+    expect(err).toContain(words);
+  expect((await member.guacamole(["console", "--read-only"])).err).toContain(wording("may-only-read"));
 });
 
 test.each(["localhost:9000", "[::1]:443"])(

@@ -92,8 +92,8 @@ describe("guacamole explain", () => {
 
   test("about most of the voters says how to get a majority back, and does not blame the leader's network", async () => {
     const { out } = await member.guacamole(["explain", "--if", "m1,m2 lost"]);
-    expect(out).toContain("No automatic failover: Too few members reach each other to decide anything.");
-    expect(out).toContain("What to do: Start members until more than half of the voters run");
+    expect(out).toContain(wording("no-automatic-failover", wording("too-few-members-reach-each")));
+    expect(out).toContain(wording("what-to-do", wording("start-members-until-more")));
     expect(out).not.toContain("network");
   });
 });
@@ -174,7 +174,7 @@ describe("guacamole topology set", () => {
     expect(timing).toMatchObject({ suspectMs: 1_000, leaseMs: 4_000 });
     const shown = await member.guacamole(["topology", "show"]);
     expect(shown.out).toContain(
-      "on crash   PostgreSQL is restarted; failover if that takes more than 20 s (restart)\n",
+      `${wording("on-crash", wording("postgresql-is-restarted-failover-if", "20 s"), "restart")}\n`,
     );
     expect(shown.out).toContain(wording("delayed-if-primaries-in-row", "3", "1500 ms"));
   });
@@ -226,10 +226,10 @@ describe("guacamole topology set", () => {
   });
 
   test.each([
-    [["--lease", "soon"], 2, "A duration looks like"],
+    [["--lease", "soon"], 2, wording("duration-looks-like")],
     [["--crash-loop-count", "few"], 2, wording("must-be-whole-number")],
     [["--timing", "wan", "--lease", "20s"], 2, wording("timing-and-cannot-be-combined", "--lease")],
-    [["--lease", "600ms"], 3, "at least twice suspectMs"],
+    [["--lease", "600ms"], 3, wording("leasems-must-be-at-least", wording("twice-suspectms"))],
     [["--disk-stall", "10ms"], 3, ""],
     [["--crash-loop-count", "1"], 3, ""],
   ])("%p is refused, and changes nothing", async (argv, wanted, words) => {

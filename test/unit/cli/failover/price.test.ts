@@ -7,7 +7,7 @@ import type { Lsn } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { renderExplanation } from "../../../../src/cli/failover/render-explanation.ts";
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { wording, wordingLike } from "../../../support/wording/wording.ts";
 import {
   applyCommands,
   M1,
@@ -27,7 +27,7 @@ import { type FakeMember, startFakeMember } from "../fake-member.ts";
 let member: FakeMember;
 
 const CARTS = { count: 2, filled: 1, first: ["shop.public.carts", "shop.public.bare"], unreadDatabases: 0 };
-const EMPTIES = "empties these unlogged tables: shop.public.carts. ";
+const EMPTIES = wording("empties-these-unlogged-tables-alter", "shop.public.carts");
 const SLOT = { name: "warehouse", database: "sales", isActive: true, isKept: true, isLost: false };
 
 function report(ofPrimary: Partial<MemberStatus> = {}, ofM2: Partial<MemberStatus> = {}): void {
@@ -107,7 +107,9 @@ test("a dry run is refused like the change, runs no hook, and reaches no member 
   report({ hooks: { guardsSwitchover: true, last: null } });
   expect((await member.guacamole(["switchover", "m3", "--dry-run"])).code).toBe(0);
   fake.state = stateOf({ featureLevel: 5 });
-  expect((await member.guacamole(["switchover", "--dry-run"])).err).toContain("before 0.4.0");
+  expect((await member.guacamole(["switchover", "--dry-run"])).err).toContain(
+    wording("cluster-may-have-members"),
+  );
   expect(fake.commands).toEqual([]);
 });
 
@@ -143,7 +145,7 @@ test("slots are lost where the next primary lacks them", async () => {
   expect(await lost("change=upgrade")).toEqual(["barman"]);
   expect(await lost("change=restart")).toEqual([]);
   expect((await member.guacamole(["explain"])).out).toContain(
-    wording("copy-everything-anew", "warehouse (on m3)"),
+    wording("copy-everything-anew", wording("on", "warehouse", "m3")),
   );
 });
 
@@ -153,7 +155,7 @@ test("explain names the losses that a member of an older release tells", async (
   );
   const said = renderExplanation({ ...older, consumersLost: [{ member: "m3", slots: ["warehouse"] }] });
   expect(said).toContain(wording("empties-these-unlogged-tables", "shop.public.carts"));
-  expect(said).toContain("warehouse (on m3)");
+  expect(said).toContain(wording("on", "warehouse", "m3"));
 });
 
 test("the pause has its basis", async () => {
@@ -199,9 +201,9 @@ test("a removal while commits wait already says whether it frees them", async ()
 test("a window, a return and a zone that leads to one tell today's price", async () => {
   const said = async (line: string) => (await member.guacamole(line.split(" "))).err;
   const window = ["maintenance", "window", "set", "--schedule", "0 3 * * sun", "--duration", "2h"];
-  expect((await member.guacamole(window)).err).toContain(
-    "A restart in the window, at today's price: Sessions that end: 12 on",
-  );
+  const restart = wording("restart-in-window");
+  const sessions = wording("sessions-that-end", wording("price-on", "12", wording("primary"), "m1"));
+  expect((await member.guacamole(window)).err).toContain(wording("at-today-price", restart, sessions));
   expect(await said("member set m1 --zone a")).toBe("");
   expect(await said("topology set --preferred-zone a --return-after 5m")).toContain(EMPTIES);
   expect(await said("member set m2 --zone a")).toBe("");
@@ -228,7 +230,8 @@ test("a change is committed while its look still runs", async () => {
 test("explain does not say why a member that is assumed lost is passed over", async () => {
   const explanation = await read<ExplanationDocument>(await request(member.fake, "GET", "/v1/explain"));
   const passedOver = ["m1", "m3"].map((name) => ({ member: name, reason: "silent" }));
-  expect(renderExplanation({ ...explanation, lost: ["m1"], passedOver }).match(/^Not m.*/gm)).toEqual([
-    "Not m3: silent.",
+  const said = renderExplanation({ ...explanation, lost: ["m1"], passedOver });
+  expect(said.split("\n").filter((line) => wordingLike("not", /\w+/, /\w+/).test(line))).toEqual([
+    wording("not", "m3", "silent"),
   ]);
 });

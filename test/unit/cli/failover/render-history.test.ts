@@ -58,22 +58,22 @@ test("a change that is in progress, or that lost something, says so", () => {
     detectionMs: null,
     positions: [],
   });
-  expect(begun).toContain("m1 -> not chosen yet, epoch 7 -> ?");
+  expect(begun).toContain(wording("no-epoch", "m1", wording("not-chosen-yet"), "7", "?"));
   expect(begun).toContain(wording("no-times-yet"));
   expect(renderFailover({ ...FAILOVER, loss: "m2 may hold more", by: "ann" })).toContain(
-    "Possible loss: m2 may hold more.",
+    wording("possible-loss", "m2 may hold more"),
   );
 });
 
 test("emptied tables and lost slots are named, and so is a loss that is not known", () => {
   const emptied = { count: 3, first: ["shop.public.carts"], unreadDatabases: 0 };
   const costly = { ...FAILOVER, lost: { emptied, slots: ["warehouse"] } };
-  expect(
-    renderFailover(costly),
-  ).toEndWith(`These unlogged tables lost any rows that they had: shop.public.carts, and 2 more.
-These replication slots were lost: warehouse.
-No acknowledged commit to a logged table was lost.
-`);
+  expect(renderFailover(costly).split("\n").slice(-4)).toEqual([
+    wording("these-unlogged-tables-lost-any", "shop.public.carts", wording("failover-steps-and-more", "2")),
+    wording("these-replication-slots-were-lost", "warehouse"),
+    wording("no-acknowledged-commit-to-logged"),
+    "",
+  ]);
   expect(renderFailovers([costly])).toEndWith("unlogged, slots\n");
   const { lost: _, ...untold } = FAILOVER;
   expect(renderFailover(untold)).toContain(wording("it-is-not-known-whether-unlogged-tables"));
@@ -92,7 +92,7 @@ test("the list fits the terminal: the least important columns are left out, and 
   const widthOf = (text: string) => Math.max(...text.split("\n").map((line) => line.length));
   const all = renderFailovers(many);
   expect(widthOf(all)).toBeGreaterThan(80);
-  expect(all).not.toContain("Left out");
+  expect(all).not.toContain(wording("terminal-is-too-narrow"));
   expect(renderFailovers(many, 200)).toBe(all);
   expect(renderFailovers(many, 80)).toEqual(recorded("no-when-kind"));
   const lossy = renderFailovers([{ ...FAILOVER, reason: "not-taking-connections", loss: "a few" }], 80);

@@ -64,7 +64,8 @@ test("a rule that a former pooler's host has left is to be removed, not widened"
   const warning = describePoolerRules({ ...state, members }).find(
     ({ code }) => code === "pooler-rule-unenforced",
   );
-  expect(warning?.hint).toContain("run 'guacamole hba remove 2'. Otherwise let those clients");
+  expect(warning?.hint).toContain(wording("run-guacamole-hba-remove-otherwise", "2"));
+  expect(warning?.hint).toContain(wording("those-clients-connect"));
   expect((await guacamole(["hba", "reset"])).code).toBe(0);
 });
 
@@ -73,7 +74,7 @@ test("guacamole hba: set, add, remove, show, explain, reset", async () => {
   writeFileSync(file, "hostssl sales app 10.0.0.0/8 scram-sha-256\nhost all all all reject\n");
   const dry = await guacamole(["hba", "set", "--file", file, "--dry-run"]);
   expect(dry).toMatchObject({ code: 0 });
-  expect(dry.err).toContain("Nothing was changed");
+  expect(dry.err).toContain(wording("postgresql-accepts-these-rules-nothing"));
   expect((await rules()).length).toBe(3);
   const set = await guacamole(["hba", "set", "--file", file]);
   expect(set).toMatchObject({ code: 0 });
@@ -83,17 +84,18 @@ test("guacamole hba: set, add, remove, show, explain, reset", async () => {
     code: 0,
   });
   expect(await rules()).toEqual([
-    wording("hostssl-sales-app-scram-sha"),
+    "hostssl sales app 10.0.0.0/8 scram-sha-256",
     "hostssl sales bert 10.0.0.0/8 scram-sha-256",
     "host all all all reject",
   ]);
   const asked = ["hba", "explain", "--user", "bert", "--database", "sales", "--address", "10.0.0.1", "--ssl"];
-  expect((await guacamole(asked)).out).toContain("It matches rule 3: it is refused. (on m1, primary)");
-  expect((await guacamole([...asked, "--member", "m2"])).out).toContain("scram-sha-256 decides");
+  const verdict = wording("it-matches", "rule 3", wording("it-is-refused"));
+  expect((await guacamole(asked)).out).toContain(`${verdict}. (on m1, primary)`);
+  expect((await guacamole([...asked, "--member", "m2"])).out).toContain(wording("decides", "scram-sha-256"));
   expect(await guacamole(["hba", "remove", "2"])).toMatchObject({ code: 0 });
   const unknown = await guacamole(["hba", "remove", "9"]);
   expect(unknown).toMatchObject({ code: 3 });
-  expect(unknown.err).toContain("There is no rule 9");
+  expect(unknown.err).toContain(wording("there-is-no-only", "rule", "9"));
   expect((await guacamole(["hba", "show", "--text"])).out).toContain("scram-sha-256");
   expect(await guacamole(["hba", "reset"])).toMatchObject({ code: 0 });
   expect((await rules()).length).toBe(3);
@@ -102,14 +104,14 @@ test("guacamole hba: set, add, remove, show, explain, reset", async () => {
 test("guacamole hba set: an empty file removes no rule; to have none needs --none", async () => {
   const file = join(directory, "empty.conf");
   for (const [text, reason] of [
-    ["", "empty.conf is empty"],
-    ["# TYPE DATABASE\r# host all all all md5\r", "empty.conf contains only comments"],
+    ["", `empty.conf ${wording("is-empty")}`],
+    ["# TYPE DATABASE\r# host all all all md5\r", `empty.conf ${wording("contains-only-comments")}`],
   ] as const) {
     writeFileSync(file, text);
     const refused = await guacamole(["hba", "set", "--file", file]);
     expect(refused.code).toBe(2);
     expect(refused.err).toContain(reason);
-    expect(refused.err).toContain(wording("hba-set-none"));
+    expect(refused.err).toContain("hba set --none");
   }
   expect((await rules()).length).toBe(3);
   expect(await guacamole(["hba", "set"])).toMatchObject({ code: 2 });
@@ -128,7 +130,7 @@ test("guacamole hba: rules with names are added, changed, moved and removed", as
     "# guacamole: name=sales-app members=m1,m2",
   );
   const dry = await guacamole(["hba", "change", "sales-app", "local all all peer", "--dry-run"]);
-  expect(dry.err).toContain("Nothing was changed");
+  expect(dry.err).toContain(wording("postgresql-accepts-these-rules-nothing"));
   expect((await rules())[0]).toStartWith("hostssl");
   const local = ["hba", "change", "sales-app", "local all all peer", "--comment", "here", "--member", ""];
   expect(await guacamole(local)).toMatchObject({ code: 0 });
@@ -168,11 +170,11 @@ test("guacamole hba map: entries are added, changed, moved and removed", async (
   ]);
   expect((await guacamole(["hba"])).out).toMatch(/2 +staff +krb +\/\^\(\.\*\)@EXAMPLE\\\.COM\$ +\\1/);
   const dry = await map("change", "1", "krb", "ann", "app", "--dry-run");
-  expect(dry.err).toContain("Nothing was changed");
+  expect(dry.err).toContain(wording("postgresql-accepts-these-rules-nothing"));
   expect(await map("change", "1", "krb", "ann", "app", "--name", "ann")).toMatchObject({ code: 0 });
   expect(await map("move", "ann", "--at", "2")).toMatchObject({ code: 0 });
   expect(entries().map(([name]) => name)).toEqual(["staff", "ann"]);
-  expect((await map("remove", "3")).err).toContain("There is no entry 3, only 2");
+  expect((await map("remove", "3")).err).toContain(wording("is-no-only", "entry", "3", "2"));
   expect(await map("remove", "staff")).toMatchObject({ code: 0 });
   expect(entries()).toEqual([["ann", "ann"]]);
   for (const wrong of [
@@ -196,7 +198,7 @@ test("guacamole hba: a rule that cannot be read, or that a member's PostgreSQL r
   };
   const added = await guacamole(["hba", "add", "host all all all md5"]);
   expect(added.code).toBe(5);
-  expect(added.err).toContain("m2 keeps the old rules: it is wrong");
+  expect(added.err).toContain(wording("keeps-old-rules", "m2", "it is wrong"));
 });
 
 test("options of a group of commands reach its subcommand, also the default one", async () => {

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { certificateFingerprint } from "../../../../src/api/http/credential.ts";
 import type { CertificatesStatus } from "../../../../src/cluster/identity/certificates-status.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { regex, verbatim, wording } from "../../../support/wording/wording.ts";
 import {
   applyCommands,
   M1,
@@ -18,6 +18,7 @@ import { type FakeMember, startFakeMember } from "../fake-member.ts";
 const PRESENT = certificateFingerprint(stateOf().authority.certificatePem);
 const NEXT = certificateFingerprint(NEXT_AUTHORITY.certificatePem);
 const [P, N] = [PRESENT.slice(0, 16), NEXT.slice(0, 16)];
+const HELD = wording("held-until-guacamole-certificates-resume");
 
 let member: FakeMember;
 beforeEach(async () => {
@@ -36,14 +37,18 @@ describe("certificates", () => {
     const before = await member.guacamole(["certificates", "show"]);
     expect(before.out).toBe(`CA                       UNTIL\n${P}  signs  -\n`);
     const begun = await member.guacamole(["certificates", "rotate-authority", "--hold"]);
-    expect([begun.code, begun.out.includes("authority-change of m1: running, trusting")]).toEqual([0, true]);
+    expect([
+      begun.code,
+      begun.out.includes(wording("of-operation-by", "authority-change", "m1", "running", "trusting")),
+    ]).toEqual([0, true]);
     member.fake.local = statusOf(M1, PRIMARY, { certificates: says(PRESENT, PRESENT, NEXT) });
     member.fake.observations.set(M2, observed(statusOf(M2, STANDBY), { isConnected: false }));
     const { out } = await member.guacamole(["certificates", "show"]);
     expect(out).toContain(`${N}  trusted  -`);
-    expect(out).toContain("every member must trust both; HELD until 'guacamole certificates resume'");
+    expect(out).toContain(wording("every-member-must-trust-both"));
+    expect(out).toContain(HELD);
     expect(out).toMatch(new RegExp(`^m1 +${P} ${N} +${P} +ready$`, "m"));
-    expect(out).toMatch(/^m2 +- +it does not answer$/m);
+    expect(out).toMatch(new RegExp(regex`^m2 +- +${wording("it-does-not-answer")}$`, "m"));
     expect((await member.guacamole(["status"])).out).toContain(
       wording("certificate-authority-is-being-replaced", "held"),
     );
@@ -70,7 +75,8 @@ describe("certificates", () => {
     };
     const { code, out, err } = await member.guacamole(["certificates", "rotate-authority"]);
     expect([code, out]).toEqual([0, wording("cluster-certificate-authority")]);
-    expect(err).toContain("every member trusts both");
+    // At feature level 4 the log has the words of release 0.2.0.
+    expect(err).toContain(verbatim("every member trusts both"));
     expect(member.fake.state?.authority.certificatePem).toBe(NEXT_AUTHORITY.certificatePem);
   });
 
@@ -95,8 +101,8 @@ describe("certificates", () => {
   test("hold, resume and cancel control the replacement, and fail if there is none", async () => {
     expect((await member.guacamole(["certificates", "cancel"])).code).toBe(3);
     await member.guacamole(["certificates", "rotate-authority", "--no-wait"]);
-    expect((await member.guacamole(["certificates", "hold"])).out).toContain("HELD");
-    expect((await member.guacamole(["certificates", "resume"])).out).not.toContain("HELD");
+    expect((await member.guacamole(["certificates", "hold"])).out).toContain(HELD);
+    expect((await member.guacamole(["certificates", "resume"])).out).not.toContain(HELD);
     const { code, out } = await member.guacamole(["certificates", "cancel"]);
     expect([code, out]).toEqual([0, `CA                       UNTIL\n${P}  signs  -\n`]);
   });

@@ -27,7 +27,7 @@ const agreed = () => member.fake.state?.spec.identity?.clientCertificates;
 
 test("trusted CAs are added, changed value by value, and removed", async () => {
   expect((await guacamole()).out).toBe(wording("no-client-certificates-are-accepted"));
-  expect((await guacamole("set", "--map", "ou=dba:admin")).err).toContain("add --ca-file");
+  expect((await guacamole("set", "--map", "ou=dba:admin")).err).toContain(wording("add-ca-file"));
   const file = join(directory, "ca.pem");
   writeFileSync(file, authority.pem);
   const set = await guacamole(
@@ -41,7 +41,9 @@ test("trusted CAs are added, changed value by value, and removed", async () => {
   );
   expect(set.err).toBe("");
   expect(set.out).toContain(wording("accepts-none-api-certificate-listen"));
-  expect(set.out).toContain("authority: CN=Corp CA, until 2120-01-01");
+  expect(set.out).toContain(
+    wording("client-certificate-commands-authority-until", "CN=Corp CA", "2120-01-01"),
+  );
   const scopes = [
     { attribute: "ou", value: "dba", scope: "admin" },
     { attribute: "uri", value: "spiffe://a/b=c", scope: "viewer" },
@@ -63,5 +65,5 @@ test("trusted CAs are added, changed value by value, and removed", async () => {
 
 test("a client certificate without its key is refused", async () => {
   const ran = await member.guacamole(["status", "--endpoint", "127.0.0.1:1", "--client-cert", "x.crt"]);
-  expect([ran.code, ran.err]).toEqual([2, expect.stringContaining("--client-cert and --client-key")]);
+  expect([ran.code, ran.err]).toEqual([2, expect.stringContaining(wording("client-cert-and-client-key"))]);
 });

@@ -27,8 +27,8 @@ test("an identity provider is added, changed value by value, explained and remov
   const map = ["--map", "groups=dba:admin", "--map", "https://x/roles=a=b:c:operator"];
   const set = await guacamole("set", "corp", ...about, ...map, "--name-claim", "email", "--block", "bob");
   expect(set.err).toBe("");
-  expect(set.out).toContain("1 keys");
-  expect(set.out).toContain("refused: bob");
+  expect(set.out).toContain(wording("keys-as-of", "1"));
+  expect(set.out).toContain(wording("refused", "bob"));
   const kept = {
     name: "corp",
     issuer: issuer.url,
@@ -53,7 +53,7 @@ test("an identity provider is added, changed value by value, explained and remov
   const refused = await member.guacamole(["identity-provider", "explain"], {
     readSecret: () => Promise.resolve(wrong),
   });
-  expect(refused.out).toContain("The token is refused: wrong audience (corp)");
+  expect(refused.out).toContain(wording("token-is-refused", `${wording("wrong-audience")} (corp)`));
   expect((await guacamole("remove", "corp")).code).toBe(0);
   expect(agreed()).toEqual([]);
   expect((await guacamole("remove", "corp")).code).toBe(3);
@@ -67,10 +67,10 @@ test("invalid settings are refused before a request, or by the API with the reas
     wording("must-be-claim-value-scope"),
   );
   const plain = await guacamole("set", "corp", "--issuer", "http://id.example.org", "--audience", "x");
-  expect([plain.code, plain.err.includes("providers.corp.issuer: must begin with https://")]).toEqual([
-    3,
-    true,
-  ]);
+  expect([
+    plain.code,
+    plain.err.includes(`providers.corp.issuer: ${wording("must-begin-with-https")}`),
+  ]).toEqual([3, true]);
   const about = ["--issuer", issuer.url, "--audience", "x"];
   expect((await guacamole("set", "corp", ...about, "--algorithm", "HS256")).code).toBe(3);
   expect(agreed()).toEqual([]);

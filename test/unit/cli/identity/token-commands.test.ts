@@ -15,7 +15,7 @@ test("a token is created, listed and revoked by its name", async () => {
   const made = await member.guacamole(["token", "create", "ann", "--scope", "operator", "--expires", "90d"]);
   expect(made.code).toBe(0);
   expect(made.out).toContain("gcm_");
-  expect(made.out).toContain("shown only now");
+  expect(made.out).toContain(wording("shown-only-now"));
   expect(member.fake.state?.tokens.at(-1)).toMatchObject({
     name: "ann",
     scope: "operator",
@@ -25,8 +25,8 @@ test("a token is created, listed and revoked by its name", async () => {
   const listed = await member.guacamole(["token", "list"]);
   expect(listed.out).toMatch(/^ann +operator /m);
   expect(listed.out).not.toContain("s".repeat(32));
-  const again = await member.guacamole(["token", "create", "ann", "--scope", "viewer"]);
-  expect([again.code, again.err.includes("Another token has this name.")]).toEqual([3, true]);
+  const again = await member.guacamole(["token", "create", "ann", "--scope", "viewer", "-o", "json"]);
+  expect([again.code, JSON.parse(again.err).code]).toEqual([3, "token-name-taken"]);
   const revoked = await member.guacamole(["token", "revoke", "ann"]);
   expect([revoked.code, /^ann/m.test(revoked.out)]).toEqual([0, false]);
   const gone = await member.guacamole(["token", "revoke", "ann"]);

@@ -16,8 +16,8 @@ import {
 } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
-const NOTE = "as the superuser, and the roles app, etl have some";
-const QUESTION = "Let it run that code?";
+const NOTE = wording("as-superuser-and-roles", "app, etl");
+const QUESTION = wording("let-it-run-that-code");
 let member: FakeMember;
 
 beforeEach(async () => {
@@ -69,7 +69,7 @@ test.each([[[]], [["--rehearse"]]])("on a terminal %j begins only after a yes", 
   for (const typed of ["", "n", null]) {
     const { before, ...end } = await upgrade(options, typed);
     expect(before).toContain(NOTE);
-    expect(before).toEndWith("Nothing was changed.\n");
+    expect(before).toEndWith(`${wording("warn-of-code-nothing-was-changed")}\n`);
     expect(end).toEqual({ code: EXIT.refused, isBegun: false });
   }
   expect(await upgrade(options, "y")).toMatchObject({ code: EXIT.ok, isBegun: true });

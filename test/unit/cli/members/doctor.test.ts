@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { HostFinding } from "../../../../src/cli/members/host-finding.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
 let member: FakeMember;
@@ -34,7 +34,7 @@ test("lists what is good and what to check, and says that the host is suitable",
   expect(await doctor([GOOD, DOUBTFUL])).toEqual({
     code: 0,
     out: [
-      "ok     clock  synchronized by a time service",
+      verbatim("ok     clock  synchronized by a time service"),
       "!      disk   /data: 1 MB free",
       "              Mind: room.",
       "",

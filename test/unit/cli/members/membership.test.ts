@@ -30,12 +30,10 @@ describe("member list", () => {
     const trust = { issuer: "ab".repeat(32), trusted: ["ab".repeat(32), "cd".repeat(32)] };
     member.fake.local = statusOf(M1, PRIMARY, { certificates: { ...certificates, ...trust } });
     const { out } = await member.guacamole(["member", "list"]);
-    expect(out.split("\n").slice(0, 3)).toEqual([
-      "MEMBER  ROLE     STATE      VOTE   CAUGHT UP  LEADER  VERSION  CERTIFICATES UNTIL  CA                     API",
-      "m1      primary  running    voter  yes        *       0.1.0    2027-05-01          abababab, trusts both  m1.test:8008",
-      "m2      standby  streaming  voter  yes                0.1.0    -                   -                      m2.test:8008",
-    ]);
-    expect(out).not.toContain("supervisor");
+    expect(out.split("\n").slice(0, 3).join("\n")).toEqual(recorded("member-list"));
+    expect(out).toMatch(/^m1 +primary +running +voter +yes +\* +0\.1\.0 +2027-05-01 +abababab/m);
+    expect(out).toMatch(/^m2 +standby +streaming +voter +yes +0\.1\.0 +- +- /m);
+    expect(out).not.toContain(wording("its-supervisor-runs-release-member"));
   });
 
   test("names members whose supervisor runs another release, with the reason", async () => {
@@ -43,7 +41,7 @@ describe("member list", () => {
     member.fake.local = statusOf(M1, PRIMARY, { release: "1.1 (b)", supervisor });
     const { out } = await member.guacamole(["member", "list"]);
     expect(out).toEndWith(
-      "\n\nm1: its supervisor runs release 1.0 (a), the member 1.1 (b): it came with a container\n",
+      `\n\n${wording("render-members-its-supervisor-runs-release-member", "m1", "1.0 (a)", "1.1 (b)", "it came with a container")}\n`,
     );
   });
 });
@@ -75,7 +73,7 @@ describe("member remove", () => {
     expect(code).toBe(0);
     expect(out).toStartWith(`${wording("is-removed", "m3")}\n`);
     expect(out).toContain(said);
-    expect(err).toContain("m3 is removed");
+    expect(err).toContain(wording("line-sentences-is-removed", "m3"));
   });
 
   test("6: the member that answers cannot report its own end, and the hint leads to another host", async () => {
@@ -89,7 +87,9 @@ describe("member remove", () => {
     };
     const { code, err } = await member.guacamole(["member", "remove", "m1"]);
     expect(code).toBe(6);
-    expect(err).toMatch(/^This removes m1 .* cannot report the end of its own removal/);
+    const [warning] = err.split("\n");
+    expect(warning).toStartWith(wording("this-removes-from-cluster", "m1"));
+    expect(warning).toContain(wording("cannot-report-end"));
     expect(err).toContain(wording("on-another-member-host-guacamole"));
   });
 
@@ -126,7 +126,7 @@ describe("member promote-voter, demote-voter, set", () => {
 
   test("--no-wait shows the desired state beside the present one", async () => {
     const { out } = await member.guacamole(["member", "demote-voter", "m3", "--no-wait"]);
-    expect(out).toContain("voter (configured: learner)");
+    expect(out).toContain(wording("configured", "voter", "learner"));
   });
 
   test("set changes only the named tags", async () => {
@@ -170,18 +170,11 @@ test("member forks lists transactions in doubt", async () => {
 describe("consensus", () => {
   test("shows the Raft group, also with status --verbose", async () => {
     const { out } = await member.guacamole(["consensus"]);
-    expect(out).toBe(
-      [
-        wording("leader-term-committed-applied-log", "m1", "4", "41", "41", "1", "41", "4"),
-        "voters   m1, m2, m3",
-        "learners none",
-        "",
-        "MEMBER  HAS  LACKS  HEARD  CAUGHT UP",
-        "m2      41   0      yes    yes",
-        "m3      41   0      yes    yes",
-        "",
-      ].join("\n"),
+    expect(out).toEqual(recorded("consensus"));
+    expect(out).toStartWith(
+      wording("leader-term-committed-applied-log", "m1", "4", "41", "41", "1", "41", "4"),
     );
+    expect(out).toMatch(/^m2 +41 +0 +yes +yes\nm3 +41 +0 +yes +yes$/m);
     expect((await member.guacamole(["status", "--verbose"])).out).toContain(out);
   });
 });

@@ -105,7 +105,7 @@ describe("recover inspect", () => {
     const { asked, ports } = offline();
     const { code, out } = await member.guacamole(["recover", "inspect", "--data-dir", "/d"], ports);
     expect([code, asked]).toEqual([0, ["inspect /d"]]);
-    expect(out).toContain("term 6, index 100");
+    expect(out).toContain(wording("term-index", "6", "100"));
     expect(out).toContain(wording("every-checksum-is-right"));
   });
 
@@ -149,7 +149,7 @@ describe("recover compare", () => {
     const voters = ["m1", "m2", "m3", "m4", "m5"];
     const late = inspection("m1", { voters, lastIndex: 101, lacks: "delayed" });
     expect(compareInspections([late, inspection("m3", { voters })]).advice).toBe(
-      "recover from m3 (m1 is delayed)",
+      `${wording("recover-from", "m3")} (m1 ${wording("is-delayed")})`,
     );
     expect(
       compareInspections([late, inspection("m2", { voters, lastIndex: 102, lacks: "witness" })]).best,
@@ -172,8 +172,10 @@ describe("recover compare", () => {
       ]).advice;
 
     test("prefers more WAL to a newer log", () => {
-      expect(advice(at(1, 2, 100), at(1, 2, 108))).toBe("recover from m3 (m1 has less WAL)");
-      expect(advice(at(1, 2, 108), at(1, 2, 108))).toBe("recover from m1");
+      expect(advice(at(1, 2, 100), at(1, 2, 108))).toBe(
+        `${wording("recover-from", "m3")} (m1 ${wording("has-less-wal")})`,
+      );
+      expect(advice(at(1, 2, 108), at(1, 2, 108))).toBe(wording("recover-from", "m1"));
     });
 
     test("prefers a later epoch to a longer fork of the same number, and to a timeline from before a major upgrade", () => {
@@ -189,15 +191,17 @@ describe("recover compare", () => {
     test("names data that it could not use, and WAL that the choice loses", () => {
       const unmounted = { lacks: "data", whyNoWal: "not mounted" } as const;
       expect(advice(at(1, 2, 8), unmounted)).toEqual(recorded("recover-from-has-no-usable"));
-      expect(advice(unmounted, unmounted)).toContain("m1 has no usable data");
+      expect(advice(unmounted, unmounted)).toContain(`m1 ${wording("has-no-usable-data")}`);
       expect(advice(at(1, 2, 8), { ...at(1, 2, 16), flaws: ["torn"] })).toContain(
-        "m3 has more WAL, which would be lost",
+        `m3 ${wording("has-more-wal")}`,
       );
     });
 
     test("tells of an earlier primary's WAL beyond the fork, and of none before it", () => {
-      expect(advice(at(2, 3, 108), at(1, 2, 58))).toMatch(/^recover from m1 \(m3 may have WAL .* async/);
-      expect(advice(at(2, 3, 108), at(1, 2, 50))).toBe("recover from m1");
+      expect(advice(at(2, 3, 108), at(1, 2, 58))).toStartWith(
+        `${wording("recover-from", "m1")} (m3 ${wording("may-have-wal-that-later")}`,
+      );
+      expect(advice(at(2, 3, 108), at(1, 2, 50))).toBe(wording("recover-from", "m1"));
     });
 
     test("names nobody if one epoch has two timelines", () => {
@@ -208,7 +212,9 @@ describe("recover compare", () => {
 
     test("says so if one end is unknown", () => {
       expect(advice(at(1, 2, 8), {})).toContain(wording("wal-was-not-compared"));
-      expect(advice(at(1, 2, 8), { whyNoWal: "EACCES" })).toMatch(/unknown length: EACCES.*not compared/);
+      const unreadable = advice(at(1, 2, 8), { whyNoWal: "EACCES" });
+      expect(unreadable).toContain(wording("unknown-length", "EACCES"));
+      expect(unreadable).toContain(wording("wal-was-not-compared"));
     });
   });
 
@@ -294,7 +300,7 @@ test("recover set-address tells a member where the others are now", async () => 
   const { asked, ports } = offline();
   const moved = await member.guacamole(["recover", "set-address", "m1=10.0.1.1", "m2=10.0.1.2:8009"], ports);
   expect(moved.code).toBe(0);
-  expect(moved.out).toContain(`${wording("instead-of", "m2", "10.0.1.2:8009", "10")}0.0.2:8009`);
+  expect(moved.out).toContain(wording("recover-commands-instead-of", "m2", "10.0.1.2:8009", "10.0.0.2:8009"));
   expect(asked).toEqual(["set-address /var/lib/guacamole m1,10.0.1.1 m2,10.0.1.2:8009"]);
   expect(await member.guacamole(["recover", "set-address", "10.0.1.2"], ports)).toMatchObject({ code: 2 });
 });

@@ -34,7 +34,7 @@ test("member stop and start follow the operation to its end", async () => {
   finish("it is done");
   const { code, out, err } = await member.guacamole(["member", "stop", "m2", "--reason", "new disk"]);
   expect([code, out]).toEqual([0, `${wording("postgresql-on-is-stopped", "m2")}\n`]);
-  expect(err).toContain(wording("it-is-done"));
+  expect(err).toContain("it is done");
   expect(stopped()).toMatchObject({ reason: "new disk" });
   expect(await member.guacamole(["member", "start", "m2"])).toMatchObject({
     code: 0,

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, observed, PRIMARY, STANDBY, statusOf } from "../../api/fixture.ts";
 import { startFakeMember } from "../fake-member.ts";
 
@@ -12,10 +13,15 @@ test("guacamole upgrade shows the releases and until when a downgrade is possibl
   );
   const { out } = await member.guacamole(["upgrade"]);
   expect(out.split("\n").slice(0, 2)).toEqual(["MEMBER  RELEASE", "m1      0.3.0 (b)"]);
-  expect(out).toContain("A downgrade is possible until 1970-01-02T00:00:00.000Z.");
-  expect((await member.guacamole(["status"])).out).toContain("a downgrade is possible until 1970-01-02");
+  expect(out).toContain(wording("downgrade-is-possible-until", "1970-01-02T00:00:00.000Z"));
+  expect((await member.guacamole(["status"])).out).toContain(
+    wording("every-member-is-upgraded-downgrade", "1970-01-02"),
+  );
   const finished = await member.guacamole(["upgrade", "finish"]);
-  expect([finished.code, finished.out.includes("downgrade")]).toEqual([0, false]);
+  expect([finished.code, finished.out.includes(wording("downgrade-is-possible-until-guacamole"))]).toEqual([
+    0,
+    false,
+  ]);
   expect(await member.guacamole(["upgrade", "finish"])).toMatchObject({ code: 3 });
   await member.close();
 });

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { WindowRecord } from "../../../../src/cluster/members/window.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { wording, wordingLike } from "../../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, PRIMARY, statusOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -35,9 +35,9 @@ test("a window is set, changed in part, shown in its zone, and removed", async (
 
 test.each([
   [["--duration", "2h"], wording("needs-schedule-and-duration")],
-  [["--schedule", "sundays", "--duration", "2h"], "is no schedule"],
+  [["--schedule", "sundays", "--duration", "2h"], wording("is-no-schedule")],
   [["--schedule", "0 3 * * *", "--duration", "2"], wording("has-no-unit-is-in-seconds-m")],
-  [["--schedule", "0 3 * * *", "--duration", "8d"], "from 1s to 7d"],
+  [["--schedule", "0 3 * * *", "--duration", "8d"], wording("it-must")],
   [[...SUNDAYS, "--time-zone", "Berlin"], wording("is-no-time-zone")],
 ])("set %j is refused", async (words, why) => {
   const { code, err } = await window("set", ...words);
@@ -51,14 +51,15 @@ test("status says when a pending restart happens, and why it has not", async () 
     change({ windows: { afterMs: 0, ...record } });
     return (await member.guacamole(["status"])).out;
   };
-  expect(await status()).not.toContain("maintenance window");
+  expect(await status()).not.toContain(wording("maintenance-window"));
   member.fake.local = { ...statusOf(M1, PRIMARY), pendingRestart: ["shared_buffers"] };
   expect(await status()).toMatch(
     wordingLike("pending-restarts-happen-in-maintenance-window", /\S+T03:00:00.000Z/, /\S+T05:00:00.000Z/),
   );
   const pending = { sinceMs: 0, missed: { startMs: 0, why: "m3 does not answer" } };
+  const warning = wording("warning", wording("restart-is-pending-on", "m1"));
   expect(await status({ pending })).toMatch(
-    /warning: A restart is pending on m1, .* passed: m3 does not answer/,
+    regex`${warning}, .*${wording("although-maintenance-window", "m3 does not answer")}`,
   );
   const ahead = await status({ pending, afterMs: Date.parse("2099-01-01T00:00:00Z") });
   expect(ahead).toContain(wording("no-maintenance-window-is-used", "2099-01-01"));

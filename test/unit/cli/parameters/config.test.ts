@@ -1,8 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, M2, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
+
+const RANGE = `${wording("from-to", "64", "2147483647")}${wording("in", "kB")}`;
 
 let member: FakeMember;
 let pending = false;
@@ -34,7 +36,9 @@ describe("config", () => {
       "PARAMETER  MEMBERS  CONFIGURED  BY  ACTIVE  FROM",
       "work_mem   all      -               4MB     default",
     ]);
-    expect(out).toContain("from 64 to 2147483647 (in kB); takes effect at once; scope operator changes it");
+    expect(out).toContain(
+      [RANGE, wording("takes-effect-at-once"), wording("scope-changes-it", "operator")].join("; "),
+    );
   });
 
   test("3: the parameter does not exist", async () => {
@@ -47,7 +51,9 @@ describe("config", () => {
     // These servers never take a value, so each change is committed and not in force.
     expect(await guacamole(["config", "set", "work_mem=64MB"])).toMatchObject({
       code: 6,
-      err: expect.stringContaining("The change is committed, but work_mem is not in force"),
+      err: expect.stringContaining(
+        wording("change-is-committed-but", wording("is-not-in-force", "work_mem")),
+      ),
     });
     expect((await guacamole(["config", "set", "work_mem=32MB", "--role", "standby"])).code).toBe(6);
     const { out } = await guacamole(["config", "set", "work_mem=16MB", "--member", "m2"]);
@@ -68,7 +74,7 @@ describe("config", () => {
     pending = true;
     const diff = await guacamole(["config", "diff"]);
     expect(diff.out).toContain(wording("pending-restart-for", "m2", "max_connections"));
-    expect(diff.out.split("\n")[1]).toMatch(/^max_connections +m2 .*pending restart$/);
+    expect(diff.out.split("\n")[1]).toMatch(regex`^max_connections +m2 .*${wording("pending-restart")}$`);
   });
 
   test("lists each member's values of ALTER SYSTEM", async () => {
@@ -100,7 +106,7 @@ describe("config", () => {
     expect((await guacamole(["config", "set", "a=1", "--role", "standby", "--member", "m1"])).code).toBe(2);
     const refused = await guacamole(["config", "set", "work_mem=1kB"]);
     expect(refused.code).toBe(3);
-    expect(refused.err).toContain("from 64 to 2147483647 (in kB)");
+    expect(refused.err).toContain(RANGE);
     const owned = await guacamole(["config", "set", "synchronous_standby_names=*"]);
     expect(owned.err).toContain("guacamole topology set");
   });

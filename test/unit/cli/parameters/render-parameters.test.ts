@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ParametersDocument } from "../../../../src/api/parameters/parameter-documents.ts";
 import { renderParameters } from "../../../../src/cli/parameters/render-parameters.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const CONNINFO = `host=10.0.0.1 application_name=m2 ${"x".repeat(200)}`;
 
@@ -46,11 +47,11 @@ test("a long value is cut only if a person's terminal has no room", () => {
     renderParameters(document(value), { isDetailed, widthMax });
   const cut = render(CONNINFO, 100);
   expect(cut).toContain("host=10.0.0.1 applicati…");
-  expect(cut).toContain("'guacamole config show NAME' shows one in full");
+  expect(cut).toContain(wording("guacamole-config-show-name-shows"));
   expect(Math.max(...cut.split("\n").map((line) => line.length))).toBeLessThanOrEqual(100);
   for (const whole of [render(CONNINFO, null), render(CONNINFO, 100, true), render(CONNINFO, 500)])
     expect(whole).toContain(CONNINFO);
-  expect(render("host=10.0.0.1", 40)).not.toContain("cut");
+  expect(render("host=10.0.0.1", 40)).not.toContain(wording("long-values-are-cut-guacamole"));
 });
 
 test("in a file, a long value stands below the table, and widens no row", () => {
@@ -59,5 +60,5 @@ test("in a file, a long value stands below the table, and widens no row", () => 
     "\n",
   );
   expect(head.length).toBeLessThan(100);
-  expect(note).toBe(`primary_conninfo on m2, active: ${long}`);
+  expect(note).toBe(wording("render-parameters-on", "primary_conninfo", "m2", `active: ${long}`));
 });

@@ -3,7 +3,7 @@ import { err, ok } from "../../../../src/base/result.ts";
 import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import { DEFAULT_POOLER, poolerOf } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, M2, M3, stateOf } from "../../api/fixture.ts";
 import { REPORT, setPooler } from "../../api/pooler/pooled.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -28,10 +28,14 @@ const stored = () => poolerOf(member.fake.state?.spec ?? {});
 test("show has the settings, each host and the pools that are known", async () => {
   setPooler(member.fake, M2, { state: "down", problem: "there is no program pgbouncer" });
   const { out } = await run("pooler show");
-  expect(out).toStartWith("transaction pooling · pool size 20 · max clients 1000 · pause timeout 2s\n");
+  expect(out).toStartWith(
+    `${wording("pool-size-max-clients-pause", wording("pooling", "transaction"), "20", "1000", "2s")}\n`,
+  );
   expect(out).toMatch(/^m1 +serving +m1.test:6432 +1.24.1 +m1 +m2 +7 +1$/m);
   expect(out).toMatch(/^m1 +orders +app +7 +1 +4 +2$/m);
-  expect(out).toEndWith("m2: there is no program pgbouncer\nNot seen to have these settings: m2.\n");
+  expect(out).toEndWith(
+    `m2: ${verbatim("there is no program pgbouncer")}\n${wording("not-seen-to-have-these", "m2")}\n`,
+  );
 });
 
 test("set changes what is given, and ends when the poolers have it", async () => {
@@ -39,7 +43,7 @@ test("set changes what is given, and ends when the poolers have it", async () =>
     for (const id of [M1, M2, M3]) setPooler(member.fake, id, { spec: stored() });
   };
   expect((await run("pooler set --mode session --pause-timeout 5s")).err).toContain(
-    "This moves all roles to session",
+    wording("this-moves-to-pooling", wording("all-roles"), "session"),
   );
   expect((await run("pooler set --mode session")).err).toBe("");
   const { code, out } = await run("pooler set --pool-size 7");
@@ -66,7 +70,13 @@ test("show has the budget, and says when the clients of the real pools could ask
     return (await run("pooler show")).out;
   };
   expect(await show(100)).toContain(
-    "budget: 6 of 78 connections in use (max_connections 100 - privileged 3 - reserve 10 - poolers' own 9)",
+    wording(
+      "budget-of-connections-in-use",
+      "6",
+      "78",
+      "",
+      wording("max-connections-privileged-reserve-poolers", "100", "3", "10", "9"),
+    ),
   );
   expect(await show(26)).not.toContain(wording("can-ask-for"));
   expect(await show(24)).toContain(wording("clients-of-can-ask", "1", "pool", "7", "6"));
@@ -86,7 +96,7 @@ test("the reserve can be set and taken back, from the feature level that knows i
 test.each([
   ["--reserve -1", "reserve"],
   ["--reserve some", wording("whole-number")],
-  ["--pause-timeout 31s", "from 100ms to 30s"],
+  ["--pause-timeout 31s", wording("it-must-be-from-ms")],
   ["--pause-timeout 5", wording("has-no-unit-is-in-seconds-m")],
   ["--pool-size 0", "from 1"],
   ["--pool-size 10001", "poolSize"],
@@ -160,9 +170,9 @@ test("plain dsn names the servers, and with --pooler says what it does not know"
 });
 
 test.each([
-  ["--pooler --role standby", "needs --database"],
-  ["--pooler --role standby --database a/b", "needs --database"],
-  ["--format node-postgres", "Add --pooler"],
+  ["--pooler --role standby", wording("needs-database")],
+  ["--pooler --role standby --database a/b", wording("needs-database")],
+  ["--format node-postgres", wording("add-pooler")],
   ["--pooler --address a", wording("host-and-port")],
 ])("dsn %s is refused", async (words, why) => {
   const { code, out, err } = await run(`dsn ${words}`);

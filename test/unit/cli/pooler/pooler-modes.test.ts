@@ -28,6 +28,7 @@ import { type FakeMember, startFakeMember } from "../fake-member.ts";
 /** As release 0.4.0 stores and exports a pool size. */
 const STORED: PoolerSpec = { ...DEFAULT_POOLER, poolSize: 30 };
 const EXPORTED = "pooler: { mode: transaction, poolSize: 30, maxClients: 1000, pauseTimeout: 2s }";
+const CLIENTS_OF_APP = wording("clients-now", wording("of", "7", "app"));
 
 let member: FakeMember;
 let directory: string;
@@ -67,7 +68,9 @@ function apply(text: string, ...options: readonly string[]) {
 test("status warns with the words of the command, until somebody chooses", async () => {
   const before = await run("status");
   expect(before.out).toContain(BREAKS);
-  expect((await run("pooler show")).out).toStartWith("transaction pooling (not chosen) ·");
+  expect((await run("pooler show")).out).toStartWith(
+    `${wording("pooler-modes-pooling", "transaction", wording("not-chosen"))} ·`,
+  );
   const { err, out } = await set("--mode transaction");
   expect([err, out.includes(BREAKS)]).toEqual([`${BREAKS}\n`, false]);
   const after = await run("status");
@@ -98,7 +101,7 @@ test("an upgrade turns on no reset, and neither does a choice or a file that doe
   expect([stored().mode, resets(state())]).toEqual(["transaction", false]);
   upgraded(STORED);
   for (const command of ["status", "pooler show"])
-    expect((await run(command)).out.replace(/\s+/g, " ")).toContain(wording("pooler-set-reset-yes"));
+    expect((await run(command)).out.replace(/\s+/g, " ")).toContain("pooler set --reset yes");
   expect((await run("spec export")).out).not.toContain("reset");
   expect((await set("--mode transaction")).out).toContain(wording("no-reset-between-clients"));
   await apply("pooler: { poolSize: 31 }");
@@ -142,7 +145,7 @@ test("a file, a request and a command that name transaction choose it, and the c
 
 test("a role gets a mode and gives it back, and the command says first whose clients it moves", async () => {
   const { err, out } = await set("--role app --mode session");
-  expect(err).toMatch(/^This moves app to session pooling\. .* Clients now: 7 of app\.\n$/);
+  expect(err).toMatch(regex`^${wording("this-moves-to-pooling", "app", "session")}.* ${CLIENTS_OF_APP}\n$`);
   expect(out).toContain(`\n${wording("pooling-for", "session", "app")}\n`);
   expect([isModeChosen(stored(), "app"), isModeChosen(stored(), "constructor"), isWarned()]).toEqual([
     true,
@@ -151,7 +154,7 @@ test("a role gets a mode and gives it back, and the command says first whose cli
   ]);
   expect((await set("--role app --mode session")).err).toBe("");
   expect((await set("--mode session")).err).toMatch(
-    /all roles without a mode of their own .* No pooler reports/,
+    regex`${wording("all-roles-without-mode")}.* ${wording("no-pooler-reports")}`,
   );
   await set("--mode transaction");
   expect((await set("--role app --mode default")).err).toMatch(
@@ -161,9 +164,9 @@ test("a role gets a mode and gives it back, and the command says first whose cli
 });
 
 test.each([
-  ["app@shop", "letters, digits"],
-  ["pgbouncer", "console"],
-  ["guacamole_pooler", "guacamole's own"],
+  ["app@shop", wording("letters-digits")],
+  ["pgbouncer", wording("pgbouncer-console")],
+  ["guacamole_pooler", wording("guacamole-own")],
 ])("the role %s gets no mode", async (role, why) => {
   expect((await set(`--role ${role} --mode session`)).err).toContain(why);
   expect(stored()).toEqual(STORED);
@@ -180,14 +183,16 @@ test("a file that chooses no mode takes no choice back, and one that chooses say
     "pooler: { mode: session, roles: { app: { mode: transaction } } }",
     "--dry-run",
   );
-  expect(out).toMatch(/This moves app to transaction pooling\. .* Clients now: 7 of app\.\n.*PDO/);
+  expect(out).toMatch(
+    regex`${wording("this-moves-to-pooling", "app", "transaction")}.* ${CLIENTS_OF_APP}\n.*PDO`,
+  );
 });
 
 test("show says that an older supervisor does not know a role's mode", async () => {
   const { fake } = member;
   setPooler(fake, M1, { spec: STORED });
   fake.local = fake.local && { ...fake.local, supervisor: { release: "0.4.0", whyKept: "a backup runs" } };
-  expect((await run("pooler show")).out).not.toContain("supervisor");
+  expect((await run("pooler show")).out).not.toContain(wording("supervisor-of-is-of-release-so-all"));
   expect((await set("--role app --mode session")).out).toContain(
     wording("supervisor-of-is-of-release", "m1", "0.4.0"),
   );

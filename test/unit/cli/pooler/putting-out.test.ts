@@ -63,15 +63,18 @@ beforeEach(() => {
 
 const declaredPassword = () => fake.state?.spec.declared?.roles?.["app"]?.password;
 
+function putsOut(role: string, because: string): string {
+  const clients = wording("connected-client", "21", "s");
+  const what = wording("this-puts-out-of-poolers", role, clients);
+  return wording("because-then-if", what, because);
+}
+
 test.each([
-  [
-    "role set app --createrole",
-    "This puts app out of the poolers (21 connected clients), because then it is powerful",
-  ],
+  ["role set app --createrole", putsOut("app", wording("it-is-powerful-by-attribute"))],
   ["role set staff --member-of pg_read_all_data", wording("run-guacamole-pooler-admit", "app")],
-  ["role set bö€ --no-login", "bö€ out of the poolers (21 connected clients), because then it has NOLOGIN"],
+  ["role set bö€ --no-login", putsOut("bö€", wording("it-has-nologin"))],
   ["role password app --none", wording("they-are-disconnected-also")],
-  ["role drop app", "it does not exist"],
+  ["role drop app", wording("it-does-not-exist")],
   ["hba add host all +staff all reject --at 1", wording("no-rule-that-pooler-can", "orders")],
   ["hba add host all app all reject --at 1 --dry-run", wording("this-puts-out", "app")],
   ["hba add host all app 10.9.0.0/16 reject --at 1", null],

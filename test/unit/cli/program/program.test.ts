@@ -6,7 +6,8 @@ import type { CliPorts } from "../../../../src/cli/client/ports.ts";
 import { createProgram } from "../../../../src/cli/program/program.ts";
 import { colorStatus } from "../../../../src/cli/status/color-status.ts";
 import { renderStatus } from "../../../../src/cli/status/render-status.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { regex, verbatim, wording } from "../../../support/wording/wording.ts";
 import type { Fake } from "../../api/fixture.ts";
 import { applyCommands, beginOperation, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
@@ -30,17 +31,26 @@ describe("usage", () => {
     [["status", "--wach"], "Did you mean --watch?"],
     [["status", "--output", "xml"], "Allowed choices are table, json, yaml"],
     [["join"], "missing required argument"],
-    [["list"], "there is no command 'list'. Use: guacamole status\n"],
-    [["reinit", "m3"], "Use: guacamole member reinit MEMBER\n"],
-    [["edit-config"], "Use: guacamole spec edit\n"],
-    [["role", "create", "app"], "'guacamole role' has no command 'create'. Use: guacamole role set ROLE\n"],
-    [["operation", "abort", "x"], "has no command 'abort'. It has: list, show, pause, resume, cancel\n"],
+    [["list"], wording("there-is-no-command-use", "list", "guacamole status")],
+    [["reinit", "m3"], wording("other-words-there-is-no-command-use", "guacamole member reinit MEMBER")],
+    [["edit-config"], wording("other-words-there-is-no-command-use", "guacamole spec edit")],
+    [
+      ["role", "create", "app"],
+      wording("guacamole-has-no-command", "role", "create", wording("use", "guacamole role set ROLE")),
+    ],
+    [
+      ["operation", "abort", "x"],
+      wording("has-no-command-it-has", "abort", "", "list, show, pause, resume, cancel"),
+    ],
     [["status", "m1"], "too many arguments for 'status'"],
     [["supervise", "--socket", "/s"], "--data-dir"],
-    [["demo", "--seconds", "soon"], "whole number"],
-    [["member", "add", "--ttl", "forever"], "5m, 1h30m, 12h or 90d"],
-    [["status", "--endpoint", "http://m1:8008"], "is not an endpoint"],
-    [["status", "--endpoint", "m1:8008", "--ca", "/nowhere/ca.crt"], "/nowhere/ca.crt cannot be read"],
+    [["demo", "--seconds", "soon"], wording("must-be-whole-number-of-seconds")],
+    [["member", "add", "--ttl", "forever"], wording("duration-duration-looks-like-m-h")],
+    [["status", "--endpoint", "http://m1:8008"], wording("is-not-endpoint")],
+    [
+      ["status", "--endpoint", "m1:8008", "--ca", "/nowhere/ca.crt"],
+      wording("read-text-cannot-be-read", "/nowhere/ca.crt"),
+    ],
   ];
   test.each(cases)("%p is a wrong command line", async (argv, words) => {
     const { code, out, err } = await member.guacamole(argv);
@@ -56,7 +66,7 @@ describe("usage", () => {
       "guacamole form",
       "guacamole join",
       "guacamole init",
-      "6  unknown",
+      wording("first-five-minutes-on-three"),
     ]) {
       expect(out).toContain(words);
     }
@@ -203,20 +213,9 @@ describe("status", () => {
     member.fake.state = stateOf({ requiresTls: true });
     const { code, out } = await member.guacamole(["status"]);
     expect(code).toBe(0);
-    expect(out).toBe(
-      [
-        "cluster orders · primary m1 · writable · synchronous: any 1 of m2, m3",
-        "",
-        "MEMBER  ROLE     STATE      ADDRESS       TIMELINE  LAG     REASON",
-        "m1      primary  running    m1.test:5432  3         -       steady",
-        "m2      standby  streaming  m2.test:5432  3         1.0 kB  steady",
-        "m3      standby  streaming  m3.test:5432  3         1.0 kB  steady",
-        "",
-        `advice: ${wording("guacamole-knows-of-no-backup")}`,
-        `  ${wording("standbys-do-not-bring-back")}`,
-        "",
-      ].join("\n"),
-    );
+    expect(out).toEqual(recorded("status-of-three"));
+    expect(out).toMatch(/^m1 +primary +running +m1\.test:5432 +3 +- /m);
+    expect(out.match(/^m[23] +standby +streaming +m[23]\.test:5432 +3 +1\.0 kB /gm)).toHaveLength(2);
   });
 
   test("prints the API's document for programs", async () => {
@@ -269,7 +268,7 @@ describe("exit codes", () => {
     member.fake.state = null;
     const { code, out, err } = await member.guacamole(["status"]);
     expect([code, out]).toEqual([3, ""]);
-    expect(err).toStartWith("guacamole: This member belongs to no cluster yet.\n");
+    expect(err).toStartWith(`guacamole: ${wording("this-member-belongs")}\n`);
     expect(err).toContain("'guacamole form'");
     const asJson = await member.guacamole(["status", "--output", "json"]);
     expect(JSON.parse(asJson.err)).toMatchObject({ code: "not-formed", status: 409 });
@@ -278,7 +277,7 @@ describe("exit codes", () => {
   test("4: no member answers", async () => {
     const { code, err } = await member.guacamole(["status", "--socket", "/nowhere/api.sock"]);
     expect(code).toBe(4);
-    expect(err).toContain("/nowhere/api.sock: nothing answers there");
+    expect(err).toContain(`/nowhere/api.sock: ${wording("nothing-answers-there")}`);
     expect(err).toContain(wording("does-guacamole-run"));
   });
 
@@ -360,7 +359,7 @@ describe("exit codes", () => {
     const other = Bun.serve({ unix: path, fetch: () => new Response("[".repeat(100_000)) });
     const { code, err } = await member.guacamole(["status", "--socket", path]);
     expect(code).toBe(5);
-    expect(err).toContain("The answer is nested deeper than 64 levels.");
+    expect(err).toContain(wording("answer", wording("is-nested-deeper-than-levels", "64")));
     await other.stop(true);
   });
 });
@@ -399,7 +398,7 @@ describe("long operations", () => {
       lastOperation(member.fake, { status: "failed", log: [{ atMs: 1, message: "the disk is full" }] });
     const { code, out, err } = await member.guacamole(["member", "reinit", "m2"]);
     expect([code, out]).toEqual([5, ""]);
-    expect(err).toContain("The new clone failed: the disk is full");
+    expect(err).toContain(wording("failed", wording("new-clone"), verbatim("the disk is full")));
   });
 
   test("--no-wait returns the operation at once", async () => {
@@ -420,13 +419,18 @@ describe("long operations", () => {
     applyCommands(member.fake);
     member.fake.state = stateOf({ featureLevel: 4 });
     const at = "1970-01-01T01:00:10+01:00";
-    const line = "a switchover from m1 to m2 is scheduled for 1970-01-01T00:00:10.000Z, by local";
+    const line = wording(
+      "switchover-from-to-is-scheduled-for-by",
+      "m1",
+      "m2",
+      "1970-01-01T00:00:10.000Z",
+      "local",
+    );
     const made = await member.guacamole(["switchover", "--to", "m2", "--at", at]);
     expect([made.code, made.out]).toEqual([
       0,
-      expect.stringMatching(/^a switchover .* \(operation [-\w]+\)\n$/),
+      expect.stringMatching(regex`^${line} \(operation [-\w]+\)\n$`),
     ]);
-    expect(made.out).toStartWith(line);
     expect((await member.guacamole(["status"])).out).toContain(line);
     expect((await member.guacamole(["switchover", "--list"])).out).toBe(made.out);
     const both = await member.guacamole(["switchover", "--cancel", "--to", "m2"]);
@@ -438,7 +442,7 @@ describe("long operations", () => {
       wording("no-switchover-is-scheduled"),
     );
     const past = await member.guacamole(["switchover", "--at", "1969-12-31T00:00:00Z"]);
-    expect([past.code, past.err]).toEqual([3, expect.stringContaining("is in the past")]);
+    expect([past.code, past.err]).toEqual([3, expect.stringContaining(wording("at-is-in-past"))]);
     const zoneless = await member.guacamole(["switchover", "--at", "2027-01-31T03:00:00"]);
     expect([zoneless.code, zoneless.err]).toEqual([3, expect.stringContaining(wording("has-no-time-zone"))]);
   });
@@ -448,7 +452,7 @@ describe("long operations", () => {
     member.onSleep = () => member.interrupt.abort();
     const { code, err } = await member.guacamole(["switchover"]);
     expect(code).toBe(6);
-    expect(err).toContain("continues");
+    expect(err).toContain(wording("continues-but-this-command"));
   });
 });
 
@@ -545,13 +549,10 @@ describe("events and operations", () => {
       `${id}  switchover  m2      running`,
     );
     expect((await member.guacamole(["operation", "show", id])).out).toContain(
-      "switchover of m2: running, begun",
+      wording("of-operation-by", "switchover", "m2", "running", "begun"),
     );
     expect((await member.guacamole(["operation", "show", id.slice(0, 4)])).out).toContain(id);
     const none = await member.guacamole(["operation", "show", "nothing"]);
-    expect([none.code, none.err]).toEqual([
-      3,
-      "guacamole: No id begins with 'nothing'.\n  See 'guacamole operation list'.\n",
-    ]);
+    expect([none.code, none.err]).toEqual([3, recorded("no-such-operation")]);
   });
 });

@@ -61,7 +61,7 @@ test("guacamole publication: set, list, drop", async () => {
   expect(dropped.code).toBe(0);
   expect(sales()?.publications).toEqual({ orders: null });
   expect((await guacamole(["publication", "drop", "sales", "other"])).err).toContain(
-    "No publication 'other'",
+    wording("no-of-database-is-declared", "publication", "other"),
   );
 });
 

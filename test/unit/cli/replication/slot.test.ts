@@ -1,5 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { Lsn } from "../../../../src/base/lsn.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, M1, PRIMARY, statusOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -21,12 +23,9 @@ test("slot add waits until the primary has it, and slot remove drops it", async 
   };
   const added = await member.guacamole(["slot", "add", "backup"]);
   expect([added.code, added.err]).toEqual([0, ""]);
-  expect(added.out.split("\n").slice(0, 3)).toEqual([
-    "SLOT    MEMBER  FROM  KEEPS  IN USE  READY  PROBLEM",
-    "backup  m1      0/10  0 B            yes",
-    "backup  m2      -     -",
-  ]);
-  expect((await member.guacamole(["slot", "remove", "backup"])).out).toContain("is being dropped");
+  expect(added.out.split("\n").slice(0, 3).join("\n")).toEqual(recorded("slot-on-the-primary"));
+  expect(added.out).toMatch(/^backup +m1 +0\/10 +0 B +yes\nbackup +m2 +- +-$/m);
+  expect((await member.guacamole(["slot", "remove", "backup"])).out).toContain(wording("is-being-dropped"));
 });
 
 test("slot add says why the primary does not have it", async () => {
@@ -34,7 +33,7 @@ test("slot add says why the primary does not have it", async () => {
   member.fake.local = statusOf(M1, PRIMARY, { slots: { generation: 2, slots: [slot] } });
   const { code, err } = await member.guacamole(["slot", "add", "backup"]);
   expect(code).toBe(6);
-  expect(err).toContain("does not have it yet: a logical replication slot has this name.");
+  expect(err).toContain(wording("does-not-have-it-yet", slot.problem));
   expect((await member.guacamole(["slot", "list", "--output", "json"])).code).toBe(0);
 });
 

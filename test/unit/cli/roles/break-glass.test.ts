@@ -29,7 +29,7 @@ test("a request ends when the primary lets the role in, with the whole command",
     `\n  PGPASSWORD='${/password +(\S+)/.exec(out)?.[1]}' psql 'postgresql://${role}@m1.test:5432,`,
   );
   expect(out).toMatch(/target_session_attrs=read-write&connect_timeout=5&.*&sslmode=require'\n/);
-  expect(out).not.toContain("not yet");
+  expect(out).not.toContain(wording("not-yet"));
 });
 
 test("the password is printed even if the login does not work in time", async () => {

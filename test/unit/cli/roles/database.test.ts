@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { ok } from "../../../../src/base/result.ts";
 import type { DeclaredProblem } from "../../../../src/cluster/roles/catalog.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -55,9 +55,9 @@ test("guacamole database: set, show, list, drop, forget", async () => {
     settings: { search_path: "reports, public", jit: null },
   });
   expect((await guacamole(["database", "show", "orders"])).out).toContain(
-    "orders is up to date on the primary",
+    `orders ${wording("is-up-to-date")}`,
   );
-  expect((await guacamole(["database"])).out).toContain(wording("extension-hstore"));
+  expect((await guacamole(["database"])).out).toContain("extension hstore");
   expect(await guacamole(["database", "drop", "orders"])).toMatchObject({ code: 0 });
   expect(wishOf("orders")).toMatchObject({ isAbsent: true });
   expect(await guacamole(["database", "forget", "orders"])).toMatchObject({ code: 0 });
@@ -68,7 +68,7 @@ test("guacamole database: an impossible declaration is an error", async () => {
   problems = [{ kind: "database", name: "orders", state: "impossible", reason: "There is no role sales." }];
   const set = await guacamole(["database", "set", "orders", "--owner", "sales"]);
   expect(set).toMatchObject({ code: 5 });
-  expect(set.err).toContain("There is no role sales.");
+  expect(set.err).toContain(verbatim("There is no role sales."));
   expect((await guacamole(["database", "set", "orders", "--grant", "app"])).code).toBe(2);
 });
 
@@ -95,7 +95,7 @@ test("guacamole database grant: privileges on existing objects by name, and on f
     defaultPrivileges: { owner: { functions: { public: [] } } },
   });
   expect(last.out).toContain("tables s.*: app select insert, tables s.secrets: app nothing");
-  expect(last.out).toContain("functions that owner makes: public nothing");
+  expect(last.out).toContain(`${wording("that-makes", "functions", "owner")}: public nothing`);
   expect(last.out).toContain("schema s: app usage");
   expect((await grant("usage", ...schema, "--named", "a")).code).toBe(2);
   expect((await grant("usage", ...schema, "--made-by", "b")).code).toBe(2);

@@ -47,15 +47,12 @@ test("the private key is created on this host and stays there; a renewed certifi
   expect(statSync(join(out, "app.key")).mode & 0o777).toBe(0o600);
   const key = text("app.key");
   expect(key).toStartWith("-----BEGIN PRIVATE KEY-----");
-  expect([text("app.crt"), text("ca.crt").includes(wording("begin-certificate"))]).toEqual([
-    "CERT app\n",
-    true,
-  ]);
+  expect([text("app.crt"), text("ca.crt").includes("BEGIN CERTIFICATE")]).toEqual(["CERT app\n", true]);
   expect((await certificate("app", "--out", out)).code).toBe(0);
   expect(text("app.key")).toBe(key);
   expect(sent).toHaveLength(2);
   for (const each of sent) {
-    expect(each).toStartWith(wording("begin-certificate-request"));
+    expect(each).toStartWith("-----BEGIN CERTIFICATE REQUEST-----");
     expect(each).not.toContain("PRIVATE");
   }
   const listed = await certificate("list", "app");

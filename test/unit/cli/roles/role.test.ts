@@ -3,7 +3,7 @@ import type { RoleDocument } from "../../../../src/api/roles/role-documents.ts";
 import { ok } from "../../../../src/base/result.ts";
 import { isScramVerifier, scramVerifier } from "../../../../src/base/scram.ts";
 import type { DeclaredProblem } from "../../../../src/cluster/roles/catalog.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, stateOf } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -38,7 +38,7 @@ test("guacamole role: set, password, show, list, drop, forget", async () => {
     ...["--valid-until", "forever"],
   ]);
   expect(set).toMatchObject({ code: 0 });
-  expect(set.out).toContain("app is up to date on the primary");
+  expect(set.out).toContain(`app ${wording("is-up-to-date")}`);
   expect(wishOf("app")).toMatchObject({
     login: true,
     createdb: false,
@@ -83,13 +83,15 @@ test("guacamole role rotate and overlap: a new password is shown once, and only 
   expect(refused).toMatchObject({ code: 3, out: "" });
   expect(refused.err).toContain("guacamole role overlap ROLE --end");
   expect((await guacamole(["role", "show", "shop"])).out).toContain(
-    "login before: shop, valid until 1970-01-02",
+    wording("login-before", wording("rotation-commands-valid-until", "shop", "1970-01-02")),
   );
   expect((await guacamole(["role", "overlap", "shop", "--for", "2d"])).out).toContain(
     wording("valid-until", "1970-01-03"),
   );
   expect((await guacamole(["role"])).out).toContain(wording("logins-and-until", "shop_a", "1970-01-03"));
-  expect((await guacamole(["role", "overlap", "shop", "--end"])).out).toContain("login before: shop, ended");
+  expect((await guacamole(["role", "overlap", "shop", "--end"])).out).toContain(
+    wording("login-before", wording("ended", "shop")),
+  );
   expect((await guacamole(["role", "overlap", "shop", "--end", "--forget"])).code).toBe(2);
   // Where it cannot be, the password is told all the same: it is agreed.
   problems = [{ kind: "role", name: "shop", state: "impossible", reason: "There is a role shop_b." }];
@@ -107,7 +109,7 @@ test("guacamole role: an impossible declaration is an error, with what to do", a
   problems = [{ kind: "role", name: "app", state: "impossible", reason: "There is no role readers." }];
   const set = await guacamole(["role", "set", "app", "--member-of", "readers"]);
   expect(set).toMatchObject({ code: 5 });
-  expect(set.err).toContain("There is no role readers.");
+  expect(set.err).toContain(verbatim("There is no role readers."));
   problems = [{ kind: "role", name: "app", state: "pending", reason: "a lock is held" }];
   expect(await guacamole(["role", "set", "app", "--login"])).toMatchObject({ code: 6 });
   expect(await guacamole(["role", "set", "app", "--login", "--no-wait"])).toMatchObject({ code: 0 });

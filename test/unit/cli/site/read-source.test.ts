@@ -19,9 +19,9 @@ test.each([
   ["10.0.0.1:5432", wording("neither-key-value")],
   ["user=r password=secret", wording("lacks-host")],
   ["host=a,b,c port=1,2 password=secret", wording("one-for-each-host")],
-  ["host=a sslcert=x password=secret", "has 'sslcert'"],
+  ["host=a sslcert=x password=secret", wording("has-and-only-these", "sslcert")],
   ["host=a password='secret", wording("neither-key-value")],
-  ["postgres://r:secret%@a", "percent-encoded"],
+  ["postgres://r:secret%@a", wording("percent-encoded")],
 ])("%s is refused, without its password", async (conninfo, flaw) => {
   const refusal = await readSource(conninfo, {}).then(JSON.stringify, String);
   expect(refusal).toContain(flaw);

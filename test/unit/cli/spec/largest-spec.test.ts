@@ -4,6 +4,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ok } from "../../../../src/base/result.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
@@ -41,7 +42,7 @@ describe("a file of all settings", () => {
     expect(text.length).toBeGreaterThan(2_000_000);
     await writeFile(file, text);
     const { out } = await guacamole(["apply", "-f", file]);
-    expect(out).toBe("Nothing to change (generation 1).\n");
+    expect(out).toBe(wording("nothing-to-change-generation", "1"));
     const large = Array.from({ length: 1_500 }, (_, at) => `    r${at + 1}: *r`);
     const comment = "x".repeat(900);
     await writeFile(
@@ -50,7 +51,7 @@ describe("a file of all settings", () => {
     );
     const refused = await guacamole(["apply", "-f", file]);
     expect([refused.code, generation()]).toEqual([3, 1 as never]);
-    expect(refused.err).toContain("the limit is 1 MiB");
+    expect(refused.err).toContain(wording("limit-is-mib"));
     // Roles that stay as they are count for nothing.
     await writeFile(
       file,

@@ -85,17 +85,21 @@ describe("a site's block", () => {
   });
 
   test.each([
-    ["stanza: west", "stanza: east", "line 11: east and west would share an archive"],
-    ["site: east", "site: est", "line 12: the file has no site est"],
-    ["site: east", "site: west", "line 12: west follows, so it cannot be followed"],
-    ["slots: [c]", "slot: [c]", "line 10: replication.slot: there is no such field"],
+    ["stanza: west", "stanza: east", `line 11: ${wording("and-would-share-archive", "east", "west")}`],
+    ["site: east", "site: est", `line 12: ${wording("file-has-no-site", "est")}`],
+    ["site: east", "site: west", `line 12: ${wording("follows-so-it-cannot", "west")}`],
+    ["slots: [c]", "slot: [c]", `line 10: replication.slot: ${wording("there-is-no-such-field")}`],
     [
       "{file: link}",
       "in-the-open-for-all-to-read",
-      "line 12: follow.secret: must be an object ({file: PATH})",
+      `line 12: follow.secret: ${wording("must-be")}object ({file: PATH})`,
     ],
-    ['"16"', "17", "line 2: initialize.walSegmentMb: must be one of 1, 2, 4"],
-    ["  east:", "  north:", "line 5: this cluster is called east, and the file is for north, west"],
+    [
+      '"16"',
+      "17",
+      `line 2: initialize.walSegmentMb: ${wording("invalid-request-must-be-one-of", "1, 2, 4")}`,
+    ],
+    ["  east:", "  north:", `line 5: ${wording("this-cluster-is-called-and-file", "east", "north, west")}`],
   ])("with '%s' as '%s' is refused on the other site, too", (right, wrong, refusal) => {
     expect(() => siteOf(TWO_SITES.replace(right, wrong), "east")).toThrow(refusal);
   });
@@ -103,7 +107,7 @@ describe("a site's block", () => {
   test("cannot inherit the archive that the other site has", () => {
     const text =
       "backups: {archive: {directory: /wal}}\nsites:\n  a:\n  b: {backups: {archive: {directory: /wal/}}}";
-    expect(() => siteOf(text, "a")).toThrow("line 4: a and b would share an archive");
+    expect(() => siteOf(text, "a")).toThrow(`line 4: ${wording("and-would-share-archive", "a", "b")}`);
   });
 
   test("is chosen by the cluster's name", async () => {
@@ -124,7 +128,7 @@ describe("a secret in a file of its own", () => {
     expect(said).not.toMatch(/two words|SCRAM/);
     const { salt = new Uint8Array() } = saltOf(verifier()) ?? {};
     expect(verifier()).toBe(await scramVerifier(" two words ", salt));
-    expect(await apply(ROLE, "--dry-run")).toStartWith("0 Nothing to change");
+    expect(await apply(ROLE, "--dry-run")).toStartWith(`0 ${wording("nothing-to-change")}`);
     write("app", "another");
     expect(await apply(ROLE, "--dry-run")).toStartWith("7 ");
   });
@@ -132,7 +136,7 @@ describe("a secret in a file of its own", () => {
   test("must exist, must not be empty, and lets no password into the spec", async () => {
     expect(await apply(ROLE)).toMatch(regex`^2 .*line 3: ${wording("read-text-cannot-be-read", "app")}`);
     write("app", "\n");
-    expect(await apply(ROLE)).toMatch(/^2 .*line 3: app is empty/);
+    expect(await apply(ROLE)).toMatch(regex`^2 .*line 3: ${wording("spec-of-site-is-empty", "app")}`);
     write("app", "secret");
     expect(await apply(`${ROLE}    open: {password: hunter2}`)).toMatch(
       regex`^3 .*line 4: ${wording("spec-cannot-contain")}`,
@@ -187,7 +191,10 @@ declared:
 });
 
 test.each([
-  ["consensus:\n  votersMax: 4", "line 3: consensus.votersMax: must be one of 1, 3, 5, 7"],
+  [
+    "consensus:\n  votersMax: 4",
+    `line 3: consensus.votersMax: ${wording("invalid-request-must-be-one-of", "1, 3, 5, 7")}`,
+  ],
   ["failover: null\npostgres:\n  parameters:\n    cluster:\n      work_mem: 1kB", "line 6: "],
   ["postgres:\n  parameters:\n    cluster:\n      work_mem: 8MB\n      wrok_mem: 1", "line 6: "],
   ["declared:\n  roles:\n    app: {}\n    pg_own: {}", "line 5: "],

@@ -9,6 +9,8 @@ import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
+const RANGE = wording("from-to", "64", "2147483647");
+
 let member: FakeMember;
 let directory: string;
 let file: string;
@@ -35,7 +37,7 @@ describe("a file of all settings", () => {
   test("is readable, the same each time, and changes nothing if it is applied", async () => {
     const text = await exported();
     expect(text).toStartWith(`#${wording("what-is-wanted-of-cluster")}`);
-    expect(text).toContain("# How commits are kept ('guacamole topology').\ndurability:\n  mode: quorum\n");
+    expect(text).toContain(`#${wording("how-commits-are-kept-guacamole")}\ndurability:\n  mode: quorum\n`);
     expect(text).toContain("access: null\n");
     await writeFile(file, text);
     const { code, out } = await guacamole(["apply", "-f", file]);
@@ -47,7 +49,7 @@ describe("a file of all settings", () => {
     await writeFile(file, "postgres: {parameters: {cluster: {work_mem: 64MB}}}\n");
     const dry = await guacamole(["apply", "-f", file, "--dry-run"]);
     expect(dry.out).toContain("postgres.parameters.cluster.work_mem: - -> 64MB");
-    expect(dry.out).toContain("Nothing was changed.");
+    expect(dry.out).toContain(wording("this-would-change-generation-nothing"));
     expect({ code: dry.code, generation: generation() }).toEqual({ code: 7, generation: 1 as never });
     const done = await guacamole(["apply", "-f", file, "--reason", "größer"]);
     expect({ code: done.code, generation: generation() }).toEqual({ code: 0, generation: 2 as never });
@@ -94,21 +96,27 @@ describe("a file of all settings", () => {
       return `${code} ${err}`;
     };
     expect(await applied("timing:\n  a: [1\nb: 2\n")).toMatch(/^2 .*line 3/s);
-    expect(await applied("timing: {}\ntiming: {}\n")).toMatch(/^2 .*unique/s);
+    expect(await applied("timing: {}\ntiming: {}\n")).toMatch(regex`^2 .*${wording("must-be-unique")}`);
     expect(await applied("- 1\n")).toMatch(new RegExp(regex`^2 .*${wording("no-sections")}`, "s"));
     expect(await applied("")).toMatch(new RegExp(regex`^2 .*${wording("no-sections")}`, "s"));
     const aliases = "abcdefgh".split("").map((name, at, all) => {
       const before = at === 0 ? "x" : `*${all[at - 1]}`;
       return `${name}: &${name} [${Array.from({ length: 9 }, () => before).join(", ")}]`;
     });
-    expect(await applied(`${aliases.join("\n")}\n`)).toMatch(/^2 .*aliases/s);
-    expect(await applied("timing: &a {b: *a}\n")).toMatch(/^2 .*aliases/s);
+    expect(await applied(`${aliases.join("\n")}\n`)).toMatch(
+      regex`^2 .*${wording("its-aliases-name-stand")}`,
+    );
+    expect(await applied("timing: &a {b: *a}\n")).toMatch(regex`^2 .*${wording("of-its-aliases-stands")}`);
     expect((await guacamole(["apply", "-f", join(directory, "none")])).code).toBe(2);
     expect(await applied("nonsense: 1\n")).toMatch(
       new RegExp(regex`^3 .*nonsense: ${wording("there-is-no-such-field")}`, "s"),
     );
-    expect(await applied("postgres: {parameters: {cluster: {work_mem: 1kB}}}\n")).toMatch(/^3 .*64 to/s);
-    expect(await applied("failover: null\n", "--if-generation", "9")).toMatch(/^3 .*generation 1/s);
+    expect(await applied("postgres: {parameters: {cluster: {work_mem: 1kB}}}\n")).toMatch(
+      regex`^3 .*${RANGE}`,
+    );
+    expect(await applied("failover: null\n", "--if-generation", "9")).toMatch(
+      regex`^3 .*${wording("settings-have-generation-request", "1")}`,
+    );
     expect(generation()).toBe(1);
   });
 
@@ -124,11 +132,13 @@ describe("a file of all settings", () => {
     const over = { edit, readLine: async () => "y" };
     const { code, out, err } = await guacamole(["config", "edit", "--reason", "why"], over);
     expect({ code, out }).toMatchObject({ code: 0, out: expect.stringContaining("work_mem: - -> 32MB") });
-    expect(err).toContain("64 to");
+    expect(err).toContain(RANGE);
     expect(asked[0]).not.toContain("durability");
     // What was refused is there to be mended.
     expect(asked[1]).toContain("work_mem: 1kB");
-    expect((await guacamole(["spec", "edit"], { edit: async (text) => text })).err).toContain("Nothing was");
+    expect((await guacamole(["spec", "edit"], { edit: async (text) => text })).err).toContain(
+      wording("edit-command-nothing-was-changed"),
+    );
     expect((await guacamole(["spec", "edit"], { edit: async () => null })).code).toBe(5);
     expect(generation()).toBe(2);
   });

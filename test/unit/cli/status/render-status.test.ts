@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { readSnapshot } from "../../../../src/api/http/read-snapshot.ts";
+import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { describeCluster } from "../../../../src/api/status/describe-cluster.ts";
 import { renderStatus } from "../../../../src/cli/status/render-status.ts";
 import { wording } from "../../../support/wording/wording.ts";
@@ -22,15 +23,15 @@ function withSilentPrimary(standby: typeof STANDBY, heldMs = 60_000): string {
 
 test("a primary whose guacamole does not answer is writable as long as standbys stream from it", () => {
   const shown = withSilentPrimary(STANDBY);
-  expect(shown).toContain(wording("writable-but-guacamole", "m1", " for 20 s"));
-  expect(shown).not.toContain("NOT writable");
-  expect(shown).toContain("what helps: Start guacamole on the primary's host");
+  expect(shown).toContain(wording("writable-but-guacamole", "m1", wording("for", "20")));
+  expect(shown).not.toContain(wording("not-writable"));
+  expect(shown).toContain(wording("render-status-what-helps", wording("start-guacamole-on-primary-host")));
 });
 
 test("it is not where they receive nothing", () => {
-  expect(withSilentPrimary({ ...STANDBY, walReceiver: null })).toContain("NOT writable");
+  expect(withSilentPrimary({ ...STANDBY, walReceiver: null })).toContain(wording("not-writable"));
   const walReceiver = { upstream: "m1.test:5432", status: "streaming", silentMs: 800 };
-  expect(withSilentPrimary({ ...STANDBY, walReceiver })).toContain("NOT writable");
+  expect(withSilentPrimary({ ...STANDBY, walReceiver })).toContain(wording("not-writable"));
 });
 
 test("nothing is advised in the first seconds of what may pass by itself", () => {
@@ -50,8 +51,9 @@ test("a clone shows its rate, and how long the rest takes", () => {
     fake.observations = new Map([[M3, observed(statusOf(M3, STANDBY, { work }))]]);
     return renderStatus(describeCluster(readSnapshot(fake.ports), fake.ports, "local"));
   };
-  expect(shownAfter(20_000)).toContain("clone copying · 10 % of 10.0 GB, 51.2 MB/s, 3m left");
-  expect(shownAfter(500)).toContain("clone copying · 10 % of 10.0 GB\n");
+  const share = wording("operation-words-of", "10", "10.0 GB");
+  expect(shownAfter(20_000)).toContain(`clone copying · ${wording("left", share, "51.2 MB", "3m")}`);
+  expect(shownAfter(500)).toContain(`clone copying · ${share}\n`);
 });
 
 /** As m2 sees it without a leader, where it has lost its connections to these. */
@@ -68,8 +70,11 @@ function withoutLeader(lostIds: readonly string[], isExact = true) {
 }
 
 test("it says since when writes are refused, and whether that is the very beginning", () => {
-  expect(renderStatus(withoutLeader([M1]))).toContain("\nnot writable since 1970-01-01T00:00:03.000Z: the");
-  expect(renderStatus(withoutLeader([M1], false))).toContain("\nnot writable at least since 1970-01-01T");
+  const since = (words: string, { writableReason }: ClusterDocument) =>
+    `\n${wording("render-status-not-writable", ` ${words} 1970-01-01T00:00:03.000Z`, writableReason)}`;
+  const [exact, inexact] = [withoutLeader([M1]), withoutLeader([M1], false)];
+  expect(renderStatus(exact)).toContain(since("since", exact));
+  expect(renderStatus(inexact)).toContain(since(wording("at-least-since"), inexact));
 });
 
 test("a member that is cut off from a majority says that it cannot tell; one in an election does not", () => {
