@@ -424,7 +424,7 @@ describe("the owner's certificate for the API", () => {
     writeFileSync(place().keyFile, "no key");
     expect(whyNot()).toContain(wording("has-no-private-key", "own.key"));
     writeFileSync(place().certificateFile, "no certificate");
-    expect(whyNot()).toContain("own.crt holds no certificate");
+    expect(whyNot()).toContain(`own.crt ${wording("holds-no-certificate")}`);
     expect(whyNot()).toContain("[api] certificate-file");
   });
 
@@ -435,7 +435,7 @@ describe("the owner's certificate for the API", () => {
     const { cert } = read().present;
     expect(certificatesIn(cert).map(fingerprint)).toEqual([own, other].map(fingerprint));
     writeFileSync(place().certificateFile, `${own}\n${other.slice(0, 200)}`);
-    expect(whyNot()).toContain("own.crt holds a certificate that is cut off or damaged: number 2 of 2");
+    expect(whyNot()).toContain(`own.crt ${wording("holds-certificate-that-is-cut", "2", "2")}`);
   });
 
   test("is read again when its files change, and only the API uses it", async () => {

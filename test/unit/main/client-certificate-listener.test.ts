@@ -11,6 +11,7 @@ import type { Log } from "../../../src/base/log.ts";
 import { ClientCertificateListener } from "../../../src/main/identity/client-certificate-listener.ts";
 import { ClientAuthority, type Issued } from "../../support/identity/client-authority.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { selfSigned } from "../api/certificates.ts";
 
 const authority = await ClientAuthority.create([{ CN: ["Corp CA"] }]);
@@ -170,20 +171,21 @@ describe("a client with a certificate", () => {
   });
 
   /** With what whoever keeps the cluster is told; null: nothing came as far as here. */
+  const ofAnn = (why: string) => `127.0.0.1 ${wording("issued-by-sha", why, "CN=ann", "CN=Corp CA")}`;
   const refused: readonly (readonly [string, string | null, () => Promise<Issued | null>])[] = [
     [
       "no certificate",
-      'api.certificate-refused {"reason":"the client sent no certificate"',
+      `api.certificate-refused {"reason":"${wording("client-sent-no-certificate")}"`,
       async () => null,
     ],
     [
       "one of an authority with the same name",
-      "127.0.0.1 no trusted authority has signed the certificate: CN=ann, issued by CN=Corp CA, SHA-256 ",
+      ofAnn(wording("no-trusted-authority-has-signed")),
       async () => stranger.issue({ subject: [{ CN: ["ann"] }] }),
     ],
     [
       "one that has ended",
-      "127.0.0.1 certificate has expired: CN=ann, issued by CN=Corp CA, SHA-256 ",
+      ofAnn("certificate has expired"),
       async () => authority.issue({ subject: [{ CN: ["ann"] }], notAfter: new Date("2021-01-01") }),
     ],
     ["another's, without the key", null, async () => ({ ...ann, key: bob.key })],
@@ -266,7 +268,9 @@ describe("the port for client certificates", () => {
     shut.trust(authority.pem);
     expect([shut.port, shut.problem]).toEqual([
       null,
-      expect.stringContaining(`127.0.0.1:${port} ([api] certificate-listen): the port is in use`),
+      expect.stringContaining(
+        `127.0.0.1:${port} ([api] certificate-listen): ${wording("port-is-in-use-by-another-program")}`,
+      ),
     ]);
     other.stop(true);
     nowMs = 10_000;

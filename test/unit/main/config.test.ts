@@ -214,106 +214,138 @@ describe("a valid configuration", () => {
 
 describe("an invalid configuration", () => {
   const cases: readonly [string, string, string][] = [
-    ["an unknown key", `nmae = "m1"\n${MINIMAL}`, "line 1: there is no key 'nmae': did you mean 'name'?"],
+    [
+      "an unknown key",
+      `nmae = "m1"\n${MINIMAL}`,
+      wording("main-there-is-no-key", "line 1: ", "nmae", wording("did-you-mean", "name")),
+    ],
     [
       "an unknown key of a section",
       `${MINIMAL}datadir = "/x"`,
-      "line 3: there is no key 'postgres.datadir': did you mean 'postgres.data-dir'?",
+      wording(
+        "main-there-is-no-key",
+        "line 3: ",
+        "postgres.datadir",
+        wording("did-you-mean", "postgres.data-dir"),
+      ),
     ],
     [
       "a key in the wrong section",
       `${MINIMAL}advertize = "x:1"`,
-      "line 3: there is no key 'postgres.advertize': did you mean 'postgres.advertise'?",
+      wording(
+        "main-there-is-no-key",
+        "line 3: ",
+        "postgres.advertize",
+        wording("did-you-mean", "postgres.advertise"),
+      ),
     ],
-    ["an unknown section", `${MINIMAL}[timing]\nheartbeat = 3`, "there is no key 'timing'"],
-    ["a wrong type", `name = 5\n${MINIMAL}`, "line 1: 'name' must be a string, but is a whole number"],
-    ["an unknown mode", `${MINIMAL}[watchdog]\nmode = "on"`, "must be one of off, automatic, required"],
+    ["an unknown section", `${MINIMAL}[timing]\nheartbeat = 3`, wording("there-is-no-key-2", "timing")],
+    [
+      "a wrong type",
+      `name = 5\n${MINIMAL}`,
+      wording("config-must-be-but-is", "line 1: ", "name", wording("string"), wording("config-whole-number")),
+    ],
+    [
+      "an unknown mode",
+      `${MINIMAL}[watchdog]\nmode = "on"`,
+      wording("config-must-be-one-of", "off, automatic, required"),
+    ],
     [
       "a fraction",
       `${MINIMAL}[tags]\nfailover-priority = 1.5`,
-      "line 4: 'tags.failover-priority' must be a whole number, but is a number with a fraction",
+      wording(
+        "config-must-be-but-is",
+        "line 4: ",
+        "tags.failover-priority",
+        wording("config-whole-number"),
+        wording("number-with-fraction"),
+      ),
     ],
     [
       "a hook without a place",
       `${MINIMAL}[hooks]\nbefore-switchover = "check.sh"`,
-      "'hooks.before-switchover' (GUACAMOLE_HOOKS_BEFORE_SWITCHOVER) must be an absolute path",
+      `'hooks.before-switchover' (GUACAMOLE_HOOKS_BEFORE_SWITCHOVER) ${wording("must-be-absolute-path")}`,
     ],
     [
       "a hook that is tried for ever",
       `${MINIMAL}[hooks]\nattempts = 0`,
-      "'hooks.attempts' (GUACAMOLE_HOOKS_ATTEMPTS) must be 1 to 10",
+      `'hooks.attempts' (GUACAMOLE_HOOKS_ATTEMPTS) ${wording("must-be-to", "10")}`,
     ],
     [
       "a hook that may take for ever",
       `${MINIMAL}[hooks]\ntimeout-seconds = 3600`,
-      "'hooks.timeout-seconds' (GUACAMOLE_HOOKS_TIMEOUT_SECONDS) must be 1 to 20",
+      `'hooks.timeout-seconds' (GUACAMOLE_HOOKS_TIMEOUT_SECONDS) ${wording("config-must-be-to", "20")}`,
     ],
     [
       "a zone with a space",
       `${MINIMAL}[tags]\nzone = "rack 1"`,
-      "'tags.zone' (GUACAMOLE_TAGS_ZONE) must be 1 to 60 letters, digits, dots, dashes or underscores",
+      `'tags.zone' (GUACAMOLE_TAGS_ZONE) ${wording("must-be-to-letters-digits")}`,
     ],
     [
       "a word for a flag",
       `${MINIMAL}[tags]\nno-failover = "yes"`,
-      "line 4: 'tags.no-failover' must be true or false, but is a string",
+      wording("config-must-be-but-is", "line 4: ", "tags.no-failover", wording("true-or-false"), "a string"),
     ],
-    ["a value for a section", `api = 5\n${MINIMAL}`, "line 1: 'api' is a section"],
+    ["a value for a section", `api = 5\n${MINIMAL}`, wording("is-section-write", "line 1: ", "api")],
     ["a key twice", `name = "m1"\nname = "m2"\n`, "line 2"],
     ["no TOML", "name = m1\n", "line 1, column 8"],
     [
       "a bad name",
       `name = "M 1"\n${MINIMAL}`,
-      "'name' (GUACAMOLE_NAME) is invalid: 'M 1' is not a member name",
+      `'name' (GUACAMOLE_NAME) ${wording("is-invalid", wording("is-not-member-name", "M 1"))}`,
     ],
-    ["init = auto without hosts", automatic(""), "the hosts of the cluster, this one too"],
+    ["init = auto without hosts", automatic(""), wording("hosts-of-cluster-this-one")],
     ["a short secret", automatic('members = ["db1", "db2"]').replace(SECRET, "x"), "openssl rand"],
-    ["one name for how many", automatic('members = ["db"]'), "how many members"],
-    ["hosts that are none", automatic('members = ["a b", "c d"]'), "with or without a port"],
-    ["hosts that are no list", `[cluster]\nmembers = "db1"\n${MINIMAL}`, "a list of strings"],
-    ["another init", `init = "later"\n${MINIMAL}`, 'must be "manual" or "auto"'],
-    ["no data directory", "", "'postgres.data-dir' (GUACAMOLE_POSTGRES_DATA_DIR) is required"],
+    ["one name for how many", automatic('members = ["db"]'), wording("how-many-members")],
+    ["hosts that are none", automatic('members = ["a b", "c d"]'), wording("with-or-without-port")],
+    ["hosts that are no list", `[cluster]\nmembers = "db1"\n${MINIMAL}`, wording("list-of-strings")],
+    ["another init", `init = "later"\n${MINIMAL}`, wording("must-be-manual-or-auto")],
+    [
+      "no data directory",
+      "",
+      `'postgres.data-dir' (GUACAMOLE_POSTGRES_DATA_DIR) ${wording("is-required-postgresqls-data-directory")}`,
+    ],
     [
       "a relative path",
       `data-dir = "data"\n${MINIMAL}`,
-      "'data-dir' (GUACAMOLE_DATA_DIR) must be an absolute path",
+      `'data-dir' (GUACAMOLE_DATA_DIR) ${wording("must-be-absolute-path")}`,
     ],
     [
       "PostgreSQL's directory around ours",
       'data-dir = "/data/g"\n[postgres]\ndata-dir = "/data"',
-      "must not hold the member's own data-dir",
+      wording("must-not-hold-member-own"),
     ],
     [
       "no port",
       `${MINIMAL}[api]\nlisten = "0.0.0.0"`,
-      "'api.listen' (GUACAMOLE_API_LISTEN) must be host:port",
+      `'api.listen' (GUACAMOLE_API_LISTEN) ${wording("must-be-host-port")}`,
     ],
-    ["a port that is none", `${MINIMAL}[api]\nlisten = "0.0.0.0:70000"`, "must be host:port"],
+    ["a port that is none", `${MINIMAL}[api]\nlisten = "0.0.0.0:70000"`, wording("must-be-host-port")],
     [
       "an advertised wildcard",
       `${MINIMAL}[api]\nadvertise = "0.0.0.0:8008"`,
-      "must be an address that others can connect to",
+      wording("must-be-address-that-others"),
     ],
     [
       "one port twice",
       `${MINIMAL}[api]\nlisten = "127.0.0.1:8009"`,
-      "'peer.listen' (GUACAMOLE_PEER_LISTEN) uses port 8009, which 'api.listen' has already",
+      `'peer.listen' (GUACAMOLE_PEER_LISTEN) ${wording("uses-port-which-has-already", "8009", "api.listen")}`,
     ],
-    ["root", `${MINIMAL}user = "root"`, "cannot be root"],
+    ["root", `${MINIMAL}user = "root"`, wording("cannot-be-root")],
     [
       "a syslog daemon that is nowhere",
       `${MINIMAL}[audit]\nsyslog = "/dev/log"`,
-      "'audit.syslog' (GUACAMOLE_AUDIT_SYSLOG) must say where the daemon listens, for instance unix:/dev/log",
+      `'audit.syslog' (GUACAMOLE_AUDIT_SYSLOG) ${wording("must-say-where-daemon-listens", "unix:/dev/log")}`,
     ],
     [
       "a facility of others",
       `${MINIMAL}[audit]\nsyslog = "unix:/dev/log"\nsyslog-facility = "kern"`,
-      "'audit.syslog-facility' (GUACAMOLE_AUDIT_SYSLOG_FACILITY) must be one of user, daemon",
+      `'audit.syslog-facility' (GUACAMOLE_AUDIT_SYSLOG_FACILITY) ${wording("main-must-be-one-of", "user, daemon")}`,
     ],
     [
       "an authority where nothing is encrypted",
       `${MINIMAL}[audit]\nsyslog = "udp://10.0.0.9"\nsyslog-ca-file = "/ca.pem"`,
-      "is for 'audit.syslog' over tls:// only",
+      wording("is-for-audit-syslog-over"),
     ],
   ];
   test.each(cases)("with %s is refused with the reason", (_name, text, sentence) => {
@@ -353,7 +385,7 @@ describe("values with typing errors", () => {
   });
 
   test("are refused if blanks around a path could mean another directory", () => {
-    const around = "starts or ends with a blank or a line break";
+    const around = wording("starts-or-ends-with-blank");
     expect(refuse(`data-dir = "/data "\n${MINIMAL}`)[0]).toContain(
       `line 1: 'data-dir' (GUACAMOLE_DATA_DIR) ${around}`,
     );
@@ -369,10 +401,10 @@ describe("values with typing errors", () => {
 
   test.each([
     ["name = m1", wording("text-stands-in-double-quotes")],
-    ['name\u00a0= "m1"', "a no-break space (U+00A0) is in that line, type a blank instead"],
+    ['name\u00a0= "m1"', wording("is-in-that-line-type", `${wording("no-break-space")} (U+00A0)`)],
     [
       `${'name = "m1"'}\n[api]\nlisten = "8008"`,
-      "line 3: 'api.listen' (GUACAMOLE_API_LISTEN) must be host:port, for instance 0.0.0.0:8008 or [::]:8008, and is '8008'",
+      `line 3: 'api.listen' (GUACAMOLE_API_LISTEN) ${wording("must-be-host-port-for-instance", "0.0.0.0:8008 or [::]:8008", "8008")}`,
     ],
   ])("like %j are refused with the cause", (text, reason) => {
     expect(refuse(text).join("\n")).toContain(reason);
@@ -381,10 +413,14 @@ describe("values with typing errors", () => {
 
 describe("the configuration file", () => {
   test.each([
-    ["that is not there", null, "cannot be read"],
-    ["that is a folder", undefined, "cannot be read"],
+    ["that is not there", null, wording("cli-cannot-be-read")],
+    ["that is a folder", undefined, wording("cli-cannot-be-read")],
     ["in Latin-1", Buffer.from('data-dir = "/Köln"', "latin1"), wording("is-not-utf-in-line-save", "1")],
-    ["with a mistake", Buffer.from("data-dir = 5"), ": line 1: 'data-dir' must be a string"],
+    [
+      "with a mistake",
+      Buffer.from("data-dir = 5"),
+      `: ${wording("main-must-be-but-is", "line 1: ", "data-dir", wording("string"))}`,
+    ],
   ])("%s is refused by its name", (_name, contents, reason) => {
     const directory = mkdtempSync(join(tmpdir(), "config-"));
     try {

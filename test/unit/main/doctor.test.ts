@@ -12,7 +12,7 @@ import { selfSigned } from "../../../src/peer/certificates.ts";
 import { markDataDirectory } from "../../../src/postgres/data-directory.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
 import { recorded } from "../../support/wording/outputs.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../support/wording/wording.ts";
 
 const PROGRAMS = ["initdb", "pg_basebackup", "pg_rewind", "pg_controldata"];
 
@@ -67,13 +67,16 @@ function told(findings: readonly HostFinding[], subject: string): string {
     .join("\n");
 }
 
+const DATA = wording("postgresqls-data");
+const CERTIFICATE = wording("apis-certificate");
+
 describe("doctor on a host", () => {
   test("reports that it is suitable, and changes nothing", async () => {
     const before = readdirSync(root, { recursive: true });
     const findings = await examine();
     expect(findings.filter(({ state }) => state === "wrong")).toEqual([]);
     expect(told(findings, "PostgreSQL")).toBe(`good: 17.2 in ${root}/bin`);
-    expect(told(findings, "PostgreSQL's disk")).toContain(`${root}/pg/data: `);
+    expect(told(findings, wording("postgresqls-disk"))).toContain(`${root}/pg/data: `);
     expect(readdirSync(root, { recursive: true })).toEqual(before);
   });
 
@@ -90,7 +93,7 @@ describe("doctor on a host", () => {
     );
     const findings = (await examine()).filter(({ subject }) => subject === "archive");
     expect(findings).toMatchObject([
-      { state: "doubtful", hint: expect.stringContaining(wording("backup-set-archive-dir", "/backup/wal")) },
+      { state: "doubtful", hint: expect.stringContaining("backup set --archive-dir /backup/wal") },
       { state: "doubtful", detail: expect.stringContaining(wording("seems-to-hold-key", "restore_command")) },
     ]);
     expect(JSON.stringify(findings)).not.toContain("hush");
@@ -98,14 +101,16 @@ describe("doctor on a host", () => {
 
   test("has doubts about a major version that was never tested", async () => {
     writeFileSync(join(root, "bin/postgres"), "#!/bin/sh\necho 'postgres (PostgreSQL) 99.1'\n");
-    expect(told(await examine(), "PostgreSQL")).toMatch(/^doubtful: 99\.1 in .* not with 99$/);
+    expect(told(await examine(), "PostgreSQL")).toMatch(
+      regex`^doubtful: 99\.1 in .*${wording("this-release-of-guacamole", "99")}$`,
+    );
   });
 
   test("reports a port that another program uses", async () => {
     const port = await taken(0);
     const findings = await examine({ GUACAMOLE_PEER_LISTEN: `127.0.0.1:${port}` });
     expect(told(findings, "ports")).toBe(
-      `wrong: 127.0.0.1:${port} (peer.listen) is used by another program: stop it, or choose another port`,
+      `wrong: 127.0.0.1:${port} (peer.listen) ${wording("is-used-by-another-program-stop")}`,
     );
   });
 
@@ -114,20 +119,20 @@ describe("doctor on a host", () => {
     await taken(join(root, "member/api.sock"));
     const port = await taken(0);
     const findings = await examine({ GUACAMOLE_API_LISTEN: `127.0.0.1:${port}` });
-    expect(told(findings, "ports")).toMatch(/^good: guacamole uses [\d, ]+; free: /);
+    expect(told(findings, "ports")).toMatch(
+      regex`^good: ${wordingLike("network-guacamole-uses", /[\d, ]+/)}; ${wording("free")}`,
+    );
   });
 
   test("reports other files in PostgreSQL's data directory", async () => {
     mkdirSync(join(root, "pg/data/photos"), { recursive: true });
     chmodSync(join(root, "pg"), 0o777);
     const findings = await examine();
-    expect(told(findings, "PostgreSQL's data")).toBe(
+    expect(told(findings, DATA)).toBe(
       `wrong: ${wording("has-files-but-no-postgresql-data", `${root}/pg/data`, "photos")}`,
     );
-    const { hint } = findings.find(({ subject }) => subject === "PostgreSQL's data") ?? {};
-    expect(hint).toStartWith(
-      "It is left as it is. Set postgres.data-dir of that member to another directory",
-    );
+    const { hint } = findings.find(({ subject }) => subject === DATA) ?? {};
+    expect(hint).toStartWith(wording("it-is-left", wording("set-postgres-data-dir")));
     expect(hint).not.toMatch(/empty|remove|delete/i);
   });
 
@@ -137,7 +142,7 @@ describe("doctor on a host", () => {
     chmodSync(join(root, "pg"), 0o777);
     writeFileSync(join(data, "PG_VERSION"), "98\n");
     markDataDirectory(data, "11111111-2222-4333-8444-555555555555" as ClusterId);
-    const found = (await examine()).filter(({ subject }) => subject === "PostgreSQL's data");
+    const found = (await examine()).filter(({ subject }) => subject === DATA);
     expect(found).toMatchObject([
       {
         state: "wrong",
@@ -150,9 +155,7 @@ describe("doctor on a host", () => {
   test("reports a directory that PostgreSQL's user cannot write to", async () => {
     mkdirSync(join(root, "pg"), { mode: 0o555 });
     const findings = await examine();
-    expect(told(findings, "PostgreSQL's data")).toStartWith(
-      `wrong: ${wording("is-not-writable-by", `${root}/pg`)}`,
-    );
+    expect(told(findings, DATA)).toStartWith(`wrong: ${wording("is-not-writable-by", `${root}/pg`)}`);
   });
 
   test("reports an unknown address, and a missing watchdog device", async () => {
@@ -165,7 +168,7 @@ describe("doctor on a host", () => {
     expect(told(findings, "addresses")).toStartWith(
       `wrong: ${wording("cannot-be-resolved", "nowhere.invalid")}`,
     );
-    expect(told(findings, "watchdog")).toBe(`wrong: there is no ${root}/watchdog`);
+    expect(told(findings, "watchdog")).toBe(`wrong: ${wording("there-is-no", `${root}/watchdog`)}`);
   });
 
   test("reports certificates, hooks and CA files that would not work later", async () => {
@@ -185,36 +188,35 @@ describe("doctor on a host", () => {
       GUACAMOLE_AUDIT_SYSLOG_CA_FILE: join(root, "ca.pem"),
     };
     const findings = await examine(named);
-    expect(told(findings, "API's certificate")).toStartWith(
-      `wrong: ${wording("key-in-does-not-belong", key)}`,
-    );
+    expect(told(findings, CERTIFICATE)).toStartWith(`wrong: ${wording("key-in-does-not-belong", key)}`);
     expect(told(findings, "hook")).toBe(
-      `doubtful: ${root}/hook is not a program that postgres can run\ndoubtful: there is no ${root}/nothing`,
+      [
+        `doubtful: ${wording("is-not-program-that-can", `${root}/hook`, "postgres")}`,
+        `doubtful: ${wording("files-there-is-no", `${root}/nothing`)}`,
+      ].join("\n"),
     );
-    expect(told(findings, "syslog's authority")).toBe(
-      `doubtful: ${root}/ca.pem holds no certificate in PEM: it is empty`,
+    expect(told(findings, wording("syslog-authority"))).toBe(
+      `doubtful: ${root}/ca.pem ${wording("pem-holds-no-certificate-in-pem", wording("it-is-empty"))}`,
     );
     writeFileSync(key, own.privateKeyPem);
     chmodSync(join(root, "hook"), 0o755);
     const fit = await examine(named);
-    expect(told(fit, "API's certificate")).toStartWith(`good: ${certificate}, until `);
+    expect(told(fit, CERTIFICATE)).toStartWith(`good: ${certificate}, until `);
     expect(told(fit, "hook")).toContain(`good: ${root}/hook`);
   });
 
   test("reports damaged files of the member", async () => {
     mkdirSync(join(root, "member"));
     writeFileSync(join(root, "member/member.json"), "{");
-    expect(told(await examine(), "member's files")).toStartWith(
-      `wrong: ${root}/member/member.json is damaged`,
+    expect(told(await examine(), wording("member-files"))).toStartWith(
+      `wrong: ${wording("is-damaged-restore-it-or-remove-data", `${root}/member/member.json`)}`,
     );
   });
 
   test("reports a missing system user", async () => {
     if (process.getuid?.() !== 0) return;
     const findings = await examine({ GUACAMOLE_POSTGRES_USER: "nobody-at-all" });
-    expect(told(findings, "PostgreSQL's data")).toStartWith(
-      `wrong: ${wording("there-is-no-system-user", "nobody-at-all")}`,
-    );
+    expect(told(findings, DATA)).toStartWith(`wrong: ${wording("there-is-no-system-user", "nobody-at-all")}`);
   });
 
   test("asks only for a supervisor where PostgreSQL is in another container", async () => {
@@ -226,7 +228,9 @@ describe("doctor on a host", () => {
 
   test("checks as much as it can without a configuration", async () => {
     const findings = await examineHost(join(root, "none.toml"), { PATH: join(root, "bin") });
-    expect(told(findings, "configuration")).toStartWith(`wrong: ${root}/none.toml cannot be read`);
+    expect(told(findings, "configuration")).toStartWith(
+      `wrong: ${wording("read-text-cannot-be-read", `${root}/none.toml`)}`,
+    );
     expect(findings.map(({ subject }) => subject)).toEqual(["configuration", "PostgreSQL", "clock"]);
   });
 });
@@ -247,7 +251,7 @@ describe("doctor on a disk", () => {
   test("warns if there is none, or if it is full", () => {
     expect(states({ type: 0x01021994 }).hint).toContain("tmpfs");
     expect(states({ freeBytes: 1_000_000 }).hint).toContain(wording("little-space"));
-    expect(states({ syncsMs: [] }).detail).toBe("/data: 50.0 GB free");
+    expect(states({ syncsMs: [] }).detail).toEqual(recorded("disk-without-syncs"));
   });
 });
 
@@ -266,10 +270,10 @@ test.skipIf(process.getuid?.() !== 0)(
           GUACAMOLE_CLUSTER_SECRET: "only-for-the-members-of-this-cluster",
           GUACAMOLE_CLUSTER_SPEC_FILE: spec,
         })
-      ).find(({ subject }) => subject === "spec file");
+      ).find(({ subject }) => subject === wording("spec-file"));
     expect(await finding()).toMatchObject({
       state: "wrong",
-      detail: expect.stringContaining(`read ${secret}`),
+      detail: expect.stringContaining(wording("system-user-cannot-read", secret)),
     });
     chmodSync(secret, 0o644);
     expect(await finding()).toMatchObject({ state: "good" });

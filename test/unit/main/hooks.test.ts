@@ -183,8 +183,8 @@ describe("the hook before-switchover", () => {
     expect(hooks.status.guardsSwitchover).toBe(true);
     const asked = await hooks.beforeSwitchover("m2");
     expect(asked.ok).toBe(false);
-    if (!asked.ok)
-      expect(asked.error).toBe(`${refuses} ended with exit code 1: primary to m2: the batch run is not over`);
+    const why = "primary to m2: the batch run is not over";
+    if (!asked.ok) expect(asked.error).toBe(wording("program-ended-with-exit-code", refuses, "1", why));
     expect(hooks.status.last).toMatchObject({ hook: "before-switchover", isOk: false });
     expect(logged).toEqual(["hook.failed"]);
   });
@@ -242,7 +242,7 @@ describe("the hooks after a change of the primary", () => {
     for (const seen of [both.slice(0, 1), both, both]) hooks.tellChanges(seen);
     await untilTold(2);
     expect(said()).toBe(
-      "after_switchover none orders m1 m2 4 succeeded m2 succeeded: m2 is appointed primary\n" +
+      `after_switchover none orders m1 m2 4 succeeded m2 succeeded: ${wording("is-appointed-primary", "m2")}\n` +
         "after_failover none orders m2 m3 5 succeeded m3 succeeded: member-lost\n",
     );
     expect(toldChanges()).toEqual(["switchover a", "failover 2"]);

@@ -4,7 +4,7 @@ import { BEFORE_SWITCHOVER, LIST_FORKS } from "../../../src/cluster/failover/cal
 import { HOST_CALLS } from "../../../src/cluster/host-calls.ts";
 import { answerMember, askFrom, type CalledMember } from "../../../src/main/member-calls.ts";
 import { ownMember } from "../../support/own-member.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { verbatim, wording } from "../../support/wording/wording.ts";
 import { M1, M2, stateOf } from "../api/fixture.ts";
 
 const witness: CalledMember = {
@@ -38,9 +38,8 @@ test.each([
 });
 
 test("an unknown method is refused", async () => {
-  await expect(answerMember(witness, "dance", null)).rejects.toThrow(
-    wording("member-calls-no-member-answers", "dance"),
-  );
+  // Members of other releases recognize an unknown method by these words.
+  await expect(answerMember(witness, "dance", null)).rejects.toThrow(verbatim("no member answers 'dance'"));
 });
 
 test.each([M1, M2])("a call to %s has its request checked, and its answer unwrapped", async (id) => {

@@ -5,8 +5,9 @@ import { DEPTH_MAX } from "../../../src/base/nesting.ts";
 import { parseSpecFile } from "../../../src/cli/spec/read-spec.ts";
 import { parseToml } from "../../../src/main/config/config.ts";
 import { parseEnvelope } from "../../../src/supervisor/socket/parse-request.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
-const TOO_DEEP = "is nested deeper than 64 levels";
+const TOO_DEEP = wording("is-nested-deeper-than-levels", "64");
 const lines = (count: number, line: (index: number) => string): string =>
   Array.from({ length: count }, (_, index) => line(index)).join("\n");
 
@@ -26,7 +27,7 @@ describe("a spec", () => {
     expect(() => parseSpecFile(write(DEPTH_MAX - 1), "spec.yaml")).not.toThrow();
     for (const levels of [DEPTH_MAX, 2_000])
       expect(() => parseSpecFile(write(levels), "spec.yaml")).toThrow(
-        new RegExp(`^spec.yaml: line \\d+, column \\d+: this ${TOO_DEEP}$`),
+        regex`^spec.yaml: line \d+, column \d+:${wording("this", TOO_DEEP)}$`,
       );
   });
 
@@ -54,6 +55,6 @@ describe("a TOML file", () => {
 test("a line for the supervisor", () => {
   expect(parseEnvelope(`{"id":1,"request":${"[".repeat(100_000)}`)).toEqual({
     ok: false,
-    error: { id: null, message: `the JSON ${TOO_DEEP}` },
+    error: { id: null, message: wording("json", TOO_DEEP) },
   });
 });

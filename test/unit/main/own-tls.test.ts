@@ -98,8 +98,12 @@ describe("the owner's CAs for clients", () => {
       crlFile: fileWith("half.crl", ca.lists(["issuing"])),
     });
     if (!clients.ok) throw new Error(clients.error);
-    expect(listProblems(clients.value, 0)).toEqual([expect.stringContaining("no list of CN=Company Root")]);
-    expect(listProblems(clients.value, Number.MAX_SAFE_INTEGER)[1]).toContain("expired at");
+    expect(listProblems(clients.value, 0)).toEqual([
+      expect.stringContaining(wording("no-list-of", "CN=Company Root")),
+    ]);
+    expect(listProblems(clients.value, Number.MAX_SAFE_INTEGER)[1]).toContain(
+      wording("list-in-client-crl-file"),
+    );
   });
 
   test("may have revoked thousands", () => {
@@ -131,7 +135,9 @@ describe("dates", () => {
     const { startsAtMs } = next.path;
     expect(whyShownWaits(next, using(9), startsAtMs - 1)).toContain(wording("valid-only-from"));
     expect(whyShownWaits(next, using(9), startsAtMs)).toBeNull();
-    expect(whyShownWaits(next, using(9), startsAtMs + 5 * DAY_MS)).toContain("expired at");
+    expect(whyShownWaits(next, using(9), startsAtMs + 5 * DAY_MS)).toContain(
+      wording("expired-at-replace-it"),
+    );
     expect(whyShownWaits(next, using(2), startsAtMs + 5 * DAY_MS)).toBeNull();
   });
 
@@ -143,7 +149,9 @@ describe("dates", () => {
       wording("valid-only-from"),
     );
     expect(whyClientsWait(next, until(endsAtMs), endsAtMs - 1)).toBeNull();
-    expect(whyClientsWait(next, until(endsAtMs + 1), endsAtMs)).toContain("expired at");
+    expect(whyClientsWait(next, until(endsAtMs + 1), endsAtMs)).toContain(
+      wording("own-tls-validity-expired-at-replace-it"),
+    );
     expect(whyClientsWait(next, until(endsAtMs), endsAtMs)).toBeNull();
   });
 
@@ -179,7 +187,9 @@ describe.each([
       shown: { issuer: "", ...valueIn(readShown(by.issue("db"))) },
     });
     expect(describeDifferentRoots([host(old), host(old)])).toEqual([]);
-    expect(describeDifferentRoots([host(old), host(renewed)])[0]?.text).toContain("CN=Company Root with key");
+    expect(describeDifferentRoots([host(old), host(renewed)])[0]?.text).toContain(
+      `CN=Company Root${wording("with-key")}`,
+    );
   });
 });
 

@@ -5,6 +5,7 @@ import { join, resolve } from "node:path";
 import { textLine } from "../../../src/main/process/text-line.ts";
 import { OutputPipe } from "../../support/monitoring/output-pipe.ts";
 import { untilTrue } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 test("a log that cannot be written stops nothing", async () => {
   const log = resolve(import.meta.dir, "../../../src/main/process/process-log.ts");
@@ -81,7 +82,7 @@ test("a line does not repeat a whole value", async () => {
   `;
   const child = Bun.spawn([process.execPath, "-e", script], { stdout: "pipe" });
   expect(await new Response(child.stdout).json()).toMatchObject({
-    why: `${"x".repeat(500)}…(99000 more characters)…${"x".repeat(500)}`,
+    why: wording("shortened-more-characters", "x".repeat(500), "99000", "x".repeat(500)),
     left: 3,
   });
 });

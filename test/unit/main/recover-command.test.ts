@@ -123,7 +123,7 @@ describe("recover force-new-group", () => {
       const planned = unwrap(await plan({ dataDir: directory, makePrimary: false }));
       expect(planned).toMatchObject({ memberName: "m1", clusterName: "demo", clusterId: CLUSTER });
       expect(planned.kept[0]).toContain(
-        "entry 5 of term 1, including 1 entry that may not have been committed",
+        wording("entry-of-term", "5", `1${wording("including-that-may", "1", "entry")}`),
       );
       expect(planned.dropped[0]).toContain(wording("is-removed-and-its-id", "m2"));
       expect(planned.elsewhere[0]).toContain(wording("if-it-boots", "m2"));
@@ -155,7 +155,7 @@ describe("recover force-new-group", () => {
     inDirectory(async (directory) => {
       await stoppedMember(directory);
       const noPostgres = await forceNewGroup({ dataDir: directory, makePrimary: true });
-      expect(noPostgres.ok ? "" : noPostgres.error).toContain("cannot become primary");
+      expect(noPostgres.ok ? "" : noPostgres.error).toContain(wording("cannot-become-primary"));
       const lock = openSync(join(directory, "lock"), "a");
       expect(tryLock(lock)).toBe(true);
       const held = await forceNewGroup({ dataDir: directory, makePrimary: false });
@@ -235,11 +235,14 @@ describe("recover force-new-group --make-primary looks at the data", () => {
     }));
 
   test.each<[string, (host: Host) => unknown]>([
-    ["did not finish", interruptRewind],
-    ["has no PostgreSQL data", ({ paths }) => rmSync(paths.dataDirectory, { recursive: true })],
-    ["pg_wal leads nowhere", ({ paths }) => rmSync(join(paths.dataDirectory, "pg_wal"), { recursive: true })],
-    ["system identifier", ({ paths }) => writeControl(paths.dataDirectory, SYSTEM + 1n)],
-    ["is damaged", ({ paths }) => writeFileSync(paths.promisesFile, "{")],
+    [wording("did-not-finish"), interruptRewind],
+    [wording("has-no-postgresql-data"), ({ paths }) => rmSync(paths.dataDirectory, { recursive: true })],
+    [
+      wording("pg-wal-leads-nowhere"),
+      ({ paths }) => rmSync(join(paths.dataDirectory, "pg_wal"), { recursive: true }),
+    ],
+    [wording("system-identifier"), ({ paths }) => writeControl(paths.dataDirectory, SYSTEM + 1n)],
+    [wording("is-damaged-it-contains-promises"), ({ paths }) => writeFileSync(paths.promisesFile, "{")],
   ])("and changes nothing if it cannot be primary: %s", (words, spoil) =>
     inDirectory(async (directory) => {
       const host = await hostIn(directory);
@@ -249,7 +252,7 @@ describe("recover force-new-group --make-primary looks at the data", () => {
         expect(refused.ok ? "" : refused.error).toContain(words);
       expect(stateIn(request.dataDir)?.clusterId).toBe(CLUSTER);
       expect(unwrap(await plan({ ...request, makePrimary: false })).kept.join()).toContain(
-        wording("no-primary"),
+        wording("no-usable-postgresql"),
       );
     }),
   );

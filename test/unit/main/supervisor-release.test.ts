@@ -5,6 +5,7 @@ import { INITIAL_FENCING_STATE } from "../../../src/supervisor/failover/fencing-
 import { environmentId, type StartedWith } from "../../../src/supervisor/process/started-with.ts";
 import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const LOOK: SupervisorReport = {
   postgresVersion: "18.0",
@@ -68,7 +69,7 @@ test("a supervisor of the member's release stays, one of another or an unknown r
   release.saw(LOOK);
   await release.settled();
   expect(tries()).toBe(1);
-  expect(release.status).toEqual({ release: "0.2.0 or older" });
+  expect(release.status).toEqual({ release: wording("or-older") });
   release.saw(ofRelease("new"));
   expect(release.status).toEqual({ release: "new" });
 });
@@ -93,7 +94,7 @@ test("the replacement waits for long work, and is retried at growing intervals, 
 test("a supervisor that somebody else starts stays, and the message says what to do", () => {
   const release = new SupervisorRelease({ release: "new", wanted, replace: null, clock: realClock, log });
   release.saw(ofRelease("old"));
-  expect(release.status?.whyKept).toContain("restart that container with this release's image");
+  expect(release.status?.whyKept).toContain(wording("restart-that-container"));
 });
 
 test.each([
@@ -102,9 +103,10 @@ test.each([
   ["the environment", { environment: "b" }],
 ])("a supervisor with another value of %s is replaced after its work, and only once", async (name, other) => {
   const { release, tries, wait } = member(ok(8));
-  release.saw({ ...startedWith(other), busy: "a backup" });
+  const busy = "a backup";
+  release.saw({ ...startedWith(other), busy });
   expect(release.notInForce).toEqual([
-    `its supervisor has other values of ${name}: it is replaced once this is done: a backup`,
+    wording("its-supervisor-has-other-values", name, wording("it-is-replaced-once", busy)),
   ]);
   for (let looks = 0; looks < 3; looks += 1) {
     release.saw(startedWith(other));
@@ -112,7 +114,7 @@ test.each([
     wait(3_600_000);
   }
   expect(tries()).toBe(1);
-  expect(release.notInForce[0]).toEndWith("restart guacamole");
+  expect(release.notInForce[0]).toEndWith(wording("restart-guacamole"));
   release.saw(startedWith({}));
   expect(release.notInForce).toEqual([]);
 });
@@ -138,7 +140,9 @@ test("a supervisor that somebody else starts has settings of its own, unless the
     log,
   });
   sidecar.saw(separate);
-  expect(sidecar.notInForce[0]).toContain("[watchdog]: it was started separately");
+  expect(sidecar.notInForce[0]).toContain(
+    wording("its-supervisor-has-other-values-of", "[watchdog]", wording("it-was-started-separately")),
+  );
 });
 
 test("the environment is the same at each start by systemd", () => {

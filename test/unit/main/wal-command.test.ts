@@ -124,7 +124,7 @@ test("a directory that is missing is not made, and is not the end of the archive
   expect(fetchTo("copy")).toBe(1);
   fs.rmSync(at("wal"), { recursive: true });
   expect([archive(), fetchTo("copy"), fs.existsSync(at("wal"))]).toEqual([1, 200, false]);
-  expect(said).toContain("Is its disk mounted?");
+  expect(said).toContain(wording("is-its-disk-mounted"));
 });
 
 test("an empty directory is a mount point without its disk", () => {

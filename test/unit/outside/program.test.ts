@@ -7,6 +7,7 @@ import {
 } from "../../../src/outside/own-processes.ts";
 import { runBlocking, runProgram } from "../../../src/outside/program.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const shell = (script: string) => ["/bin/sh", "-c", script];
 const ENDLESS = ["sleep", "1000"];
@@ -25,7 +26,7 @@ test("a program that cannot be followed to its end is a failure, not a rejection
 test("a program's own failure names no limit", async () => {
   expect(await runProgram({ command: shell("echo no >&2; exit 3"), deadlineMs: WAIT_MS_MAX })).toMatchObject({
     error: {
-      message: "/bin/sh ended with exit code 3: no",
+      message: wording("program-ended-with-exit-code", "/bin/sh", "3", "no"),
       exitCode: 3,
       wasCancelled: false,
       hasTimedOut: false,
@@ -34,8 +35,8 @@ test("a program's own failure names no limit", async () => {
 });
 
 test.each([
-  [{ deadlineMs: 20 }, "sleep took longer than 0.02 s and was stopped"],
-  [{ stillMs: 20 }, "sleep stood still for 0.02 s and was stopped"],
+  [{ deadlineMs: 20 }, `sleep ${wording("took-longer", "0.02")}`],
+  [{ stillMs: 20 }, `sleep ${wording("stood-still-for-and-was-stopped", "0.02")}`],
 ])("a failure names its limit: %j", async (limit, message) => {
   expect(await runProgram({ command: ENDLESS, signal: new AbortController().signal, ...limit })).toEqual({
     ok: false,

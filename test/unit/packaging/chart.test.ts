@@ -8,6 +8,7 @@ import { parseMemberConfig } from "../../../src/main/config/config.ts";
 import { CHART_SECRETS, readChartSpec } from "../../../src/main/members/read-plan.ts";
 import { CHART, programPath, whyNoKubernetes } from "../../support/kubernetes/programs.ts";
 import { ROOT } from "../../support/source-tree.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
 
@@ -109,7 +110,7 @@ describe.skipIf(whyNoKubernetes() !== null)(`the chart (${whyNoKubernetes() ?? "
       });
       expect(parseMemberConfig("", given, facts)).toEqual({
         ok: false,
-        error: [expect.stringContaining("KUBERNETES_SERVICE_HOST is not set")],
+        error: [expect.stringContaining(wording("kubernetes-service-host"))],
       });
     },
   );

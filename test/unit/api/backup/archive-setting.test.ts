@@ -10,7 +10,7 @@ import {
 } from "../../../../src/cluster/backup/archive-setting.ts";
 import type { Parameters } from "../../../../src/cluster/parameters/parameters.ts";
 import { withAbsolutePath } from "../../../../src/postgres/backup/recover-backup.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import { type Fake, living, OPERATOR, read, request, stateOf, WORK_MEM } from "../fixture.ts";
 
 const DEFAULTS = { archive_mode: "on", archive_timeout: "1min" };
@@ -113,7 +113,9 @@ test("a stanza gets the program and the file of the hosts, if they agree", async
   let asked = 0;
   differing.hosts["try-archive"] = () =>
     ok({ problem: null, pgbackrest: { ...pgbackrest, program: `/${asked++}` } });
-  expect(await applied(differing, archiving({ stanza: "orders" }))).toMatch(/^409 .*differ in program/);
+  expect(await applied(differing, archiving({ stanza: "orders" }))).toMatch(
+    regex`^409 .*${wording("differ-in-program")}`,
+  );
   const moved = having(cluster);
   const plain = { program: "pgbackrest", configFile: null };
   moved.hosts["try-archive"] = () => ok({ problem: null, pgbackrest: plain });
@@ -141,13 +143,16 @@ describe("is refused", () => {
   test.each([
     [archiving({}), "either"],
     [archiving({ directory: "/wal", stanza: "orders" }), "either"],
-    [archiving({ directory: "wal" }), "absolute"],
+    [archiving({ directory: "wal" }), wording("it-must-be-absolute-path")],
     [archiving({ stanza: "a; b" }), "stanza"],
-    [{ ...wal, ...setting(BY_CP) }, "Leave out one"],
-    [{ ...wal, ...setting({ archive_mode: "off" }) }, "Leave out one"],
-    [{ ...wal, postgres: { parameters: { primary: { archive_command: "true" } } } }, "would override"],
+    [{ ...wal, ...setting(BY_CP) }, wording("leave-out-one")],
+    [{ ...wal, ...setting({ archive_mode: "off" }) }, wording("leave-out-one")],
+    [
+      { ...wal, postgres: { parameters: { primary: { archive_command: "true" } } } },
+      wording("is-set-for-role"),
+    ],
   ])("as %j", async (body, why) => {
-    expect(await applied(having({}), body)).toMatch(new RegExp(`^422 .*${why}`));
+    expect(await applied(having({}), body)).toMatch(regex`^422 .*${why}`);
   });
 
   test("to an operator", async () => {
@@ -156,10 +161,12 @@ describe("is refused", () => {
   });
 
   test("while a member may be of an older release, or a host cannot archive there", async () => {
-    expect(await applied(having({}, 6), wal)).toMatch(/^409 .*may still run a release/);
+    expect(await applied(having({}, 6), wal)).toMatch(regex`^409 .*${wording("may-still-run-release")}`);
     const fake = having({});
     fake.hosts["try-archive"] = () => ok({ problem: "it is read-only" });
-    expect(await applied(fake, wal)).toMatch(/^409 .*On m1, m2.*: it is read-only/);
+    expect(await applied(fake, wal)).toMatch(
+      regex`^409 .*${wording("archive-setting-on", "m1, m2")}.*: it is read-only`,
+    );
   });
 
   test("while a host does not see the mark that another one has made in an empty directory", async () => {

@@ -182,7 +182,9 @@ test("a backup has succeeded only if it is there, and work that nobody reports f
   ).toMatchObject({ status: "succeeded" });
   const running = { ...report, running: { name: "b", doneBytes: 2 ** 20, totalBytes: 2 ** 22 } };
   expect(step({ backups: running })).toBeNull();
-  expect(step({ backups: running, silentForMs: 10_000 })).toMatchObject({ message: "1 of 4 MB copied" });
+  expect(step({ backups: running, silentForMs: 10_000 })).toMatchObject({
+    message: wording("of-mb-copied", "1", "4"),
+  });
   expect(step({ backups: null })).toMatchObject({ status: "failed" });
   const starting = { backups: null, operation: { ...operation, phase: "starting" } };
   expect(step(starting)).toBeNull();

@@ -157,9 +157,9 @@ describe("POST /v1/failover", () => {
   });
 
   test.each([
-    ["has the tag no-failover", { tags: { ...DEFAULT_TAGS, isNoFailover: true } }],
-    ["is being removed", { isLeaving: true }],
-    ["has no PostgreSQL", { kind: "witness" }],
+    [wording("has-tag-no-failover"), { tags: { ...DEFAULT_TAGS, isNoFailover: true } }],
+    [wording("choose-target-is-being-removed"), { isLeaving: true }],
+    [wording("has-no-postgresql"), { kind: "witness" }],
   ] as const)("does nothing in favour of a member that %s", async (objection, over) => {
     const fake = living({ members: [memberOf(M1, "m1"), memberOf(M2, "m2", over), memberOf(M3, "m3")] });
     const refused = await read<ProblemDocument>(await ask(fake, "POST", "/v1/failover", { to: "m2" }));

@@ -6,6 +6,9 @@ import { reign, standby } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { request as ask, living, M3, OPERATOR, observed, read, statusOf, VIEWER } from "../fixture.ts";
 
+const integerFrom = (min: number, max: number) =>
+  wording("invalid-request-must-be", `${wording("integer")}${wording("invalid-request-from-to", min, max)}`);
+
 describe("PATCH /v1/topology", () => {
   test("changes what is named, and says what async costs", async () => {
     const fake = living({ featureLevel: 4 });
@@ -58,9 +61,9 @@ describe("PATCH /v1/topology", () => {
       (await read<TopologyDocument>(await ask(fake, "PATCH", "/v1/topology", { durability }))).notice;
     const quorum = { mode: "quorum", synchronousStandbys: 2 };
     expect(await notice({ ...quorum, onQuorumLoss: "block" })).toStartWith(
-      wording("each-commit-waits-for-if", "all 2 standbys"),
+      wording("each-commit-waits-for-if", wording("all-standbys", "2")),
     );
-    expect(await notice({ ...quorum, onQuorumLoss: "degrade" })).not.toContain("writes stop");
+    expect(await notice({ ...quorum, onQuorumLoss: "degrade" })).not.toContain(wording("writes-stop"));
     expect(await notice({ mode: "quorum", synchronousStandbys: 1, onQuorumLoss: "block" })).toBeNull();
   });
 
@@ -73,7 +76,9 @@ describe("PATCH /v1/topology", () => {
       return members.map(({ name, configuredUpstream }) => `${name} ${configuredUpstream}`);
     };
     expect(await set({ m3: "m2" })).toEqual(["m1 primary", "m2 primary", "m3 m2"]);
-    expect(await set({ m2: "m3" })).toContain("that is a circle. Nothing was changed.");
+    expect(await set({ m2: "m3" })).toContain(
+      wording("section-nothing-was-changed", wording("upstreams-would-follow-that-is-circle")),
+    );
     expect(await set({ m2: "m3", m3: null })).toEqual(["m1 primary", "m2 m3", "m3 primary"]);
     expect(await set({ m3: "m1" })).toEqual(["m1 primary", "m2 m3", "m3 m1"]);
     expect(await set({ m2: null, m3: null })).toEqual(["m1 primary", "m2 primary", "m3 primary"]);
@@ -133,7 +138,7 @@ describe("PATCH /v1/topology", () => {
     const until = { m3: { ms: 3_600_000, until: "2027-01-31 14:03+01" } };
     expect(await set({ delays: until })).toMatchObject({ delay: { until: "2027-01-31T13:03:00.000Z" } });
     const noTime = { m3: { ms: 1_000, until: "14:03" } };
-    expect(await set({ delays: noTime })).toContain("delays.m3.until: it is not a time");
+    expect(await set({ delays: noTime })).toContain(`delays.m3.until: it ${wording("is-not-time")}`);
     expect(await set({ upstreams: { m2: "m3" } })).toContain(wording("replays-wal-with-delay", "m3"));
     expect(await set({ delays: { m2: { ms: 3_600_000 } } })).toContain(wording("no-standby-would-be-left"));
     const durability = { mode: "quorum", synchronousStandbys: 2, onQuorumLoss: "block" };
@@ -183,15 +188,21 @@ describe("PATCH /v1/topology", () => {
 
   test.each([
     [{}, "minimum"],
-    [{ durability: { mode: "sometimes" } }, "durability.mode: must be one of quorum, async"],
-    [{ durability: { synchronousStandbys: 1 } }, "durability.mode: must be one of quorum, async"],
+    [
+      { durability: { mode: "sometimes" } },
+      `durability.mode: ${wording("api-must-be-one-of", "quorum, async")}`,
+    ],
+    [
+      { durability: { synchronousStandbys: 1 } },
+      `durability.mode: ${wording("api-must-be-one-of", "quorum, async")}`,
+    ],
     [
       { durability: { mode: "async", maxLagBytes: 1, synchronousStandbys: 1 } },
-      "durability.synchronousStandbys: there is no such field",
+      `durability.synchronousStandbys: ${wording("there-is-no-such-field")}`,
     ],
     [
       { durability: { mode: "async", maxLagBytes: -1 } },
-      "durability.maxLagBytes: must be an integer from 0 to ",
+      `durability.maxLagBytes: ${integerFrom(0, Number.MAX_SAFE_INTEGER)}`,
     ],
     [{ durability: 3 }, `durability: ${wording("is-of-another-type")}`],
     [
@@ -201,9 +212,9 @@ describe("PATCH /v1/topology", () => {
     [{ timing: { suspectMs: 110 } }, "suspectMs"],
     [{ timing: { electionMsMin: 100 } }, "electionMsMin"],
     [{ timing: { leaseMs: 600 } }, "leaseMs"],
-    [{ timing: { leaseMs: 100 } }, "timing.leaseMs: must be an integer from 500 to 3600000 (How long"],
+    [{ timing: { leaseMs: 100 } }, `timing.leaseMs: ${integerFrom(500, 3_600_000)} (${wording("how-long")}`],
     [{ durability: { mode: "quorum", acrossZones: true } }, wording("all-members-are-in-one")],
-    [{ returnAfterMs: 0 }, "returnAfterMs: must be an integer from 1000 to "],
+    [{ returnAfterMs: 0 }, `returnAfterMs: ${integerFrom(1_000, 604_800_000)}`],
     [{ failover: { onCrash: "dance" } }, ""],
     [{ weather: "fine" }, ""],
   ])("refuses %j with 422, and changes nothing", async (body, word) => {

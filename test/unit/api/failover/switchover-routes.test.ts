@@ -162,22 +162,22 @@ test("GET /v1/hooks lists the hooks of each host, with their last results", asyn
 test("a time is read with its zone, to the millisecond, and never guessed", () => {
   const msOf = (text: string) => {
     const parsed = parseInstant(text);
-    return parsed.ok ? parsed.value : parsed.error.split(":")[0];
+    return parsed.ok ? parsed.value : parsed.error;
   };
   expect(msOf("1970-01-01T00:00:00Z")).toBe(0);
   expect(msOf("1970-01-01 02:00+02:00")).toBe(0);
   expect(msOf("1970-01-01t00:00:01.25z")).toBe(1_250);
   expect(msOf("1970-01-01T00:00:01.123456789Z")).toBe(1_123);
   for (const none of ["2027-02-30T00:00:00Z", "2027-13-01T00:00:00Z", "2027-01-01T25:00:00Z"])
-    expect(msOf(none), none).toBe(wording("is-not-valid-time"));
-  for (const none of ["", "now", "1769828400"]) expect(msOf(none), none).toBe(wording("is-not-time"));
-  expect(msOf("2027-01-31")).toBe(wording("has-no-time-of-day"));
+    expect(msOf(none), none).toStartWith(wording("is-not-valid-time"));
+  for (const none of ["", "now", "1769828400"]) expect(msOf(none), none).toStartWith(wording("is-not-time"));
+  expect(msOf("2027-01-31")).toStartWith(wording("has-no-time-of-day"));
   // As PostgreSQL shows it, as `date` writes it, and as people add the zone.
   for (const text of ["2027-03-01 10:00:00+01", "2027-03-01T10:00:00+0100", "2027-03-01 09:00 UTC"])
     expect(msOf(text), text).toBe(Date.parse("2027-03-01T09:00:00Z"));
-  expect(msOf("01/03/2027 10:00Z")).toBe("could be 1 March or 3 January 2027");
-  expect(msOf("12.01.2026")).toBe("could be 12 January or 1 December 2026");
-  expect(msOf("13.01.2026")).toBe(wording("is-not-time"));
+  expect(msOf("01/03/2027 10:00Z")).toStartWith(wording("could-be-or", "1", "March", "3", "January", "2027"));
+  expect(msOf("12.01.2026")).toStartWith(wording("could-be-or", "12", "January", "1", "December", "2026"));
+  expect(msOf("13.01.2026")).toStartWith(wording("is-not-time"));
   expect(msOf("2027-01-31T03:00:00")).toStartWith(wording("has-no-time-zone"));
 });
 
@@ -201,7 +201,9 @@ describe("a preferred zone", () => {
   test("is set and removed with its return, and needs a member there and feature level 6", async () => {
     const fake = zoned();
     expect(await detailOf(set(fake, { returnAfterMs: 5_000 }))).toContain(wording("no-preferred-zone"));
-    expect(await detailOf(set(fake, { preferredZone: "c" }))).toContain("in zone c, only in a, b");
+    expect(await detailOf(set(fake, { preferredZone: "c" }))).toContain(
+      wording("no-member-with-postgresql-is-in-zone", `c${wording("only-in", "a, b")}`),
+    );
     expect((await set(fake, { preferredZone: "a b" })).status).toBe(422);
     expect((await set(zoned(5), { preferredZone: "a" })).status).toBe(409);
     await set(fake, { preferredZone: "b", returnAfterMs: 5_000 });

@@ -109,8 +109,8 @@ describe("PUT /v1/access/hba", () => {
     expect(hba).toMatchObject({ isDefault: false, generation: 2 });
     expect(hba.rules).toMatchObject([RULE, { type: "local" }]);
     expect(hba.tried).toEqual([
-      { member: "m1", isGood: true, detail: "PostgreSQL 15.18 accepts them" },
-      { member: "m2", isGood: true, detail: "PostgreSQL 15.18 accepts them" },
+      { member: "m1", isGood: true, detail: wording("postgresql-accepts-them", "15.18") },
+      { member: "m2", isGood: true, detail: wording("postgresql-accepts-them", "15.18") },
       { member: "m3", isGood: false, detail: "m3 does not answer" },
     ]);
     expect(tried[0]?.hba).toHaveLength(2);
@@ -133,7 +133,7 @@ describe("PUT /v1/access/hba", () => {
   });
 
   test.each([
-    ["", "text: it is empty"],
+    ["", `text: ${wording("requested-rules-it-is-empty")}`],
     ["# local all all peer\n", `text: ${wording("it-contains-only-comments")}`],
   ])("removes no rule for a text without rules: %j", async (text, reason) => {
     const fake = living();
@@ -177,7 +177,7 @@ describe("PUT /v1/access/hba", () => {
     const said = await read<ProblemDocument>(answer);
     expect(said.code).toBe("hba-refused");
     expect(said.errors?.[0]?.field).toBe("rules.2");
-    expect(said.errors?.[0]?.message).toContain("of m2 says");
+    expect(said.errors?.[0]?.message).toContain(wording("postgresql-of-says", "m2"));
     expect(fake.state?.spec.access).toBeUndefined();
   });
 
@@ -266,7 +266,8 @@ describe("POST /v1/access/hba/explain", () => {
     const fake = living();
     const attempt = { user: "app", address: "10.0.0.7" };
     const { sentence } = await explain(fake, attempt);
-    expect(sentence).toContain("'guacamole hba change 3 hostssl all all all scram-sha-256' requires TLS");
+    const command = "'guacamole hba change 3 hostssl all all all scram-sha-256'";
+    expect(sentence).toContain(wording("its-data-is-not-encrypted", command));
     for (const other of [{ encryption: "ssl" }, { address: "127.0.0.1" }, { user: "guacamole_replicator" }])
       expect((await explain(fake, { ...attempt, ...other })).sentence).not.toContain("TLS");
     const text = "host all all all ldap ldapserver=x ldapbasedn=y ldapbinddn=z ldapbindpasswd=hidden";

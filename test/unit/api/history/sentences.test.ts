@@ -16,15 +16,15 @@ describe("a code in the cluster state", () => {
       id: 7,
       name: "cohort.changed",
       at: "1970-01-01T00:00:00.000Z",
-      message: "commits wait for any 1 of m2, m3",
-      fields: { ...cohort, cohort: "any 1 of m2, m3", by: "leader" },
+      message: recorded("cohort-changed"),
+      fields: { ...cohort, cohort: wording("any-of", "1", "m2, m3"), by: "leader" },
     });
     const { message, fields } = describeEvent({ ...AT, name: "switchover.scheduled", fields: scheduled });
     expect(message).toEqual(recorded("ann-scheduled-switchover"));
     expect(fields["to"]).toBe(wording("best-standby-at-that-time"));
     const changed = { generation: 2, durability: "sync", changed: "timing.leaseMs", unnamed: 3, by: "ann" };
     expect(describeEvent({ ...AT, name: "spec.changed", fields: changed }).fields["changed"]).toBe(
-      "timing.leaseMs and 3 more",
+      wording("words-and-more", "timing.leaseMs", "3"),
     );
   });
 
@@ -46,7 +46,7 @@ describe("a code in the cluster state", () => {
       expect(lineText({ atMs: 0, code, fields })).toBe(shown);
       expect(lineText({ atMs: 0, code, fields: {} })).toBe(code);
       const problem = outcomeProblem({ ok: false, code: code as RefusalCode }).toDocument();
-      expect(problem).toMatchObject({ status: 409, code, detail: `It was refused: ${code}.` });
+      expect(problem).toMatchObject({ status: 409, code, detail: wording("it-was-refused", code) });
     },
   );
 

@@ -76,7 +76,7 @@ describe("the cluster's CA", () => {
           issuer: PRESENT,
           waitsFor: wording("it-does-not-trust-both"),
         },
-        { member: "m3", trusted: [], issuer: null, waitsFor: "it does not answer" },
+        { member: "m3", trusted: [], issuer: null, waitsFor: wording("it-does-not-answer") },
       ],
       endingRoleCertificates: [],
     });

@@ -148,11 +148,13 @@ describe("a client certificate", () => {
     expect(await outcome(ann)).toBe("401 certificate-invalid");
     const trail = await ask("GET", "/v1/audit?limit=100", null, { token: ADMIN });
     const { records } = (await trail.json()) as AuditPageDocument;
-    expect(records.flatMap(({ why }) => (why == null ? [] : [why])).sort()).toEqual([
-      "certificate blocked",
-      "certificate expired",
-      wording("client-certificates-are-no-longer"),
-    ]);
+    expect(records.flatMap(({ why }) => (why == null ? [] : [why])).sort()).toEqual(
+      [
+        wording("certificate-blocked"),
+        wording("certificate-expired"),
+        wording("client-certificates-are-no-longer"),
+      ].sort(),
+    );
   });
 
   test.each([
@@ -225,7 +227,7 @@ describe("the settings for client certificates", () => {
     });
     expect([answer.status, await answer.text()]).toEqual([
       422,
-      expect.stringContaining("'CN=ann, OU=dba, O=Corp' is not a CA certificate"),
+      expect.stringContaining(wording("is-not-ca-certificate", "CN=ann, OU=dba, O=Corp")),
     ]);
   });
 

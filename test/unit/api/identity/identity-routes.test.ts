@@ -171,61 +171,66 @@ describe("a token of an identity provider", () => {
 describe("a refused token of an identity provider", () => {
   const hour = 3_600;
   const refused: readonly (readonly [string, () => Promise<string>, string, string])[] = [
-    ["one that has expired", () => sign({ atSeconds: NOW_SECONDS - hour }), "token-expired", "token expired"],
+    [
+      "one that has expired",
+      () => sign({ atSeconds: NOW_SECONDS - hour }),
+      "token-expired",
+      wording("token-expired"),
+    ],
     [
       "one that was issued too long ago",
       () => sign({ atSeconds: NOW_SECONDS - 30 * hour, lifetimeSeconds: 100 * hour }),
       "token-expired",
-      "issued more than 86400 s ago",
+      wording("issued-more-than-ago", "86400"),
     ],
-    ["one for others", () => sign({ claims: { aud: "wiki" } }), "token-invalid", "wrong audience"],
+    ["one for others", () => sign({ claims: { aud: "wiki" } }), "token-invalid", wording("wrong-audience")],
     [
       "one for nobody",
       () => sign({ claims: { aud: undefined } }),
       "token-invalid",
-      "the claim aud is missing",
+      wording("claim-is-missing", "aud"),
     ],
     [
       "one without an end",
       () => sign({ claims: { exp: undefined } }),
       "token-invalid",
-      "the claim exp is missing",
+      wording("claim-is-missing", "exp"),
     ],
     [
       "one without a beginning",
       () => sign({ claims: { iat: undefined } }),
       "token-invalid",
-      "the claim iat is missing",
+      wording("claim-is-missing", "iat"),
     ],
     [
       "one without a subject",
       () => sign({ claims: { sub: undefined } }),
       "token-invalid",
-      "the claim sub is missing",
+      wording("claim-is-missing", "sub"),
     ],
     [
       "one whose subject cannot be printed",
       () => sign({ claims: { sub: "ann\nroot" } }),
       "token-invalid",
-      "its subject is not 1 to 255 characters of ASCII",
+      wording("its-subject"),
     ],
     [
       "one that is not good yet",
       () => sign({ claims: { nbf: NOW_SECONDS + 60 } }),
       "token-invalid",
-      "it is not valid yet: is a clock wrong?",
+      wording("it-is-not-valid-yet"),
     ],
     [
       "one of another issuer",
       () => sign({ claims: { iss: "https://other.example" } }),
       "token-invalid",
-      "its issuer is not trusted: https://other.example",
+      wording("its-issuer-is-not-trusted", "https://other.example"),
     ],
     [
       "one of no issuer",
       () => sign({ claims: { iss: undefined } }),
       "token-invalid",
-      "its issuer is not trusted",
+      wording("identity-token-its-issuer-is-not-trusted"),
     ],
     [
       "one that somebody else signed under the issuer's key id",
@@ -237,7 +242,7 @@ describe("a refused token of an identity provider", () => {
           .sign(privateKey);
       },
       "token-invalid",
-      "its signature is wrong",
+      wording("identity-token-its-signature-is-wrong"),
     ],
     [
       "one that was altered",
@@ -248,7 +253,7 @@ describe("a refused token of an identity provider", () => {
         return `${header}.${Buffer.from(text).toString("base64url")}.${signature}`;
       },
       "token-invalid",
-      "its signature is wrong",
+      wording("identity-token-its-signature-is-wrong"),
     ],
     [
       "one that nobody signed",
@@ -257,7 +262,7 @@ describe("a refused token of an identity provider", () => {
         return `${new UnsecuredJWT({ ...claims, iat: NOW_SECONDS, exp: NOW_SECONDS + 60 }).encode()}AA`;
       },
       "token-invalid",
-      "its algorithm is not allowed",
+      wording("its-algorithm-is-not-allowed"),
     ],
     [
       "one that is signed with a public key as a shared secret",
@@ -279,7 +284,7 @@ describe("a refused token of an identity provider", () => {
           .sign(new TextEncoder().encode(spki));
       },
       "token-invalid",
-      "its algorithm is not allowed",
+      wording("its-algorithm-is-not-allowed"),
     ],
     [
       "one by an algorithm that is not allowed",
@@ -288,37 +293,32 @@ describe("a refused token of an identity provider", () => {
         return sign();
       },
       "token-invalid",
-      "its algorithm is not allowed",
+      wording("its-algorithm-is-not-allowed"),
     ],
     [
       "a logout token",
       () => sign({ header: { typ: "logout+jwt" } }),
       "token-invalid",
-      "it is neither an ID token nor an access token (typ)",
+      wording("it-is-neither-id-token"),
     ],
     [
       "one with a header that is too deep",
       () => sign({ header: { deep: JSON.parse(`${"[".repeat(64)}${"]".repeat(64)}`) } }),
       "token-invalid",
-      "it is nested deeper than 64 levels",
+      wording("it", wording("is-nested-deeper-than-levels", "64")),
     ],
-    [
-      "what only looks like one",
-      async () => "aaaa.bbbb.cccc",
-      "token-invalid",
-      "it cannot be read as a signed token",
-    ],
+    ["what only looks like one", async () => "aaaa.bbbb.cccc", "token-invalid", wording("it-cannot-be-read")],
     [
       "one whose header demands what nobody understands",
       () => sign({ header: { crit: ["demanded"], demanded: 1 } }),
       "token-invalid",
-      "it is invalid",
+      wording("it-is-invalid"),
     ],
     [
       "one of somebody who is blocked",
       () => sign({ claims: { sub: "bob" } }),
       "token-invalid",
-      "its subject is blocked",
+      wording("its-subject-is-blocked"),
     ],
   ];
 
@@ -409,7 +409,7 @@ describe("the keys of an identity provider", () => {
     issuer.answers.set("/keys", () => new Response("down", { status: 500 }));
     const { providers } = await trust();
     expect(providers[0]?.keys).toMatchObject({ count: 0, fetchedAt: null });
-    expect(providers[0]?.keys.problem).toContain("status 500");
+    expect(providers[0]?.keys.problem).toContain(wording("answers-with-status", "500"));
     expect(fake.logged).toContain("identity.no-keys");
     const asked = issuer.asked.length;
     expect(await outcomeOf(await sign())).toBe("503 identity-provider-unavailable");
@@ -441,30 +441,40 @@ describe("the keys of an identity provider", () => {
       "a discovery document about another issuer",
       "/.well-known/openid-configuration",
       () => Response.json({ issuer: "https://x", jwks_uri: issuer.jwksUri }),
-      "another issuer",
+      wording("another-issuer"),
     ],
     [
       "keys at a place that anybody could stand before",
       "/.well-known/openid-configuration",
       () => Response.json({ issuer: issuer.url, jwks_uri: "http://keys.example/" }),
-      "must begin with https://",
+      wording("must-begin-with-https"),
     ],
-    ["a redirection", "/keys", () => Response.redirect(`${issuer.url}/elsewhere`), "status 302"],
-    ["no JSON", "/keys", () => new Response("<html>"), "does not answer with JSON"],
-    ["JSON that is too deep", "/keys", () => new Response("[".repeat(65)), "deeper than 64 levels"],
-    ["more than keys can be", "/keys", () => new Response("x".repeat(300_000)), "too large"],
-    ["no keys", "/keys", () => Response.json({}), "a key set"],
+    [
+      "a redirection",
+      "/keys",
+      () => Response.redirect(`${issuer.url}/elsewhere`),
+      wording("answers-with-status", "302"),
+    ],
+    ["no JSON", "/keys", () => new Response("<html>"), wording("does-not-answer-with-json")],
+    [
+      "JSON that is too deep",
+      "/keys",
+      () => new Response("[".repeat(65)),
+      wording("deeper-than-levels", "64"),
+    ],
+    ["more than keys can be", "/keys", () => new Response("x".repeat(300_000)), wording("too-large")],
+    ["no keys", "/keys", () => Response.json({}), wording("key-set")],
     [
       "only secrets",
       "/keys",
       () => Response.json({ keys: [{ kty: "oct", k: "c2VjcmV0", kid: "first" }] }),
-      "no usable public key",
+      wording("no-usable-public-key"),
     ],
     [
       "only keys for secrecy",
       "/keys",
       () => Response.json({ keys: [{ kty: "EC", use: "enc", kid: "first" }] }),
-      "no usable public key",
+      wording("no-usable-public-key"),
     ],
   ];
   test.each(bad)("are not accepted from %s", async (_what, path, answer, why) => {

@@ -77,7 +77,7 @@ test("a stopped or delayed member has to be named", async () => {
     await refusalOf(on16({ members: members({ stopped: { by: "ann", atMs: 0 } }) }), { to: 18 }),
   ).toContain("--clone m3");
   const spec = { ...DEFAULT_SPEC, replication: { delays: { m3: { ms: 60_000 } } } };
-  expect(await refusalOf(on16({ spec }), { to: 18 })).toContain("m3 is delayed");
+  expect(await refusalOf(on16({ spec }), { to: 18 })).toContain(`m3 ${wording("is-delayed-and-its-older")}`);
 });
 
 test("the new archive needs both commands, and another place", async () => {
@@ -115,7 +115,9 @@ test("a new archive_command that does nothing is announced", async () => {
   const body = { to: 18, archiveCommand: "/bin/true", restoreCommand: "cp /new/%f %p" };
   const refused = await request(fake, "POST", PATH, body, { "x-keep-protections": "true" });
   expect(await read(refused)).toMatchObject({ code: "protection-ends", ends: ["archive"] });
-  expect(await (await request(fake, "POST", PATH, body)).text()).toContain("This ENDS the archiving");
+  expect(await (await request(fake, "POST", PATH, body)).text()).toContain(
+    wording("this-ends", wording("announce-ends-archiving-of-wal")),
+  );
 });
 
 test("without a way back there is nothing to finish or to roll back", async () => {

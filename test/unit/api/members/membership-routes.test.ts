@@ -10,7 +10,7 @@ import type { JoinTokenDocument } from "../../../../src/api/members/setup-docume
 import type { TimelineId } from "../../../../src/base/ids.ts";
 import type { Lsn } from "../../../../src/base/lsn.ts";
 import type { Fork } from "../../../../src/cluster/failover/fork.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim } from "../../../support/wording/wording.ts";
 import {
   request as ask,
   createFake,
@@ -67,7 +67,8 @@ describe("DELETE /v1/members/{name}", () => {
     expect(await read<ProblemDocument>(await ask(living(), "DELETE", "/v1/members/m1"))).toMatchObject({
       status: 409,
       code: "member-is-primary",
-      hint: "Make another member primary first, with 'guacamole switchover'.",
+      // At this feature level the refusal is stored, in the words of release 0.2.0.
+      hint: verbatim("Make another member primary first, with 'guacamole switchover'."),
     });
   });
 });
@@ -191,9 +192,7 @@ describe("GET /v1/backup", () => {
       const answer = await ask(fake, "GET", "/v1/backup");
       expect(answer.status).toBe(200);
       expect(answer.headers.get("x-guacamole-index")).toBe("41");
-      expect(answer.headers.get("content-disposition")).toBe(
-        wording("attachment-filename", "orders-41.backup"),
-      );
+      expect(answer.headers.get("content-disposition")).toBe('attachment; filename="orders-41.backup"');
       expect((await answer.bytes()).byteLength).toBe(300_000);
       expect(existsSync(fake.backupPath)).toBe(false);
     } finally {

@@ -4,6 +4,7 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { MemberStatus, PostgresStatus } from "../../../../src/cluster/observation.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   applyCommands,
@@ -94,7 +95,7 @@ describe("POST /v1/restart", () => {
     expect((await ask(fake, "/restart", { members: ["m2"], allowStall: true })).body).toMatchObject({
       code: "operation-running",
       detail: recorded("nothing-was-changed-stop"),
-      hint: expect.stringContaining("'guacamole member start m3' ends it"),
+      hint: expect.stringContaining(wording("guacamole-member-start-member-ends").replace("MEMBER", "m3")),
     });
     expect(fake.commands.length).toBe(proposed);
   });

@@ -4,6 +4,7 @@ import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import type { ClusterDocument } from "../../../../src/api/status/cluster-documents.ts";
 import { DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   type Fake,
   living,
@@ -57,7 +58,7 @@ describe("POST /v1/members/{name}/stop and start", () => {
       isHostAway: true,
     });
     expect(shown.warnings.find(({ code }) => code === "member-stopped")).toMatchObject({
-      text: expect.stringContaining("The host of m2 is out of service, by operator-1"),
+      text: expect.stringContaining(wording("by-since", wording("host-of-is-out", "m2"), "operator-1")),
       hint: recorded("guacamole-maintenance-off-brings"),
     });
     const started = await read<OperationDocument>(await post(fake, "m2/start"));
@@ -87,7 +88,7 @@ describe("POST /v1/members/{name}/stop and start", () => {
     fake.observations.set(M1, observed({ ...statusOf(M1, PRIMARY), databases: { troubles: [] } }));
     const refused = await read<ProblemDocument>(await request(fake, "POST", "/v1/switchover", {}));
     expect(refused.hint).toContain(
-      "m2 cannot use the database shop (no such file), and takes over only if you name it",
+      `m2 ${wording("and-takes-over-only-if", wording("fitness-cannot-use-database", "shop", troubles[0].why))}`,
     );
     expect((await post(fake, "m1/stop")).status).toBe(202);
   });

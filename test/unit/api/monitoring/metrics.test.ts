@@ -1,6 +1,5 @@
 import { expect, test } from "bun:test";
 import { STATUS_WARNING_CODES, TROUBLES } from "../../../../src/cluster/monitoring/warning-codes.ts";
-import { wording } from "../../../support/wording/wording.ts";
 import {
   createFake,
   type Fake,
@@ -76,6 +75,6 @@ test("each code has its remedy on a page that needs no token", async () => {
   const page = await (
     await request(createFake(), "GET", "/remedies", undefined, { authorization: "" })
   ).text();
-  for (const code of Object.keys(TROUBLES)) expect(page).toContain(wording("section-id", code));
+  for (const code of Object.keys(TROUBLES)) expect(page).toContain(`<section id="${code}">`);
   expect(page).not.toContain("<data-dir>");
 });

@@ -11,7 +11,7 @@ import type {
   TriedParameters,
 } from "../../../../src/cluster/parameters/server-settings.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   applyCommands,
@@ -171,7 +171,7 @@ describe("PATCH /v1/parameters", () => {
       await change(world(), { cluster: { work_mem: "1kB", max_connections: "77s" } }),
     );
     expect(problem.errors?.map(({ field }) => field)).toEqual(["work_mem", "max_connections"]);
-    expect(problem.detail).toContain("from 64 to 2147483647 (in kB)");
+    expect(problem.detail).toContain(wording("from-to", "64", `2147483647${wording("in", "kB")}`));
     expect(problem.detail).not.toContain("77");
   });
 
@@ -321,7 +321,7 @@ describe("GET /v1/parameters", () => {
       { member: "m2", names: ["max_connections"] },
     ]);
     expect(seen.takenOut).toEqual([{ member: "m2", names: ["work_mem"] }]);
-    expect(seen.unseen).toEqual([{ member: "m3", why: "it does not answer" }]);
+    expect(seen.unseen).toEqual([{ member: "m3", why: verbatim("it does not answer") }]);
   });
 
   test("shows the settings of roles and databases, unless they may be secret", async () => {

@@ -3,7 +3,7 @@ import type { SuggestionsDocument } from "../../../../src/api/parameters/suggest
 import { ok } from "../../../../src/base/result.ts";
 import { renderSuggestions } from "../../../../src/cli/parameters/suggest-command.ts";
 import type { ServerSetting } from "../../../../src/cluster/parameters/server-settings.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import { checkedApi, createFake, stateOf, VIEWER } from "../fixture.ts";
 
 function setting(name: string, value: string, unit: string | null): ServerSetting {
@@ -56,7 +56,7 @@ test("GET /v1/parameters/suggest shows values beside those in effect, and names 
   });
   const shown = renderSuggestions(body);
   expect(shown).toContain(wording("did-not-report-its-hardware", "m3"));
-  expect(shown).toMatch(/shared_buffers +128MB +4GB +after a restart/);
+  expect(shown).toMatch(regex`shared_buffers +128MB +4GB +${wording("suggest-command-after-restart")}`);
 });
 
 test("GET /v1/parameters/suggest for one member leaves out values that all members must share", async () => {

@@ -5,6 +5,7 @@ import { defined } from "../../../../src/base/assert.ts";
 import { renderStatus } from "../../../../src/cli/status/render-status.ts";
 import { HEALTH_CHECKS } from "../../../../src/cluster/status/health.ts";
 import { viewAlone } from "../../../../src/supervisor/status/view-alone.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   type Fake,
   living,
@@ -98,16 +99,18 @@ test("with ?drain=404 only a pooler that works is drained", async () => {
   expect(await status()).toBe(503);
 });
 
+const ofM2 = (how: string, problem: string) => wording("pooler-of", "m2", how, problem);
+
 test.each([
-  [{ state: "down", problem: "no program" }, {}, "The pooler of m2 is down: no program."],
-  [{ state: "failing", problem: "refused" }, {}, "The pooler of m2 is failing: refused."],
+  [{ state: "down", problem: "no program" }, {}, ofM2(wording("is", "down"), "no program")],
+  [{ state: "failing", problem: "refused" }, {}, ofM2(wording("is", "failing"), "refused")],
   [
     { state: "closed", problem: "it cannot serve" },
     {},
-    "The pooler of m2 has closed its port, so that clients try the next host: it cannot serve.",
+    wording("pooler-of-has-closed-its-port", "m2", "it cannot serve"),
   ],
-  [{ problem: "old settings" }, {}, "The pooler of m2 has a problem: old settings."],
-  [{ state: "starting", problem: "no role" }, {}, "The pooler of m2 has a problem: no role."],
+  [{ problem: "old settings" }, {}, ofM2(wording("has-problem"), "old settings")],
+  [{ state: "starting", problem: "no role" }, {}, ofM2(wording("has-problem"), "no role")],
   [{ state: "starting" }, {}, undefined],
   [{ state: "paused" }, {}, undefined],
   [{ state: "starting", problem: "no primary yet" }, { reign: null }, undefined],

@@ -128,19 +128,27 @@ describe("a database", () => {
 
 test.each([
   ["template0", {}, wording("postgresqls-own-template")],
-  ["postgres", { state: "absent" }, "needs it"],
+  ["postgres", { state: "absent" }, wording("guacamole-or-every-new-database")],
   ["orders", { state: "absent", owner: "app" }, wording("no-other-fields")],
-  ["orders", { owner: "guacamole_replicator" }, "guacamole's own"],
+  ["orders", { owner: "guacamole_replicator" }, wording("guacamole-own")],
   ["orders", { encoding: "UTF 8" }, "encoding"],
   ["orders", { locale: "C; DROP" }, "locale"],
   ["orders", { schemas: { pg_toast: {} } }, wording("belongs-to-postgresql")],
-  ["orders", { schemas: { s: { privileges: { guacamole_x: ["usage"] } } } }, "guacamole's own"],
+  ["orders", { schemas: { s: { privileges: { guacamole_x: ["usage"] } } } }, wording("guacamole-own")],
   ["orders", { settings: { session_authorization: "x" } }, wording("change-sessions-role")],
   ["orders", { privileges: { app: ["superuser"] } }, "privileges"],
   ["orders", { schemas: { s: { tables: { t: { app: ["execute"] } } } } }, "tables"],
-  ["orders", { schemas: { s: { tables: { "a\nb": { app: [] } } } } }, "control characters"],
-  ["orders", { schemas: { s: { functions: { "f(\u0000)": { app: [] } } } } }, "control characters"],
-  ["orders", { schemas: { s: { sequences: { "*": { guacamole_x: [] } } } } }, "guacamole's own"],
+  [
+    "orders",
+    { schemas: { s: { tables: { "a\nb": { app: [] } } } } },
+    wording("it-contains-control-characters"),
+  ],
+  [
+    "orders",
+    { schemas: { s: { functions: { "f(\u0000)": { app: [] } } } } },
+    wording("check-grants-control-characters"),
+  ],
+  ["orders", { schemas: { s: { sequences: { "*": { guacamole_x: [] } } } } }, wording("guacamole-own")],
   ["orders", { defaultPrivileges: { pg_monitor: { tables: { app: [] } } } }, wording("are-postgresqls-own")],
 ])("refused: %s %j", async (name, body, sentence) => {
   const fake = declaring();

@@ -9,7 +9,7 @@ import { err, ok, type Result } from "../../../../src/base/result.ts";
 import type { Observation } from "../../../../src/cluster/observation.ts";
 import type { DeclaredReport } from "../../../../src/cluster/roles/catalog.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   AUTHORITY,
@@ -66,7 +66,7 @@ describe("a certificate of a role", () => {
       certificatePem: "CERT app",
       expiresAt: "1970-01-01T01:00:05.000Z",
     });
-    expect(made.caPem).toContain(wording("begin-certificate"));
+    expect(made.caPem).toContain("BEGIN CERTIFICATE");
     expect(kept()).toEqual([
       {
         serial: "4d",
@@ -93,7 +93,7 @@ describe("a certificate of a role", () => {
   test("comes with the reasons why it may not work yet", async () => {
     const noticesOf = async (name: string) => (await read<RoleCertificateDocument>(await ask(name))).notices;
     expect(await noticesOf("app")).toEqual([
-      expect.stringContaining(wording("hba-add-hostssl-all-all", "app")),
+      expect.stringContaining(verbatim("hba add hostssl all app all cert")),
     ]);
     expect(await noticesOf("locked")).toEqual([expect.any(String), expect.stringContaining("--login")]);
     const { spec } = fake.state as ClusterState;

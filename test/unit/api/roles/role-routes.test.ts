@@ -6,7 +6,7 @@ import { ok } from "../../../../src/base/result.ts";
 import { isScramVerifier } from "../../../../src/base/scram.ts";
 import { apply } from "../../../../src/cluster/apply.ts";
 import type { DeclaredProblem } from "../../../../src/cluster/roles/catalog.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 import { CONNECTIONS, type Fake, living, read, request, SECRET, stateOf, WORK_MEM } from "../fixture.ts";
 
 const PATH = "/v1/access/roles";
@@ -30,12 +30,12 @@ describe("settings of a role", () => {
     await request(fake, "PATCH", `${PATH}/app`, { settings: { work_mem: "12 parsecs" } });
     fake.hosts["read-settings"] = serverSettings;
     for (const [settings, why] of [
-      [{ work_mem: "1kB" }, "settings: work_mem must be from 64 to 2147483647 (in kB)"],
       [
-        { max_connections: 5 },
-        "settings: max_connections applies to the whole server: use 'guacamole config set'",
+        { work_mem: "1kB" },
+        `settings: work_mem ${wording("cluster-must-be", wording("from-to", "64", `2147483647${wording("in", "kB")}`))}`,
       ],
-      [{ work_memory: "1MB" }, "settings: work_memory is not a parameter of this PostgreSQL"],
+      [{ max_connections: 5 }, `settings: max_connections ${wording("applies-to-whole-server-use")}`],
+      [{ work_memory: "1MB" }, `settings: work_memory ${wording("is-not-parameter-of-this-postgresql")}`],
     ] as const) {
       for (const body of [{ settings }, { databaseSettings: { sales: settings } }]) {
         const refused = await request(fake, "PATCH", `${PATH}/app`, body);
@@ -92,7 +92,9 @@ describe("a role", () => {
     });
     looked(fake, [{ kind: "role", name: "app", state: "impossible", reason: "There is no role readers." }]);
     const { roles } = await read<RolesDocument>(await request(fake, "GET", PATH));
-    expect(roles).toMatchObject([{ name: "app", state: "impossible", reason: "There is no role readers." }]);
+    expect(roles).toMatchObject([
+      { name: "app", state: "impossible", reason: verbatim("There is no role readers.") },
+    ]);
     expect((await request(fake, "DELETE", `${PATH}/app`)).status).toBe(200);
     expect(fake.state?.spec.declared).toBeUndefined();
     expect((await request(fake, "DELETE", `${PATH}/app`)).status).toBe(404);
@@ -186,17 +188,21 @@ describe("a role's password", () => {
 
 describe("refused declarations of roles", () => {
   test.each([
-    ["postgres", { login: true }, "guacamole itself connects"],
-    ["guacamole_replicator", {}, "guacamole's own"],
+    ["postgres", { login: true }, wording("guacamole-itself-connects")],
+    ["guacamole_replicator", {}, wording("guacamole-own")],
     ["pg_monitor", {}, wording("are-postgresqls-own")],
     ["public", {}, wording("sql-keyword")],
     ["x".repeat(64), {}, "63 bytes"],
     ["app", { state: "absent", login: true }, wording("role-that")],
-    ["app", { memberOf: { postgres: "member" } }, "guacamole itself connects"],
-    ["app", { validUntil: "tomorrow" }, "validUntil is not a time"],
-    ["app", { validUntil: "2027-01-01T00:00:00" }, "validUntil has no time zone"],
-    ["app", { validUntil: "2027-02-30T10:00:00Z" }, "validUntil is not a valid time"],
-    ["app", { validUntil: "01/03/2027 10:00Z" }, "could be 1 March or 3 January 2027"],
+    ["app", { memberOf: { postgres: "member" } }, wording("guacamole-itself-connects")],
+    ["app", { validUntil: "tomorrow" }, `validUntil ${wording("is-not-time")}`],
+    ["app", { validUntil: "2027-01-01T00:00:00" }, `validUntil ${wording("has-no-time-zone")}`],
+    ["app", { validUntil: "2027-02-30T10:00:00Z" }, `validUntil ${wording("is-not-valid-time")}`],
+    [
+      "app",
+      { validUntil: "01/03/2027 10:00Z" },
+      wording("could-be-or", "1", "March", "3", "January", "2027"),
+    ],
     ["app", { settings: { "Work Mem": "1" } }, wording("not-name-of-parameter")],
     ["app", { settings: { role: "postgres" } }, wording("change-sessions-role")],
     ["app", { settings: { work_mem: "1\n2" } }, wording("control-characters")],
@@ -247,7 +253,7 @@ test("without a report of the primary the state is unknown", async () => {
   await request(fake, "PUT", `${PATH}/app`, {});
   if (fake.state !== null) fake.state = { ...fake.state, reign: null };
   expect(await read<RolesDocument>(await request(fake, "GET", PATH))).toMatchObject({
-    detail: expect.stringContaining("no primary"),
+    detail: expect.stringContaining(wording("there-is-no-primary")),
     roles: [{ state: "unknown" }],
   });
 });

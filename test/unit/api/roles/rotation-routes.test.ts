@@ -46,7 +46,7 @@ describe("a rotation of a password", () => {
     expect(wishOf(fake)?.logins?.selfVerifier).toBe(old ?? "");
     const cluster = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
     expect(cluster.warnings).toMatchObject([{ code: "passwords-overlap" }]);
-    expect(cluster.warnings[0]?.text).toContain(`app until ${until} (login app;`);
+    expect(cluster.warnings[0]?.text).toContain(wording("until-login", "app", until, "app"));
     time.nowMs += 3_600_000;
     expect((await roleOf(fake)).logins?.previous.state).toBe("ended");
     const later = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
@@ -172,13 +172,13 @@ describe("a rotation of a password", () => {
   });
 
   test.each([
-    [["app reject", "all scram-sha-256"], "rule 1"],
-    [["others md5", '"app" md5', "app_b md5"], "rule 2, 3"],
-    [['app,"+app" md5'], "rule 1"],
+    [["app reject", "all scram-sha-256"], "1"],
+    [["others md5", '"app" md5', "app_b md5"], "2, 3"],
+    [['app,"+app" md5'], "1"],
     [["app md5", "app_a md5"], undefined],
     [["app md5", "all md5"], undefined],
     [["+app reject"], undefined],
-  ])("warns in status for as long as the rules are %j", async (lines, named) => {
+  ])("warns in status for as long as the rules are %j", async (lines, numbers) => {
     const { fake } = declaring();
     await request(fake, "PUT", `${PATH}/app`, {});
     await request(fake, "POST", ROTATION, { password: "x", overlapSeconds: 0 });
@@ -187,7 +187,7 @@ describe("a rotation of a password", () => {
     fake.state = { ...fake.state, spec: { ...fake.state.spec, access: { revision: 1, hba: parsed.value } } };
     const { warnings } = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
     const text = warnings.find(({ code }) => code === "rule-misses-login")?.text;
-    expect(text?.match(/rule [\d, ]+/)?.[0]).toBe(named as string);
+    expect(text).toEqual(numbers && expect.stringContaining(wording("password-of-is-rotated", numbers)));
   });
 });
 

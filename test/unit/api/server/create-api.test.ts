@@ -9,7 +9,7 @@ import type { ClusterDocument } from "../../../../src/api/status/cluster-documen
 import type { Epoch } from "../../../../src/base/ids.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import {
   ADMIN,
   beginOperation,
@@ -170,12 +170,16 @@ describe("bad requests", () => {
   });
 
   test("the answer describes the error and the limit in plain words", async () => {
-    const why = "The reason, shown to people. The same text ends the pause";
+    const why = wording("reason-shown-to-people-same");
     for (const [path, body, message] of [
-      ["/v1/pause", { reason: "" }, `must not be empty (${why})`],
-      ["/v1/pause", { reason: "x".repeat(201) }, `must have at most 200 characters (${why})`],
-      ["/v1/pause", { reason: "two\nlines" }, `must be a single line (${why})`],
-      ["/v1/pause", { reason: 7 }, `must be a string (${why})`],
+      ["/v1/pause", { reason: "" }, `${wording("must-not-be-empty")} (${why})`],
+      [
+        "/v1/pause",
+        { reason: "x".repeat(201) },
+        `${wording("invalid-request-must-have-at-most-characters").replace("$1", "200")} (${why})`,
+      ],
+      ["/v1/pause", { reason: "two\nlines" }, `${wording("must-be-single-line")} (${why})`],
+      ["/v1/pause", { reason: 7 }, `${wording("api-must-be").replace("$1", "string")} (${why})`],
     ] as const) {
       const problem = await problemOf(await ask(createFake(), path, { body: JSON.stringify(body) }));
       expect(problem.errors).toEqual([{ field: "reason", message }]);
@@ -213,7 +217,7 @@ describe("bad requests", () => {
     const answer = await ask(createFake(), "/v1/switchover", { body });
     const { code, detail } = (await answer.json()) as ProblemDocument;
     expect([answer.status, code]).toEqual([400, "not-utf8"]);
-    expect(detail).toContain("The body is not UTF-8 in line 1");
+    expect(detail).toContain(wording("body", wording("is-not-utf-in-line-save", "1")));
   });
 
   test("a body that does not arrive in time is 408, and nothing is proposed", async () => {
@@ -278,9 +282,9 @@ describe("write requests", () => {
     const occupied = { kind: "foreign", detail: "/data holds files, but no PostgreSQL (notes.txt)" } as const;
     const empty = { kind: "absent" } as const;
     for (const [m1, m2, code, detail] of [
-      [occupied, empty, "data-directory-not-empty", "cannot be created on m1: /data holds files"],
-      [empty, occupied, "data-directory-not-empty", "on m2: /data holds files"],
-      [PRIMARY, empty, "data-directory-not-empty", "already contains data"],
+      [occupied, empty, "data-directory-not-empty", wording("cannot-be-created-on", "m1", occupied.detail)],
+      [empty, occupied, "data-directory-not-empty", wording("cannot-be-created-on", "m2", occupied.detail)],
+      [PRIMARY, empty, "data-directory-not-empty", wording("already-contains-data")],
       [empty, empty, null, null],
     ] as const) {
       const fake = createFake();
@@ -296,7 +300,7 @@ describe("write requests", () => {
       const problem = await problemOf(response);
       expect(problem).toMatchObject({ status: 409, code });
       expect(problem.detail).toContain(detail ?? "");
-      expect(problem.hint).toContain("Nothing was changed");
+      expect(problem.hint).toContain(wording("nothing-was-changed-then-try-again"));
       expect(fake.commands).toEqual([]);
     }
   });
@@ -415,7 +419,7 @@ describe("write requests", () => {
     fake.observations.clear();
     const problem = await problemOf(await ask(fake, "/v1/switchover", { body: "{}" }));
     expect(problem.code).toBe("member-unsuitable");
-    expect(problem.hint).toContain("m2 does not answer as a standby");
+    expect(problem.hint).toContain(`m2 ${wording("does-not-answer-as-standby")}`);
   });
 
   test("a switchover to an unsuitable standby is refused with the reason; a repeated request is not", async () => {
@@ -521,7 +525,7 @@ describe("write requests", () => {
     expect(problem).toMatchObject({
       status: 409,
       code: "member-unknown",
-      hint: wording("problem-schema-members-are-m-m-m"),
+      hint: wording("read-snapshot-members-are", "m1, m2, m3"),
     });
     expect(fake.commands).toEqual([]);
   });
@@ -594,7 +598,7 @@ describe("forming and joining", () => {
 
   test("the CA's certificate is public", async () => {
     const response = await ask(createFake(), "/v1/ca", { token: null });
-    expect(await response.text()).toContain(wording("begin-certificate"));
+    expect(await response.text()).toContain("BEGIN CERTIFICATE");
   });
 });
 
@@ -668,10 +672,14 @@ describe("read requests", () => {
     const told = warnings.filter(({ code }) => code === "slot-unused").map(({ text }) => text);
     expect(told).toEqual([
       expect.stringContaining(
-        "m1, the primary, keeps WAL for replication slots that nothing uses: big (3072 MB).",
+        wording("keeps-wal-for-replication-slots", wording("warnings-primary", "m1"), "big (3072 MB)"),
       ),
       expect.stringContaining(
-        "m2, a standby, keeps WAL for replication slots that nothing uses: big (3072 MB), small (1 MB).",
+        wording(
+          "keeps-wal-for-replication-slots",
+          wording("warnings-standby", "m2"),
+          "big (3072 MB), small (1 MB)",
+        ),
       ),
     ]);
   });
@@ -684,7 +692,9 @@ describe("read requests", () => {
     const { warnings } = (await (await ask(fake, "/v1/cluster")).json()) as ClusterDocument;
     const told = warnings.filter(({ code }) => code === "archive-failing").map(({ text }) => text);
     expect(told).toEqual([
-      expect.stringMatching(/^m1 cannot archive WAL: 0+3.*2A was refused.*1970-01-01T00:01:00/),
+      expect.stringMatching(
+        regex`^${wording("cannot-archive-wal", "m1", archiveFailure.wal, wording("was-refused"))}.*1970-01-01T00:01:00`,
+      ),
     ]);
   });
 
@@ -803,5 +813,5 @@ test("F10: the API shows the leader's reason in the same words", async () => {
   const response = await ask(fake, "/v1/cluster", { token: null, origin: "local" });
   const { decision } = (await response.json()) as ClusterDocument;
   expect(decision).toMatchObject({ by: "m1", ...leading });
-  expect(decision?.wayOut).toContain("Start one of the missing members");
+  expect(decision?.wayOut).toContain(wording("start-one-of-missing-members"));
 });

@@ -160,7 +160,7 @@ describe("a port for health checks", () => {
     const unixPath = join(directory, "other.sock");
     const result = await listenApi(checkedApi(createFake().ports), { tcp: null, health, unixPath });
     expect(result.ok ? "" : result.error).toContain(
-      "[api] health-listen in guacamole.toml (GUACAMOLE_API_HEALTH_LISTEN)",
+      wording("listen-api-api-in-guacamole-toml", "health-listen", "GUACAMOLE_API_HEALTH_LISTEN"),
     );
     expect(await readdir(directory)).toEqual(["api.sock"]);
   });

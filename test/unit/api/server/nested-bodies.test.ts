@@ -4,6 +4,7 @@ import { describe, expect, spyOn, test } from "bun:test";
 import type { ProblemDocument } from "../../../../src/api/http/problem.ts";
 import { DEPTH_MAX } from "../../../../src/base/nesting.ts";
 import type { OpenApi, Schema } from "../../../support/openapi-requests.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { living, read, request } from "../fixture.ts";
 
 const fake = living();
@@ -22,7 +23,7 @@ describe("a body", () => {
       expect(await ask(levels)).toMatchObject({
         status: 400,
         code: "body-too-deep",
-        detail: "The body is nested deeper than 64 levels; nothing was done.",
+        detail: wording("body-nothing-was-done", wording("is-nested-deeper-than-levels", "64")),
       });
   });
 
@@ -56,7 +57,7 @@ describe("a body", () => {
       await request(fake, "PUT", "/v1/spec", { declared: { roles } }),
     );
     expect(problem.errors).toHaveLength(1_000);
-    expect(problem.detail).toEndWith("; and at least 999 more");
+    expect(problem.detail).toEndWith(wording("invalid-request-and-more", wording("at-least"), "999"));
   });
 });
 

@@ -6,7 +6,7 @@ import { Components } from "../../../../src/api/server/openapi-schema.ts";
 import { FEATURE_LEVEL } from "../../../../src/cluster/feature-level.ts";
 import { AnswerCheck } from "../../../support/openapi-answers.ts";
 import { examplePath, operationsOf } from "../../../support/openapi-requests.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import {
   checkedApi,
   createFake,
@@ -110,14 +110,21 @@ describe("the OpenAPI document", () => {
       ]) {
         url.searchParams.set(name, value);
         const { detail } = await read<ProblemDocument>(await request(fake, "GET", url.pathname + url.search));
-        expect(detail).toStartWith(`${name} (query): must be `);
+        expect(detail).toMatch(
+          regex`^${name} \(query\): (${wording("must-be-2")}|${wording("must-be-at-least")}|${wording("must-be-at-most")})`,
+        );
       }
     }
   });
 
   test.each([
-    ["GET", "/v1/spec/history/0", undefined, "generation (params): must be at least 1"],
-    ["POST", "/v1/tokens", { scope: "viewer", expiresIn: "-1" }, "expiresIn: must be at least "],
+    [
+      "GET",
+      "/v1/spec/history/0",
+      undefined,
+      `generation (params): ${wording("invalid-request-must-be-at-least").replace("$1", "1")}`,
+    ],
+    ["POST", "/v1/tokens", { scope: "viewer", expiresIn: "-1" }, `expiresIn: ${wording("must-be-at-least")}`],
   ])(
     "has limits for numbers elsewhere, too, also if they arrive as text: %s %s",
     async (method, path, body, detail) => {

@@ -8,7 +8,7 @@ import type { Lsn, Position } from "../../../../src/base/lsn.ts";
 import { err, ok } from "../../../../src/base/result.ts";
 import type { Following, SourceHost } from "../../../../src/cluster/site/following.ts";
 import type { Sightings } from "../../../../src/cluster/site/sightings.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 import {
   applyCommands,
   createFake,
@@ -128,7 +128,7 @@ test.each([
 test("after a halt it asks, and tells of the halt and of subscriptions", async () => {
   const fake = following(["refused"], true, { halt: "it was set back" });
   expect(await codeOf(fake, {})).toBe("loss-not-accepted");
-  expect((await planOf(fake)).findings.join()).toMatch(/it was set back.*subscriptions/);
+  expect((await planOf(fake)).findings.join()).toMatch(verbatim(/it was set back.*subscriptions/));
 });
 
 test("nor if the source cannot be asked", async () => {

@@ -95,7 +95,7 @@ describe("a site that follows a linked one", () => {
       declared: { roles: { other: {} } },
     });
     expect(changes.map(({ path }) => path)).toEqual(["consensus.votersMax"]);
-    expect(notices).toEqual([expect.stringContaining("this site has: access, declared.")]);
+    expect(notices).toEqual([expect.stringContaining(wording("skipped-and-different", "access, declared"))]);
     expect([fake.state?.spec.access, fake.state?.spec.declared]).toEqual([undefined, declared]);
   });
 
@@ -181,7 +181,7 @@ describe("a spec before there is data", () => {
     const adopted = after(state, { kind: "initialize", memberId: M1, operationId: "adopt", options });
     expect(Object.values(adopted.dropTargets ?? {})).toEqual([null, null, null]);
     expect(planTakeover({ ...takeoverOf(), state }).warnings.join()).toContain(
-      "declares: database old, database shop.",
+      wording("cluster-spec-declares-those", "database old, database shop"),
     );
   });
 
@@ -190,7 +190,9 @@ describe("a spec before there is data", () => {
     const fake = living({ ...EMPTY, spec: { ...stateOf().spec, postgres } });
     fake.local = statusOf(M1, { kind: "absent" });
     const init = (walSegmentMb: number) => request(fake, "POST", "/v1/cluster/initialize", { walSegmentMb });
-    expect((await read<ProblemDocument>(await init(16))).detail).toContain("min_wal_size is 16MB");
+    expect((await read<ProblemDocument>(await init(16))).detail).toContain(
+      wording("is-mb-and-postgresql-needs", "min_wal_size", "16"),
+    );
     expect((await init(8)).status).toBe(202);
   });
 });

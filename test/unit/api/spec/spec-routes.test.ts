@@ -7,6 +7,7 @@ import type {
   SpecDiffDocument,
   SpecHistoryDocument,
 } from "../../../../src/api/spec/spec-documents.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { request as ask, living, read, VIEWER } from "../fixture.ts";
 
 const calm = (calmMs: number) => ({ failover: { calmMs } });
@@ -30,7 +31,7 @@ describe("versions of the spec", () => {
     const made = await read<SpecHistoryDocument>(back);
     expect(made).toMatchObject({
       generation: generation + 1,
-      versions: [{ reason: `back to generation ${generation - 1}` }],
+      versions: [{ reason: wording("back-to-generation", generation - 1) }],
     });
     const now = await read<SpecAtDocument>(await ask(fake, "GET", `/v1/spec/history/${generation + 1}`));
     expect(now.spec).toMatchObject({ failover: { calmMs: 1_000 } });

@@ -13,6 +13,7 @@ import type { Scope } from "../../../../src/cluster/identity/identity.ts";
 import type { SpecInForce } from "../../../../src/cluster/observation.ts";
 import type { ClusterSpec } from "../../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import {
   request as ask,
   CONNECTIONS,
@@ -262,7 +263,7 @@ describe("the whole spec", () => {
         { identity: { providers: [], clientCertificates: { authorities: "x", scopes: [] } } },
         "422 invalid-request: authorities",
       ],
-      [{ nonsense: true }, "422 invalid-request: nonsense: there is no such field"],
+      [{ nonsense: true }, `422 invalid-request: nonsense: ${wording("there-is-no-such-field")}`],
     ];
     for (const [part, problem] of bad) expect(await refused({ ...good, ...part })).toStartWith(problem);
     fake.hosts["try-access"] = () =>

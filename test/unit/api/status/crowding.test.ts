@@ -88,7 +88,9 @@ test("a lock's holder is named where it is known", () => {
   const checks = { connectionFailingMs: null, writeFailingMs: null, postmasterStoppedMs: null, detail: null };
   const textOf = (catalog: string | null, holderPid: number | null) =>
     warningsOf({ checks: { ...checks, lockWait: { catalog, holderPid } } })[0]?.text;
-  expect(textOf("pg_class", 42)).toContain("on pg_class, which process 42 holds.");
-  expect(textOf(null, null)).toContain(wording("logins-on-primary-wait"));
+  expect(textOf("pg_class", 42)).toContain(
+    wording("guacamole-logins-on-wait", "pg_class", wording("which-process-holds", "42")),
+  );
+  expect(textOf(null, null)).toContain(wording("guacamole-logins-on-wait", wording("catalog"), ""));
   expect(warningsOf({ checks })).toEqual([]);
 });

@@ -59,20 +59,23 @@ test("a low WAL disk says that guacamole has raised wal_keep_size", () => {
   expect(warningsOf({ lowDisks, keptWal })[0]?.hint).toContain(
     wording("guacamole-has-raised-wal-keep", "64.0 GB"),
   );
-  expect(warningsOf({ lowDisks })[0]?.hint).not.toContain("raised");
+  expect(warningsOf({ lowDisks })[0]?.hint).not.toContain(wording("guacamole-has-raised-wal-keep-size"));
 });
 
 test("a disk without inodes is full, whatever bytes it has", () => {
   const [warning] = warningsOf({ lowDisks: [{ ...LOW, lacks: "inodes", totalInodes: 1_000 }] });
   expect(warning?.code).toBe("disk-full");
-  expect(warning?.text).toContain("is full: 0 of 1000 inodes free. Until it has room,");
+  expect(warning?.text).toEqual(recorded("full-of-inodes"));
+  expect(warning?.text).toContain(wording("of-inodes-free", "0", "1000"));
+  expect(warning?.text).toContain(wording("until-it-has-room"));
 });
 
 test("a lost majority names the members whose own disk was full, and blames no other disk", () => {
   const [lost, disk] = warningsOf({ lowDisks: [{ ...LOW, places: ["member"], freeBytes: 0 }] }, false);
   expect(lost?.text).toContain(wording("guacamole-own-disk-had", "m2, m3"));
   expect(lost?.hint).toStartWith(wording("free-space-on-and-start", "m2, m3"));
-  expect(disk?.text).toContain("was full at its last report");
+  expect(disk?.text).toEqual(recorded("full-at-last-report"));
+  expect(disk?.text).toContain(wording("at-its-last-report"));
   for (const other of [{ places: ["backups"], freeBytes: 0 }, { places: ["member"] }] as const)
     expect(warningsOf({ lowDisks: [{ ...LOW, ...other }] }, false)[0]?.text).not.toContain("disk");
 });

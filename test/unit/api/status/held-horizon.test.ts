@@ -58,11 +58,17 @@ const one = (pattern: RegExp) => [expect.stringMatching(pattern)];
 
 test("the warning names the holder, also behind a member's feedback", () => {
   expect(told(held(SESSION))).toEqual(
-    one(/^vacuum-held-back: For 1h .*4711 on m1 .*role report, database shop/),
+    one(
+      regex`^vacuum-held-back: ${wording("for-vacuum-has-had", "1h")}.*${wording("process-on-is-open-database", "4711", "m1", wording("role", "report"), "shop")}`,
+    ),
   );
   const behind = { obstacles: { holder: SESSION } };
-  expect(told(held(FEEDBACK), behind)).toEqual(one(/pg_terminate_backend\(4711\) on m2/));
-  expect(told(held({ ...SLOT, name: memberSlotOf(M2) }), behind)).toEqual(one(/4711 on m2/));
+  expect(told(held(FEEDBACK), behind)).toEqual(
+    one(regex`${wording("pg-terminate-backend-on", "4711", "m2")}`),
+  );
+  expect(told(held({ ...SLOT, name: memberSlotOf(M2) }), behind)).toEqual(
+    one(regex`${wording("transaction-of-process", "4711", "m2")}`),
+  );
   expect(told(held({ ...FEEDBACK, name: "outside" }), behind)).toEqual(
     one(regex`${wording("standby-which-streams-from", "outside", "m1")}`),
   );
@@ -76,11 +82,18 @@ test("a standby of an older release, or one whose holders are younger, is named 
 
 test("a holder that another warning names gets no second one", () => {
   const left = { obstacles: { holder: SLOT }, idleSlots: [{ name: "etl", keptBytes: 2 ** 20 }] };
-  expect(told(held(FEEDBACK), left)).toEqual(one(/^slot-unused: .*VACUUM .* slot etl.*'etl'\) on m2/));
+  const drop = "SELECT pg_drop_replication_slot('etl')";
+  expect(told(held(FEEDBACK), left)).toEqual(
+    one(
+      regex`^slot-unused: .*VACUUM .*${wording("for-slot", "etl")}.*${wording("not-needed-there-on", drop, "m2")}`,
+    ),
+  );
   const wraparound = { kind: "transaction", database: "shop", left: 5, holder: FEEDBACK } as const;
   const both = { obstacles: { ...held(FEEDBACK).obstacles, wraparound } };
   expect(told(both, { obstacles: { holder: SESSION } })).toEqual(
-    one(/^wraparound: .*4711 on m2.* Then, on m1: run/),
+    one(
+      regex`^wraparound: .*${wording("transaction-of-process", "4711", "m2")}.*${wording("then-on")} m1: ${wording("run-vacuumdb")}`,
+    ),
   );
 });
 
@@ -88,7 +101,9 @@ test("a standby whose replay is slow is a warning, unless its pause is one", () 
   const pace = { bytesPerSecond: 2 ** 20, isSlow: true } as const;
   const postgres = { ...STANDBY, receivedLsn: STANDBY.replayedLsn + 20 * 2 ** 20, pace } as typeof STANDBY;
   expect(told({}, { postgres })).toEqual(
-    one(/^replay-slow: m2 has 20.0 MB .* about 20s at the measured 1.0 MB\/s/),
+    one(
+      regex`^replay-slow: m2 ${wording("has-of-wal-left", "20.0 MB")}.*${wording("about-at-measured", "20s", "1.0 MB")}`,
+    ),
   );
   expect(told({}, { postgres: { ...postgres, isPaused: true } })).toEqual(one(/^replay-paused/));
   expect(told({}, { postgres: { ...postgres, pace: { bytesPerSecond: 2 ** 20 } } })).toEqual([]);

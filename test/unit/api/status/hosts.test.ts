@@ -23,6 +23,7 @@ test("each host has its own disks and links, or the reason why it has none", asy
     return err(id === M2 ? "no member answers 'survey-host'" : `${M3} did not answer 'survey-host' in time`);
   };
   const hosts = await hostsOf(fake);
+  const silence = "m3 did not answer 'survey-host' in time";
   const links = [
     { member: "m2", isHeard: true },
     { member: "m3", isHeard: false },
@@ -30,12 +31,17 @@ test("each host has its own disks and links, or the reason why it has none", asy
   expect(hosts).toEqual([
     { member: "m1", problem: null, disks: [{ ...DISK, places: ["data", "wal"] }], links },
     { member: "m2", problem: expect.stringContaining(wording("release-before")), disks: [], links: [] },
-    { member: "m3", problem: expect.stringContaining("not answer m1 (m3 did not"), disks: [], links: [] },
+    {
+      member: "m3",
+      problem: expect.stringContaining(wording("not-answer", "m1", silence)),
+      disks: [],
+      links: [],
+    },
   ]);
   const shown = renderHosts(hosts);
   expect(shown).toMatch(/^m1 +m2 +m3\nm2 +unknown +unknown$/m);
   expect(shown).toMatch(/^m1 +\/pg +data, wal .* full$/m);
-  expect(shown).toContain("\nm3: it does not answer m1");
+  expect(shown).toContain(`\nm3: ${wording("host-routes-it-does-not-answer", "m1")}`);
 });
 
 test("the hosts are called side by side, and once a second however many ask", async () => {

@@ -111,12 +111,12 @@ test("a full disk chooses the hint of a start that fails, and the way out where 
   const ofWal = { lowDisks: [{ ...full, places: ["wal"] }] } as const;
   const ofBackups = { lowDisks: [{ ...full, places: ["backups"] }] } as const;
   expect(hintOf({ startProblem: "could not write lock file: No space left on device" })).toContain(
-    "free space",
+    wording("free-space"),
   );
-  expect(hintOf({ ...ofWal, startProblem: "in another language" })).toContain("free space");
+  expect(hintOf({ ...ofWal, startProblem: "in another language" })).toContain(wording("free-space"));
   expect(hintOf({ ...ofBackups, startProblem: "no huge pages" })).toStartWith(wording("correct-parameter"));
   const way = (snapshot: ClusterSnapshot) => wayPastObstacles(snapshot, "quorum-lost", "usual");
-  expect(way(seeing({}, ofWal))).toBe(wording("enlarge-full-disk", "m2", " Otherwise: usual"));
+  expect(way(seeing({}, ofWal))).toBe(wording("enlarge-full-disk", "m2", wording("otherwise", "usual")));
   expect([way(seeing({}, ofBackups)), way(seeing({}, ofWal, false))]).toEqual(["usual", "usual"]);
 });
 
@@ -137,9 +137,11 @@ function near(of: IdAges): ClusterSnapshot {
 
 test("a wraparound is told before it stops writes, with what is to blame", () => {
   expect(codesOf(near(ages(200e6)))).toEqual([]);
-  expect(describeObstacles(near(ages(2e9)))[0]?.hint).toContain(wording("rollback-prepared", "'it''s'"));
+  expect(describeObstacles(near(ages(2e9)))[0]?.hint).toContain("ROLLBACK PREPARED 'it''s'");
   expect(describeObstacles(near(ages(2e9, 0, 50)))[0]?.hint).not.toContain("PREPARED");
-  expect(describeObstacles(near(ages(0, 2e9)))[0]?.text).toMatch(/multixact IDs.*queue/);
+  expect(describeObstacles(near(ages(0, 2e9)))[0]?.text).toMatch(
+    regex`${wording("more-ids", "multixact")}.*queue`,
+  );
   expect(writability(near(ages(2e9))).reason).not.toContain("wraparound");
   expect(writability(near(ages(0, 2_145e6))).reason).not.toContain("wraparound");
   expect(writability(near(ages(2_145e6))).isWritable).toBe(false);

@@ -45,6 +45,6 @@ test("nobody is advised to declare a slot that is declared", () => {
   const declared = { revision: 1, databases: { shop: { since: 1, logicalSlots: { cdc: {} } } } };
   expect(warningsOf("slot-unused", { idleSlots }, { declared }).map(({ hint }) => hint)).toEqual([
     expect.stringContaining("'guacamole slot remove cdc'"),
-    expect.stringMatching(regex`${wording("it-is-declared-so-each", "on m2.")}$`),
+    expect.stringMatching(regex`${wording("it-is-declared-so-each", wording("if-it-is-not-needed", "m2"))}$`),
   ]);
 });

@@ -37,9 +37,7 @@ test("a lost majority is reported with the way out, and an election is not", () 
     };
     return describeWarnings(snapshot, "2027-01-01T00:00:00Z").filter(({ code }) => code === "majority-lost");
   };
-  expect(seen([], null)).toMatchObject([
-    { hint: expect.stringContaining(wording("recover-set-address", "m1=ADDRESS")) },
-  ]);
+  expect(seen([], null)).toMatchObject([{ hint: expect.stringContaining("recover set-address m1=ADDRESS") }]);
   expect(seen([M2], null)).toEqual([]);
   expect(seen([], M2)).toEqual([]);
 });
@@ -51,9 +49,7 @@ test("of a cluster that does not require TLS let in clients without TLS, and sta
       text.includes("TLS"),
     );
   // Not `toMatchObject`: it writes its matchers into the object, which all answers share.
-  expect(advice(state).map(({ hint }) => hint)).toEqual([
-    expect.stringContaining(wording("hba-change-hostssl")),
-  ]);
+  expect(advice(state).map(({ hint }) => hint)).toEqual([expect.stringContaining("hba change 3 hostssl")]);
   expect(advice({ ...state, requiresTls: true })).toEqual([]);
   expect(advice({ ...state, spec: { ...state.spec, access: { revision: 2, hba: [] } } })).toEqual([]);
 });
@@ -70,12 +66,14 @@ test("another server's timeline in the archive is reported with the files to mov
       .join();
   const foreign = (foreignFrom: string) => hints({ archive: { lastWal: null, foreignFrom } });
   const refused = (wal: string) => hints({ archiveFailure: { wal, lastTakenAt: null } });
+  const allFiles = wording("all-files");
+  const move = (files: string, prefix: string) => wording("move-whose-names-begin-with", files, prefix);
   expect(foreign("00000004.history")).toContain(
-    "stop it, and move all files whose names begin with 00000004",
+    wording("unless-that-server-data", move(allFiles, "00000004")),
   );
-  expect(foreign("00000003.history")).toContain("alone, move all files whose names begin with 00000003");
+  expect(foreign("00000003.history")).toContain(wording("if-archive-belongs", move(allFiles, "00000003")));
   expect(foreign("000000030000000000000007")).toContain(
-    wording("and-all-later", "move 000000030000000000000007"),
+    move(wording("and-all-later-segments", "000000030000000000000007"), "00000003"),
   );
   // A primary that is cut off sees its successor's timeline.
   expect(hints({ archive: { lastWal: null, foreignFrom: "00000004.history" } }, null)).toBe("");

@@ -24,6 +24,8 @@ const EVENT = {
   fields: { by: "ann", reason: "<!channel> größer\0 $(id)" },
 };
 const NOTIFICATION = notificationOf("id-1", { state: clusterState(), selfId: id("m1") }, EVENT);
+const textWith = (reason: string) =>
+  `[test] warning: ${wording("event-sentences-paused-automatic-failover", "ann", reason)}`;
 const OTHER_SECRET = Buffer.alloc(64, 7).toString("base64");
 const { signal } = new AbortController();
 
@@ -46,7 +48,7 @@ test("the library of Standard Webhooks verifies a request, with either of two se
   expect(await send(receiver.url, OTHER_SECRET)).toMatchObject({ isOk: false, detail: "HTTP 401" });
   expect(receiver.accepted[0]).toEqual({
     ...NOTIFICATION,
-    text: "[test] warning: ann paused automatic failover: &lt;!channel&gt; größer  $(id)",
+    text: textWith("&lt;!channel&gt; größer  $(id)"),
   });
 });
 
@@ -103,7 +105,7 @@ test.each([
   [
     'echo "$@ $GUACAMOLE_EVENT_TEXT"',
     true,
-    "on_event warning test failover.paused [test] warning: ann paused automatic failover: <!channel> größer  $(id)",
+    `on_event warning test failover.paused ${textWith("<!channel> größer  $(id)")}`,
   ],
   ["echo no mail >&2; exit 3", false, wording("ended-with-exit-code", "3", "no mail")],
   ["sleep 600", false, wording("took-longer-than-and-was-stopped")],
@@ -129,7 +131,7 @@ test.each([
   [`webhook-url = "ftp://127.0.0.1/${SECRET_PATH}"`, wording("must-be-url-that-begins")],
   ['webhook-secret-file = "/secret"', wording("is-needed-with-webhook-files")],
   ['webhook-url = "http://127.0.0.1/"\nwebhook-ca-file = "/ca"', wording("is-for-https-only")],
-  ['events = ["warning.began"]', "did you mean 'warning.begun'?"],
+  ['events = ["warning.began"]', wording("notify-config-did-you-mean", "warning.begun")],
   ['min-severity = "high"', wording("must-be-one-of", "critical, warning, info")],
 ])("%s is refused", (keys, why) => {
   const parsed = parse(`[notify]\n${keys}`);

@@ -57,7 +57,7 @@ async function examine(program: string, port: number) {
 }
 
 test.each([
-  ["1.18.0", "wrong", "too old"],
+  ["1.18.0", "wrong", wording("too-old")],
   ["1.24.1", "doubtful", wording("may-have-patched")],
   ["1.26.0", "doubtful", wording("may-have-patched")],
   ["1.26.1", "good", "1.26.1 in"],
