@@ -440,12 +440,12 @@ test("the verified range does not stand alone beside a failure of the storage", 
   expect(renderRestorable(describeRestorable(snapshot))).toMatch(
     regex`^${wordingLike("restorable-from-verified-up-to", /\S+/)}`,
   );
-  expect(describeRestorable(snapshot).restorableNote).not.toContain("unreadable");
+  expect(describeRestorable(snapshot).restorableNote).not.toContain(wording("that-was-earlier-check"));
   expect(describeRestorable(snapshot, undefined, true).restorableNote).toContain(
-    "may be unreadable now: a host could not list the backups.",
+    wording("may-be-unreadable-now", wording("host-could-not-list-backups")),
   );
   const state = { ...snapshot.state, jobs: { backup: { failed: {} as never } } };
   expect(describeRestorable({ ...snapshot, state }).restorableNote).toContain(
-    "may be unreadable now: the last backup failed.",
+    wording("may-be-unreadable-now", wording("last-backup-failed")),
   );
 });

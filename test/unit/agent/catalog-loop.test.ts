@@ -300,7 +300,7 @@ test.each([
 
 const CREATE_SHOP = { kind: "create-database", database: "shop" } as const;
 const DROP_SHOP = { databases: { shop: { isAbsent: true } } } as const;
-const KEPT = [{ name: "shop", state: "drift", reason: expect.stringContaining("is not dropped") }];
+const KEPT = [{ name: "shop", state: "drift", reason: expect.stringContaining(wording("is-not-dropped")) }];
 
 describe.each([6, 7])("a declared drop, at feature level %d", (level) => {
   async function dropShop(): Promise<void> {

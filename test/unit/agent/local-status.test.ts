@@ -5,6 +5,7 @@ import type { ProbedStatus } from "../../../src/cluster/probed-server.ts";
 import type { SupervisorReport } from "../../../src/supervisor/socket/protocol.ts";
 import { answering } from "../../support/answering.ts";
 import { clusterState, epoch, lsn, primary, promises, standby, timeline } from "../../support/situation.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const LOOK: SupervisorReport = {
   postgresVersion: "18.0",
@@ -123,7 +124,7 @@ test("readLocalStatus() never reports the old timeline's history for the new one
   const seenAfter = { kind: "primary", ancestors: after.ancestors } as const;
   expect((await lookTwice(before, after)).postgres).toMatchObject(seenAfter);
   expect((await lookTwice(after)).postgres).toMatchObject(seenAfter);
-  const underWay = { kind: "starting", detail: "the promotion is under way" } as const;
+  const underWay = { kind: "starting", detail: wording("promotion-is-under-way") } as const;
   expect((await lookTwice(before, before)).postgres).toEqual(underWay);
   // By the promises from before it, this primary was never appointed, and its own member would stop it.
   const { promises: promised, stampMs } = await lookTwice(before, after);

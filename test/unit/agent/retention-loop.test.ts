@@ -159,7 +159,9 @@ test("a restore that is committed just before the removal keeps it from beginnin
   await world.run(5 * HOUR);
   expect([world.names, world.state.expiry, world.codes]).toEqual(["day-1,day-2,day-3", undefined, []]);
   await world.run(2 * HOUR);
-  expect(world.loop.status).toMatchObject([{ code: "expiry-held", why: "a restore runs on m2" }]);
+  expect(world.loop.status).toMatchObject([
+    { code: "expiry-held", why: wording("decide-retention-runs-on", "restore", "m2") },
+  ]);
   world.commit({ kind: "finish-operation", operationId: "op", status: "succeeded", message: "" });
   await world.run(2_000);
   expect([world.names, world.codes]).toEqual(["day-2,day-3", []]);

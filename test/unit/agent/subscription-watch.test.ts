@@ -8,6 +8,7 @@ import { err } from "../../../src/base/result.ts";
 import type { ExposedTables, SubscriptionTrouble } from "../../../src/cluster/replication/subscriptions.ts";
 import { drive } from "../../support/drive.ts";
 import { ownMember } from "../../support/own-member.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { living, M1, PRIMARY, read, request, statusOf } from "../api/fixture.ts";
 
 const SAMPLE = {
@@ -77,6 +78,10 @@ test("the status names table, role and way out", async () => {
   });
   const { warnings } = await read<ClusterDocument>(await request(fake, "GET", "/v1/cluster"));
   const told = JSON.stringify(warnings);
-  for (const part of ["copy.public.orders (role app)", "shop.public.orders (role etl)", "Remove that code"])
+  for (const part of [
+    "copy.public.orders (role app)",
+    "shop.public.orders (role etl)",
+    wording("remove-that-code"),
+  ])
     expect(told).toContain(part);
 });

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { DEPTH_MAX, isTooDeep, parseJson, TooDeepError } from "../../../src/base/nesting.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const inLists = (levels: number, inner = ""): string => `${"[".repeat(levels)}${inner}${"]".repeat(levels)}`;
 const inObjects = (levels: number): string => `${'{"a":'.repeat(levels)}1${"}".repeat(levels)}`;
@@ -8,7 +9,9 @@ const inObjects = (levels: number): string => `${'{"a":'.repeat(levels)}1${"}".r
 describe("JSON", () => {
   test.each([inLists, inObjects])("is read up to the limit, and no deeper", (nested) => {
     expect(isTooDeep(parseJson(nested(DEPTH_MAX)))).toBe(false);
-    expect(() => parseJson(nested(DEPTH_MAX + 1))).toThrow("the JSON is nested deeper than 64 levels");
+    expect(() => parseJson(nested(DEPTH_MAX + 1))).toThrow(
+      wording("json", wording("is-nested-deeper-than-levels", "64")),
+    );
   });
 
   test("may be wide, and have brackets in its strings", () => {

@@ -14,11 +14,11 @@ test("text around certificates is ignored", () => {
 });
 
 test.each([
-  ["", "holds no certificate in PEM: it is empty"],
+  ["", wording("pem-holds-no-certificate-in-pem", wording("it-is-empty"))],
   ["hello", wording("holds-no-certificate-in-pem")],
   [
     "-----BEGIN PRIVATE KEY-----\nQUJD\n-----END PRIVATE KEY-----\n",
-    "holds no certificate in PEM, but private key",
+    wording("pem-holds-no-certificate-in-pem", wording("but", "private key")),
   ],
   [`${PLAIN}${PLAIN.slice(0, 60)}`, wording("holds-certificate-that-is-cut", "2", "2")],
   [one("QUJ?"), wording("holds-certificate-that-is-cut", "1", "1")],

@@ -38,7 +38,9 @@ describe("text is refused", () => {
 });
 
 test("an invisible character is reported by its name", () => {
+  expect(hiddenCharacter("a\u00a0b")).toContain("U+00A0");
   expect(hiddenCharacter("a\u00a0b")).toEqual(recorded("no-break-space"));
+  expect(hiddenCharacter("a\u200bb")).toContain("U+200B");
   expect(hiddenCharacter("a\u200bb")).toEqual(recorded("zero-width-space"));
   expect(hiddenCharacter("a b")).toBeNull();
 });

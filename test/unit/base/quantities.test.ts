@@ -26,7 +26,7 @@ test.each([
 test.each([
   ["15", wording("has-no-unit", "15")],
   ["3M", wording("m-may-be-minutes", "3")],
-  ["3y", "'y' is no unit of time: a duration looks like 30s, 5m, 1h30m, 12h or 90d"],
+  ["3y", wording("is-no-unit-of-time", "y", wording("duration-looks-like-m-h"))],
   ["1m 1h", wording("duration-looks-like-m-h")],
   ["1,5h", wording("duration-looks-like-m-h")],
   ["-5m", wording("duration-looks-like-m-h")],

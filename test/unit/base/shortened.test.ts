@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { ApiProblem } from "../../../src/api/http/problem.ts";
 import { MESSAGE_CHARACTERS_MAX, shortened } from "../../../src/base/shortened.ts";
 import { CliError, EXIT } from "../../../src/cli/client/exit-code.ts";
+import { verbatim, wording } from "../../support/wording/wording.ts";
 
 const LONG = `'${"😀".repeat(500_000)}' is not a name.`;
 
@@ -11,7 +12,10 @@ test("a message of a usual length stays as it is", () => {
 });
 
 test("a long one keeps its beginning and its end, and says how much is left out", () => {
-  expect(shortened(LONG)).toMatch(/^'😀+.?…\(999017 more characters\)….?😀+' is not a name\.$/u);
+  const gap = wording("more-characters", "999017");
+  const [beginning, ...rest] = shortened(LONG).split(gap);
+  expect(beginning).toMatch(/^'😀+.?$/u);
+  expect(rest).toEqual([expect.stringMatching(verbatim(/^.?😀+' is not a name\.$/u))]);
   expect(shortened(LONG).isWellFormed()).toBe(true);
 });
 

@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { EXIT_DISK_FAILED } from "../../../src/consensus/worker-protocol.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const root = join(import.meta.dir, "../../..");
 const main = join(import.meta.dir, "compiled/main.ts");
@@ -35,7 +36,7 @@ test("a full disk ends the member with its own exit code", () => {
     const script = `trap '' XFSZ; ulimit -f 300; exec "$@"`;
     const command = [process.execPath, main, database, "100000"];
     const run = Bun.spawnSync(["bash", "-c", script, "bash", ...command], { cwd: root });
-    expect(run.stderr.toString()).toContain("could not be written");
+    expect(run.stderr.toString()).toContain(wording("raft-log-could"));
     expect(run.exitCode).toBe(EXIT_DISK_FAILED);
   } finally {
     rmSync(directory, { recursive: true, force: true });

@@ -96,12 +96,12 @@ describe("one member", () => {
     await members.start(setup);
     expect(
       await failure(members.start({ ...setup, databasePath: join(members.root, "none", "guacamole.db") })),
-    ).toContain("belongs to no member yet");
-    expect(await failure(members.start(setup))).toContain("in use by another guacamole process");
+    ).toContain(wording("belongs-to-no-member-yet"));
+    expect(await failure(members.start(setup))).toContain(wording("in-use-by-another-guacamole"));
     const other = new Members();
     const taken = await other.form();
     expect(await failure(other.start({ ...taken, listen: setup.listen }))).toContain(
-      "cannot listen for other members",
+      wording("cannot-listen-for-other-members"),
     );
     await other.close();
   });
@@ -153,7 +153,7 @@ describe("three members", () => {
     expect(await failure(one.call(id(3), "hello", null, WAIT_MS_MAX))).toContain(
       wording("not-ready-to-answer"),
     );
-    expect(await failure(one.call(id(9), "hello", null, WAIT_MS_MAX))).toContain("no connection");
+    expect(await failure(one.call(id(9), "hello", null, WAIT_MS_MAX))).toContain(wording("no-connection"));
   });
 
   test("a leader that closes transfers the leadership, and the others continue", async () => {

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import type { MemberId } from "../../../src/base/ids.ts";
 import { EXIT_DISK_FULL } from "../../../src/consensus/worker-protocol.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { command, M1, M2 } from "../store/sample.ts";
 import { eventually, logged, Members, status, until } from "./members.ts";
 
@@ -77,7 +78,7 @@ test.skipIf(!canMount)(
     for (let more = 0; more < 200 && !members.fatal.has(M3); more += 1) await proposeLarge();
     await eventually(() => members.fatal.has(M3));
     expect(members.fatal.get(M3)?.exitCode).toBe(EXIT_DISK_FULL);
-    expect(members.fatal.get(M3)?.message).toContain("is full: free space on it");
+    expect(members.fatal.get(M3)?.message).toContain(wording("is-full-free-space"));
     await proposeLarge();
     rmSync(join(disk, "filler"));
     rmSync(join(disk, "more"));

@@ -7,6 +7,7 @@ import type { EngineLimits } from "../../../src/raft/engine/limits.ts";
 import { openDatabase } from "../../../src/store/database.ts";
 import { readStateText, replaceState } from "../../../src/store/state-row.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { command, M1, M2, tokenCommand } from "../store/sample.ts";
 import { eventually, logged, type MemberSetup, Members, status, until } from "./members.ts";
 
@@ -75,11 +76,11 @@ describe("a member that is removed", () => {
     expect(await one.propose(forget("m3", M3), WAIT_MS_MAX)).toEqual(APPLIED);
     await eventually(() => members.fatal.has(M3));
     expect(members.fatal.get(M3)?.exitCode).toBe(EXIT_REMOVED);
-    expect(members.fatal.get(M3)?.message).toContain("was removed from its cluster");
+    expect(members.fatal.get(M3)?.message).toContain(wording("was-removed-from-its-cluster"));
     const again = await members
       .start(group.setups.get(M3) as MemberSetup)
       .catch((error: Error) => error.message);
-    expect(again).toContain("was removed from its cluster");
+    expect(again).toContain(wording("was-removed-from-its-cluster"));
     expect(await group.at(M2).propose(tokenCommand("after"), WAIT_MS_MAX)).toEqual(APPLIED);
   });
 
@@ -228,7 +229,7 @@ describe("a member whose state differs from the majority's", () => {
     expect(await one.propose(tokenCommand("next"), WAIT_MS_MAX)).toEqual(APPLIED);
     await eventually(() => members.fatal.has(M3));
     expect(members.fatal.get(M3)?.exitCode).toBe(EXIT_DIVERGED);
-    expect(members.fatal.get(M3)?.message).toContain("differs from the majority's");
+    expect(members.fatal.get(M3)?.message).toContain(wording("differs-from-majority"));
     expect(await one.propose(tokenCommand("after"), WAIT_MS_MAX)).toEqual(APPLIED);
     expect([...members.fatal.keys()]).toEqual([M3]);
   });

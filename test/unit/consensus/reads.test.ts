@@ -106,12 +106,15 @@ test("without an answer in time a read is unknown, with the reason", async () =>
 test("too many waiting reads are refused, and closing answers the remaining ones", async () => {
   const { reads, add } = world({}, 2);
   const waiting = [add(), add()];
-  expect(await add()).toMatchObject({ kind: "unknown", reason: expect.stringContaining("overloaded") });
+  expect(await add()).toMatchObject({
+    kind: "unknown",
+    reason: expect.stringContaining(wording("overloaded-reads-of-this-member")),
+  });
   const forOther = reads.indexForOther().then(
     () => "answered",
     (error: Error) => error.message,
   );
   reads.close();
   expect((await Promise.all(waiting)).every(({ kind }) => kind === "unknown")).toBe(true);
-  expect(await forOther).toContain("leadership was lost");
+  expect(await forOther).toContain(wording("leadership-was-lost"));
 });

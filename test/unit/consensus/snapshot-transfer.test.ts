@@ -102,7 +102,7 @@ describe("the leader's side", () => {
     expect(Buffer.concat(received).equals(content)).toBe(true);
     expect(() => uploads.read(id(4), name, 0)).toThrow(wording("not-offered"));
     expect(() => uploads.read(id(2), "another", 0)).toThrow(wording("not-offered"));
-    expect(() => uploads.read(id(2), name, content.byteLength)).toThrow("bytes");
+    expect(() => uploads.read(id(2), name, content.byteLength)).toThrow(wording("snapshot-has-bytes"));
     uploads.done(id(2), name, null);
     expect(offers.map(([to]) => to)).toEqual([id(2), id(3), id(4)]);
     uploads.done(id(3), name, null);
@@ -245,7 +245,7 @@ describe("the follower's side", () => {
     const { reports, installed, download } = world();
     download.offered(id(1), other);
     await eventually(() => reports.length > 0);
-    expect(reports[0]).toContain("checksum");
+    expect(reports[0]).toContain(wording("its-checksum-is-not-one"));
     expect(installed).toEqual([]);
     expect(readdirSync(directory)).toEqual([]);
     const damaged = world({

@@ -40,7 +40,7 @@ test.each([
 test("an answer without content is a refusal that is not final", () => {
   expect(parseAcceptance({ ok: true })).toEqual({
     ok: false,
-    reason: "no answer",
+    reason: wording("worker-calls-no-answer"),
     isFinal: false,
     isOverloaded: false,
   });
@@ -57,7 +57,7 @@ test("the main thread gets a limited number of questions at a time, and each has
       (error: Error) => error.message,
     );
   const [one, two] = [ask(), ask()];
-  expect(await ask()).toContain("overloaded");
+  expect(await ask()).toContain(wording("overloaded-calls-are-being-worked"));
   calls.answer(passed[0] ?? 0, { ok: true, value: 7 });
   expect(await one).toBe(7);
   const three = ask();

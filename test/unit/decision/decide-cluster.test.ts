@@ -789,6 +789,6 @@ test("decideCluster() gives a reason for every member that it does not choose", 
     throw new Error("expected an appointment");
   expect(decision.change.passedOver).toEqual([
     { memberId: id("m1"), reason: wording("no-pledged-standby", "stopped") },
-    { memberId: id("m2"), reason: "behind by 40 bytes" },
+    { memberId: id("m2"), reason: wording("behind-by-bytes", "40") },
   ]);
 });

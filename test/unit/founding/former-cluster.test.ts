@@ -12,7 +12,7 @@ import { StorageLook } from "../../../src/main/members/storage-look.ts";
 import { findFormerData } from "../../../src/supervisor/backup/former-data.ts";
 import { findPostgres } from "../../support/postgres/find-postgres.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const planOf = (sections: object, follow: SitePlan["follow"] = null) => ({ sections, follow }) as SitePlan;
 const BASEBACKUP = { kind: "pg_basebackup", directory: "/b/base", walDirectory: null } as const;
@@ -57,7 +57,9 @@ test("only storage that is known to be empty lets a cluster begin", () => {
     kind: "wait",
     why: expect.stringContaining("guacamole form"),
   });
-  expect(holdForStorage(config, [unread])?.why).toMatch(/not known whether \/a .*away.*form --name orders/);
+  expect(holdForStorage(config, [unread])?.why).toMatch(
+    regex`${wording("not-known-whether", "/a")}.*away.*form --name orders`,
+  );
   expect(holdForStorage(config, [unread, found])?.why).toMatch(
     /\/b has WAL.*from-backup.*form --name orders/,
   );
@@ -94,7 +96,7 @@ describe("a look into the storage", () => {
       { problem: expect.stringContaining(wording("is-not-mounted")) },
     ]);
     expect(await look("bare", "bare/base")).toMatchObject([
-      { problem: expect.stringContaining("mount its disk") },
+      { problem: expect.stringContaining(wording("is-empty-mount-its-disk")) },
     ]);
   });
 

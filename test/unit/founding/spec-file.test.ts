@@ -197,8 +197,18 @@ describe("a host's spec file", () => {
   });
 
   test.each([
-    ["east", 'follow: { source: "host=a password=b" }', "", "line 1: a spec cannot contain a password"],
-    ["east", '# a source\nfollow: { source: "port=1" }', "", "line 2: The source's"],
+    [
+      "east",
+      'follow: { source: "host=a password=b" }',
+      "",
+      `line 1: ${wording("spec-cannot-contain-password")}`,
+    ],
+    [
+      "east",
+      '# a source\nfollow: { source: "port=1" }',
+      "",
+      `line 2: ${wording("source-connection-string")}`,
+    ],
     ["east", SITES, founding.secret, wording("link-secret-is-also-cluster", "line 4")],
     ["north", SITES, WEST.secret, wording("this-cluster-is-called", "north")],
     ["east", "timing: {}\ninitialize: { local: C }", WEST.secret, "line 2"],

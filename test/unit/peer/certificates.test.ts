@@ -16,6 +16,7 @@ import {
   selfSigned,
   signMember,
 } from "../../../src/peer/certificates.ts";
+import { wording } from "../../support/wording/wording.ts";
 import { CLUSTER, M1 } from "../store/sample.ts";
 
 const NOW = Date.now();
@@ -93,9 +94,14 @@ test("a damaged request, or one that another key signed, gets no certificate", a
   const der = Buffer.from(csrPem.replace(/-----[A-Z ]+-----|\s/g, ""), "base64");
   der[der.length - 3] = (der[der.length - 3] ?? 0) ^ 1;
   const forged = `-----BEGIN CERTIFICATE REQUEST-----\n${der.toString("base64")}\n-----END CERTIFICATE REQUEST-----\n`;
-  for (const request of ["nonsense", authority.certificatePem, forged]) {
+  const unreadable = wording("certificate-request-cannot-be-read");
+  for (const [request, why] of [
+    ["nonsense", unreadable],
+    [authority.certificatePem, unreadable],
+    [forged, wording("is-not-signed")],
+  ] as const) {
     const answer = await signMember(authority, request, subject, NOW);
-    expect(answer.ok ? "signed" : answer.error).toContain("certificate request");
+    expect(answer.ok ? "signed" : answer.error).toContain(why);
   }
 });
 

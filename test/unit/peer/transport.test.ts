@@ -16,7 +16,7 @@ import type { PeerIdentity, TransportEvents } from "../../../src/peer/transport-
 import type { Message } from "../../../src/raft/engine/message.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { freePort } from "../../support/ports-in-turn.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 import { CLUSTER, M1, M2 } from "../store/sample.ts";
 import { identityFor } from "./identities.ts";
 
@@ -535,7 +535,7 @@ describe("another member at a member's address", () => {
     one.transport.setRemoved(new Map([[M2, 7 as LogIndex]]));
     const formerAddress = `127.0.0.1:${freePort()}`;
     one.transport.setPeers([{ id: gone, address: two.address, formerAddress }]);
-    await one.journal.saw(/^peer.unreachable.* answers at/);
+    await one.journal.saw(regex`^peer.unreachable.*${wording("member-answers-at")}`);
     // By the next attempt it would be connected.
     await one.journal.saw(new RegExp(`^peer.unreachable.*${formerAddress}`));
     expect(one.transport.isConnected(M2)).toBe(false);
@@ -575,7 +575,7 @@ describe("strangers", () => {
     one.transport.setPeers([{ id: M2, address: two.address }]);
     two.transport.setPeers([{ id: M1, address: one.address }]);
     for (const { journal } of [one, two]) {
-      await journal.saw(/^peer.(unreachable|refused) .*recovery epoch/);
+      await journal.saw(regex`^peer.(unreachable|refused) .*${wording("recovery-epoch")}`);
       expect(journal.lines.join()).not.toContain("connected 0");
     }
   });
@@ -588,20 +588,26 @@ describe("strangers", () => {
     const oversized = new Uint8Array(5);
     new DataView(oversized.buffer).setUint32(0, FRAME_BYTES_MAX + 1);
     const attempts: readonly [readonly Uint8Array[], string][] = [
-      [[greeting({ protocol: 1, clusterId: "other", memberId: M2 })], "belongs to cluster other"],
-      [[greeting({ protocol: 1, clusterId: CLUSTER, memberId: M2, recoveryEpoch: 3 })], "recovery epoch 3"],
-      [[greeting({ protocol: 1 })], "does not say who speaks"],
-      [[hello(M1)], "its certificate says"],
-      [[hello(M2, 99)], "speaks version 99"],
-      [[hello(M2), oversized], "are allowed"],
-      [[hello(M2), encodeFrame("raft", new Uint8Array([3]))], "ends too early"],
-      [[hello(M2), encodeFrame("status", Buffer.from("{}"))], "is not an object"],
-      [[hello(M2), encodeFrame("digest", Buffer.from("{"))], "is not JSON"],
+      [
+        [greeting({ protocol: 1, clusterId: "other", memberId: M2 })],
+        wording("it-says-that-it-belongs", "other"),
+      ],
+      [
+        [greeting({ protocol: 1, clusterId: CLUSTER, memberId: M2, recoveryEpoch: 3 })],
+        wording("it-is-of-recovery-epoch", "3"),
+      ],
+      [[greeting({ protocol: 1 })], wording("does-not-say-who-speaks")],
+      [[hello(M1)], wording("its-certificate-says")],
+      [[hello(M2, 99)], wording("speaks-version", "99")],
+      [[hello(M2), oversized], wording("frame-of-bytes-where")],
+      [[hello(M2), encodeFrame("raft", new Uint8Array([3]))], wording("ends-too-early")],
+      [[hello(M2), encodeFrame("status", Buffer.from("{}"))], wording("is-not-object")],
+      [[hello(M2), encodeFrame("digest", Buffer.from("{"))], wording("is-not-json")],
       [
         [hello(M2), encodeFrame("status", Buffer.from("[".repeat(100_000)))],
-        "is nested deeper than 64 levels",
+        wording("is-nested-deeper-than-levels", "64"),
       ],
-      [[encodeFrame("ping", new Uint8Array())], "before hello"],
+      [[encodeFrame("ping", new Uint8Array())], wording("before-hello")],
     ];
     for (const [frames, reason] of attempts) {
       const before = one.journal.lines.length;

@@ -83,7 +83,9 @@ describe("a file from the archive", () => {
     expect(why({ writtenOn: 4 })).toContain(wording("other-wal-than-its-name"));
     expect(why({}, { pages: 3, fill: 8 })).toContain(wording("other-wal-than-this-member"));
     writeFileSync(join(directory, "short"), "");
-    expect(whyNotSegment(join(directory, "short"), segment, SYSTEM, null, FORM)).toContain("bytes");
+    expect(whyNotSegment(join(directory, "short"), segment, SYSTEM, null, FORM)).toContain(
+      wording("it-has-not-bytes"),
+    );
   });
 
   test("replaces this member's file only if it has all of its records, also those of the last page", async () => {

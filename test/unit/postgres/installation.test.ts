@@ -73,14 +73,14 @@ test("a data directory counts as guacamole's only with guacamole's mark, and wit
   mkdirSync(data);
   expect(inspectDataDirectory(data, 15).kind).toBe("absent");
   writeFileSync(join(data, "PG_VERSION"), "15\n");
-  const bare = `${data} holds a PostgreSQL 15 data directory that no guacamole cluster made`;
-  expect(inspectDataDirectory(data, 15)).toEqual({ kind: "foreign", detail: bare });
+  const foreign = (known: string) => wording("holds-postgresql-data-directory", data, " 15", known);
+  expect(inspectDataDirectory(data, 15)).toEqual({ kind: "foreign", detail: foreign("") });
   mkdirSync(join(data, "global"));
   const control = join(data, "global", "pg_control");
   writeFileSync(control, Buffer.from(new BigUint64Array([7_412_345_678_901_234_567n]).buffer));
   utimesSync(control, 0, Date.UTC(2026, 0, 31, 9, 5) / 1_000);
   const systemIdentifier = "7412345678901234567";
-  const detail = `${bare} (system identifier ${systemIdentifier}, last written 2026-01-31 09:05 UTC)`;
+  const detail = foreign(wording("system-identifier-last-written-utc", systemIdentifier, "2026-01-31 09:05"));
   expect(inspectDataDirectory(data, 15)).toEqual({ kind: "foreign", detail, systemIdentifier });
   markDataDirectory(data, CLUSTER_ID);
   expect(inspectDataDirectory(data, 15)).toEqual({ kind: "ours", clusterId: CLUSTER_ID });

@@ -17,6 +17,7 @@ import {
   signalProcess,
 } from "../../../src/outside/own-processes.ts";
 import { untilTrue } from "../../support/until.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 let root = "";
 let data = "";
@@ -114,7 +115,7 @@ test("a signal to a process that works in another directory fails an assertion, 
   if (stranger === null) throw new Error(`${pid} has ended`);
   try {
     expect(() => signalOwn({ ...stranger, directory: idOf(data) }, "SIGKILL")).toThrow(
-      "broken promise: only a process that works in our very data directory gets a signal",
+      wording("assert-broken-promise", wording("only-process-that-works")),
     );
     expect(processIn(idOf(root), pid)).toEqual(stranger);
   } finally {

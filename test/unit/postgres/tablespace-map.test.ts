@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { linkMapped, locationsOf } from "../../../src/postgres/backup/backup-tablespaces.ts";
 import { failureIn } from "../../../src/postgres/backup/recovery-log.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 test("a backup that was unpacked from tar gets its links before it is recovered", () => {
   const backup = mkdtempSync(join(tmpdir(), "guacamole-map-"));
@@ -25,5 +26,7 @@ test("only a replayed CREATE TABLESPACE gets the advice to clear its directory",
   const log = `${start} FATAL:  ${why}\n`;
   expect(failureIn(log, "Clear it")).toBe(why);
   const replayed = `${log}${start} CONTEXT:  WAL redo at 0/3000028 for Tablespace/CREATE: 16385 "/fast"\n`;
-  expect(failureIn(replayed, "Clear it")).toMatch(/Its directory \/fast .* Clear it$/);
+  expect(failureIn(replayed, "Clear it")).toMatch(
+    regex`${wording("its-directory-may-have-files", "/fast")}.* Clear it$`,
+  );
 });

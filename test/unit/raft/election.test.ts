@@ -276,9 +276,9 @@ describe("the election timeout", () => {
   });
 
   test.each([
-    { timing: { heartbeatTicks: 0 }, complaint: "a heartbeat takes at least one tick" },
-    { timing: { heartbeatTicks: 10 }, complaint: "leaders beat faster than followers lose patience" },
-    { timing: { electionTicksMax: 10 }, complaint: "there is room for chance between the patience limits" },
+    { timing: { heartbeatTicks: 0 }, complaint: wording("heartbeat-takes-at-least-one") },
+    { timing: { heartbeatTicks: 10 }, complaint: wording("leaders-beat-faster-than-followers") },
+    { timing: { electionTicksMax: 10 }, complaint: wording("there-is-room-for-chance") },
   ])("with impossible limits is refused at start: $complaint", ({ timing, complaint }) => {
     expect(() => stateOf({ ...TIMING, ...timing })).toThrow(complaint);
   });
@@ -415,7 +415,7 @@ describe("in each role", () => {
     expect(() => becomeLeader(leading)).toThrow(wording("only-candidate-becomes-leader"));
     expect(() => becomeLeader(state({ kind: "follower" }))).toThrow(wording("only-candidate-becomes-leader"));
     expect(() => becomeLeader(state({ kind: "pre-candidate", votes }))).toThrow(wording("only-candidate"));
-    expect(() => becomeFollower(leading, -1 as Term, null)).toThrow("terms never go back");
+    expect(() => becomeFollower(leading, -1 as Term, null)).toThrow(wording("roles-terms-never-go-back"));
   });
 });
 

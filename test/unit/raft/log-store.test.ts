@@ -6,7 +6,7 @@ import type { Entry } from "../../../src/raft/engine/message.ts";
 import type { LogStore, StagedSnapshot } from "../../../src/raft/ports.ts";
 import type { SqliteLogStore } from "../../../src/store/sqlite-log-store.ts";
 import { MemoryLogStore } from "../../support/consensus/memory-log-store.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, verbatim, wording } from "../../support/wording/wording.ts";
 import {
   commandEntry,
   configEntry,
@@ -36,6 +36,11 @@ interface Disk {
 }
 
 type UseDisk = (body: (disk: Disk) => void) => void | Promise<void>;
+
+/** The store in memory belongs to the tests, so its complaints do not change with those of the real one. */
+function complaintOf(ofSqlite: string, ofMemory: string): RegExp {
+  return regex`${ofSqlite}|${ofMemory}`;
+}
 
 function memoryDisk(): Disk {
   const store = new MemoryLogStore({ entries: firstEntries(), hard: hard(1, 0) });
@@ -252,7 +257,9 @@ describe.each(KINDS)("a log store $name", ({ withDisk }) => {
     withDisk((disk) => {
       const store = disk.open();
       fill(store, noops(3, 1, 1), 3);
-      expect(() => store.compact(at(4))).toThrow(wording("only-what-is-applied"));
+      expect(() => store.compact(at(4))).toThrow(
+        complaintOf(wording("only-what-is-applied"), verbatim("only what is applied is compacted away")),
+      );
     }));
 
   test("installs a snapshot in place of the whole log, and appends the next entries after it", () =>
@@ -281,32 +288,47 @@ describe.each(KINDS)("a log store $name", ({ withDisk }) => {
       fill(store, noops(3, 1), 3);
       const snapshot = disk.stage();
       expect(() => write(store, { snapshot })).toThrow(
-        /a snapshot (?:takes nothing|never takes the state) back/,
+        complaintOf(wording("snapshot-never-takes-state-back"), "a snapshot takes nothing back"),
       );
     }));
 
   test("syncs everything that other members rely on", () =>
     withDisk((disk) => {
       const batch = { hard: hard(9, 2), mustSync: false };
-      expect(() => write(disk.open(), batch)).toThrow(wording("entries-promises-and-snapshots-wait"));
+      expect(() => write(disk.open(), batch)).toThrow(
+        complaintOf(
+          wording("entries-promises-and-snapshots-wait"),
+          verbatim("entries, promises and snapshots wait for the disk"),
+        ),
+      );
     }));
 
   test.each([
-    { name: "a gap", batch: { entries: noops(5, 1) }, complaint: "the log has no gap" },
+    {
+      name: "a gap",
+      batch: { entries: noops(5, 1) },
+      complaint: complaintOf(wording("sqlite-log-store-log-has-no-gap"), "the log has no gap"),
+    },
     {
       name: "an entry that is applied, replaced",
       batch: { entries: noops(3, 2), hard: hard(2, 3) },
-      complaint: "what was applied is never",
+      complaint: complaintOf(wording("what-was-applied-is-never"), "what was applied is never"),
     },
     {
       name: "entries applied out of order",
       batch: { entries: noops(4, 1, 1), hard: hard(1, 5), committed: noops(5, 1) },
-      complaint: "entries are applied in order, each once",
+      complaint: complaintOf(
+        wording("entries-are-applied-in-order"),
+        "entries are applied in order, each once",
+      ),
     },
     {
       name: "an entry applied twice",
       batch: { committed: noops(3, 1) },
-      complaint: "entries are applied in order, each once",
+      complaint: complaintOf(
+        wording("entries-are-applied-in-order"),
+        "entries are applied in order, each once",
+      ),
     },
   ])("ends the process when it gets $name", ({ batch, complaint }) =>
     withDisk((disk) => {

@@ -197,7 +197,7 @@ describe("committing and applying", () => {
     expect(log.commitTo(at(3))).toBe(true);
     expect(log.commitTo(at(1))).toBe(false);
     expect(log.commitIndex).toBe(at(3));
-    expect(() => log.commitTo(at(7))).toThrow("was data lost from the disk?");
+    expect(() => log.commitTo(at(7))).toThrow(wording("was-data-lost-from-disk"));
   });
 
   test.each([
@@ -356,10 +356,10 @@ describe("a log that is refused at start", () => {
       floor: id(5, 1),
       commit: 6,
       applied: 4,
-      complaint: "the state machine holds everything that was compacted",
+      complaint: wording("state-machine-holds-everything"),
     },
-    { floor: id(0, 0), commit: 3, applied: 4, complaint: "only committed entries were applied" },
-    { floor: id(0, 0), commit: 9, applied: 4, complaint: "was data lost from the disk?" },
+    { floor: id(0, 0), commit: 3, applied: 4, complaint: wording("only-committed-entries-were-applied") },
+    { floor: id(0, 0), commit: 9, applied: 4, complaint: wording("every-committed-entry") },
   ])("$complaint", ({ floor, commit, applied, complaint }) => {
     const start = { floor, last: id(8, 1), commit: at(commit), applied: at(applied) };
     expect(() => new RaftLog(new MemoryLogStore(), start, 9)).toThrow(complaint);

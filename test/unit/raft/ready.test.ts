@@ -4,7 +4,7 @@ import type { Engine, Ready } from "../../../src/raft/engine/engine.ts";
 import { Bench, id, M1, M2, M3 } from "../../support/consensus/raft-bench.ts";
 import { wording } from "../../support/wording/wording.ts";
 
-const LATE = "what was handed out is durable before anything else happens";
+const LATE = wording("what-was-handed-out");
 
 function leaderWithWork(): { readonly bench: Bench; readonly ready: Ready | null } {
   const bench = new Bench().becomeLeader().acknowledgeAll();

@@ -13,6 +13,7 @@ import {
   termsOf,
 } from "../../support/consensus/raft-bench.ts";
 import { RaftGroup } from "../../support/consensus/raft-group.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 function appendsTo(bench: Bench, to: MemberId): readonly MessageOf<"append">[] {
   return bench.takeOf("append").filter((message) => message.to === to);
@@ -71,7 +72,7 @@ describe("a follower", () => {
     bench.append(M2, 2, [0, 0], [entry(1, 2)]);
     expect(termsOf(bench.store.entries)).toEqual([1, 1]);
     expect(() => bench.receive(M2, 2, { type: "heartbeat", commit: 7 as LogIndex, round: 1 })).toThrow(
-      "was data lost from the disk?",
+      wording("was-data-lost-from-disk"),
     );
   });
 });

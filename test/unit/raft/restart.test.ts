@@ -198,7 +198,7 @@ describe("a disk that returns wrong data", () => {
   test("is refused at start: committed entries are missing", () => {
     const hard = { term: 2 as Term, vote: null, commit: 3 as LogIndex };
     expect(() => new Bench({ store: new MemoryLogStore({ entries: logOf(1, 2), hard }) })).toThrow(
-      "was data lost from the disk?",
+      wording("every-committed-entry"),
     );
   });
 
@@ -209,6 +209,6 @@ describe("a disk that returns wrong data", () => {
     new RaftGroup(leader, follower).exchange();
     expect(leader.status.commitIndex).toBe(2 as LogIndex);
     const wiped = new Bench({ id: M2, voters: [M1, M2], term: 1 });
-    expect(() => new RaftGroup(leader, wiped).beat(M1)).toThrow("was data lost from the disk?");
+    expect(() => new RaftGroup(leader, wiped).beat(M1)).toThrow(wording("was-data-lost-from-disk"));
   });
 });

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { type Evidence, judgeLedger, judgeOneWriter } from "../../soak/judges/ledger.ts";
 import type { Entry } from "../../soak/writers.ts";
+import { verbatim } from "../../support/wording/wording.ts";
 
 /** Sent at ten times its id, and answered five later. */
 const entry = (id: number, host = "m1", timeline = 1): Entry => ({
@@ -27,13 +28,15 @@ describe("an acknowledged row", () => {
   test("must be stored; one that was not acknowledged may be", () => {
     expect(judge([1, 2, 3, 4, 5, 6, 7]).gone).toEqual([]);
     expect(() => judge([1, 2, 3, 4, 6])).toThrow(
-      "no acknowledged commit is lost, unless that is said: 1 rows, from 5",
+      verbatim("no acknowledged commit is lost, unless that is said: 1 rows, from 5"),
     );
   });
 
   test("may be lost where that is told, unless every member was seen with it", () => {
     expect(judge([1, 2, 3, 6], { isLossTold: true }).gone.map(({ id }) => id)).toEqual([4, 5]);
-    expect(() => judge([1, 3, 4, 5, 6], { isLossTold: true })).toThrow("no acknowledged commit is lost");
+    expect(() => judge([1, 3, 4, 5, 6], { isLossTold: true })).toThrow(
+      verbatim("no acknowledged commit is lost"),
+    );
   });
 });
 
@@ -55,7 +58,7 @@ describe("a restore", () => {
   test("that did not tell its end has happened wholly, or not at all", () => {
     expect(judge([1, 2], open).isRestored).toBe(true);
     expect(judge([1, 2, 3, 4, 5, 6], open).isRestored).toBe(false);
-    expect(() => judge([1, 2, 3, 6], open)).toThrow("no acknowledged commit is lost");
+    expect(() => judge([1, 2, 3, 6], open)).toThrow(verbatim("no acknowledged commit is lost"));
   });
 });
 

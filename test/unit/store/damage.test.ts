@@ -159,22 +159,36 @@ test("missing unsynced commits after a power failure do not count as damage", ()
     }
   }));
 
+const damagedRow = (table: string) => wording("database-is-damaged-do", wording("row-of", table));
+
 test.each([
-  ["a second vote", "UPDATE raft_hard SET vote = NULL", "a row of raft_hard"],
-  ["an older term", "UPDATE raft_hard SET term = 1, vote = NULL", "a row of raft_hard"],
-  ["another identity", "UPDATE raft_identity SET promotable_from = 0, peers = ''", "a row of raft_identity"],
-  ["another state", "UPDATE sm_state SET state = zeroblob(length(state))", "a row of sm_state"],
-  ["a lost answer", "UPDATE sm_reply SET outcome = '{}' WHERE sequence = 2", "a row of sm_reply"],
-  ["a forgotten session", "UPDATE sm_session SET acknowledged = acknowledged + 1", "a row of sm_session"],
-  ["a row without a checksum", "UPDATE sm_event SET checksum = NULL WHERE id = 1", "a row of sm_event"],
+  ["a second vote", "UPDATE raft_hard SET vote = NULL", damagedRow("raft_hard")],
+  ["an older term", "UPDATE raft_hard SET term = 1, vote = NULL", damagedRow("raft_hard")],
+  [
+    "another identity",
+    "UPDATE raft_identity SET promotable_from = 0, peers = ''",
+    damagedRow("raft_identity"),
+  ],
+  ["another state", "UPDATE sm_state SET state = zeroblob(length(state))", damagedRow("sm_state")],
+  ["a lost answer", "UPDATE sm_reply SET outcome = '{}' WHERE sequence = 2", damagedRow("sm_reply")],
+  ["a forgotten session", "UPDATE sm_session SET acknowledged = acknowledged + 1", damagedRow("sm_session")],
+  ["a row without a checksum", "UPDATE sm_event SET checksum = NULL WHERE id = 1", damagedRow("sm_event")],
   [
     "an entry of another type",
     "UPDATE raft_log SET data = CAST(data AS TEXT) WHERE idx = 40",
-    wording("entry-is-not", "40"),
+    wording("log-in-is-damaged-do-not-repair", wording("entry-is-not", "40")),
   ],
-  ["an older schema", "PRAGMA user_version = 2", wording("it-says")],
-  ["a table that is gone", "DROP TABLE sm_session", wording("its-tables")],
-  ["another hash", "UPDATE raft_applied SET state_hash = zeroblob(32)", "a row of raft_applied"],
+  [
+    "an older schema",
+    "PRAGMA user_version = 2",
+    wording("database-is-damaged-do-not-repair", wording("it-says")),
+  ],
+  [
+    "a table that is gone",
+    "DROP TABLE sm_session",
+    wording("database-is-damaged-do-not-repair", wording("its-tables")),
+  ],
+  ["another hash", "UPDATE raft_applied SET state_hash = zeroblob(32)", damagedRow("raft_applied")],
 ])("%s is refused at start", (_, statement, reason) =>
   inMemory((directory) => {
     const path = databaseIn(directory);
@@ -182,6 +196,6 @@ test.each([
     raw.run("UPDATE raft_hard SET term = term");
     raw.run(statement);
     raw.close();
-    expect(() => openStore(path)).toThrow(`is damaged: ${reason}`);
+    expect(() => openStore(path)).toThrow(reason);
   }),
 );

@@ -89,7 +89,7 @@ describe.skipIf(cannotMount)("a full disk", () => {
         for (;;) append(store, 20);
       });
       expect(failure).toBeInstanceOf(DiskFullError);
-      expect((failure as Error).message).toContain("is full: free space on it");
+      expect((failure as Error).message).toContain(wording("is-full-free-space"));
       const kept = store.load();
       expect(kept.applied).toBeGreaterThanOrEqual(before.applied);
       expect(kept.applied).toBe(kept.last.index);

@@ -138,8 +138,8 @@ describe("inspecting a stopped member", () => {
         config: { index: 1 },
       });
       expect(found.flaws).toHaveLength(2);
-      expect(found.flaws[0]).toContain(`the database ${path} is damaged: a row of raft_hard`);
-      expect(found.flaws[1]).toContain(`the log in ${path} is damaged: entry 22 is not what was written`);
+      expect(found.flaws[0]).toContain(wording("database-is-damaged", path, wording("row-of", "raft_hard")));
+      expect(found.flaws[1]).toContain(wording("log-in-is-damaged", path, wording("entry-is", "22")));
       expect(filesIn(directory)).toEqual(before);
     }));
 
@@ -406,7 +406,7 @@ describe("restoring a group from a backup", () => {
         followUp,
         rules: RULES,
       };
-      expect(() => restoreGroup(request)).toThrow("is damaged");
+      expect(() => restoreGroup(request)).toThrow(wording("snapshot-is-damaged-fetch"));
       expect(readdirSync(target)).toEqual([]);
     }));
 });

@@ -204,28 +204,29 @@ describe("an invalid snapshot is refused, and nothing changes", () => {
       target.close();
     });
 
-  test("one that ends too early", () => attempt((bytes) => bytes.subarray(0, -20), "its end is missing"));
+  test("one that ends too early", () =>
+    attempt((bytes) => bytes.subarray(0, -20), wording("its-end-is-missing")));
   test("one that ends too early, at the end of a line", () =>
-    attempt((bytes) => bytes.subarray(0, bytes.lastIndexOf(0x0a, -2) + 1), "its end is missing"));
+    attempt((bytes) => bytes.subarray(0, bytes.lastIndexOf(0x0a, -2) + 1), wording("its-end-is-missing")));
   test("one with more bytes after its end", () =>
-    attempt((bytes) => Buffer.concat([bytes, Buffer.from("[]\n")]), "something follows its end"));
+    attempt((bytes) => Buffer.concat([bytes, Buffer.from("[]\n")]), wording("something-follows-its-end")));
   test("one with a missing row", () =>
     attempt((bytes) => {
       const second = bytes.indexOf(0x0a) + 1;
       return Buffer.concat([bytes.subarray(0, second), bytes.subarray(bytes.indexOf(0x0a, second) + 1)]);
-    }, "do not match its checksum"));
+    }, wording("do-not-match-its-checksum")));
   test("one of a newer version", () =>
     attempt(
       (bytes) => Buffer.from(bytes.toString().replace('"version":1', '"version":2')),
-      "newer version of guacamole (format 2, this version reads 1)",
+      wording("newer-version-of-guacamole-format", "2", "1"),
     ));
   test("one of another cluster", () =>
     attempt(
       (bytes) => Buffer.from(bytes.toString().replace(CLUSTER, "99999999-9999-4999-8999-999999999999")),
-      `not of ${CLUSTER}`,
+      wording("snapshot-is-of-cluster", CLUSTER),
     ));
-  test("a file of another kind", () => attempt(() => Buffer.from("hello\n"), "is not a snapshot"));
-  test("an empty file", () => attempt(() => Buffer.alloc(0), "is not a snapshot"));
+  test("a file of another kind", () => attempt(() => Buffer.from("hello\n"), wording("is-not-snapshot")));
+  test("an empty file", () => attempt(() => Buffer.alloc(0), wording("is-not-snapshot")));
 
   test("one with a flipped bit at any position", () =>
     inDirectory((directory) => {

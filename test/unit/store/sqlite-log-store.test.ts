@@ -284,15 +284,15 @@ describe("the state machine", () => {
 
 describe("damage", () => {
   const damages: readonly [string, string, string][] = [
-    ["a changed row", "UPDATE raft_log SET data = x'00' WHERE idx = 2", "hash chain"],
-    ["a changed hash", "UPDATE raft_log SET chain = zeroblob(32) WHERE idx = 1", "hash chain"],
-    ["a missing row", "DELETE FROM raft_log WHERE idx = 1", "entry 1 is missing"],
-    ["a commit beyond the end", "UPDATE raft_hard SET commit_index = 9", "committed up to 9"],
-    ["applied beyond the end", "UPDATE raft_applied SET idx = 9", "applied up to 9"],
-    ["a term that went back", "UPDATE raft_hard SET term = 0", "only term 0 is known"],
-    ["no term and vote", "DELETE FROM raft_hard", "term and vote are missing"],
-    ["no beginning", "DELETE FROM raft_floor", "beginning of the log is missing"],
-    ["an empty log", "DELETE FROM raft_log", "ends at 0"],
+    ["a changed row", "UPDATE raft_log SET data = x'00' WHERE idx = 2", wording("hash-chain")],
+    ["a changed hash", "UPDATE raft_log SET chain = zeroblob(32) WHERE idx = 1", wording("hash-chain")],
+    ["a missing row", "DELETE FROM raft_log WHERE idx = 1", wording("entry-is-missing", "1")],
+    ["a commit beyond the end", "UPDATE raft_hard SET commit_index = 9", wording("committed-up-to", "9")],
+    ["applied beyond the end", "UPDATE raft_applied SET idx = 9", wording("applied-up-to", "9")],
+    ["a term that went back", "UPDATE raft_hard SET term = 0", wording("only-term-is-known", "0")],
+    ["no term and vote", "DELETE FROM raft_hard", wording("term-and-vote-are-missing")],
+    ["no beginning", "DELETE FROM raft_floor", wording("beginning-of-log-is-missing")],
+    ["an empty log", "DELETE FROM raft_log", wording("applied-up-to-but-log", "0")],
   ];
   test.each(damages)("%s is refused at start", (_, statement, reason) =>
     inDirectory((directory) => {

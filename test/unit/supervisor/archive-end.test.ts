@@ -51,7 +51,7 @@ test.each<[string, Lineage, readonly string[], string | null, number, string | n
   ["a replaced timeline that goes on", SECOND, [wal(1, 9), wal(1, 10)], wal(2, 8), 9, null],
   ["no file at all", FIRST, [], null, 6, wording("returned-no-wal")],
   ["the middle of the last file", FIRST, [], wal(1, 5), 5.25, wording("may-be-damaged")],
-  ["a file that came later", FIRST, [wal(1, 6)], wal(1, 5), 6, `now returns ${wal(1, 6)}`],
+  ["a file that came later", FIRST, [wal(1, 6)], wal(1, 5), 6, wording("now-returns", wal(1, 6))],
   ["a missing file", FIRST, [wal(1, 7)], wal(1, 5), 6, wording("lacks-but-has", wal(1, 6), wal(1, 7))],
   [
     "a long gap",
@@ -107,13 +107,21 @@ test.each<[string, Archive, string | null]>([
   ["has another status for it", failing(NEXT, "403 Not Found"), wording("archive-may-have-damaged", NEXT)],
   ["has another exit code for it", failing(NEXT, undefined, 42), wording("exit-code", "42")],
   ["fails for a later file", failing(wal(1, 9), "denied"), wording("archive-may-have-damaged", wal(1, 9))],
-  ["fails for a history", failing("00000003.history", "denied"), "may have 00000003.history"],
+  [
+    "fails for a history",
+    failing("00000003.history", "denied"),
+    wording("archive-may-have-damaged", "00000003.history"),
+  ],
   [
     "hangs for every other name",
     answering(async (name) => (name === LAST ? "" : failure(name, "", null))),
-    "hangs",
+    wording("hangs-or-is-killed"),
   ],
-  ["has a history that it did not return before", archiveOf([LAST, "00000004.history"]), "now returns"],
+  [
+    "has a history that it did not return before",
+    archiveOf([LAST, "00000004.history"]),
+    wording("but-restore-command-now-returns"),
+  ],
   ["lists what was replayed", listing(wal(1, 4), LAST), null],
   ["lists a later file", listing(LAST, wal(1, 50)), wording("but-archive-listing-has", wal(1, 50))],
   ["lists a later timeline", listing(wal(30, 2)), wording("but-archive-listing-has", wal(30, 2))],
@@ -159,6 +167,8 @@ test("a target that is reached counts only if no later timeline is unreadable or
   const why = async (archive: Archive) =>
     (await whyMoreTimelines(archive, { highest: timeline(1), taken: timeline(1) }))?.why;
   expect(await why(listing(LAST, NEXT))).toBeUndefined();
-  expect(await why(failing("00000002.history", "Permission denied"))).toContain("may have 00000002.history");
+  expect(await why(failing("00000002.history", "Permission denied"))).toContain(
+    wording("archive-may-have-damaged", "00000002.history"),
+  );
   expect(await why(listing(wal(2, 6)))).toContain(wording("but-archive-listing-has", wal(2, 6)));
 });

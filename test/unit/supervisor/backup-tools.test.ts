@@ -12,7 +12,7 @@ import {
 import type { BackupJob } from "../../../src/supervisor/backup/backup-driver.ts";
 import { type BackupOrder, BackupRun } from "../../../src/supervisor/backup/backup-run.ts";
 import { CountingClock } from "../../support/counting-clock.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, wording } from "../../support/wording/wording.ts";
 
 const TOOL: PgBackRest = {
   kind: "pgbackrest",
@@ -125,6 +125,8 @@ test("a backup that stands still is given up, also if its tool never returns", a
   expect(job.signal.aborted).toBe(false);
   await clock.pass(6 * MINUTE_MS);
   expect(job.signal.aborted).toBe(true);
-  expect(run.end?.problem).toMatch(/stood still for 20 minutes.*not removed yet/);
+  expect(run.end?.problem).toMatch(
+    regex`${wording("stood-still-for-minutes", "20")}.*${wording("not-removed-yet")}`,
+  );
   expect(Bun.peek.status(run.idle)).toBe("pending");
 });

@@ -9,6 +9,7 @@ import {
   keptAfter,
   statusOf,
 } from "../../../src/supervisor/roles/break-glass-grants.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const HOUR = 3_600_000;
 /** The wall clock is far from the host's own time, and at first as far as it should be. */
@@ -63,7 +64,7 @@ describe("the time of a grant", () => {
 
   test("is over after a reboot, because nobody knows how long the host was down", () => {
     const grant = only(keptAfter([], [wanted()], at(0)));
-    expect(judged(grant, at(10, WALL + 10, "boot-2")).over?.why).toContain("rebooted");
+    expect(judged(grant, at(10, WALL + 10, "boot-2")).over?.why).toContain(wording("host-was-rebooted"));
   });
 
   test("grows only by an extension", () => {

@@ -16,6 +16,7 @@ import {
 import { Supervisor } from "../../../src/supervisor/supervisor.ts";
 import { realClock } from "../../support/postgres/postgres-clock.ts";
 import { CLUSTER_ID } from "../../support/postgres/postgres-farm.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 let root: string;
 let paths: StatePaths;
@@ -84,7 +85,7 @@ describe.each(DAMAGES)("a file that holds %s", (_name, contents) => {
 
   test("prevents a start if it held pledges, and is named", () => {
     writeFileSync(paths.promisesFile, contents);
-    expect(begin).toThrow(`${paths.promisesFile} is damaged`);
+    expect(begin).toThrow(wording("fencing-state-is-damaged-it-contains-promises", paths.promisesFile));
   });
 
   test.each(["rewindMarkFile", "cloneMarkFile"] as const)(

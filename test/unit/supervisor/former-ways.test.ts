@@ -36,7 +36,7 @@ import { MountNamespace } from "../../support/hosts/mount-namespace.ts";
 import { realClock, stderrLog } from "../../support/postgres/postgres-clock.ts";
 import { NO_FORMER_WAYS } from "../../support/takeover/host-facts.ts";
 import { takeoverOf } from "../../support/takeover/takeover.ts";
-import { wording } from "../../support/wording/wording.ts";
+import { regex, verbatim, wording } from "../../support/wording/wording.ts";
 import { stateOf } from "../api/fixture.ts";
 
 const ROOT = mkdtempSync(join(tmpdir(), "guacamole-former-"));
@@ -50,6 +50,7 @@ function write(path: string, text: string | Uint8Array): string {
 }
 
 const DATA = dirname(write("data/PG_VERSION", "15\n"));
+const AS_ROOT = wording("as-root");
 const OURS = write("patroni/ours.yml", `postgresql:\n  data_dir: ${DATA}/\n`);
 const OTHER = write("other.yml", `postgresql:\n  data_dir: ${DATA}2\n`);
 
@@ -133,7 +134,9 @@ describe("a unit of systemd", () => {
     const configFiles = ["/etc/postgresql/15/main/postgresql.conf"];
     const all = { dataDirectory: DATA, configFiles, known: [], server: null, ...signs };
     const units = formerUnitsIn(`Id=cron.service\n\n${shown.join("")}`, all);
-    return leftToRoot({ ...NO_FORMER_WAYS, units }).map(({ remedy }) => remedy.replace(/.*As root: /, ""));
+    return leftToRoot({ ...NO_FORMER_WAYS, units }).map(({ remedy }) =>
+      remedy.replace(regex`.*${AS_ROOT}`, ""),
+    );
   }
   const DISABLE = ["systemctl disable db.service"];
   const MASK = ["systemctl mask db.service"];
@@ -187,7 +190,7 @@ describe("a unit of systemd", () => {
     const stopped = { ActiveState: "inactive" };
     expect(remedies(`/usr/bin/patroni ${OURS}`, stopped)).toEqual(DISABLE);
     expect(remedies(`/usr/bin/patroni ${OURS}`, DISABLED)).toEqual([
-      wording("systemctl-disable-systemctl-stop", "db.service"),
+      verbatim("systemctl disable db.service && systemctl stop db.service"),
     ]);
     expect(remedies(`/usr/bin/patroni ${OTHER}`, stopped)).toEqual([]);
     expect(remedies(`/usr/bin/patroni ${ROOT}/missing.yml`, stopped)).toEqual([]);
@@ -309,7 +312,13 @@ describe("a former configuration", () => {
     expect(changes.filter(({ member }) => member !== null)).toEqual([]);
     expect(obstacles).toHaveLength(2);
     for (const obstacle of obstacles)
-      expect(Bun.spawnSync(["sh", "-c", obstacle.replace(/^On m3, .*As root: /, "")]).exitCode).toBe(0);
+      expect(
+        Bun.spawnSync([
+          "sh",
+          "-c",
+          obstacle.replace(regex`^${wording("former-ways-on", "m3")}.*${AS_ROOT}`, ""),
+        ]).exitCode,
+      ).toBe(0);
     expect(plan().obstacles).toEqual([]);
     expect(ways().configurations.map(({ start }) => start && openStartConf(start))).toEqual(["auto"]);
   });
@@ -325,7 +334,7 @@ describe("Debian's packaging", () => {
     const file = write(`${name}/etc/15/main/postgresql.conf`, configure(paths.dataDirectory));
     const [reach, keep] = [() => debiansReach(paths, debian), () => keepFromDebian(paths, debian)];
     const mend = () =>
-      Bun.spawnSync(["sh", "-c", reach()[0]?.remedy.replace("As root: ", "") ?? "false"]).exitCode;
+      Bun.spawnSync(["sh", "-c", reach()[0]?.remedy.replace(AS_ROOT, "") ?? "false"]).exitCode;
     return { debian, paths, file, pgdata: join(dirname(file), "pgdata"), reach, keep, mend };
   }
 
@@ -413,7 +422,9 @@ describe("Debian's packaging", () => {
     const { file, keep, reach } = host("included");
     write("included/lib/15/main/postgresql.conf", `include = '${file}'\n`);
     keep();
-    expect(reach()).toMatchObject([{ remedy: expect.stringContaining("include") }]);
+    expect(reach()).toMatchObject([
+      { remedy: expect.stringContaining(wording("this-server-uses-too-remove")) },
+    ]);
   });
 
   test("does not get data of a newer major back", () => {

@@ -7,6 +7,7 @@ import { recoveryLogOf } from "../../../src/postgres/backup/recover-backup.ts";
 import { describedBytes } from "../../../src/supervisor/backup/basebackup-driver.ts";
 import { RestoreProgress } from "../../../src/supervisor/backup/restore-progress.ts";
 import type { StatePaths } from "../../../src/supervisor/state-directory.ts";
+import { wording } from "../../support/wording/wording.ts";
 
 const stateDirectory = mkdtempSync(join(tmpdir(), "gcm-progress-"));
 afterAll(() => rmSync(stateDirectory, { recursive: true }));
@@ -21,8 +22,8 @@ test("the log of the recovery before may go while it is read", async () => {
     rmSync(log);
     said.add(await described);
   }
-  said.delete("writing the recovered data to disk");
-  expect([...said]).toEqual(["starting PostgreSQL"]);
+  said.delete(wording("writing-recovered-data-to-disk"));
+  expect([...said]).toEqual([wording("starting-postgresql")]);
 });
 
 test("a backup's size is read from its description, if that is sound", async () => {

@@ -26,6 +26,10 @@ import { WatchedCluster } from "../../../support/monitoring/watched-cluster.ts";
 import { id, primary, reign, status } from "../../../support/situation.ts";
 import { wording } from "../../../support/wording/wording.ts";
 
+const FAILED_FOR_APP = wording(
+  "has-failed-between",
+  wording("describe-deallocate-pooled-client-of-role", "app"),
+);
 const root = mkdtempSync(join(tmpdir(), "guacamole-deallocate-"));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
@@ -107,11 +111,11 @@ test("a pooled client's failure moves its role, and is a warning until it is con
   await look(linesOf(APP));
   expect(roles()).toEqual({ app: { mode: "session" } });
   expect(cluster.events.map(({ name }) => name)).toEqual(["pooler.deallocate-failed", "spec.changed"]);
-  expect(warnings()).toEqual([
-    expect.stringMatching(/role app has failed, between .* they can go on through m2/),
-  ]);
+  expect(warnings()).toEqual([expect.stringContaining(FAILED_FOR_APP)]);
+  expect(warnings()).toEqual([expect.stringContaining(wording("they-can-go-on-through", "m2"))]);
   cluster.report("m2", {});
-  expect(warnings()).toEqual([expect.stringContaining("has moved the role to session pooling, which ends")]);
+  const [moved, ends] = [wording("has-moved-role-to"), wording("which-ends-such-failures")];
+  expect(warnings()).toEqual([expect.stringContaining(wording("session-pooling", moved, ends))]);
   cluster.commit({ kind: "confirm", subjects: ["lost-commits"] });
   restart();
   await look("", 5_000);
@@ -139,7 +143,7 @@ test("a failure just before the choice of session pooling is a warning", async (
   const spec = { ...cluster.state.spec, pooler: { ...DEFAULT_POOLER, mode: "session" as const } };
   cluster.state = { ...cluster.state, spec };
   await look(linesOf(APP));
-  expect(warnings()).toEqual([expect.stringContaining("role app has failed")]);
+  expect(warnings()).toEqual([expect.stringContaining(FAILED_FOR_APP)]);
 });
 
 test("direct clients and sessions fail by their own fault", async () => {
@@ -213,7 +217,9 @@ test("of a flood the newest lines are read, and the gap is told", async () => {
   const { cluster, look, warnings, unwatched, advice } = await watching();
   expect(unwatched()).toBeNull();
   await look(`${linesOf(ODD)}[9] LOG:  ${"x".repeat(READ_BYTES_MAX)}\n${linesOf(APP)}`);
-  expect(warnings()).toEqual([expect.stringContaining("role app")]);
+  expect(warnings()).toEqual([
+    expect.stringContaining(wording("describe-deallocate-pooled-client-of-role", "app")),
+  ]);
   expect(unwatched()).toContain(wording("faster-than-it-is-read"));
   cluster.state = { ...cluster.state, featureLevel: 6 };
   expect(advice()).toEqual([expect.stringContaining(wording("until-upgrade-is-finished"))]);
@@ -223,7 +229,7 @@ test("a log that somebody has removed is told of", async () => {
   const { file, look, unwatched, dataDir } = await watching();
   rmSync(file);
   await look("", 1_000, join(dataDir, "other"));
-  expect(unwatched()).toBe(`${file} does not exist`);
+  expect(unwatched()).toBe(wording("deallocate-watch-does-not-exist", file));
 });
 
 test("it rests where every role has session pooling, and below its feature level; a quiet log costs no query", async () => {

@@ -17,6 +17,7 @@ import { CountingClock } from "../../../support/counting-clock.ts";
 import { drive } from "../../../support/drive.ts";
 import { ownMember } from "../../../support/own-member.ts";
 import { after, LINK_ID, linkedStates } from "../../../support/site/linked-states.ts";
+import { verbatim } from "../../../support/wording/wording.ts";
 import { stateOf } from "../../api/fixture.ts";
 
 const { first, second } = linkedStates();
@@ -111,7 +112,7 @@ test("a site that does not answer is reported, with each address", async () => {
   expect(site.loop.status).toEqual({
     heardAgoMs: 3_999,
     lagBytes: null,
-    problem: expect.stringContaining("m3.test:8008: no answer in time"),
+    problem: expect.stringContaining(verbatim("m3.test:8008: no answer in time")),
   });
 });
 

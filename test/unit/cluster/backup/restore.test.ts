@@ -5,7 +5,7 @@ import { whyShort, whyWrong } from "../../../../src/cluster/backup/restore-resul
 import type { Lineage } from "../../../../src/cluster/state.ts";
 import { commandOutputIn, failureIn, resultIn } from "../../../../src/postgres/backup/recovery-log.ts";
 import { position, timeline } from "../../../support/first-release/life.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 import { reignOf, stateOf } from "../../api/fixture.ts";
 
 const wal = (id: number, segment: number) =>
@@ -109,10 +109,10 @@ describe("a result", () => {
   test.each([
     [{}, null],
     [{ lastCommitMs: null }, null],
-    [{ lastCommitMs: null, backupAtMs: 7_001 }, "the backup began after the target"],
-    [{ nextCommitMs: 9_500 }, "the target is not on this timeline"],
-    [{ ancestors: lineage(5, [1, 480], [2, 700]).ancestors }, "another server's history"],
-    [{ endWal: wal(1, 7) }, "which timeline 2 had left before"],
+    [{ lastCommitMs: null, backupAtMs: 7_001 }, wording("backup-began-after-target")],
+    [{ nextCommitMs: 9_500 }, wording("target-is")],
+    [{ ancestors: lineage(5, [1, 480], [2, 700]).ancestors }, wording("another-server-history")],
+    [{ endWal: wal(1, 7) }, wording("which-timeline-had-left-before", "2")],
     [{ endWal: wal(1, 4), ancestors: lineage(5, [1, 500], [2, 450]).ancestors }, null],
   ])("with %j is wrong: %j (R1)", (over, why) => {
     expect(whyWrong(EXPECTED, { ...GOOD, ...over })).toEqual(
@@ -122,12 +122,12 @@ describe("a result", () => {
 
   test.each([
     [{ lastWal: wal(2, 7) }, {}, null],
-    [{ lastWal: wal(2, 8) }, {}, "but the archive has all up to"],
-    [{ lastWal: null }, {}, "no member knows"],
-    [{ lastWal: wal(2, 7), isEndUnknown: true as const }, {}, "no primary could say"],
+    [{ lastWal: wal(2, 8) }, {}, wording("but-archive-has-all-up-to")],
+    [{ lastWal: null }, {}, wording("no-member-knows")],
+    [{ lastWal: wal(2, 7), isEndUnknown: true as const }, {}, wording("no-primary-could-say")],
     [{ lastWal: wal(2, 7), endLsn: position(2, 700).lsn }, {}, null],
-    [{ lastWal: wal(2, 7), endLsn: position(2, 701).lsn }, {}, "but the cluster's WAL goes up to"],
-    [{}, { hasReachedTarget: false }, "the target was not reached"],
+    [{ lastWal: wal(2, 7), endLsn: position(2, 701).lsn }, {}, wording("but-cluster-wal-goes-up")],
+    [{}, { hasReachedTarget: false }, wording("target-was-not-reached")],
   ])("for %j with %j is short: %j (R2)", (expected, over, why) => {
     expect(whyShort(expected, { ...GOOD, ...over })).toEqual(
       why === null ? null : expect.stringContaining(why),
@@ -144,7 +144,7 @@ test("the words of restore_command are kept apart from PostgreSQL's (R7)", () =>
     own("FATAL:  recovery ended before configured recovery target was reached"),
     "tool FATAL:  the key hunter2 is refused",
   ].join("\n");
-  expect(failureIn(log, "")).toBe(wording("recovery-ended-before-configured-recovery"));
+  expect(failureIn(log, "")).toBe(verbatim("recovery ended before configured recovery target was reached"));
   expect(commandOutputIn(log)).toBe("tool FATAL:  the key hunter2 is refused\n");
   expect(resultIn(log)).toEqual({
     endWal: wal(1, 3),

@@ -91,14 +91,24 @@ describe("other data", () => {
   test.each<readonly [string, NotedData | null, FoundData, string]>([
     ["a backup that is still to be recovered", null, { ...SAME, isToRecover: true }, "recovery.signal"],
     ["of an earlier time", NOTED, { ...SAME, ...at(3, 90) }, wording("it-lacks-wal-up-to", "3:0/64")],
-    ["of an earlier timeline", NOTED, { ...SAME, ...at(2, 130), ancestors: [] }, "it lacks WAL"],
+    [
+      "of an earlier timeline",
+      NOTED,
+      { ...SAME, ...at(2, 130), ancestors: [] },
+      wording("noted-data-it-lacks-wal"),
+    ],
     [
       "that left the timeline before this member's end",
       NOTED,
       { ...LATER, ancestors: [parent, { timeline: timeline(3), endLsn: lsn(80) }] },
-      "it lacks WAL",
+      wording("noted-data-it-lacks-wal"),
     ],
-    ["on another timeline of that number", NOTED, { ...SAME, beganAt: lsn(40) }, "it lacks WAL"],
+    [
+      "on another timeline of that number",
+      NOTED,
+      { ...SAME, beganAt: lsn(40) },
+      wording("noted-data-it-lacks-wal"),
+    ],
     [
       "recovered to the end and promoted",
       NOTED,
@@ -109,13 +119,13 @@ describe("other data", () => {
       "a backup that was simply started",
       NOTED,
       { ...SAME, ...at(3, 130), pages: [{ lsn: lsn(104), hash: "theirs" }] },
-      "its WAL at 0/68 is other than this member had",
+      wording("noted-data-its-wal-at-is-other", "0/68"),
     ],
     [
       "a backup of an idle server that was simply started",
       WITH_TAIL,
       { ...SAME, ...at(3, 130), tails: [{ lsn: lsn(112), hash: "theirs" }] },
-      "its WAL at 0/70 is other than this member had",
+      wording("cluster-its-wal-at-is-other", "0/70"),
     ],
     ["after pg_resetwal", GUARDED, RESET, "pg_resetwal"],
     [

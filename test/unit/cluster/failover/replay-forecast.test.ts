@@ -11,6 +11,7 @@ import { replayObjection } from "../../../../src/cluster/failover/replay-objecti
 import type { StandbyStatus } from "../../../../src/cluster/observation.ts";
 import { lsn, standby } from "../../../support/situation.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const MB = 2 ** 20;
 
@@ -54,7 +55,7 @@ test("short bursts are never slow; a lasting backlog is, until it is nearly gone
   const lasting = [...run(1, 28), ...run(40, 4)];
   expect(slowOf(lasting).at(-1)).toBe(true);
   expect(lasting.map(forecastReplay).map(wordForecast).at(-1)).toContain(
-    "24.0 MB of WAL left to replay, which takes about 6s",
+    wording("which-takes-about", wording("of-wal-left-to-replay", "24.0 MB"), "6s"),
   );
   expect(lasting.map(replayObjection).at(-1)).toBeNull();
   expect(slowOf([...run(3, 0), ...run(3, 8)])).not.toContain(false);

@@ -34,12 +34,14 @@ describe("a scheduled switchover", () => {
   test("is stored with its author, and ends with the first command that starts it", () => {
     const { state, events } = accepted(LEVEL_4, WANTED);
     expect(state.scheduledSwitchover).toMatchObject({ id: "s1", by: "ann", dueAtMs: 60_000, atMs: 1_000 });
+    expect(events).toEqual([expect.stringContaining("switchover.scheduled: ")]);
     expect(events).toEqual([recorded("switchover-scheduled-switchover")]);
     const begun = accepted(state, BEGIN, "leader");
     expect(begun.state.scheduledSwitchover).toBeNull();
     expect(begun.state.switchover).toMatchObject({ operationId: "s1", targetId: id("m3") });
     expect(begun.state.operations.at(-1)).toMatchObject({ id: "s1", by: "ann", status: "running" });
-    expect(begun.events).toEqual(["switchover.begun: switchover from m1 to m3, as scheduled by ann"]);
+    expect(begun.events).toEqual([expect.stringContaining("switchover.begun: ")]);
+    expect(begun.events).toEqual([recorded("begun-as-scheduled")]);
     expect(refusal(begun.state, BEGIN)).toBe("not-scheduled");
   });
 
@@ -64,6 +66,7 @@ describe("a scheduled switchover", () => {
     const operation = ended.state.operations.at(-1);
     expect(operation).toMatchObject({ id: "s1", kind: "switchover", by: "ann", status: "failed" });
     expect(operation?.log.at(-1)?.message).toEqual(recorded("it-was-not-done-does"));
+    expect(ended.events).toEqual([expect.stringContaining("switchover.not-done: ")]);
     expect(ended.events).toEqual([recorded("switchover-not-done-scheduled-switchover")]);
   });
 
@@ -103,9 +106,11 @@ describe("the result of a hook", () => {
   test("is an event and nothing else", () => {
     const noted = accepted(LEVEL_4, { ...ran, memberId: id("m2") }, "m2");
     expect(noted.state).toBe(LEVEL_4);
-    expect(noted.events).toEqual(["hook.failed: the hook after-switchover of m2 failed: no route"]);
+    expect(noted.events).toEqual([expect.stringContaining("hook.failed: ")]);
+    expect(noted.events).toEqual([recorded("hook-failed")]);
     const well = accepted(LEVEL_4, { ...ran, memberId: id("m2"), isOk: true, detail: "" }, "m2");
-    expect(well.events).toEqual(["hook.ran: the hook after-switchover of m2 ran"]);
+    expect(well.events).toEqual([expect.stringContaining("hook.ran: ")]);
+    expect(well.events).toEqual([recorded("hook-ran")]);
   });
 
   test("is refused from an unknown member", () =>
@@ -120,9 +125,13 @@ test("roles that gained superuser power during break-glass access are an event",
 test("a configuration that was changed by hand is an event, which says what happened to it", () => {
   const told = (drift: ConfigDrift) =>
     accepted(LEVEL_4, { kind: "note-drift", memberId: id("m2"), ...drift }, "m2").events[0];
+  expect(told({ place: "alter-system", names: ["jit", "work_mem"], isLeft: true })).toStartWith(
+    "config.drift: ",
+  );
   expect(told({ place: "alter-system", names: ["jit", "work_mem"], isLeft: true })).toEqual(
     recorded("config-drift-alter-system-sets"),
   );
+  expect(told({ place: "file", names: ["pg_hba.conf"], isLeft: false })).toStartWith("config.drift-undone: ");
   expect(told({ place: "file", names: ["pg_hba.conf"], isLeft: false })).toEqual(
     recorded("config-drift-undone-somebody-had"),
   );

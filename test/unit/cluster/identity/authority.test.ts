@@ -147,7 +147,7 @@ describe("a CA that is replaced", () => {
     expect(trusted(gone)).toEqual(["old"]);
     expect(gone.formerAuthorities).toEqual(["new"]);
     expect(operationOf(gone)).toMatchObject({ status: "failed" });
-    expect(operationOf(gone)?.log.at(-1)?.message).toContain("ended by ann");
+    expect(operationOf(gone)?.log.at(-1)?.message).toContain(wording("it-was-ended-by", "ann"));
   });
 
   test("does not prevent removing or cloning the member that got the request", () => {

@@ -38,7 +38,12 @@ function viewOf(m1: Host, m2: Host) {
 test.each<[string, Host, Host, RegExp]>([
   ["equal members", {}, {}, /"stopping"},"notes":\[\]/],
   ["none has checksums", LACKING, LACKING, /"stopping"},"notes":\[\]/],
-  ["only the primary has them", {}, LACKING, /"undoing".*m2 has no data checksums.*--clone m2/],
+  [
+    "only the primary has them",
+    {},
+    LACKING,
+    regex`"undoing".*${wording("has-no-data-checksums", "m2")}.*--clone m2`,
+  ],
   ["only the standby has them", LACKING, {}, regex`"stopping".*${wording("loses-its-data-checksums", "m2")}`],
   [
     "an earlier supervisor hides nothing",
@@ -74,7 +79,7 @@ test.each<[string, Host, Host, RegExp]>([
     "another build",
     {},
     { facts: catalog("2") },
-    /"undoing".*on m2 .*'Catalog version number' is 2 there, and 1 on m1/,
+    regex`"undoing".*${wording("on-could-not-run", "m2")}.*${wording("is-there-and-on", "Catalog version number", "2", "1", "m1")}`,
   ],
 ])("before any session ends: %s", (_, m1, m2, decision) => {
   expect(JSON.stringify(decideUpgrade(viewOf(m1, m2)))).toMatch(decision);

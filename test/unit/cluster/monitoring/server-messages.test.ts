@@ -18,7 +18,7 @@ test.each([
   ['FATAL:  invalid value for parameter "a": hunter2', "FATAL:  invalid value for parameter ***"],
   ["LOG:  database system is ready\nFATAL:  a command says hunter2", "LOG:  database system is ready"],
   ['LOG:  parameter "app.code" changed to "hunter2"', 'LOG:  parameter "app.code" changed to ***'],
-  ["FEHLER:  ungültige Eingabesyntax: »hunter2«", "(left out: 1 FEHLER)"],
+  ["FEHLER:  ungültige Eingabesyntax: »hunter2«", wording("left-out", "1 FEHLER")],
   ["LOG:  statement: SELECT '\n\tLOG:  database system hunter2'\nKEY=hunter2", wording("left-out", "1 LOG")],
 ])("of %j a bundle has %j", (message, kept) => {
   expect(serverMessages(`${AT} [7] ann@shop ${message}\n`, "stderr")).toBe(`${AT} [7] ${kept}\n`);

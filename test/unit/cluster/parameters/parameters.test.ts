@@ -116,17 +116,17 @@ describe("a parameter's value", () => {
   });
 
   test.each([
-    ["63kB", WORK_MEM, "from 64 to 2147483647 (in kB)"],
-    ["3TB", WORK_MEM, "from 64 to 2147483647 (in kB)"],
-    ["64mb", WORK_MEM, "units B, kB, MB, GB, TB"],
-    ["1s", WORK_MEM, "units B, kB, MB, GB, TB"],
-    ["lots", WORK_MEM, "must be a number, in kB"],
+    ["63kB", WORK_MEM, wording("from-to", "64", `2147483647${wording("in", "kB")}`)],
+    ["3TB", WORK_MEM, wording("from-to", "64", `2147483647${wording("in", "kB")}`)],
+    ["64mb", WORK_MEM, wording("must-have-one-of-units", "B, kB, MB, GB, TB")],
+    ["1s", WORK_MEM, wording("must-have-one-of-units", "B, kB, MB, GB, TB")],
+    ["lots", WORK_MEM, wording("must-be-number", wording("in-or-with-one", "kB"))],
     ["1 kB", CONNECTIONS, wording("without-unit")],
-    ["-1", TIMEOUT, "from 0"],
-    ["1GB", TIMEOUT, "units us, ms, s, min, h, d"],
+    ["-1", TIMEOUT, wording("cluster-from-to", "0")],
+    ["1GB", TIMEOUT, wording("must-have-one-of-units", "us, ms, s, min, h, d")],
     ["o", JIT, wording("must-be-on-or-off")],
     ["", JIT, wording("must-be-on-or-off")],
-    ["on", WAL_LEVEL, "one of minimal, replica, logical"],
+    ["on", WAL_LEVEL, wording("parameter-value-must-be-one-of", "minimal, replica, logical")],
     ["a\nport = 1", STYLE, wording("one-line")],
     ["x".repeat(4_001), STYLE, wording("must-have-at-most-characters", "4000")],
   ] as const)(
@@ -274,17 +274,17 @@ describe("a change of parameters", () => {
 
   test.each([
     [{ cluster: { synchronous_standby_names: "*" } }, "parameter-owned", "guacamole topology set"],
-    [{ cluster: { primary_slot_name: "a" } }, "parameter-owned", "guacamole's"],
-    [{ standby: { restore_command: "cp" } }, "parameter-invalid", "Set it for the cluster"],
+    [{ cluster: { primary_slot_name: "a" } }, "parameter-owned", wording("is-guacamole")],
+    [{ standby: { restore_command: "cp" } }, "parameter-invalid", wording("set-it-for-cluster")],
     [{ standby: { recovery_target_lsn: "0/1" } }, "parameter-owned", wording("always-replay-all-wal")],
     [{ cluster: { work_memory: "1MB" } }, "parameter-unknown", wording("not-parameter-of-this-postgresql")],
     [{ cluster: { "pg_cron.host": "x" } }, "parameter-unknown", "shared_preload_libraries"],
     [{ cluster: { server_version_num: "1" } }, "parameter-invalid", wording("cannot-be-set")],
     [{ primary: { shared_buffers: "1GB" } }, "parameter-invalid", wording("differ-by-role")],
-    [{ members: { [M1]: { max_connections: "200" } } }, "parameter-invalid", "same on every member"],
+    [{ members: { [M1]: { max_connections: "200" } } }, "parameter-invalid", wording("same-on-every-member")],
     [{ cluster: { wal_level: "minimal" } }, "parameter-invalid", wording("replica-or-logical")],
     [{ cluster: { max_wal_senders: "0" } }, "parameter-invalid", wording("must-be-or-more", "10")],
-    [{ cluster: { work_mem: "1" } }, "parameter-invalid", "from 64"],
+    [{ cluster: { work_mem: "1" } }, "parameter-invalid", wording("cluster-from-to", "64")],
   ] as const)("to %j is refused: %s", (change, code, words) => {
     const said = issues(change as ParameterLayersChange);
     expect(said[0]).toStartWith(code);
@@ -320,7 +320,7 @@ describe("a change of parameters", () => {
     const said = (value: string) =>
       noticesOf({ cluster: { default_transaction_read_only: value } }, [server()]);
     expect(said("on").join(" ")).toContain(wording("accepts-writes-only-from-sessions"));
-    expect(said("off").join(" ")).not.toContain("takes writes only");
+    expect(said("off").join(" ")).not.toContain(wording("accepts-writes-only-from-sessions"));
   });
 
   test("that a release has accepted, and that is guacamole's now, passes with a notice", () => {
@@ -334,7 +334,9 @@ describe("a change of parameters", () => {
       cluster: { shared_preload_libraries: "pg_stat_statements", "pg_stat_statements.max": "500" },
     };
     expect(issues(both)).toEqual([]);
-    expect(noticesOf(both, [server()]).join(" ")).toContain("pg_stat_statements.max: could not be checked");
+    expect(noticesOf(both, [server()]).join(" ")).toContain(
+      `pg_stat_statements.max: ${wording("could-not-be-checked")}`,
+    );
     const max = setting("pg_stat_statements.max", { min: "100" });
     const loaded = server({}, [max, { ...PRELOAD, setting: "pg_stat_statements" }].reverse());
     const known = {

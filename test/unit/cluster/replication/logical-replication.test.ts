@@ -34,7 +34,10 @@ type Fields = Omit<DatabaseSpec, "since">;
 test.each<[Fields, string]>([
   [{ publications: { a: { allTables: true, schemas: ["b"] } } }, wording("name-none-beside-it")],
   [{ publications: { a: { tables: { b: { c: { columns: [] } } } } } }, wording("columns-is-empty")],
-  [{ publications: { a: { tables: { b: { c: { where: " " } } } } } }, "the condition is empty"],
+  [
+    { publications: { a: { tables: { b: { c: { where: " " } } } } } },
+    wording("condition", wording("check-logical-is-empty")),
+  ],
   [{ subscriptions: { A: { source: REMOTE, publications: ["b"] } } }, wording("small-letters")],
   [{ subscriptions: { a: { source: REMOTE, publications: [] } } }, wording("names-no-publication")],
   [

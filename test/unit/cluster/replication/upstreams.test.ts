@@ -95,7 +95,7 @@ test.each<readonly [Upstreams, string]>([
   [{ m3: "m3" }, wording("cannot-follow-itself", "m3")],
   [
     { m3: "m4", m4: "m5", m5: "m3" },
-    "m3 would follow m4, which follows m5, which follows m3: that is a circle",
+    wording("would-follow-that-is-circle", "m3", ["m4", "m5", "m3"].join(wording("which-follows"))),
   ],
   [{ m3: "w1" }, wording("is-witness", "w1")],
   [{ m3: "m6" }, wording("upstreams-is-being-removed", "m6")],

@@ -8,6 +8,7 @@ import {
 } from "../../../../src/cluster/roles/role-certificate.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { clusterState } from "../../../support/situation.ts";
+import { recorded } from "../../../support/wording/outputs.ts";
 
 let count = 0;
 function said(state: ClusterState, change: Change, atMs = 1_000): Applied {
@@ -53,7 +54,7 @@ describe("certificates of roles", () => {
     state = done(state, note("dd", 9_000, "other"));
     const first = said(state, revoke("bb"), 1_500);
     expect(first.events.map(({ name, message }) => [name, message])).toEqual([
-      ["role.certificate-revoked", "a certificate of app was revoked by ann"],
+      ["role.certificate-revoked", recorded("one-revoked")],
       ["audit.revoke-role-certificates", expect.any(String)],
     ]);
     expect(first.state?.roleCertificates?.[1]?.revoked).toEqual({ number: 1, by: "ann", atMs: 1_500 });

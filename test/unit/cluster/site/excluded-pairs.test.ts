@@ -131,7 +131,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
         held(wording("only-source-can-set")),
       );
       const following = accepted(formed, follow(SOURCE));
-      expect(await startCertified(following, "another")).toEqual(held(wording("alter-role")));
+      expect(await startCertified(following, "another")).toEqual(held("ALTER ROLE"));
       expect(await startCertified(following)).toEqual({ isUsed: true, why: null });
     },
     () => {
@@ -206,7 +206,7 @@ const TRIES: Readonly<Record<string, readonly [Try, Try]>> = {
       const delayed = accepted(serving, respec(serving, DELAY));
       const reign = defined(delayed.reign, "it serves");
       expect(draftUpgrade(snapshotOf(delayed), reign, [], { to: 18, wayBackMs: 0 })).toMatchObject({
-        error: expect.arrayContaining([expect.stringContaining("m2 is delayed")]),
+        error: expect.arrayContaining([expect.stringContaining(`m2 ${wording("is-delayed-and-its-older")}`)]),
       });
     },
     () => {

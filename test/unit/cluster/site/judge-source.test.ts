@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { judgeSource } from "../../../../src/cluster/site/judge-source.ts";
 import type { SourceFacts } from "../../../../src/cluster/site/source-facts.ts";
 import { sourcePrimary } from "../../../support/site/site-situation.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 import { stateOf } from "../../api/fixture.ts";
 
 const SOURCE = { hosts: ["a:5432"], user: "follower", password: "word", tls: "require" } as const;
@@ -17,7 +18,9 @@ test.each(["min_wal_size", "max_wal_size"])("%s must hold two of the source's WA
   const objections = (more: Partial<SourceFacts>) =>
     judgeSource(state, SOURCE, sourcePrimary(), { ...FACTS, ...more }).objections;
   expect(objections({ segmentMb: 1024 })).toEqual([
-    expect.stringMatching(new RegExp(`${name} is 1024MB, .* Set ${name} to 2048MB or more`)),
+    expect.stringMatching(
+      regex`${wording("is-mb-and-postgresql-needs-at-least", name, "1024")}.*${wording("set-to-mb-or-more", name, "2048")}`,
+    ),
   ]);
   expect(objections({ segmentMb: 512 })).toEqual([]);
   expect(objections({})).toEqual([]);

@@ -6,6 +6,7 @@ import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { mirrorHashOf } from "../../../../src/cluster/site/mirror.ts";
 import { type HandoverNeeds, objectionsToHandover } from "../../../../src/cluster/site/readiness.ts";
 import { HISTORY, limitsOf, linkedStates } from "../../../support/site/linked-states.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { M1, M2, STANDBY, statusOf } from "../../api/fixture.ts";
 
 const { first, second } = linkedStates();
@@ -46,16 +47,20 @@ test("it is ready with as many members as a commit needs, also if a database has
 });
 
 test.each<[string, Partial<HandoverNeeds>, Partial<MemberStatus>]>([
-  ["another system identifier", { systemIdentifier: "1" }, {}],
-  ["does not follow the primary's timeline", { history: { ...HISTORY, mark: "other" } }, {}],
-  ["m1 has PostgreSQL 17, not 18", { major: 18 }, {}],
-  ["m2 lacks 59 MB of WAL; m3 cannot be reached", { lsn: (2 ** 26) as Lsn }, {}],
-  ["m1 does not stream", {}, { postgres: { ...STANDBY, walReceiver: null } }],
-  ["max_connections = 100, and the primary 200", { limits: { max_connections: 200 } }, {}],
-  ["m2 lacks timescaledb in shared_preload_libraries", { libraries: ["timescaledb"] }, {}],
-  ["wal_level = logical is not set there", { isLogical: true }, {}],
-  ["m1 has not replayed", { doubtedLsn: (STANDBY.replayedLsn + 1) as Lsn }, {}],
-  ["latest roles and rules", { mirrorHash: "other" }, {}],
+  [wording("another-system-identifier"), { systemIdentifier: "1" }, {}],
+  [wording("does-not-follow-primary-timeline"), { history: { ...HISTORY, mark: "other" } }, {}],
+  [`m1 ${wording("has-postgresql-not", "17", "18")}`, { major: 18 }, {}],
+  [
+    `m2 ${wording("lacks-mb-of-wal", "59")}; m3 ${wording("readiness-cannot-be-reached")}`,
+    { lsn: (2 ** 26) as Lsn },
+    {},
+  ],
+  [`m1 ${wording("readiness-does-not-stream")}`, {}, { postgres: { ...STANDBY, walReceiver: null } }],
+  [wording("has-and-primary", "max_connections", "100", "200"), { limits: { max_connections: 200 } }, {}],
+  [`m2 ${wording("lacks-in-shared-preload-libraries", "timescaledb")}`, { libraries: ["timescaledb"] }, {}],
+  [wording("wal-level-logical"), { isLogical: true }, {}],
+  [`m1 ${wording("has-not-replayed")}`, { doubtedLsn: (STANDBY.replayedLsn + 1) as Lsn }, {}],
+  [wording("latest-roles-and-rules"), { mirrorHash: "other" }, {}],
 ])("it objects: %s", (said, needs, status) => {
   expect(objections(needs, status)).toContain(said);
 });

@@ -10,6 +10,7 @@ import { type StorageTrial, TRIAL_STALE_MS } from "../../../../src/cluster/site/
 import { checksOf, type TrialView } from "../../../../src/cluster/site/writer-checks.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
 import { HISTORY, limitsOf, linkedStates } from "../../../support/site/linked-states.ts";
+import { wording } from "../../../support/wording/wording.ts";
 import { M1, M2, STANDBY, statusOf } from "../../api/fixture.ts";
 
 const { second } = linkedStates();
@@ -97,37 +98,43 @@ test.each<[string, Given]>([
 });
 
 test.each<[string, Given]>([
-  ["none is in force", { needs: { hasArchive: true } }],
+  [wording("none-is-in-force"), { needs: { hasArchive: true } }],
   ["on m1, m2, m3: no stanza", { storage: { archive: { state: "lacking", why: "no stanza" } } }],
-  ["share an archive", { storage: { archive: TAKEN }, theirs: ok({ hasFile: true }) }],
-  ["no schedule of backups", { needs: { hasSchedule: true } }],
-  ["has a place for backups", { needs: { hasBackups: true } }],
+  [wording("share-archive"), { storage: { archive: TAKEN }, theirs: ok({ hasFile: true }) }],
+  [wording("no-schedule-of-backups"), { needs: { hasSchedule: true } }],
+  [wording("has-place-for-backups"), { needs: { hasBackups: true } }],
   ["backups.publicKeys", { needs: { hasStateKey: true } }],
   [
-    "encrypted on east, and not on west",
+    wording("encrypted-on-and-not-on", "east", "west"),
     { storage: { isEncrypted: false }, theirs: ok({ isEncrypted: true }) },
   ],
-  ["east has poolers, and west has none", { state: theyPool }],
+  [wording("has-poolers-and-has-none", "east", "west"), { state: theyPool }],
   [
-    "do not serve on m1: it is gone",
+    wording("do-not-serve", "on m1: it is gone"),
     { state: pooled, status: { pooler: { ...pooler, state: "down", problem: "it is gone" } } },
   ],
-  ["trust only CN=company", { needs: COMPANY }],
-  ["leads to another CA", { needs: COMPANY, status: showing({ ...ROOT, keyId: "bb" }) }],
-  ["does not name m1.test", { needs: COMPANY, status: showing(ROOT, ["other"]) }],
-  ["has expired", { status: showing(ROOT, ["*.test"], 4) }],
+  [wording("trust-only", "CN=company"), { needs: COMPANY }],
+  [wording("leads-to-another-ca"), { needs: COMPANY, status: showing({ ...ROOT, keyId: "bb" }) }],
+  [wording("does-not-name", "m1.test"), { needs: COMPANY, status: showing(ROOT, ["other"]) }],
+  [wording("postgresqls-certificate-has-expired"), { status: showing(ROOT, ["*.test"], 4) }],
   ["ends soon", { status: { certificates: { ...VALID, problems: ["it ends soon"] } } }],
   [
     "client-ca-file",
     { needs: { certificates: { ...COMPANY.certificates, clientAuthorities: ["f0"] } }, status: showing() },
   ],
-  ["has max_connections = 100, and the primary 200", { needs: { limits: { max_connections: 200 } } }],
-  ["is set to max_connections = 50", { status: { limits: limitsOf(100, 50) } }],
-  ["lacks timescaledb", { needs: { libraries: ["timescaledb"] } }],
-  ["wal_level = logical", { needs: { isLogical: true } }],
-  ["cannot use the database shop", { status: { databases: { troubles: [trouble] } } }],
   [
-    "another version of a collation",
+    wording("readiness-has-and-primary", "max_connections", "100", "200"),
+    { needs: { limits: { max_connections: 200 } } },
+  ],
+  [wording("is-set-to-and-primary", "max_connections", "50"), { status: { limits: limitsOf(100, 50) } }],
+  [
+    wording("readiness-lacks-in-shared-preload-libraries", "timescaledb"),
+    { needs: { libraries: ["timescaledb"] } },
+  ],
+  ["wal_level = logical", { needs: { isLogical: true } }],
+  [wording("it-cannot-use-database", "shop"), { status: { databases: { troubles: [trouble] } } }],
+  [
+    wording("another-version-of-collation"),
     { status: { databases: { troubles: [{ ...trouble, kind: "version" }] } } },
   ],
 ])("it is lacking: %s", (said, given) => {

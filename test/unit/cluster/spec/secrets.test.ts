@@ -13,7 +13,6 @@ import { masked, SPEC_PLACE, STATE_PLACE, unmasked } from "../../../../src/clust
 import { type ClusterSpec, DEFAULT_SPEC } from "../../../../src/cluster/spec/spec.ts";
 import { changesBetween } from "../../../../src/cluster/spec/spec-history.ts";
 import type { ClusterState } from "../../../../src/cluster/state.ts";
-import { wording } from "../../../support/wording/wording.ts";
 import { M1, stateOf } from "../../api/fixture.ts";
 
 /** Nothing else holds this text. */
@@ -168,7 +167,7 @@ describe("secrets are masked and names are shown", () => {
     for (const { secretHash } of [...state.tokens, ...state.joinTokens])
       expect(text).not.toContain(secretHash);
     expect(text).not.toContain("PRIVATE-KEY");
-    expect(text).toContain(wording("begin-certificate"));
+    expect(text).toContain("BEGIN CERTIFICATE");
   });
 
   test("privileges on a table are shown, whatever the names of the table and the role", () => {

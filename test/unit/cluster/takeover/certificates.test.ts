@@ -110,6 +110,6 @@ test("another issuer, a missing CA and missing revocations are named", () => {
     ),
   );
   expect(said).toContain(wording("former-certificate", "of CN=Old"));
-  expect(said).toContain("lacks CAs of /etc/ssl/root.crt");
+  expect(said).toContain(wording("client-ca-file-of-cas", "lacks", "/etc/ssl/root.crt"));
   expect(said).toContain(wording("has-revoked-would-be-accepted"));
 });

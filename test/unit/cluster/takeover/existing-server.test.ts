@@ -24,7 +24,7 @@ describe("a PostgreSQL that ran before guacamole", () => {
       wording("its-primary-instead"),
     );
     expect(planTakeover({ ...EXISTING, hasSuperuser: false }).obstacles.join()).toContain(
-      wording("create-role-postgres"),
+      "CREATE ROLE postgres",
     );
   });
 });

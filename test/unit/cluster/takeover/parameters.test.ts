@@ -92,7 +92,7 @@ describe("the parameters of a takeover", () => {
     });
     const facts = [{ own: OWN }, { own: OWN }, { own: { ...OWN, whyNoPort: null, canMakeSocket: false } }];
     const { warnings, obstacles } = planParameters(takeoverOf(server, [null, null], facts));
-    expect(warnings?.join()).toContain("by IPv6, the socket in /tmp any more");
+    expect(warnings?.join()).toContain(wording("by-any-more", `IPv6, ${wording("socket-in", "/tmp")}`));
     expect(obstacles).toEqual([
       expect.stringContaining(wording("could-not-listen-on-port", "m2", "5432")),
       expect.stringContaining(wording("could-not-make-its-socket", "m3", "/run/postgresql")),
@@ -121,6 +121,6 @@ test("a host that lacks an extension, or a place for a tablespace's copy, is an 
   const facts = [["postgis"], [], null].map((extensions) => ({ equipment: { ...unknown, extensions } }));
   expect(planEquipment(takeoverOf(server, [{}, null], facts)).obstacles).toEqual([
     expect.stringContaining(wording("lacks-extensions", "m2", "postgis")),
-    expect.stringContaining("m3 cannot keep its copies of the tablespaces in /dev/null/a (b)."),
+    expect.stringContaining(wording("cannot-keep-its-copies", "m3", "/dev/null/a (b)")),
   ]);
 });

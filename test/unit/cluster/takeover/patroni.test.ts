@@ -16,6 +16,7 @@ import {
 import type { ReplicationFacts, Sender } from "../../../../src/cluster/takeover/replication-facts.ts";
 import { setting } from "../../../support/takeover/host-facts.ts";
 import { takeoverOf } from "../../../support/takeover/takeover.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 
 const sender = (host: number, more: Partial<Sender> = {}): Sender => ({
   name: "walreceiver",
@@ -99,13 +100,15 @@ describe("durability", () => {
         after: `ANY ${count} ("guacamole:m2","guacamole:m3")`,
       },
     ]);
-    expect(planDurability(takeover).warnings?.join()).toContain("is taken over, commits wait for no standby");
+    expect(planDurability(takeover).warnings?.join()).toContain(
+      wording("is-commits-wait", wording("taken-over")),
+    );
   });
 
   test("stays asynchronous, with a warning and the command for quorum", () => {
     const { changes, warnings } = planDurability(plain({ synchronousCommit: "off" }));
     expect(durabilityOf(plain())).toEqual(DEFAULT_ASYNC);
-    expect(warnings?.join()).toMatch(/may lose commits.*--durability quorum/);
+    expect(warnings?.join()).toMatch(regex`${wording("may-lose-commits")}.*--durability quorum`);
     expect(changes).toMatchObject([
       { member: "m1", subject: "synchronous_commit", before: "off", after: "on" },
     ]);
@@ -115,16 +118,28 @@ describe("durability", () => {
     const replication = replicationOn(1, { senders: [sender(9, { isStandby: false })] });
     const lone = takeoverOf({}, [null, null], [{ replication }]);
     expect(durabilityOf(lone)).toEqual(DEFAULT_QUORUM);
-    expect(planDurability(lone).warnings?.join()).toMatch(/has no standby.*is cloned.*commits wait\./);
+    const said = planDurability(lone).warnings?.join();
+    expect(said).toContain(wording("has-no-standby"));
+    expect(said).toContain(wording("from-restart-until-first-standby", "cloned"));
+    expect(said).toContain(wording("stream-commits-wait"));
   });
 
   const barman = sender(2, { name: "barman", isStandby: false, isSynchronous: true });
   const unreadable = { ...patroniOf(1, {}), dynamic: err("it is damaged") };
   test.each<[string, Takeover]>([
-    ["barman (10.0.0.2) is not a member's", plain({ synchronousStandbyNames: "barman", senders: [barman] })],
-    ["is remote_apply", plain({ synchronousStandbyNames: "*", synchronousCommit: "remote_apply" })],
-    ["is local", plain({ synchronousStandbyNames: "*", synchronousCommit: "local" })],
-    ["wait for 3 standbys", plain({ synchronousStandbyNames: "ANY 3 (a, b, c)" })],
+    [
+      wording("synchronous-standby-is-not-member", "barman", "10.0.0.2"),
+      plain({ synchronousStandbyNames: "barman", senders: [barman] }),
+    ],
+    [
+      wording("synchronous-commit-is", "remote_apply"),
+      plain({ synchronousStandbyNames: "*", synchronousCommit: "remote_apply" }),
+    ],
+    [
+      wording("synchronous-commit-is", "local"),
+      plain({ synchronousStandbyNames: "*", synchronousCommit: "local" }),
+    ],
+    [wording("commits-wait", "3 standbys"), plain({ synchronousStandbyNames: "ANY 3 (a, b, c)" })],
     ["it is damaged", three(() => ({ patroni: unreadable }))],
   ])("is asked about, and a choice answers: %s", (doubt, takeover) => {
     expect(planDurability(takeover).obstacles).toEqual([expect.stringContaining(doubt)]);
@@ -137,7 +152,9 @@ describe("durability", () => {
     const takeover = underPatroni({});
     const chosen: Takeover = { ...takeover, choices: { durability: "quorum" } };
     expect(durabilityOf(chosen)).toEqual(DEFAULT_QUORUM);
-    expect(planDurability(chosen).warnings?.[0]).toMatch(/your choice\. Until now: async/);
+    const said = planDurability(chosen).warnings?.[0];
+    expect(said).toContain(wording("your-choice"));
+    expect(said).toContain(wording("durability-until-now", "async"));
     const spec = { ...takeover.state.spec, durability: quorum(2, "degrade") };
     expect(durabilityOf({ ...takeover, state: { ...takeover.state, spec } })).toEqual(spec.durability);
   });
@@ -179,10 +196,10 @@ test("what has no counterpart is named, or is in the way", () => {
   const local = { postgresql: { callbacks: { on_role_change: "/vip" } }, tags: { note: "a b" } };
   const dynamic = { failsafe_mode: true, standby_cluster: { host: "far" } };
   const { warnings, obstacles } = planPatroni(underPatroni(dynamic, local, { watchdog: { mode: "off" } }));
-  expect(warnings?.map((text) => /Patroni's (\w+)/.exec(text)?.[1])).toEqual([
-    "tags",
-    "callbacks",
-    "failsafe_mode",
+  expect(warnings).toEqual([
+    expect.stringContaining(wording("patroni-tags")),
+    expect.stringContaining(wording("patroni", "callbacks")),
+    expect.stringContaining(wording("patroni", "failsafe_mode")),
   ]);
   expect(obstacles).toEqual([expect.stringContaining("standby_cluster")]);
 });

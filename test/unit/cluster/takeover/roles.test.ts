@@ -4,15 +4,15 @@ import { sumOf } from "../../../../src/cluster/takeover/part.ts";
 import { planRoles } from "../../../../src/cluster/takeover/roles.ts";
 import { accessOf } from "../../../support/takeover/slots-and-rules.ts";
 import { takeoverOf } from "../../../support/takeover/takeover.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 
 test("the plan has the rules for the poolers' role if there are poolers", () => {
   const seen = takeoverOf();
   const subjects = (state: typeof seen.state) =>
     planRoles({ ...seen, state }).changes?.map(({ subject }) => subject);
   const members = seen.state.members.map((member) => ({ ...member, hasPooler: true as const }));
-  expect(subjects(seen.state)).not.toContain("rules for guacamole_pooler");
-  expect(subjects({ ...seen.state, members })).toContain("rules for guacamole_pooler");
+  expect(subjects(seen.state)).not.toContain(wording("rules-for", "guacamole_pooler"));
+  expect(subjects({ ...seen.state, members })).toContain(wording("rules-for", "guacamole_pooler"));
 });
 
 test("somebody else's role with the link's name is an obstacle, and that of an earlier link is dropped", () => {
@@ -21,7 +21,7 @@ test("somebody else's role with the link's name is an obstacle, and that of an e
     return sumOf([planRoles(takeoverOf({}, [], [{ access }]))]);
   };
   expect(planned(false).obstacles).toEqual([
-    expect.stringContaining(wording("alter-role-rename-to", LINK_ROLE)),
+    expect.stringContaining(verbatim(`ALTER ROLE "${LINK_ROLE}" RENAME TO`)),
   ]);
   expect(planned(true).obstacles).toEqual([]);
   expect(planned(true).changes.find(({ subject }) => subject === `role ${LINK_ROLE}`)?.after).toStartWith(

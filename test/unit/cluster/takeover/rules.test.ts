@@ -10,6 +10,7 @@ import { planRules } from "../../../../src/cluster/takeover/rules.ts";
 import { renderHba, renderIdent } from "../../../../src/postgres/hba/render-hba.ts";
 import { accessOf } from "../../../support/takeover/slots-and-rules.ts";
 import { takeoverOf } from "../../../support/takeover/takeover.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 
 function planned(hosts: readonly AccessFacts[], present?: AccessSpec) {
   const seen = takeoverOf(
@@ -70,8 +71,14 @@ describe("files that rules name", () => {
       resolved({ "/etc/hba": "local all @gone md5\nlocal all @loop md5", "/etc/loop": "@loop" }),
     ]);
     expect(obstacles).toEqual([
-      expect.stringContaining("On m1, /etc/hba:1: there is no file /etc/gone"),
-      expect.stringContaining("/etc/hba:2: /etc/loop is nested"),
+      expect.stringContaining(
+        wording(
+          "on-correct-it-and-reload-postgresql",
+          "m1",
+          `/etc/hba:1: ${wording("there-is-no-file", "/etc/gone")}`,
+        ),
+      ),
+      expect.stringContaining(`/etc/hba:2: ${wording("is-nested-more-than-files", "/etc/loop")}`),
     ]);
   });
 });
@@ -82,14 +89,14 @@ describe("the rules of a takeover", () => {
     const standby = accessOf("local all postgres peer\nhost all app all reject\nhost all all all reject");
     const plan = planned([primary, standby, primary]);
     expect(plan.rules).toEqual([
-      "local all postgres peer",
+      verbatim("local all postgres peer"),
       "m2: host all app all reject",
       "host all app all md5",
       "host all all all reject",
     ]);
     expect(plan.said("rule")).toEqual([
-      "m2: host all app all reject -> host all app all reject, with members=m2",
-      "m2: not there -> host all app all md5",
+      `m2: host all app all reject -> ${wording("with-members", "host all app all reject", "m2")}`,
+      `m2: ${wording("not-there")} -> host all app all md5`,
     ]);
   });
 
@@ -101,7 +108,7 @@ describe("the rules of a takeover", () => {
     );
     const plan = planned([accessOf(hba, "staff ann app"), standby]);
     expect(plan.access?.identMaps?.map(({ systemUser }) => systemUser)).toEqual(["ann", "bob"]);
-    expect(plan.said("map entry")).toEqual(["m2: staff eve postgres -> gone"]);
+    expect(plan.said(wording("map-entry"))).toEqual(["m2: staff eve postgres -> gone"]);
   });
 
   test("replace those that were in the cluster, and name what goes", () => {
@@ -116,9 +123,11 @@ describe("the rules of a takeover", () => {
       "local sales all md5\nlocal all app md5\nlocal all all trust\nlocal all all reject\nhostssl all all all trust";
     const plan = planned([{ ...accessOf(hba), hasTls: false }]);
     expect(plan.said("login").join()).toStartWith(
-      "m1: local sales all md5; local all all trust -> the system users root and postgres",
+      `m1: local sales all md5; local all all trust -> ${wording("system-users", "root and postgres")}`,
     );
-    expect(plan.said("rule").join()).toContain("matches nobody -> matches the clients that use TLS");
+    expect(plan.said("rule").join()).toContain(
+      `${wording("matches-nobody")} -> ${wording("matches-clients-that-tls", "use")}`,
+    );
   });
 
   test("show no secret, also not in an error", () => {

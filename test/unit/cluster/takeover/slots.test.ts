@@ -12,7 +12,7 @@ import { planSlots } from "../../../../src/cluster/takeover/slots.ts";
 import { planStandbys } from "../../../../src/cluster/takeover/standbys.ts";
 import { historyOf, SLOTS } from "../../../support/takeover/slots-and-rules.ts";
 import { takeoverOf } from "../../../support/takeover/takeover.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { regex, wording, wordingLike } from "../../../support/wording/wording.ts";
 
 function slot(name: string, from: string | null = null, more: Partial<FoundSlot> = {}): FoundSlot {
   const user = from === null ? null : { name: "walreceiver", address: from };
@@ -70,9 +70,9 @@ describe("physical slots at a takeover", () => {
     expect(plan.spec.replication?.slots).toEqual(["barman"]);
     expect(plan.toDo).toEqual([
       expect.stringMatching(
-        /slot idle on m1 .*'guacamole slot add idle'.*pg_drop_replication_slot\('idle'\)/,
+        regex`${wording("nothing-uses-replication-slot-on-now", "idle", "m1")}.*'guacamole slot add idle'.*pg_drop_replication_slot\('idle'\)`,
       ),
-      expect.stringMatching(/slot far, .* stays on m2 alone, also after a failover\.$/),
+      expect.stringMatching(regex`${wordingLike("slot-which-uses-stays", "far", /.*/, "m2")}$`),
     ]);
   });
 
@@ -181,12 +181,17 @@ describe("a standby before the takeover", () => {
     planStandbys(takeoverOf({}, [{}, null], [{}, { history }]));
 
   test.each([
-    ["it was a primary itself", historyOf(false)],
-    ["it is on timeline 3", historyOf(true, { newestTimeline: 3 as TimelineId })],
-    ["so far behind", { ...historyOf(true), newestLsn: 1 as Lsn }],
-    ["cannot be read", null],
+    [wording("it-was-primary-itself"), historyOf(false)],
+    [
+      wording("it-is-on-timeline-which-cluster-primary", "3"),
+      historyOf(true, { newestTimeline: 3 as TimelineId }),
+    ],
+    [wording("so-far-behind"), { ...historyOf(true), newestLsn: 1 as Lsn }],
+    [wording("its-control-file"), null],
   ])("is in the way: %s", (why, history) => {
-    expect(judged(history).obstacles).toEqual([expect.stringMatching(new RegExp(`m2 .*${why}.*rename`))]);
+    expect(judged(history).obstacles).toEqual([
+      expect.stringMatching(regex`m2 .*${why}.*${wording("to-have-it-cloned-stop")}`),
+    ]);
   });
 
   test("is warned of if it is behind, and not if it keeps up", () => {

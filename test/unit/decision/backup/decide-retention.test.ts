@@ -247,12 +247,12 @@ describe("what stays", () => {
       NOW,
     );
   test.each([
-    ["a restore runs on m2", running("restore")],
-    ["a rehearsal runs on m2", running("rehearsal")],
-    ["a restore runs on m3", withM3(daily(), { work: "restore" })],
-    ["a clone runs on m3", withM3(daily(), { work: "clone" })],
+    [wording("decide-retention-runs-on", "restore", "m2"), running("restore")],
+    [wording("decide-retention-runs-on", "rehearsal", "m2"), running("rehearsal")],
+    [wording("decide-retention-runs-on", "restore", "m3"), withM3(daily(), { work: "restore" })],
+    [wording("decide-retention-runs-on", "clone", "m3"), withM3(daily(), { work: "clone" })],
     [
-      "it is not known what m3 has and needs (down)",
+      wording("decision-it-is-not-known", "m3", "down"),
       { ...daily(), hosts: daily().hosts.with(2, { name: "m3", storage: err("down"), postgres: null }) },
     ],
   ])("everything, while %s", (why, view) => {

@@ -19,6 +19,7 @@ import {
   standby,
 } from "../../../support/situation.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const TAGS = { failoverPriority: 0, isNoFailover: false };
 const HEALTHY: Readonly<Record<string, Seen>> = {
@@ -88,6 +89,7 @@ describe("a scheduled switchover", () => {
 
 describe("it is cancelled at once", () => {
   test("if no leader could start it in time", () => {
+    expect(say({ lateMs: LATE_MS_MAX + 1 })).toStartWith("give up: ");
     expect(say({ lateMs: LATE_MS_MAX + 1 })).toEqual(recorded("give-up-it-is-late"));
   });
 
@@ -97,17 +99,19 @@ describe("it is cancelled at once", () => {
       m1: { postgres: standby({ walReceiver: { upstream: "m2:5432", status: "streaming" } }) },
       m2: { postgres: primary(1, ["m1", "m3"]) },
     };
+    expect(say({ state: moved, seen })).toStartWith("give up: ");
     expect(say({ state: moved, seen })).toEqual(recorded("give-up-is-now-primary"));
   });
 
   test("during a pause", () => {
     const pauses = [{ reason: "storage", by: "ann", atMs: 0 }];
+    expect(say({ state: { pauses } })).toStartWith("give up: ");
     expect(say({ state: { pauses } })).toEqual(recorded("give-up-automatic-failover"));
   });
 
   test.each([
-    ["m3 has the tag no-failover", member("m3", { tags: { ...TAGS, isNoFailover: true } })],
-    ["m3 has no PostgreSQL", member("m3", { kind: "witness" })],
+    [`m3 ${wording("has-tag-no-failover")}`, member("m3", { tags: { ...TAGS, isNoFailover: true } })],
+    [`m3 ${wording("has-no-postgresql")}`, member("m3", { kind: "witness" })],
   ])("if the cluster state forbids it: %s", (why, m3) => {
     const members = [member("m1"), member("m2"), m3];
     // Under a rule that does not name it, nothing about it has to be changed first.
@@ -123,19 +127,22 @@ describe("it waits a moment, and no longer", () => {
 
   test("for a target that does not stream", () => {
     expect(say({ seen: lost })).toBe("switchover-due");
+    expect(say({ seen: lost, ...long })).toStartWith("give up: ");
     expect(say({ seen: lost, ...long })).toEqual(recorded("give-up-does-not-stream"));
   });
 
   test("also if the leader has just been elected and has hardly heard anybody", () => {
     const view = { leadingSinceMs: NOW_MS - 100 };
     expect(say({ seen: lost, view, ...long })).toBe("switchover-due");
-    expect(say({ seen: lost, view, lateMs: LATE_MS_MAX + 1 })).toStartWith("give up: it is 300 s late");
+    expect(say({ seen: lost, view, lateMs: LATE_MS_MAX + 1 })).toStartWith(
+      `give up: ${wording("it-is-late-no-leader", "300")}`,
+    );
   });
 
   test("while the cluster waits for something else", () => {
     const seen = { m1: { postgres: primary(1, ["m2", "m3"]), silentMs: 30_000 } };
     expect(say({ seen })).toBe("primary-silent-but-streaming");
-    expect(say({ seen, ...long })).toStartWith("give up: guacamole does not answer on the primary's host");
+    expect(say({ seen, ...long })).toStartWith(`give up: ${wording("guacamole-does-not-answer")}`);
   });
 });
 
@@ -154,6 +161,7 @@ describe("the hook before-switchover decides", () => {
     expect(say({ seen })).toBe("ask m3");
     expect(answered(null)).toBe("switchover-asking");
     expect(answered(ok(null))).toBe("begin m3 s1");
+    expect(answered(err("a batch runs"))).toStartWith("give up: ");
     expect(answered(err("a batch runs"))).toEqual(recorded("give-up-hook-before-switchover"));
   });
 

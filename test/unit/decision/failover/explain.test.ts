@@ -24,6 +24,7 @@ import {
   standby,
   timeline,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const STATE = clusterState();
 const HEALTHY: Readonly<Record<string, Seen>> = {
@@ -50,7 +51,7 @@ describe("explainLoss()", () => {
       successorId: id("m2"),
       passedOver: [
         { memberId: id("m1"), reason: "silent" },
-        { memberId: id("m3"), reason: "behind by 10 bytes" },
+        { memberId: id("m3"), reason: wording("behind-by-bytes", "10") },
       ],
       detectionMs: 1_000,
       writableAfterMs: 1_300,

@@ -107,7 +107,7 @@ describe("a member's data", () => {
   test("is unknown without a record beside it, also while a clone is asked for, unless nobody else has data", () => {
     const bare = pledged(100, { walEpoch: epoch(0), timelines: [] });
     for (const data of ["ready", "replace"] as const)
-      expect(doubt(bare, noting({ data }))).toContain("promises");
+      expect(doubt(bare, noting({ data }))).toContain(wording("promises-beside-it-are-missing"));
     expect(doubt(bare, noting({}, { members: [member("m3", { noted: NOTE })] }))).toBeNull();
   });
 

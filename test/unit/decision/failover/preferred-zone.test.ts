@@ -176,7 +176,11 @@ describe("the return", () => {
     const named = expect.stringContaining("shop.public.carts");
     expect(priced(looked(carts, LOOK_AGAIN_MS - 1))).toEqual(["steady", named, null]);
     expect(priced(looked(carts, LOOK_AGAIN_MS))).toEqual(["steady", named, "return 1"]);
-    expect(priced(looked(NO_FACTS))).toEqual(["steady", expect.stringContaining("not known"), null]);
+    expect(priced(looked(NO_FACTS))).toEqual([
+      "steady",
+      expect.stringContaining(wording("empties-unlogged-tables")),
+      null,
+    ]);
   });
 
   test("is not wanted without its setting, or with the primary in the zone", () => {

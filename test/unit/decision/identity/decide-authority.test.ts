@@ -14,6 +14,7 @@ import {
   type Seen,
   standby,
 } from "../../../support/situation.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const SILENT_MS = 60_000;
 const OLD = { certificatePem: "old", privateKeyPem: "k" };
@@ -86,6 +87,8 @@ function say(state: ClusterState, all: Record<string, Seen>): string {
   return change.kind === "progress-operation" ? change.phase : change.kind;
 }
 
+const WAITING = `${wording("waiting-for")}m3`;
+
 describe("a CA that is being replaced", () => {
   test("stops signing once every member trusts both", () => {
     expect(say(stateWith(TRUST), seen(both, both, old))).toBe("steady");
@@ -108,15 +111,15 @@ describe("a CA that is being replaced", () => {
     };
     for (const change of [TRUST, SIGN]) {
       const state = stateWith(change, { reign: reign({ cohort }) });
-      expect(say(state, away)).toBe("waiting for m3");
-      const told = { ...state, operations: [{ ...operation, phase: "waiting for m3" }] };
+      expect(say(state, away)).toBe(WAITING);
+      const told = { ...state, operations: [{ ...operation, phase: WAITING }] };
       expect(say(told, away)).toBe("steady");
     }
   });
 
   test("is replaced further when all members are heard again, and that is reported", () => {
     const state = stateWith(TRUST);
-    const operations = state.operations.map((each) => ({ ...each, phase: "waiting for m3" }));
+    const operations = state.operations.map((each) => ({ ...each, phase: WAITING }));
     expect(say({ ...state, operations }, seen(both, both, both))).toBe("trusting");
   });
 

@@ -59,7 +59,9 @@ describe("a primary that ends", () => {
   });
 
   test("waits for running transactions until their time is over", () => {
-    expect(decided("m1", {}, { ending: { ...CALM, isCalm: false } })).toBe("wait: running transactions");
+    expect(decided("m1", {}, { ending: { ...CALM, isCalm: false } })).toBe(
+      `wait: ${wording("running-transactions")}`,
+    );
     expect(decided("m1", {}, { ending: { ...CALM, isCalm: false, isLate: true } })).toBe("to m2, by force");
   });
 
@@ -74,6 +76,7 @@ describe("a primary that ends", () => {
   test("waits a while for a standby that is about to stream", () => {
     const seen = { m2: { postgres: standby({ walReceiver: null }) }, m3: ends("stopped") };
     expect(decided("m1", seen)).toBe(`wait: ${wording("standby-that-can-take-over")}`);
+    expect(decided("m1", seen, { sinceMs: NOW_MS - 20_000 })).toStartWith("go-on: ");
     expect(decided("m1", seen, { sinceMs: NOW_MS - 20_000 })).toEqual(recorded("go-on-does-not-stream"));
   });
 

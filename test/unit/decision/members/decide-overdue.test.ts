@@ -66,9 +66,9 @@ test.each(["switchover", "reinitialize", "remove", "stop", "start"] as const)(
   "an operation of the kind %s ends without progress, with what it waits for",
   (kind) => {
     expect(say(kind, STILL_MS_MAX - 1)).toBeNull();
-    expect(say(kind, STILL_MS_MAX)).toMatch(
-      /^failed: no progress for 180 s: .*m3 says: The disk is full. \(no space\)$/,
-    );
+    const overdue = wording("decide-overdue-no-progress-for", "180");
+    const cause = wording("says", "m3", wording("reasons-disk-is-full"));
+    expect(say(kind, STILL_MS_MAX)).toMatch(regex`^failed: ${overdue}.*${cause} \(no space\)$`);
   },
 );
 
@@ -99,7 +99,7 @@ test("a backup ends if it stands still or its host is gone, and is not said to h
   expect(say("backup", WORK_MS_MAX)).toContain(wording("stands-still"));
   expect(say("restore", WORK_MS_MAX)).toBeNull();
   expect(say("backup", STILL_MS_MAX, { ...STUCK, silentMs: STILL_MS_MAX })).toContain(
-    "the result is not known",
+    wording("result-is-not-known"),
   );
 });
 

@@ -159,8 +159,12 @@ describe("a planned restart", () => {
   test("includes only the named members, and with pending-only only those with a pending restart", () => {
     const targets = [{ memberId: id("m3"), instance: "old-m3", restarts: 0 }];
     expect(say({ restart: { targets } })).toBe("m3 standby");
-    expect(say({ restart: { targets }, servers: { m3: NEW } })).toMatch(/^succeeded: .* on m3$/);
-    expect(say({ restart: { isPendingOnly: true } })).toMatch(/^succeeded: .* on no member$/);
+    expect(say({ restart: { targets }, servers: { m3: NEW } })).toBe(
+      `succeeded: ${wording("postgresql-has-been-restarted-on", "m3")}`,
+    );
+    expect(say({ restart: { isPendingOnly: true } })).toBe(
+      `succeeded: ${wording("postgresql-has-been-restarted-on", wording("no-member"))}`,
+    );
     const waits: Server = { pending: ["shared_buffers"] };
     expect(say({ restart: { isPendingOnly: true }, servers: { m3: waits } })).toBe("m3 standby");
   });
@@ -222,7 +226,7 @@ describe("a planned restart", () => {
     const members = NAMES.map((name) => member(name, { tags: { ...member(name).tags, isNoFailover: true } }));
     expect(say({ servers, state: { members } })).toBe("m1 in-place");
     expect(say({ servers, state: { members }, restart: { strategy: "switchover" } })).toContain(
-      "failed: no standby can take over: m2 has the tag no-failover",
+      `failed: ${wording("no-standby-can-take-over", `m2 ${wording("has-tag-no-failover")}`)}`,
     );
   });
 
@@ -241,8 +245,8 @@ describe("a planned restart", () => {
     test.each<[string, Situation]>([
       ["shop.public.carts", { servers, view: looked(carts) }],
       ["warehouse", { servers: withSlot }],
-      ["not known", { servers, view: looked(null) }],
-      ["not searched", { servers, view: looked({ ...NO_TABLES, unreadDatabases: 1 }) }],
+      [wording("empties-unlogged-tables"), { servers, view: looked(null) }],
+      [wording("not-searched"), { servers, view: looked({ ...NO_TABLES, unreadDatabases: 1 }) }],
     ])("and stays in place, after it has said why: %s", (word, situation) => {
       const decision = decideCluster(viewOf(situation));
       const isTold = decision.kind === "propose" && decision.change.kind === "progress-operation";
@@ -286,6 +290,9 @@ describe("a planned restart", () => {
       status: "failed",
       log: [{ atMs: 0, message: "m2 is away" }],
     } as const;
+    expect(say({ servers: { m2: NEW, m3: NEW }, state: { operations: [OPERATION, failed] } })).toStartWith(
+      "failed: ",
+    );
     expect(say({ servers: { m2: NEW, m3: NEW }, state: { operations: [OPERATION, failed] } })).toEqual(
       recorded("failed-switchover-did-not-succeed"),
     );
@@ -300,6 +307,7 @@ describe("a planned restart", () => {
       say({ servers, view: { handOver: { question, answer } } });
     expect(answered(null)).toBe("switchover-asking");
     expect(answered(ok(null))).toBe("switchover m2");
+    expect(answered(err("the batch run is not over"))).toStartWith("failed: ");
     expect(answered(err("the batch run is not over"))).toEqual(recorded("failed-hook-before-switchover"));
   });
 
@@ -317,6 +325,7 @@ describe("a planned restart", () => {
 
   test("waits while the cluster is unhealthy, and says so once", () => {
     const lagging: Server = { seen: { postgres: standby({ walReceiver: null }) } };
+    expect(say({ servers: { m3: lagging } })).toStartWith("waiting: ");
     expect(say({ servers: { m3: lagging } })).toEqual(recorded("waiting-waiting-until-cluster"));
     const operations = [{ ...OPERATION, phase: "waiting" }];
     expect(say({ servers: { m3: lagging }, state: { operations } })).toBe("restart-waiting");
@@ -326,9 +335,11 @@ describe("a planned restart", () => {
 
   test("can be paused and cancelled", () => {
     expect(say({ restart: { isPaused: true } })).toBe("steady");
-    expect(say({ restart: { cancelledBy: "bob" } })).toBe("failed: bob cancelled the restart");
+    expect(say({ restart: { cancelledBy: "bob" } })).toBe(
+      `failed: ${wording("decide-restart-cancelled-restart", "bob")}`,
+    );
     const back = say({ restart: { isPaused: true, step: step("m2") }, servers: { m2: NEW } });
-    expect(back).toBe("back m2: m2 is back");
+    expect(back).toBe(`back m2: ${wording("is-back", "m2")}`);
   });
 
   test("does not wait for a silent member once it is cancelled", () => {
@@ -396,7 +407,7 @@ describe("a restart that has waited for a while", () => {
     const situation = { servers: { m3: cut }, restart: only("m2") };
     expect(waited(59_999, situation)).toBe("restart-waiting");
     expect(waited(60_000, situation)).toStartWith(
-      "failed: the cluster did not become healthy within 60 s: m3 does not stream",
+      `failed: ${wording("cluster-did-not-become-healthy", "60", `m3 ${wording("decide-restart-does-not-stream")}`)}`,
     );
   });
 });
@@ -406,7 +417,7 @@ test("nobody is restarted for a value that prepared transactions keep out", () =
   const server: Server = { pending: ["max_prepared_transactions"], seen: { more: { limits: kept } } };
   const servers = { m1: server, m2: server, m3: server };
   expect(say({ servers, restart: { isPendingOnly: true } })).toStartWith(
-    "failed: max_prepared_transactions cannot be 0 while a transaction is prepared",
+    `failed: ${wording("cannot-be-while", "max_prepared_transactions", "0", wording("transaction-is-prepared"))}`,
   );
 });
 
@@ -427,7 +438,7 @@ describe("the restart of one member", () => {
 
   test("is complete when another instance streams, has caught up, is in the cohort, and has reported its limits", () => {
     expect(during("m2", {})).toBe("restart-under-way");
-    expect(during("m2", NEW)).toBe("back m2: m2 is back");
+    expect(during("m2", NEW)).toBe(`back m2: ${wording("is-back", "m2")}`);
     expect(during("m2", { ...NEW, seen: { postgres: standby({ walReceiver: null }) } })).toBe(
       "restart-under-way",
     );
@@ -451,9 +462,10 @@ describe("the restart of one member", () => {
       seen: { postgres: { kind: "starting", detail: "" }, more: { detail: "start: no" } },
     };
     expect(during("m2", down, seen(59_000, 1))).toBe("restart-under-way");
-    expect(during("m2", down, seen(60_000, 1))).toStartWith(
-      "failed: m2 does not come back: after 60 s it is not running again (start: no)",
-    );
+    const said = during("m2", down, seen(60_000, 1));
+    expect(said).toStartWith("failed: ");
+    expect(said).toContain("start: no");
+    expect(said).toEqual(recorded("not-back-in-time"));
   });
 
   test("fails at once if PostgreSQL does not start with the configured parameters, even if it runs with others", () => {
@@ -491,7 +503,7 @@ describe("the restart of one member", () => {
       `failed: ${wording("does-not-come-back", "m1")}`,
     );
     expect(during("m1", down({ work: null }), seen(1_000, 500), "in-place")).toStartWith(
-      "failed: m1 does not",
+      `failed: ${wording("does-not-come-back", "m1")}`,
     );
     // Then the ordinary rules decide.
     expect(say({ restart: { step: null, isPaused: true }, servers: { m1: down({}) } })).toBe("fence");
@@ -515,7 +527,7 @@ describe("the restart of one member", () => {
       seen: { more: { reason: "restarting", detail: "restart-in-place: upgrade it" } },
     };
     expect(during("m1", refused, seen(5_000, null), "in-place")).toStartWith(
-      "failed: m1 does not come back: restart-in-place: upgrade it",
+      `failed: ${wording("does-not-come-back-members", "m1", "restart-in-place: upgrade it")}`,
     );
   });
 

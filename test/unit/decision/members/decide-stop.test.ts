@@ -106,6 +106,7 @@ describe("a standby that is to stop", () => {
   test("no longer leads the Raft group when its host is to be switched off", () => {
     const away = { stopped: "m2", more: { isHostAway: true as const }, cohort: ["m3"], seen: { m2: DOWN } };
     expect(say(away)).toBe("transfer-leadership: leader-in-maintenance");
+    expect(say({ ...away, view: { selfId: id("m3") } })).toStartWith("succeeded: ");
     expect(say({ ...away, view: { selfId: id("m3") } })).toEqual(
       recorded("succeeded-postgresql-on-is-stopped"),
     );
@@ -118,7 +119,9 @@ describe("a primary that is to stop", () => {
   test("hands over first, once", () => {
     expect(say({ stopped: "m1" })).toMatch(/^switchover to m[23]$/);
     const operations = [operation("stop", "m1"), before];
-    expect(say({ stopped: "m1", operations })).toStartWith("failed: m1 stays primary: the switchover");
+    expect(say({ stopped: "m1", operations })).toStartWith(
+      `failed: ${wording("stays-primary", "m1", wording("switchover-did-not-succeed"))}`,
+    );
   });
 
   test("stays primary if nobody can take over, after a moment", () => {
@@ -131,7 +134,7 @@ describe("a primary that is to stop", () => {
     expect(say({ stopped: "m1", state: { members } })).toBe("hold: stop-waiting");
     const late = [operation("stop", "m1", { startedAtMs: NOW_MS - 60_000 })];
     expect(say({ stopped: "m1", state: { members }, operations: late })).toStartWith(
-      "failed: m1 stays primary: m2 has the tag no-failover",
+      `failed: ${wording("stays-primary", "m1", `m2 ${wording("has-tag-no-failover")}`)}`,
     );
   });
 

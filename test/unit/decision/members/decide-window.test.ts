@@ -143,7 +143,9 @@ describe("a maintenance window", () => {
       "steady",
       "window-missed",
     ]);
-    expect(night.pending?.missed?.why).toEndWith("did not finish: an operator cancelled it");
+    expect(night.pending?.missed?.why).toEndWith(
+      wording("its-restart-operation-did", `: ${wording("operator-cancelled-it")}`),
+    );
     expect([START + HOUR, START + DAY].map((nowMs) => night.turn(nowMs))).toEqual(["steady", "window-open"]);
   });
 
@@ -177,13 +179,20 @@ describe("a maintenance window", () => {
   const stopped = member("m3", { stopped: { by: "ann", atMs: 0 } });
   const alone = reign({ cohort: cohort(1, "m2") });
   test.each<[string, Partial<ClusterState>, Partial<MemberStatus>?]>([
-    ["automatic failover is paused", { pauses: [{ reason: "work", by: "ann", atMs: 0 }] }],
-    ["(backup) is running", running("backup")],
-    ["(restore) is running", running("restore")],
-    ["an operator has stopped m3", { members: [member("m1"), member("m2"), stopped], reign: alone }],
-    ["commits would wait", { members: [member("m1"), member("m2")], reign: alone }],
-    ["m3 is being cloned", {}, { work: { kind: "clone", phase: "", doneBytes: 0, totalBytes: 1 } }],
-    ["m3 does not start with the configured parameters", {}, { startProblem: "no memory" }],
+    [
+      wording("unattended-automatic-failover-is-paused"),
+      { pauses: [{ reason: "work", by: "ann", atMs: 0 }] },
+    ],
+    [wording("operation-is-running", "backup"), running("backup")],
+    [wording("operation-is-running", "restore"), running("restore")],
+    [wording("operator-has-stopped", "m3"), { members: [member("m1"), member("m2"), stopped], reign: alone }],
+    [wording("commit-needs-and-without-left"), { members: [member("m1"), member("m2")], reign: alone }],
+    [
+      wording("is-being-cloned", "m3"),
+      {},
+      { work: { kind: "clone", phase: "", doneBytes: 0, totalBytes: 1 } },
+    ],
+    [wording("unattended-does-not-start-with-configured", "m3"), {}, { startProblem: "no memory" }],
   ])("waits, and has the reason afterwards: %s", (why, state, m3 = {}) => {
     const night = new Night(state);
     night.more = { m3 };

@@ -73,7 +73,7 @@ describe("the leader", () => {
   });
 
   test("takes data for a snapshot if a standby or its files have one record more, or it has run since", () => {
-    const beyond = "fence: it had ended cleanly, but m3 has WAL beyond that end at 0/140";
+    const beyond = `fence: ${wording("it-had-ended-cleanly-but", wording("has-wal-beyond-that-end", "m3", "0/140"))}`;
     expect(decide(stateWith(), { ...ALL, m3: at(328) })).toBe(beyond);
     const reach = { timeline: timeline(2), lsn: lsn(16_384), wholeLsn: lsn(8000) };
     expect(decide(stateWith(), { ...ALL, m3: { postgres: STOPPED, more: { reach } } })).toBe(beyond);
@@ -91,7 +91,7 @@ describe("the leader", () => {
     const reach = { timeline: timeline(2), lsn: lsn(8192), wholeLsn: lsn(320), isReset: true } as const;
     const m1 = ended({ ...JUST_STARTED, reach });
     expect(decide(stateWith(), { ...ALL, m1 })).toStartWith(
-      "fence: it had ended cleanly, but its WAL was reset",
+      `fence: ${wording("it-had-ended-cleanly-but", wording("its-wal-was-reset"))}`,
     );
     const alone = stateWith(undefined, { members: [member("m1")], reign: reign({ cohort: cohort(0) }) });
     expect(decide(alone, { m1 }, { selfId: id("m1") })).toBe("allow-resume");

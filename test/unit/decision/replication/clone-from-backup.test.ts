@@ -101,15 +101,18 @@ const foreign = observation("m1", {
 const restored = [{ loss: RESTORED_LOSS, atMs: 45 } as FailoverRecord];
 
 test.each<[string, MemberView]>([
-  ["sees no backup", viewOf(listed())],
-  ["on the primary's history", viewOf(listed(backup("lost fork", 1, 60)))],
-  ["since the last restore", viewOf({}, { failovers: restored })],
-  ["a tablespace is newer", viewOf(listed(backup("b", 2, 60, { lacksTablespace: true })))],
-  ["restore_command is not set", viewOf({}, { spec: { ...DEFAULT_SPEC, backups: { cloneFrom: "backup" } } })],
-  ["from another server", viewOf({ primary: foreign })],
+  [wording("clone-from-backup-sees-no-backup"), viewOf(listed())],
+  [wording("on-primary-history"), viewOf(listed(backup("lost fork", 1, 60)))],
+  [wording("since-last-restore"), viewOf({}, { failovers: restored })],
+  [wording("tablespace-is-newer"), viewOf(listed(backup("b", 2, 60, { lacksTablespace: true })))],
+  [
+    wording("restore-command-is-not-set"),
+    viewOf({}, { spec: { ...DEFAULT_SPEC, backups: { cloneFrom: "backup" } } }),
+  ],
+  [wording("from-another-server"), viewOf({ primary: foreign })],
   ["it was damaged", viewOf({ backupCloneProblem: "it was damaged" })],
-  ["may wait for this member", viewOf({}, { reign: reign({ cohort: cohort(1, "m2") }) })],
-  ["may wait for this member", viewOf({ leavingCohortMs: LEAVING_MS_MAX }, { reign: reign() })],
+  [wording("may-wait-for-this-member"), viewOf({}, { reign: reign({ cohort: cohort(1, "m2") }) })],
+  [wording("may-wait-for-this-member"), viewOf({ leavingCohortMs: LEAVING_MS_MAX }, { reign: reign() })],
 ])("the primary is copied, with the reason '%s'", (why, view) => {
   expect(cloneOf(view).backup).toBeUndefined();
   expect(cloneOf(view).whyNoBackup).toContain(why);
@@ -184,14 +187,18 @@ test.each<[string, string | null, MemberView]>([
   ["pauses", null, viewOf({ ...serving("m3"), ...copying(ATTEMPT_STILL_MS_MAX - 1) })],
   [
     "stands still",
-    "backup b: copying: no progress for 1200 s",
+    wording("backup-no-progress-for", "b: copying", "1200"),
     viewOf({ ...serving("m3"), ...copying(ATTEMPT_STILL_MS_MAX) }),
   ],
   ["goes on while commits wait", null, viewOf({ ...serving(), ...copying(NEEDED_STILL_MS_MAX - 1) })],
-  ["pauses while commits wait", "commits need", viewOf({ ...serving(), ...copying(NEEDED_STILL_MS_MAX) })],
+  [
+    "pauses while commits wait",
+    wording("commits-need"),
+    viewOf({ ...serving(), ...copying(NEEDED_STILL_MS_MAX) }),
+  ],
   [
     "pauses while the other standby is silent",
-    "commits need",
+    wording("commits-need"),
     viewOf({ ...serving("m3"), ...copying(NEEDED_STILL_MS_MAX), observations: new Map() }),
   ],
   [
@@ -204,7 +211,11 @@ test.each<[string, string | null, MemberView]>([
     null,
     viewOf({ primary: null, ...copying(NEEDED_STILL_MS_MAX), observations: new Map() }),
   ],
-  ["the spec no longer wants", "an operator", viewOf(copying(0), { spec: DEFAULT_SPEC })],
+  [
+    "the spec no longer wants",
+    wording("operator-has-chosen-primary"),
+    viewOf(copying(0), { spec: DEFAULT_SPEC }),
+  ],
 ])("a clone from a backup that %s is given up with the reason: %p", (_what, why, view) => {
   const { reason, detail, actions } = decideMember(view);
   if (why === null) return expect(actions).toEqual([]);
@@ -232,5 +243,5 @@ test("only another step or more bytes are progress, and the next clone says why 
     0, 0, 0, 1,
   ]);
   watch.noteWork(null);
-  expect(cloneOf(viewOf(watch.seen(false))).whyNoBackup).toContain("b: verifying: no progress");
+  expect(cloneOf(viewOf(watch.seen(false))).whyNoBackup).toContain(wording("no-progress", "b: verifying"));
 });

@@ -36,6 +36,7 @@ import {
   timeline,
 } from "../../../support/situation.ts";
 import { recorded } from "../../../support/wording/outputs.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 
 const STATE = clusterState({
   featureLevel: 7,
@@ -135,7 +136,9 @@ test("after the same error twice a standby is copied, but only once no rule name
   });
   expect(await turns(RELEASED, 3)).toEqual(["clone m3:5432", "clone m3:5432", "clone-failed"]);
   expect(watch.status.copyTrouble?.failsOperationId).toBe("anew");
-  expect(watch.status.copyTrouble?.why).toMatch(/m1:5432 was given up, and .*m3:5432 has failed 2 times/);
+  expect(watch.status.copyTrouble?.why).toMatch(
+    regex`${wording("was-given-up", "m1:5432")}.*${wording("has-failed-times", "m3:5432", "2")}`,
+  );
   time.nowMs += 10_000;
   expect(await turns(RELEASED, 2)).toEqual(["clone m1:5432", "clone-failed"]);
   time.nowMs += 10_000;
@@ -193,11 +196,12 @@ test("a rewind that has changed nothing is repeated before it becomes a clone", 
 });
 
 test("the second clone without a stream in between is a warning", async () => {
-  const { watch, turns } = failingMember(null, { needsClone: "it needs WAL from 0/1" });
+  const needsClone = "it needs WAL from 0/1";
+  const { watch, turns } = failingMember(null, { needsClone });
   await turns(STATE, 2);
   expect(watch.status).toEqual({});
   await turns(STATE, 1);
-  expect(watch.status.copyTrouble?.why).toEndWith("replaced by another: it needs WAL from 0/1");
+  expect(watch.status.copyTrouble?.why).toEndWith(wording("replaced-by-another", needsClone));
 });
 
 test("a failed or cancelled clone is taken back only if the member has data to go on with", () => {

@@ -78,7 +78,7 @@ function told(postgres: StandbyStatus, delay: Delay | null): string | null {
   return plan === null || plan === "restart" ? plan : plan.detail;
 }
 
-const PAST = "it is past the chosen moment, and cannot go back: it stays where it is";
+const PAST = wording("it-is-past-chosen-moment");
 const THERE = { untilMs: 501, replayedAtMs: 501 };
 
 test.each<readonly [string, StandbyStatus, Delay | null, string | null]>([
@@ -93,7 +93,7 @@ test.each<readonly [string, StandbyStatus, Delay | null, string | null]>([
     "is there, in the middle of a DROP",
     late({ ...THERE, hasLocks: true }, { isPaused: true }),
     UNTIL,
-    "stays at the chosen moment; an open transaction locks a table, which cannot be read",
+    wording("decide-delayed-stays-at-chosen-moment", wording("open-transaction-locks-table")),
   ],
   [
     "is short of it, before a lock",

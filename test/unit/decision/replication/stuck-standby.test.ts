@@ -34,7 +34,6 @@ import {
   status,
   timeline,
 } from "../../../support/situation.ts";
-import { wording } from "../../../support/wording/wording.ts";
 
 const DAMAGED = { walReceiver: null, receivedLsn: lsn(180), damagedAtLsn: lsn(100) } as const;
 const DAMAGE = { kind: "damaged-wal", atLsn: lsn(100) } as const;
@@ -382,7 +381,7 @@ describe("a primary whose files have vanished", () => {
       describeVanishedWal(clusterView(clusterState(), { m1: { ...SERVING, more } }) as never);
     expect(warningsOf({ reason: "serving" })).toEqual([]);
     expect(warningsOf({ reason: "wal-vanished", detail: "no checkpoint" })).toMatchObject([
-      { code: "wal-vanished", member: "m1", text: expect.stringContaining(wording("no-checkpoint")) },
+      { code: "wal-vanished", member: "m1", text: expect.stringContaining("no checkpoint") },
     ]);
   });
 

@@ -6,7 +6,7 @@ import {
   type Progress,
   progressAfter,
 } from "../../../../src/decision/replication/subscription-progress.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { verbatim, wording } from "../../../support/wording/wording.ts";
 
 const WELL: SubscriptionSample = {
   id: 7,
@@ -34,7 +34,7 @@ test("a subscription stalls if it keeps failing, connecting, waiting or not copy
   expect(stallOf((look) => ({ errors: Math.floor(look / 2) }))).toContain(wording("fails-again"));
   expect(stallOf((look) => ({ pid: look }))).toContain(wording("no-lasting-connection"));
   expect(stallOf(() => ({ silentMs: 80_000, waitsFor: "Lock:relation" }))).toContain(
-    "waits for Lock:relation",
+    wording("and-waits-for", "Lock:relation"),
   );
   expect(stallOf(() => ({ marks: { changes: null, copy: "1 0" } }))).toContain(wording("copy-of-its-tables"));
   expect(stallOf((look) => (look % 6 === 0 ? { marks: { changes: "4096", copy: null } } : {}))).toContain(
@@ -62,7 +62,7 @@ test("the error is its own worker's, and no other session's or namesake's", () =
     '[2] CONTEXT:  processing remote data for replication origin "pg_8" during message type "INSERT"',
     "[3] ERROR:  division by zero",
   ].join("\n");
-  expect(errorIn(log, WELL)).toBe("could not connect to the publisher");
+  expect(errorIn(log, WELL)).toBe(verbatim("could not connect to the publisher"));
   expect(errorIn(log, { id: 8, name: "orders" })).toBe("duplicate key");
   expect(errorIn(log, { id: 9, name: "other" })).toBeNull();
 });

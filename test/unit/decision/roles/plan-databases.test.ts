@@ -14,6 +14,7 @@ import {
   NEW_DATABASE,
   NOTHING_INSIDE,
 } from "../../../support/roles/catalog-model.ts";
+import { wording } from "../../../support/wording/wording.ts";
 
 const NOW = "2027-01-01T00:00:00.000Z";
 
@@ -103,17 +104,37 @@ describe("a plan for databases", () => {
 });
 
 test.each([
-  ["an owner who is none", { orders: { owner: "nobody" } }, "The role nobody does not exist", false],
-  ["another encoding", { postgres: { encoding: "LATIN1", isTrusted: true } }, "encoding is UTF8", false],
-  ["another locale", { postgres: { locale: "C", isTrusted: true } }, "locale is C.UTF-8", false],
+  [
+    "an owner who is none",
+    { orders: { owner: "nobody" } },
+    wording("plan-databases-role-does-not-exist", "nobody"),
+    false,
+  ],
+  [
+    "another encoding",
+    { postgres: { encoding: "LATIN1", isTrusted: true } },
+    wording("its-encoding-is-which-cannot", "UTF8"),
+    false,
+  ],
+  [
+    "another locale",
+    { postgres: { locale: "C", isTrusted: true } },
+    wording("its-locale-is-which-cannot", "C.UTF-8"),
+    false,
+  ],
   ["the database that guacamole uses", { postgres: { owner: "app" } }, "scope 'admin'", true],
   [
     "an extension that the host has not",
     { mine: { extensions: { none: {} } } },
-    "extension none is missing",
+    wording("extension-is-missing-on-primary", "none"),
     false,
   ],
-  ["an extension that is not trusted", { mine: { extensions: { file_fdw: {} } } }, "is not trusted", true],
+  [
+    "an extension that is not trusted",
+    { mine: { extensions: { file_fdw: {} } } },
+    wording("is-not-trusted"),
+    true,
+  ],
 ] as const)("an impossible declaration: %s", (_what, databases, sentence, isForAdmin) => {
   const plan = planCatalog(declared(databases as unknown as Wishes), catalog({ mine: {} }));
   expect(plan.steps).toEqual([]);

@@ -103,7 +103,7 @@ describe("a role whose password is rotated", () => {
     const member = { memberOf: [{ role: "app", isAdmin: false, grantor: "postgres" }] };
     const world = catalog(day(0), { app: {}, app_a: { superuser: true, ...member } });
     const fields = rotatedAt({}, "v1", day(0), day(1));
-    expect(planned(fields, world).impossible[0]?.reason).toContain("only a token of scope 'admin'");
+    expect(planned(fields, world).impossible[0]?.reason).toContain(wording("on-server-this-role"));
     expect(planned({ ...fields, isTrusted: true }, world).impossible).toEqual([]);
   });
 

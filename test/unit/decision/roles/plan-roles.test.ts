@@ -45,11 +45,11 @@ describe("a plan for roles", () => {
       readers: {},
     };
     expect(sentences(wishes, catalog({ gone: {} }))).toEqual([
-      "create-role app it is missing",
-      "create-role readers it is missing",
+      `create-role app ${wording("it-is-missing")}`,
+      `create-role readers ${wording("it-is-missing")}`,
       "grant-role app memberOf readers",
       "set-role app settings work_mem",
-      "drop-role gone it exists",
+      `drop-role gone ${wording("it-exists")}`,
     ]);
   });
 
@@ -112,8 +112,8 @@ describe("an impossible declaration", () => {
       { app: { memberOf: { old: "member" } }, old: { isAbsent: true } },
       wording("role-does-not-exist", "old"),
     ],
-    ["a superuser's password", { dba: { password: null } }, "only a token of scope 'admin'"],
-    ["a superuser by way of two others", { far: { login: true } }, "only a token of scope 'admin'"],
+    ["a superuser's password", { dba: { password: null } }, wording("on-server-this-role")],
+    ["a superuser by way of two others", { far: { login: true } }, wording("on-server-this-role")],
     [
       "a member of a superuser",
       { app: { memberOf: { dbas: "member" } } },

@@ -37,7 +37,7 @@ import {
   standby,
   timeline,
 } from "../../../support/situation.ts";
-import { wording } from "../../../support/wording/wording.ts";
+import { regex, wording } from "../../../support/wording/wording.ts";
 
 const SLOT = { name: "cdc", database: "app", isActive: true, isKept: true, isLost: false };
 const REACH = { confirmedLsn: 90, restartLsn: 80, catalogXmin: 700 };
@@ -245,7 +245,7 @@ describe("the writing site", () => {
 
   test("tells what it has seen on the other site", () => {
     expect(wordCarried(["cdc", "gone"], sourcePrimary({ logical: OFFERING }))).toMatch(
-      /go on there: cdc\. .*lost.*: gone$/,
+      regex`${wording("these-logical-slots-go-on-there", "cdc")}${wording("these-logical-slots-were-lost", "gone")}$`,
     );
     expect(wordCarried(["cdc"], null)).toContain(wording("could-not-be-looked-at"));
   });

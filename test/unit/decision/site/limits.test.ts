@@ -38,7 +38,8 @@ test("it puts back no value that was lowered there first, and the writing site t
   expect(decideRaise(first, site(100), site(200))).toBeNull();
 });
 
-const WAITS = "waiting for the site west";
+const WAITS = wording("waiting-for-site", "west");
+const GOES_ON = wording("not-waiting-for-site", "west");
 
 /** The primary goes from 100 to 200. @returns the decision as a text. */
 function decided(
@@ -68,8 +69,8 @@ test("the primary waits while the other site is at work, however long", () => {
 });
 
 test("a site that is silent, cannot restart or does not begin is named once, and not waited for", () => {
-  expect(decided(site(100), { heardAgoMs: 5_000 })).toContain(`not ${WAITS}: it is not heard`);
-  expect(decided(site(100, 100, { whyNotRaised: "m2 is down" }))).toContain(`not ${WAITS}: m2 is down`);
+  expect(decided(site(100), { heardAgoMs: 5_000 })).toContain(`${GOES_ON}: ${wording("it-is-not-heard")}`);
+  expect(decided(site(100, 100, { whyNotRaised: "m2 is down" }))).toContain(`${GOES_ON}: m2 is down`);
   expect(decided(site(100), { log: [WAITS], waitedMs: 1_000 })).toContain(wording("has-not-begun"));
-  expect(decided(site(100), { log: [WAITS, `not ${WAITS}`] })).toBe("null");
+  expect(decided(site(100), { log: [WAITS, GOES_ON] })).toBe("null");
 });

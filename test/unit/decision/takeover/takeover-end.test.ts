@@ -46,13 +46,16 @@ function refusing(detail: string | null): Seen {
 }
 
 test("a takeover succeeds only with every member streaming", () => {
-  expect(end({})).toBe("succeeded: m1 accepts writes, and streams to m2, m3");
+  expect(end({})).toBe(
+    `succeeded: ${wording("takeover-end-accepts-writes", "m1")}${wording("and-streams-to", "m2, m3")}`,
+  );
   expect(end({ m3: { postgres: standby() } })).toBeNull();
 });
 
 test("it fails at once with the reason why a standby is kept as it is, but not while another is on its way", () => {
   const m3 = refusing("/data is kept as it is: it was a primary itself");
-  expect(end({ m3 })).toMatch(/^failed: .*streams to m2, but m3 is not taken over\. m3: .*a primary itself/);
+  const left = wording("but-not-taken-over", wording("takeover-end-and-streams-to", "m2"), "m3", "is", "m3:");
+  expect(end({ m3 })).toMatch(regex`^failed: .*${left}.*a primary itself`);
   expect(end({ m2: refusing(null), m3 })).toBeNull();
 });
 
