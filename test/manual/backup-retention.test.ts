@@ -13,7 +13,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     await setUpBackups(story);
     await story.untilWhole();
     expect(await page.run("dry-run", story.host("m2"))).toContain(
-      wording("stays", wording("it-ended-within-window")),
+      wording("backup-stays", wording("it-ended-within-window")),
     );
     await page.run("keep", story.host("m1"));
   });

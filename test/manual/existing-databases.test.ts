@@ -102,7 +102,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
           regex`^${wording("former-ways-on", "m2")}${wording("would-start-postgresql-again", "database.service")}.*systemctl mask`,
         ),
         expect.stringMatching(
-          regex`^${wording("former-ways-on", "m3")}${wording("at-each-boot", "ha.service", wording("starts", "patroni"))}.*systemctl disable ha\.service$`,
+          regex`^${wording("former-ways-on", "m3")}${wording("at-each-boot", "ha.service", wording("former-service-starts", "patroni"))}.*systemctl disable ha\.service$`,
         ),
       ]);
       for (const { name: member } of story.hosts) {

@@ -20,7 +20,7 @@ describeManual(import.meta.path, { shared: ["/backup"] }, (part) => {
     const m1 = story.host("m1");
     await story.sql(await story.primary(), "CREATE TABLE orders AS SELECT 1 AS n");
     await page.write("checks", m1);
-    expect(await page.run("apply", m1)).toContain(wording("query"));
+    expect(await page.run("apply", m1)).toContain(wording("one-query"));
   });
 
   part("the host's rehearsal-dir is used, once it exists", async (story) => {

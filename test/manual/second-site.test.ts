@@ -54,7 +54,7 @@ describeManual(import.meta.path, { members: 2 }, (part) => {
     await untilEachSays(story, STREAMS, "streaming", { hosts: [s1, s2] });
     for (const host of [m1, s2])
       await story.until(`${host.name} shows the link`, async () =>
-        regex`${wording("it-streams-behind")}|${wording("streams")}`.test(await page.run("show", host)),
+        regex`${wording("it-streams-behind")}|${wording("site-streams")}`.test(await page.run("show", host)),
       );
     expect(await healthOf([s1, s2], page.code("/standby-leader"))).toEqual(["200", "503"]);
     expect(await healthOf([s1, s2], page.code("/replica"))).toEqual(["200", "200"]);

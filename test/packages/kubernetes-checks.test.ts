@@ -134,7 +134,7 @@ describeStory(
         await story.run(`helm uninstall orders; kubectl delete pod --all --force
         kubectl delete pvc data-orders-{0..2}`);
         await story.helm(FIRST, "--no-hooks");
-        await story.untilLogged("orders-0", wording("has", "/backup", "0000"));
+        await story.untilLogged("orders-0", wording("place-has-data", "/backup", "0000"));
         const { output } = await story.pod("orders-0").exec("postgres", "guacamole", "status");
         expect(output.replaceAll(/\s+/g, " ")).toMatch(/recover from-backup.*guacamole form --name orders/);
         expect(await story.seenByAny()).toBeNull();

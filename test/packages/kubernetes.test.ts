@@ -213,7 +213,7 @@ describeStory(
       const pooler = story.service("orders-pooler");
       await story.until("the poolers' Service has all pods", async () => pooler.names.length === 3);
       for (const _ of pooler.names) expect(await query(pooler, "SELECT pg_is_in_recovery()")).toBe(false);
-      expect(await guacamole(story, "pooler", "show")).toStartWith(wording("pooling", "session"));
+      expect(await guacamole(story, "pooler", "show")).toStartWith(wording("pooling-mode", "session"));
     });
 
     part("applies a changed spec without a restart, and says why one is refused", async (story) => {
@@ -413,7 +413,7 @@ describeStory(
           regex`${wording("spec-is-refused-members-go")}.*wal_level`,
         );
         expect(
-          await story.untilLogged("orders-0", wording("line", wording("read-plan-chart-spec"))),
+          await story.untilLogged("orders-0", wording("spec-line-number", wording("read-plan-chart-spec"))),
         ).toContain("wal_level");
         expect(await story.now()).toMatchObject({ systemIdentifier: null });
         await story.helm(valuesWith({ wal_level: "logical" }));

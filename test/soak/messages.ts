@@ -18,6 +18,7 @@ export const SAYS = {
     verbatim(/An earlier step was carried out/),
     wording("earlier-step-was-carried-out"),
   ),
+  notLinked: anyOf(verbatim(/has no such link/), wording("has-no-such-link")),
   notStopped: anyOf(verbatim(/No operator stopped/), wording("no-operator-stopped")),
   notPaused: anyOf(verbatim(/not paused/), wording("not-paused")),
   noSuchMember: anyOf(

@@ -4,7 +4,8 @@ import { expect, test } from "bun:test";
 import { ROOT, readTypeScript } from "../support/source-tree.ts";
 import { follow, type Message, type Sources, sameAs } from "../support/wording/follow.ts";
 import { namesUsedIn } from "../support/wording/names.ts";
-import { readRecordings, writeRecordings } from "../support/wording/recordings.ts";
+import { quotationsIn, wordRunsOf } from "../support/wording/quotations.ts";
+import { type Recording, readRecordings, writeRecordings } from "../support/wording/recordings.ts";
 import { messagesIn } from "../support/wording/syntax.ts";
 
 /** How far back a message is looked for in its file's history. */
@@ -40,7 +41,7 @@ test("each recording is a message of the source (make record)", () => {
     "problem" in followed ? [`${name} (${path}): ${followed.problem}`] : [],
   );
   expect(problems, "correct these lines of test/wording by hand").toEqual([]);
-  const byName = (recordings: typeof wanted) =>
+  const byName = (recordings: readonly Recording[]) =>
     Object.fromEntries(recordings.map((each) => [each.name, each]));
   expect(byName(readRecordings()), "run: make record").toEqual(byName(wanted));
 });
@@ -49,4 +50,12 @@ test("each name that a test uses has one recording", () => {
   const byName = Map.groupBy(readRecordings(), ({ name }) => name);
   expect(used.size).toBeGreaterThan(0);
   expect([...used].filter((name) => byName.get(name)?.length !== 1)).toEqual([]);
+});
+
+test("no assertion quotes a message", () => {
+  const runs = wordRunsOf([...sources.now.values()].flat());
+  const quotations = tests.flatMap((file) => quotationsIn(file, runs));
+  expect(quotations, "assert a code or a field, or use wording() or verbatim(): docs/development.md").toEqual(
+    [],
+  );
 });

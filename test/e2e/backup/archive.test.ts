@@ -163,7 +163,7 @@ describeLife(
       const file = join(archiveOf(life), startWal);
       const right = readFileSync(file);
       writeFileSync(file, "other contents");
-      await untilUnknown(life, wording("describe-restorable-restore-command-does-not-return", startWal, "m"));
+      await untilUnknown(life, wording("wal-is-not-returned", startWal, "m"));
       await life.until("the primary's status names the file", async () =>
         (await life.command("status")).includes(wording("backup-needs-but-restore-command", startWal)),
       );

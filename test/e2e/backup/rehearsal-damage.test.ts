@@ -24,7 +24,7 @@ function findsDamage(m1: RehearsedServer, walOffset: number): void {
     const result = await m1.result();
     expect(result).toStartWith(`succeeded: ${wording("was-recovered-to-restore-point", backup.name, "2")}`);
     expect(result).toMatch(
-      regex`${wording("checked")}(?:${wording("files-by-pg-verifybackup")}|${wording("files-by-pgbackrest")}) \w+, ${wording("page-checksums")}, ${wording("of-databases-by-pg-amcheck", wording("tables-and-indexes"), "2")}, ${wording("query")}$`,
+      regex`${wording("rehearsal-checked")}(?:${wording("files-by-pg-verifybackup")}|${wording("files-by-pgbackrest")}) \w+, ${wording("page-checksums")}, ${wording("of-databases-by-pg-amcheck", wording("tables-and-indexes"), "2")}, ${wording("one-query")}$`,
     );
     expect(m1.stored()).toEqual(stored);
     expect(m1.sql("SELECT count(*) FROM pg_extension WHERE extname = 'amcheck'")).toBe("0");

@@ -118,7 +118,7 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     const queries = Object.entries(sealed).map(
       ([name, value]) => `SELECT current_setting('${name}') = '${value}'`,
     );
-    expect(await m1.rehearse(checksOf(...queries))).toEndWith(wording("queries", "4"));
+    expect(await m1.rehearse(checksOf(...queries))).toEndWith(wording("queries-count", "4"));
     const rehearsal = await m1.begin(FOR_EVER);
     await untilQuerying();
     const running = processes();
@@ -129,7 +129,9 @@ describe.each(postgresMajors().slice(-1))("a rehearsal on PostgreSQL $major", (i
     expect(await m1.server.rehearsal({ kind: "begin-rehearsal", rehearsal })).toMatchObject({
       phase: "checking",
     });
-    await expect(m1.begin()).rejects.toThrow(wording("already", wording("rehearsal-is-under-way-here")));
+    await expect(m1.begin()).rejects.toThrow(
+      wording("job-runs-already", wording("rehearsal-is-under-way-here")),
+    );
     await m1.server.rehearsal({ kind: "cancel-work", operationId: rehearsal.operationId });
     expect(await m1.result()).toBe(`failed: ${wording("it-was-cancelled")}`);
     await untilTrue("its processes have ended", () =>

@@ -39,7 +39,7 @@ for (const tool of BACKUP_TOOLS)
         expect(await refusal(life)).toContain(wording("no-of-this-cluster-is-seen-by", "backup"));
         await tool.backUp(life);
         expect(await refusal(life, "--backup", "other")).toContain(
-          wording("no-of-this-cluster", wording("backup", "other")),
+          wording("no-of-this-cluster", wording("wanted-backup", "other")),
         );
       });
 

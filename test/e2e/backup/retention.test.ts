@@ -159,7 +159,7 @@ for (const tool of BACKUP_TOOLS) {
         );
         await retain(life, { fullBackups: 1 });
         const held = await life.ask(await life.primary(), "backup", "expire");
-        expect(held.stdout).toContain(wording("stays", wording("runs-on", "restore")));
+        expect(held.stdout).toContain(wording("backup-stays", wording("runs-on", "restore")));
         expect(await listed(life)).toEqual(names);
         await retain(life, { fullBackups: 2 });
         writeFileSync(flag, "");
@@ -198,7 +198,7 @@ for (const tool of BACKUP_TOOLS) {
           return (
             isSettled &&
             holds.length === 1 &&
-            holds[0]?.why.includes(wording("standby", wording("delayed"))) === true
+            holds[0]?.why.includes(wording("standby-as-holder", wording("delayed-standby-prefix"))) === true
           );
         });
         await life.command("backup", "expire");

@@ -84,7 +84,7 @@ describeLife(
         await card(page, next).getByText("primary", { exact: true }).waitFor();
         await card(page, former).getByText("unreachable").waitFor();
         await page
-          .getByRole("row", { name: `${next.name}${wording("hears")}` })
+          .getByRole("row", { name: `${next.name}${wording("console-hears")}` })
           .getByText("no", { exact: true })
           .waitFor();
         await page.locator(".lines g").nth(1).waitFor({ state: "detached" });
@@ -97,7 +97,13 @@ describeLife(
 
         await visit(page, "History");
         await page
-          .getByText(wording("from", "Failover", `${former.name}${wording("to", next.name)}`))
+          .getByText(
+            wording(
+              "history-primary-from",
+              "Failover",
+              `${former.name}${wording("history-primary-to", next.name)}`,
+            ),
+          )
           .click();
         await page.getByRole("heading", { name: "Evidence" }).waitFor();
         await page.getByText(wording("commits-acknowledged")).waitFor();

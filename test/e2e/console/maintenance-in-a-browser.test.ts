@@ -35,7 +35,7 @@ describeLife(
           .first()
           .waitFor();
         await press(page, wording("restart-these-members"));
-        await confirm(page, wording("succeeded", "restart"));
+        await confirm(page, wording("operation-succeeded", "restart"));
         for (const member of life.cluster.members)
           expect(await life.sql(member, "show max_connections")).toBe("150");
         await page.getByText(wording("no-restart-is-pending")).waitFor();
@@ -55,7 +55,7 @@ describeLife(
 
         await visit(page, "Backups");
         await press(page, wording("back-up-now"));
-        await confirm(page, wording("succeeded", "backup"));
+        await confirm(page, wording("operation-succeeded", "backup"));
         await page.getByRole("rowheader").nth(1).waitFor();
       });
     });

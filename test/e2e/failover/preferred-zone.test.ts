@@ -51,7 +51,13 @@ describeLife("a preferred zone", makeHookedCluster, (part) => {
       wording("primary-should", "a"),
     );
     expect(await life.command("status")).toContain(
-      wording("and-preferred-zone-is", "m1", wording("is-in-zone", "b"), "a", wording("it-does-not")),
+      wording(
+        "and-preferred-zone-is",
+        "m1",
+        wording("is-in-zone", "b"),
+        "a",
+        wording("placement-does-not-return"),
+      ),
     );
   });
 
@@ -91,7 +97,7 @@ describeLife("a preferred zone", makeHookedCluster, (part) => {
       await life.command("resume");
       await untilSaid(life, wording("last-return-is-too-recent"));
       expect(await outside(life)).toMatch(
-        regex`${wording("it-returns-by-itself-but-not", wording("before"))}\d{4}-.* ${wording("last-return-failed")} .*a batch runs`,
+        regex`${wording("it-returns-by-itself-but-not", wording("placement-before"))}\d{4}-.* ${wording("last-return-failed")} .*a batch runs`,
       );
       expect(await returns(life)).toEqual(["failed"]);
       rmSync(objectionOf(life.cluster));

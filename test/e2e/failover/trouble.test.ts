@@ -19,7 +19,7 @@ test("a configuration file with an unknown key and a wrong type is refused, with
   );
   expect(exitCode).toBe(EXIT_USAGE);
   expect(stderr).toContain(wording("configuration-is-not-valid"));
-  expect(stderr).toMatch(regex`line 3: ${wording("must-be-but-is", "init", wording("string"))}`);
+  expect(stderr).toMatch(regex`line 3: ${wording("must-be-but-is", "init", wording("type-string"))}`);
   expect(stderr).toMatch(
     regex`line 4: ${wording("config-there-is-no-key", "nmae", wording("did-you-mean", "name"))}`,
   );
@@ -38,9 +38,7 @@ test("a directory without PostgreSQL's programs is reported, with the names of t
   });
   expect(exitCode).toBe(EXIT_FAILED);
   expect(stderr).toContain(wording("postgresql-programs-in-are-incomplete", join(trial.directory, "bin")));
-  expect(stderr).toContain(
-    wording("postgresql-programs-in-are-incomplete-missing-install", PROGRAMS.join(", ")),
-  );
+  expect(stderr).toContain(wording("programs-missing", PROGRAMS.join(", ")));
   expect(stderr).toContain(wording("install-complete-server-package"));
 });
 

@@ -101,7 +101,7 @@ describeLife(
       const explain = ["hba", "explain", "--user", "app", "--address", "192.0.2.7"];
       expect((await life.ask(primary, ...explain)).stdout).toContain(wording("connection-is-refused"));
       expect((await life.ask(primary, ...explain, "--ssl")).stdout).toContain(
-        wording("decides", "scram-sha-256"),
+        wording("hba-method-decides", "scram-sha-256"),
       );
       const { advice } = await life.seen("it is seen", () => true);
       expect(advice).toMatchObject([{ text: expect.stringContaining(wording("no-backup")) }]);

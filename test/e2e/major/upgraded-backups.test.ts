@@ -126,7 +126,7 @@ describeStory(
       expect(await refusal()).toContain("--archive-command");
       expect(await refusal(...commandsOf(`${archiveOf(life)}/.`))).toContain(wording("name-empty-place"));
       expect(await refusal(...commandsOf(`${archiveOf(life)}-missing`))).toContain(
-        wording("new", wording("run-archive-command-archive-command-failed")),
+        wording("new-archive-failure", wording("run-archive-command-archive-command-failed")),
       );
     });
 

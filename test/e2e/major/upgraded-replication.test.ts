@@ -242,7 +242,7 @@ describeStory(
     part("it is refused, and names what would be lost", async (life) => {
       await life.replicate();
       expect((await life.upgrade()).stderr).toMatch(
-        regex`${wording("judge-checks-logical-slots")} changes${wording("nor")}.* ${wording("positions-of-subscriptions")} news.*--give-up-replication`,
+        regex`${wording("judge-checks-logical-slots")} changes${wording("check-nor")}.* ${wording("positions-of-subscriptions")} news.*--give-up-replication`,
       );
     });
 

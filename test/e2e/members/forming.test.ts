@@ -78,11 +78,13 @@ describeLife(
       const explain = ["hba", "explain", "--user", "app", "--address", "192.0.2.7"];
       const [printed = "", words = ""] = /'guacamole (hba change [^']+)'/.exec(formed) ?? [];
       expect(await life.command("status")).toContain(`${printed} ${wording("requires-tls")}`);
-      expect(await life.command(...explain)).toContain(wording("decides", "scram-sha-256"));
+      expect(await life.command(...explain)).toContain(wording("hba-method-decides", "scram-sha-256"));
 
       await life.command(...words.split(" "));
       expect(await life.command(...explain)).toContain(wording("connection-is-refused"));
-      expect(await life.command(...explain, "--ssl")).toContain(wording("decides", "scram-sha-256"));
+      expect(await life.command(...explain, "--ssl")).toContain(
+        wording("hba-method-decides", "scram-sha-256"),
+      );
       expect(await life.command("status")).not.toContain(wording("without-tls"));
     });
   },

@@ -42,7 +42,7 @@ describeLife(
         regex`${wording("describe-window-restart-is-pending-on", "m1, m2, m3")}, .* ${wording("although-maintenance-window", wording("unattended-automatic-failover-is-paused"))}`,
       );
       expect(await life.command("status")).toMatch(
-        regex`${wordingLike("describe-window-pending-restarts-happen-in-maintenance", /\S+/, /\S+/)}|${wording("describe-window-maintenance-window-is-open-until")}`,
+        regex`${wordingLike("window-from-to", /\S+/, /\S+/)}|${wording("describe-window-maintenance-window-is-open-until")}`,
       );
       expect([await shown(life), await restarts(life)]).toEqual([before, []]);
     });

@@ -110,7 +110,7 @@ for (const release of releasesFrom(RELEASE_0_3_0))
           return members.length === life.cluster.members.length && members.every(({ isReady }) => isReady);
         });
         // Either release may have worded it.
-        const details: unknown[] = [verbatim("1h late"), wording("late", "1h")];
+        const details: unknown[] = [verbatim("1h late"), wording("delay-late", "1h")];
         await life.seen("the delayed standby replays late", ({ members }) =>
           members.some(({ name, detail }) => name === late.name && details.includes(detail)),
         );

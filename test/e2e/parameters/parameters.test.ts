@@ -139,7 +139,7 @@ describeLife(
       });
       expect(workMem?.overrides.count).toBe(2);
       const shownHere = await config(life, m1, "show", "work_mem");
-      expect(shownHere).toContain(wording("own", "2", wording("roles-or-databases-have-their")));
+      expect(shownHere).toContain(wording("own-parameters", "2", wording("roles-or-databases-have-their")));
       expect(shownHere).toContain("  role reports in database postgres: 2GB\n  role reports: 1GB\n");
       expect(await config(life, m1, "show")).toContain("search_path");
       await life.sql(m1, "ALTER DATABASE postgres RESET ALL");

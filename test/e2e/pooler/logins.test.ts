@@ -183,15 +183,13 @@ describeLife(
       await life.seen(
         "app is not warned of",
         ({ warnings }) =>
-          !warnings.some(({ text }) =>
-            text.includes(wording("describe-pooler-access-poolers-refuse-logins-of-because", "app")),
-          ),
+          !warnings.some(({ text }) => text.includes(wording("pooler-logins-of-role", "app"))),
       );
       expect((await life.ask(host(life), "pooler", "admit", "app", "--revoke")).stderr).toContain(
         wording("this-puts-out", "app"),
       );
       expect(await attempt(life)).toContain(WRONG);
-      await untilWarned(life, wording("describe-pooler-access-poolers-refuse-logins-of-because", "app"));
+      await untilWarned(life, wording("pooler-logins-of-role", "app"));
       await life.command("role", "set", "readers", "--not-member-of", "pg_read_all_data");
       expect((await life.ask(host(life), "pooler", "admit", "nobody")).stderr).toContain(
         wording("there-is-no-role-nothing"),

@@ -84,7 +84,7 @@ describeLife(
             pid,
             "app",
             "orders",
-            `kept-open ${wording("planned-stop-from", "127.0.0.1")} ${wording("through", "m3")}`,
+            `kept-open ${wording("planned-stop-from", "127.0.0.1")} ${wording("through-pooler", "m3")}`,
           ),
         );
         await load.untilRowsArrive();

@@ -104,7 +104,7 @@ for (const tool of BACKUP_TOOLS)
         await tool.backUp(life);
         await life.command("backup", "set", "--keep-full", "1");
         const expiry = () => life.command("backup", "expire", "--dry-run");
-        const held = regex`${used} .*${wording("stays", wording("decide-retention-runs-on", "clone", standby.name))}`;
+        const held = regex`${used} .*${wording("backup-stays", wording("decide-retention-runs-on", "clone", standby.name))}`;
         await life.until("only the clone keeps its backup", async () => held.test(await expiry()));
         openGate(life);
         await expectEqual(life, standby);

@@ -41,7 +41,7 @@ describeLife(
         await life.until(`${member.name} lets it in`, async () => logIn(life, member, key) === "superuser");
       const status = await life.ask(standby, "status");
       expect(status.stdout).toContain(
-        wording("break-glass-access-is-open", wording("for-from", "local", "127.0.0.1/32")),
+        wording("break-glass-access-is-open", wording("refused-for-whom", "local", "127.0.0.1/32")),
       );
       const elsewhere = await ask(life, primary, "30m", "127.0.0.9");
       await life.until("the role is there", async () =>

@@ -105,7 +105,7 @@ describeStory(
       const check = await first.client.get("/v1/site/handover");
       expect(check.objections.join()).toContain(wording("wal-level-logical"));
       expect(check.notices.join()).toContain(
-        wording("writer-checks-of", wording("archive"), "west", wording("would-not-do")),
+        wording("writer-checks-of", wording("archive-as-subject"), "west", wording("would-not-do")),
       );
       await second.command("config", "set", "wal_level=logical", ...archiving(second), "--restart");
       await sites.until("nothing is lacking", async () => {

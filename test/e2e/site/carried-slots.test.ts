@@ -98,7 +98,9 @@ for (const installation of postgresMajors().filter(({ major }) => major >= 17)) 
 
         await first.seen("the slot that nothing reads is a warning", ({ warnings }) =>
           warnings.some(({ text }) =>
-            regex`${wording("slot-has-no-complete-copy", "batch")}.*${wording("site", "west")}`.test(text),
+            regex`${wording("slot-has-no-complete-copy", "batch")}.*${wording("named-site", "west")}`.test(
+              text,
+            ),
           ),
         );
         const { reign } = await first.now();

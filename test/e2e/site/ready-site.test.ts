@@ -72,7 +72,7 @@ describeStory(
         "lacking",
         wording(
           "cluster-of",
-          wording("archive"),
+          wording("archive-as-subject"),
           "west",
           wording("would-not-do"),
           wording("writer-checks-on", "m1, m2", wording("none-is-in-force")),

@@ -95,7 +95,7 @@ describeManual(import.meta.path, { data: "main" }, (part) => {
     await story.until("the member has seen that Patroni is gone", async () => {
       const { obstacles } = await planOf(story);
       const manages = regex`patroni.*${wording("still-manages-postgresql-on", "m3")}`;
-      const runs = regex`${wording("cluster-on", "m3")}.*${wording("runs", "patroni")}`;
+      const runs = regex`${wording("cluster-on", "m3")}.*${wording("former-service-runs", "patroni")}`;
       return !obstacles.some((text) => manages.test(text) || runs.test(text));
     });
     await m3.succeed("systemctl", "start", "patroni");

@@ -27,8 +27,8 @@ let count = 0;
 
 /** The answers to `guacamole role password`. */
 export const newPassword = (password: string) => ({
-  [wording("password")]: password,
-  [wording("again")]: password,
+  [wording("password-prompt")]: password,
+  [wording("password-again-prompt")]: password,
 });
 
 export const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;

@@ -32,7 +32,7 @@ describe.each([...postgresMajors()])("a rehearsal on PostgreSQL $major", (instal
     sql(TRIP_ALL);
     expect(wires.take()).toEqual([...ALL_WIRES]);
     expect(await m1.rehearse(inShop(TRIP_ALL))).toMatch(
-      regex`^succeeded.*${wording("check-copy-by-pg-amcheck")}.*${wording("query")}`,
+      regex`^succeeded.*${wording("check-copy-by-pg-amcheck")}.*${wording("one-query")}`,
     );
     expect(wires.take()).toEqual([]);
   });

@@ -147,7 +147,7 @@ describePrimary(
           done: ["create-publication"],
           impossible: [
             expect.stringMatching(
-              regex`^${wording("publication", "bad")}.* public.t: (syntax error|unterminated)`,
+              regex`^${wording("publication-failed", "bad")}.* public.t: (syntax error|unterminated)`,
             ),
           ],
         });

@@ -72,7 +72,7 @@ describePrimary(
       expect(await settle(COPY)).toBe(
         wording(
           "plan-subscriptions",
-          wording("subscription", "all"),
+          wording("named-subscription", "all"),
           `${wording("table-is-missing-here", "public.customers")}; ${wording("column-of-must-have-value", "extra", "public.orders")}`,
         ),
       );
@@ -300,7 +300,7 @@ describePrimary(
       expect(reasons).toContain(
         wording(
           "plan-subscriptions-waits-for",
-          wording("subscription", "all"),
+          wording("named-subscription", "all"),
           wording("lock-on-published-table"),
         ),
       );

@@ -105,7 +105,7 @@ describePrimary((primary) => {
         "plan-grants-there-is-no-in-schema",
         "function",
         "total(int)",
-        `shop${wording("there-is", "total(")}`,
+        `shop${wording("other-schemas-exist", "total(")}`,
       ),
     );
     expect(reasons.join(" ").includes("maintain")).toBe(major < 17);

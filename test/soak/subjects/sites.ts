@@ -166,7 +166,7 @@ const unlink = action({
     const words = ["site", "unlink", "--yes"];
     const { outcome } = await scene.operate(words);
     await scene.troubles;
-    if (outcome !== "done") await insist(world, words, { isNeedless: /no (other site|link)/i });
+    if (outcome !== "done") await insist(world, words, { isNeedless: SAYS.notLinked });
     await world.comesTrue("a site that is unlinked receives nothing, and its role is gone", async () => {
       const roles = await world.onPrimary(["select count(*) from pg_roles where rolname = 'guacamole_link'"]);
       const { site: seen } = await site.status();

@@ -10,7 +10,7 @@ describe("JSON", () => {
   test.each([inLists, inObjects])("is read up to the limit, and no deeper", (nested) => {
     expect(isTooDeep(parseJson(nested(DEPTH_MAX)))).toBe(false);
     expect(() => parseJson(nested(DEPTH_MAX + 1))).toThrow(
-      wording("json", wording("is-nested-deeper-than-levels", "64")),
+      wording("json-too-deep", wording("is-nested-deeper-than-levels", "64")),
     );
   });
 

@@ -18,7 +18,7 @@ test.each([
   ["hello", wording("holds-no-certificate-in-pem")],
   [
     "-----BEGIN PRIVATE KEY-----\nQUJD\n-----END PRIVATE KEY-----\n",
-    wording("pem-holds-no-certificate-in-pem", wording("but", "private key")),
+    wording("pem-holds-no-certificate-in-pem", wording("pem-has-other-label", "private key")),
   ],
   [`${PLAIN}${PLAIN.slice(0, 60)}`, wording("holds-certificate-that-is-cut", "2", "2")],
   [one("QUJ?"), wording("holds-certificate-that-is-cut", "1", "1")],

@@ -239,11 +239,17 @@ describe("an invalid configuration", () => {
         wording("did-you-mean", "postgres.advertise"),
       ),
     ],
-    ["an unknown section", `${MINIMAL}[timing]\nheartbeat = 3`, wording("there-is-no-key-2", "timing")],
+    ["an unknown section", `${MINIMAL}[timing]\nheartbeat = 3`, wording("no-such-key-with-guess", "timing")],
     [
       "a wrong type",
       `name = 5\n${MINIMAL}`,
-      wording("config-must-be-but-is", "line 1: ", "name", wording("string"), wording("config-whole-number")),
+      wording(
+        "config-must-be-but-is",
+        "line 1: ",
+        "name",
+        wording("type-string"),
+        wording("config-whole-number"),
+      ),
     ],
     [
       "an unknown mode",
@@ -269,7 +275,7 @@ describe("an invalid configuration", () => {
     [
       "a hook that is tried for ever",
       `${MINIMAL}[hooks]\nattempts = 0`,
-      `'hooks.attempts' (GUACAMOLE_HOOKS_ATTEMPTS) ${wording("must-be-to", "10")}`,
+      `'hooks.attempts' (GUACAMOLE_HOOKS_ATTEMPTS) ${wording("hook-attempts-range", "10")}`,
     ],
     [
       "a hook that may take for ever",
@@ -419,7 +425,7 @@ describe("the configuration file", () => {
     [
       "with a mistake",
       Buffer.from("data-dir = 5"),
-      `: ${wording("main-must-be-but-is", "line 1: ", "data-dir", wording("string"))}`,
+      `: ${wording("main-must-be-but-is", "line 1: ", "data-dir", wording("type-string"))}`,
     ],
   ])("%s is refused by its name", (_name, contents, reason) => {
     const directory = mkdtempSync(join(tmpdir(), "config-"));

@@ -120,7 +120,7 @@ describe("doctor on a host", () => {
     const port = await taken(0);
     const findings = await examine({ GUACAMOLE_API_LISTEN: `127.0.0.1:${port}` });
     expect(told(findings, "ports")).toMatch(
-      regex`^good: ${wordingLike("network-guacamole-uses", /[\d, ]+/)}; ${wording("free")}`,
+      regex`^good: ${wordingLike("network-guacamole-uses", /[\d, ]+/)}; ${wording("free-ports")}`,
     );
   });
 
@@ -168,7 +168,7 @@ describe("doctor on a host", () => {
     expect(told(findings, "addresses")).toStartWith(
       `wrong: ${wording("cannot-be-resolved", "nowhere.invalid")}`,
     );
-    expect(told(findings, "watchdog")).toBe(`wrong: ${wording("there-is-no", `${root}/watchdog`)}`);
+    expect(told(findings, "watchdog")).toBe(`wrong: ${wording("no-such-device", `${root}/watchdog`)}`);
   });
 
   test("reports certificates, hooks and CA files that would not work later", async () => {

@@ -27,7 +27,7 @@ describe("a spec", () => {
     expect(() => parseSpecFile(write(DEPTH_MAX - 1), "spec.yaml")).not.toThrow();
     for (const levels of [DEPTH_MAX, 2_000])
       expect(() => parseSpecFile(write(levels), "spec.yaml")).toThrow(
-        regex`^spec.yaml: line \d+, column \d+:${wording("this", TOO_DEEP)}$`,
+        regex`^spec.yaml: line \d+, column \d+:${wording("spec-too-deep", TOO_DEEP)}$`,
       );
   });
 
@@ -55,6 +55,6 @@ describe("a TOML file", () => {
 test("a line for the supervisor", () => {
   expect(parseEnvelope(`{"id":1,"request":${"[".repeat(100_000)}`)).toEqual({
     ok: false,
-    error: { id: null, message: wording("json", TOO_DEEP) },
+    error: { id: null, message: wording("json-too-deep", TOO_DEEP) },
   });
 });

@@ -74,7 +74,7 @@ test("this cluster's old WAL goes in each of its forms, and nothing else does", 
 test("no WAL goes from a directory that lacks the evidence, or has another cluster's file under its name", async () => {
   const { expirer, archive, walDirectory } = storage();
   archive(wal(1));
-  await expect(expirer.removeOldWal(CUT)).rejects.toThrow(wording("does-not-have", CUT.evidence));
+  await expect(expirer.removeOldWal(CUT)).rejects.toThrow(wording("directory-lacks-wal", CUT.evidence));
   archive(CUT.evidence, "1");
   await expect(expirer.removeOldWal(CUT)).rejects.toThrow(wording("cannot-be-read-as-wal"));
   expect(readdirSync(walDirectory)).toHaveLength(2);

@@ -176,7 +176,10 @@ test("a backup has succeeded only if it is there, and work that nobody reports f
       silentForMs: 0,
       ...over,
     });
-  expect(step({})).toMatchObject({ status: "failed", message: wording("is-not-in", "b", "/backup") });
+  expect(step({})).toMatchObject({
+    status: "failed",
+    message: wording("backup-is-not-in-directory", "b", "/backup"),
+  });
   expect(
     step({ backups: { ...report, begun: { name: "b", operationId: "op", isComplete: true } } }),
   ).toMatchObject({ status: "succeeded" });

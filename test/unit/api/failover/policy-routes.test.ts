@@ -7,7 +7,10 @@ import { wording } from "../../../support/wording/wording.ts";
 import { request as ask, living, M3, OPERATOR, observed, read, statusOf, VIEWER } from "../fixture.ts";
 
 const integerFrom = (min: number, max: number) =>
-  wording("invalid-request-must-be", `${wording("integer")}${wording("invalid-request-from-to", min, max)}`);
+  wording(
+    "invalid-request-must-be",
+    `${wording("type-integer")}${wording("invalid-request-from-to", min, max)}`,
+  );
 
 describe("PATCH /v1/topology", () => {
   test("changes what is named, and says what async costs", async () => {

@@ -305,7 +305,7 @@ describe("a refused token of an identity provider", () => {
       "one with a header that is too deep",
       () => sign({ header: { deep: JSON.parse(`${"[".repeat(64)}${"]".repeat(64)}`) } }),
       "token-invalid",
-      wording("it", wording("is-nested-deeper-than-levels", "64")),
+      wording("token-too-deep", wording("is-nested-deeper-than-levels", "64")),
     ],
     ["what only looks like one", async () => "aaaa.bbbb.cccc", "token-invalid", wording("it-cannot-be-read")],
     [

@@ -171,7 +171,9 @@ describe("PATCH /v1/parameters", () => {
       await change(world(), { cluster: { work_mem: "1kB", max_connections: "77s" } }),
     );
     expect(problem.errors?.map(({ field }) => field)).toEqual(["work_mem", "max_connections"]);
-    expect(problem.detail).toContain(wording("from-to", "64", `2147483647${wording("in", "kB")}`));
+    expect(problem.detail).toContain(
+      wording("value-range", "64", `2147483647${wording("value-unit", "kB")}`),
+    );
     expect(problem.detail).not.toContain("77");
   });
 

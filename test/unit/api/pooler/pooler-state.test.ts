@@ -102,8 +102,8 @@ test("with ?drain=404 only a pooler that works is drained", async () => {
 const ofM2 = (how: string, problem: string) => wording("pooler-of", "m2", how, problem);
 
 test.each([
-  [{ state: "down", problem: "no program" }, {}, ofM2(wording("is", "down"), "no program")],
-  [{ state: "failing", problem: "refused" }, {}, ofM2(wording("is", "failing"), "refused")],
+  [{ state: "down", problem: "no program" }, {}, ofM2(wording("pooler-is-in-state", "down"), "no program")],
+  [{ state: "failing", problem: "refused" }, {}, ofM2(wording("pooler-is-in-state", "failing"), "refused")],
   [
     { state: "closed", problem: "it cannot serve" },
     {},

@@ -32,7 +32,7 @@ describe("settings of a role", () => {
     for (const [settings, why] of [
       [
         { work_mem: "1kB" },
-        `settings: work_mem ${wording("cluster-must-be", wording("from-to", "64", `2147483647${wording("in", "kB")}`))}`,
+        `settings: work_mem ${wording("cluster-must-be", wording("value-range", "64", `2147483647${wording("value-unit", "kB")}`))}`,
       ],
       [{ max_connections: 5 }, `settings: max_connections ${wording("applies-to-whole-server-use")}`],
       [{ work_memory: "1MB" }, `settings: work_memory ${wording("is-not-parameter-of-this-postgresql")}`],

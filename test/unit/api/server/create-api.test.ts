@@ -217,7 +217,7 @@ describe("bad requests", () => {
     const answer = await ask(createFake(), "/v1/switchover", { body });
     const { code, detail } = (await answer.json()) as ProblemDocument;
     expect([answer.status, code]).toEqual([400, "not-utf8"]);
-    expect(detail).toContain(wording("body", wording("is-not-utf-in-line-save", "1")));
+    expect(detail).toContain(wording("body-is-invalid", wording("is-not-utf-in-line-save", "1")));
   });
 
   test("a body that does not arrive in time is 408, and nothing is proposed", async () => {

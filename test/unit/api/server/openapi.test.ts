@@ -111,7 +111,7 @@ describe("the OpenAPI document", () => {
         url.searchParams.set(name, value);
         const { detail } = await read<ProblemDocument>(await request(fake, "GET", url.pathname + url.search));
         expect(detail).toMatch(
-          regex`^${name} \(query\): (${wording("must-be-2")}|${wording("must-be-at-least")}|${wording("must-be-at-most")})`,
+          regex`^${name} \(query\): (${wording("must-be-of-shape")}|${wording("must-be-at-least")}|${wording("must-be-at-most")})`,
         );
       }
     }

@@ -91,6 +91,6 @@ test("a lock's holder is named where it is known", () => {
   expect(textOf("pg_class", 42)).toContain(
     wording("guacamole-logins-on-wait", "pg_class", wording("which-process-holds", "42")),
   );
-  expect(textOf(null, null)).toContain(wording("guacamole-logins-on-wait", wording("catalog"), ""));
+  expect(textOf(null, null)).toContain(wording("guacamole-logins-on-wait", wording("locked-catalog"), ""));
   expect(warningsOf({ checks })).toEqual([]);
 });

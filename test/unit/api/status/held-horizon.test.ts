@@ -59,7 +59,7 @@ const one = (pattern: RegExp) => [expect.stringMatching(pattern)];
 test("the warning names the holder, also behind a member's feedback", () => {
   expect(told(held(SESSION))).toEqual(
     one(
-      regex`^vacuum-held-back: ${wording("for-vacuum-has-had", "1h")}.*${wording("process-on-is-open-database", "4711", "m1", wording("role", "report"), "shop")}`,
+      regex`^vacuum-held-back: ${wording("for-vacuum-has-had", "1h")}.*${wording("process-on-is-open-database", "4711", "m1", wording("horizon-held-by-role", "report"), "shop")}`,
     ),
   );
   const behind = { obstacles: { holder: SESSION } };
@@ -92,7 +92,7 @@ test("a holder that another warning names gets no second one", () => {
   const both = { obstacles: { ...held(FEEDBACK).obstacles, wraparound } };
   expect(told(both, { obstacles: { holder: SESSION } })).toEqual(
     one(
-      regex`^wraparound: .*${wording("transaction-of-process", "4711", "m2")}.*${wording("then-on")} m1: ${wording("run-vacuumdb")}`,
+      regex`^wraparound: .*${wording("transaction-of-process", "4711", "m2")}.*${wording("horizon-next-remedy")} m1: ${wording("run-vacuumdb")}`,
     ),
   );
 });

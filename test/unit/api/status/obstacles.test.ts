@@ -116,7 +116,9 @@ test("a full disk chooses the hint of a start that fails, and the way out where 
   expect(hintOf({ ...ofWal, startProblem: "in another language" })).toContain(wording("free-space"));
   expect(hintOf({ ...ofBackups, startProblem: "no huge pages" })).toStartWith(wording("correct-parameter"));
   const way = (snapshot: ClusterSnapshot) => wayPastObstacles(snapshot, "quorum-lost", "usual");
-  expect(way(seeing({}, ofWal))).toBe(wording("enlarge-full-disk", "m2", wording("otherwise", "usual")));
+  expect(way(seeing({}, ofWal))).toBe(
+    wording("enlarge-full-disk", "m2", wording("usual-remedy-otherwise", "usual")),
+  );
   expect([way(seeing({}, ofBackups)), way(seeing({}, ofWal, false))]).toEqual(["usual", "usual"]);
 });
 

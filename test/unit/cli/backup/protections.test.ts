@@ -61,7 +61,7 @@ async function onTerminal(argv: readonly string[], typed: string | null, isInput
 describe.each([
   [["config", "reset", "archive_command"], wording("archiving-of-wal"), "archive"],
   [["backup", "set", "--full", "off"], wording("schedule-of-backups"), "backup-schedule"],
-  [["backup", "set", "--keep-full", "off"], wording("retention"), "retention"],
+  [["backup", "set", "--keep-full", "off"], wording("removed-by-retention"), "retention"],
 ])("%j", (argv, name, subject) => {
   test("says it in a script, and the warning stays until it is confirmed", async () => {
     const ran = await member.guacamole(argv);

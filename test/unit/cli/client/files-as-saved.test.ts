@@ -76,7 +76,8 @@ describe("pg_hba.conf", () => {
     const file = save("hba", "host all a ::ffff:10.0.0.7/128 md5\nhost all b db1.example.com. md5\n");
     const { code, out } = await guacamole("hba", "set", "--no-wait", "--file", file);
     expect(code).toBe(0);
-    const never = (rule: number, why: string) => wording("rule", rule, wording("it-never-matches", why));
+    const never = (rule: number, why: string) =>
+      wording("hba-rule-number", rule, wording("it-never-matches", why));
     expect(out).toContain(never(1, wording("postgresql-sees-these-clients", "10.0.0.7/32")));
     expect(out).toContain(never(2, wording("postgresql-compares-names-without-final")));
   });

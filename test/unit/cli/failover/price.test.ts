@@ -145,7 +145,7 @@ test("slots are lost where the next primary lacks them", async () => {
   expect(await lost("change=upgrade")).toEqual(["barman"]);
   expect(await lost("change=restart")).toEqual([]);
   expect((await member.guacamole(["explain"])).out).toContain(
-    wording("copy-everything-anew", wording("on", "warehouse", "m3")),
+    wording("copy-everything-anew", wording("slot-lost-on", "warehouse", "m3")),
   );
 });
 
@@ -155,7 +155,7 @@ test("explain names the losses that a member of an older release tells", async (
   );
   const said = renderExplanation({ ...older, consumersLost: [{ member: "m3", slots: ["warehouse"] }] });
   expect(said).toContain(wording("empties-these-unlogged-tables", "shop.public.carts"));
-  expect(said).toContain(wording("on", "warehouse", "m3"));
+  expect(said).toContain(wording("slot-lost-on", "warehouse", "m3"));
 });
 
 test("the pause has its basis", async () => {
@@ -202,7 +202,10 @@ test("a window, a return and a zone that leads to one tell today's price", async
   const said = async (line: string) => (await member.guacamole(line.split(" "))).err;
   const window = ["maintenance", "window", "set", "--schedule", "0 3 * * sun", "--duration", "2h"];
   const restart = wording("restart-in-window");
-  const sessions = wording("sessions-that-end", wording("price-on", "12", wording("primary"), "m1"));
+  const sessions = wording(
+    "sessions-that-end",
+    wording("price-on", "12", wording("impact-on-primary"), "m1"),
+  );
   expect((await member.guacamole(window)).err).toContain(wording("at-today-price", restart, sessions));
   expect(await said("member set m1 --zone a")).toBe("");
   expect(await said("topology set --preferred-zone a --return-after 5m")).toContain(EMPTIES);
@@ -231,7 +234,7 @@ test("explain does not say why a member that is assumed lost is passed over", as
   const explanation = await read<ExplanationDocument>(await request(member.fake, "GET", "/v1/explain"));
   const passedOver = ["m1", "m3"].map((name) => ({ member: name, reason: "silent" }));
   const said = renderExplanation({ ...explanation, lost: ["m1"], passedOver });
-  expect(said.split("\n").filter((line) => wordingLike("not", /\w+/, /\w+/).test(line))).toEqual([
-    wording("not", "m3", "silent"),
-  ]);
+  expect(
+    said.split("\n").filter((line) => wordingLike("candidate-passed-over", /\w+/, /\w+/).test(line)),
+  ).toEqual([wording("candidate-passed-over", "m3", "silent")]);
 });

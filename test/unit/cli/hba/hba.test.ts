@@ -91,7 +91,9 @@ test("guacamole hba: set, add, remove, show, explain, reset", async () => {
   const asked = ["hba", "explain", "--user", "bert", "--database", "sales", "--address", "10.0.0.1", "--ssl"];
   const verdict = wording("it-matches", "rule 3", wording("it-is-refused"));
   expect((await guacamole(asked)).out).toContain(`${verdict}. (on m1, primary)`);
-  expect((await guacamole([...asked, "--member", "m2"])).out).toContain(wording("decides", "scram-sha-256"));
+  expect((await guacamole([...asked, "--member", "m2"])).out).toContain(
+    wording("hba-method-decides", "scram-sha-256"),
+  );
   expect(await guacamole(["hba", "remove", "2"])).toMatchObject({ code: 0 });
   const unknown = await guacamole(["hba", "remove", "9"]);
   expect(unknown).toMatchObject({ code: 3 });

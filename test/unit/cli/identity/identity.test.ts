@@ -28,7 +28,7 @@ test("an identity provider is added, changed value by value, explained and remov
   const set = await guacamole("set", "corp", ...about, ...map, "--name-claim", "email", "--block", "bob");
   expect(set.err).toBe("");
   expect(set.out).toContain(wording("keys-as-of", "1"));
-  expect(set.out).toContain(wording("refused", "bob"));
+  expect(set.out).toContain(wording("refused-subjects", "bob"));
   const kept = {
     name: "corp",
     issuer: issuer.url,

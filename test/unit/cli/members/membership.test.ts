@@ -41,7 +41,7 @@ describe("member list", () => {
     member.fake.local = statusOf(M1, PRIMARY, { release: "1.1 (b)", supervisor });
     const { out } = await member.guacamole(["member", "list"]);
     expect(out).toEndWith(
-      `\n\n${wording("render-members-its-supervisor-runs-release-member", "m1", "1.0 (a)", "1.1 (b)", "it came with a container")}\n`,
+      `\n\n${wording("supervisor-of-other-release", "m1", "1.0 (a)", "1.1 (b)", "it came with a container")}\n`,
     );
   });
 });
@@ -126,7 +126,7 @@ describe("member promote-voter, demote-voter, set", () => {
 
   test("--no-wait shows the desired state beside the present one", async () => {
     const { out } = await member.guacamole(["member", "demote-voter", "m3", "--no-wait"]);
-    expect(out).toContain(wording("configured", "voter", "learner"));
+    expect(out).toContain(wording("voting-as-configured", "voter", "learner"));
   });
 
   test("set changes only the named tags", async () => {

@@ -37,7 +37,7 @@ test.each([
   [["--duration", "2h"], wording("needs-schedule-and-duration")],
   [["--schedule", "sundays", "--duration", "2h"], wording("is-no-schedule")],
   [["--schedule", "0 3 * * *", "--duration", "2"], wording("has-no-unit-is-in-seconds-m")],
-  [["--schedule", "0 3 * * *", "--duration", "8d"], wording("it-must")],
+  [["--schedule", "0 3 * * *", "--duration", "8d"], wording("window-length-range")],
   [[...SUNDAYS, "--time-zone", "Berlin"], wording("is-no-time-zone")],
 ])("set %j is refused", async (words, why) => {
   const { code, err } = await window("set", ...words);
@@ -57,7 +57,7 @@ test("status says when a pending restart happens, and why it has not", async () 
     wordingLike("pending-restarts-happen-in-maintenance-window", /\S+T03:00:00.000Z/, /\S+T05:00:00.000Z/),
   );
   const pending = { sinceMs: 0, missed: { startMs: 0, why: "m3 does not answer" } };
-  const warning = wording("warning", wording("restart-is-pending-on", "m1"));
+  const warning = wording("warning-line", wording("restart-is-pending-on", "m1"));
   expect(await status({ pending })).toMatch(
     regex`${warning}, .*${wording("although-maintenance-window", "m3 does not answer")}`,
   );

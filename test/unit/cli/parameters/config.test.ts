@@ -4,7 +4,7 @@ import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, M2, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
-const RANGE = `${wording("from-to", "64", "2147483647")}${wording("in", "kB")}`;
+const RANGE = `${wording("value-range", "64", "2147483647")}${wording("value-unit", "kB")}`;
 
 let member: FakeMember;
 let pending = false;

@@ -29,7 +29,7 @@ test("show has the settings, each host and the pools that are known", async () =
   setPooler(member.fake, M2, { state: "down", problem: "there is no program pgbouncer" });
   const { out } = await run("pooler show");
   expect(out).toStartWith(
-    `${wording("pool-size-max-clients-pause", wording("pooling", "transaction"), "20", "1000", "2s")}\n`,
+    `${wording("pool-size-max-clients-pause", wording("pooling-mode", "transaction"), "20", "1000", "2s")}\n`,
   );
   expect(out).toMatch(/^m1 +serving +m1.test:6432 +1.24.1 +m1 +m2 +7 +1$/m);
   expect(out).toMatch(/^m1 +orders +app +7 +1 +4 +2$/m);

@@ -28,7 +28,7 @@ import { type FakeMember, startFakeMember } from "../fake-member.ts";
 /** As release 0.4.0 stores and exports a pool size. */
 const STORED: PoolerSpec = { ...DEFAULT_POOLER, poolSize: 30 };
 const EXPORTED = "pooler: { mode: transaction, poolSize: 30, maxClients: 1000, pauseTimeout: 2s }";
-const CLIENTS_OF_APP = wording("clients-now", wording("of", "7", "app"));
+const CLIENTS_OF_APP = wording("clients-now", wording("clients-of-role", "7", "app"));
 
 let member: FakeMember;
 let directory: string;

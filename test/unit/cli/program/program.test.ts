@@ -36,7 +36,12 @@ describe("usage", () => {
     [["edit-config"], wording("other-words-there-is-no-command-use", "guacamole spec edit")],
     [
       ["role", "create", "app"],
-      wording("guacamole-has-no-command", "role", "create", wording("use", "guacamole role set ROLE")),
+      wording(
+        "guacamole-has-no-command",
+        "role",
+        "create",
+        wording("use-instead", "guacamole role set ROLE"),
+      ),
     ],
     [
       ["operation", "abort", "x"],
@@ -359,7 +364,7 @@ describe("exit codes", () => {
     const other = Bun.serve({ unix: path, fetch: () => new Response("[".repeat(100_000)) });
     const { code, err } = await member.guacamole(["status", "--socket", path]);
     expect(code).toBe(5);
-    expect(err).toContain(wording("answer", wording("is-nested-deeper-than-levels", "64")));
+    expect(err).toContain(wording("answer-is-invalid", wording("is-nested-deeper-than-levels", "64")));
     await other.stop(true);
   });
 });
@@ -398,7 +403,7 @@ describe("long operations", () => {
       lastOperation(member.fake, { status: "failed", log: [{ atMs: 1, message: "the disk is full" }] });
     const { code, out, err } = await member.guacamole(["member", "reinit", "m2"]);
     expect([code, out]).toEqual([5, ""]);
-    expect(err).toContain(wording("failed", wording("new-clone"), verbatim("the disk is full")));
+    expect(err).toContain(wording("operation-failed", wording("new-clone"), verbatim("the disk is full")));
   });
 
   test("--no-wait returns the operation at once", async () => {

@@ -90,7 +90,7 @@ test("guacamole role rotate and overlap: a new password is shown once, and only 
   );
   expect((await guacamole(["role"])).out).toContain(wording("logins-and-until", "shop_a", "1970-01-03"));
   expect((await guacamole(["role", "overlap", "shop", "--end"])).out).toContain(
-    wording("login-before", wording("ended", "shop")),
+    wording("login-before", wording("login-has-ended", "shop")),
   );
   expect((await guacamole(["role", "overlap", "shop", "--end", "--forget"])).code).toBe(2);
   // Where it cannot be, the password is told all the same: it is agreed.

@@ -92,7 +92,7 @@ describe("a site's block", () => {
     [
       "{file: link}",
       "in-the-open-for-all-to-read",
-      `line 12: follow.secret: ${wording("must-be")}object ({file: PATH})`,
+      `line 12: follow.secret: ${wording("must-be-of-type")}object ({file: PATH})`,
     ],
     [
       '"16"',

@@ -9,7 +9,7 @@ import { regex, wording } from "../../../support/wording/wording.ts";
 import { applyCommands, CONNECTIONS, WORK_MEM } from "../../api/fixture.ts";
 import { type FakeMember, startFakeMember } from "../fake-member.ts";
 
-const RANGE = wording("from-to", "64", "2147483647");
+const RANGE = wording("value-range", "64", "2147483647");
 
 let member: FakeMember;
 let directory: string;

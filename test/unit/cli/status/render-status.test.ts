@@ -23,7 +23,7 @@ function withSilentPrimary(standby: typeof STANDBY, heldMs = 60_000): string {
 
 test("a primary whose guacamole does not answer is writable as long as standbys stream from it", () => {
   const shown = withSilentPrimary(STANDBY);
-  expect(shown).toContain(wording("writable-but-guacamole", "m1", wording("for", "20")));
+  expect(shown).toContain(wording("writable-but-guacamole", "m1", wording("unseen-for-seconds", "20")));
   expect(shown).not.toContain(wording("not-writable"));
   expect(shown).toContain(wording("render-status-what-helps", wording("start-guacamole-on-primary-host")));
 });
@@ -52,7 +52,9 @@ test("a clone shows its rate, and how long the rest takes", () => {
     return renderStatus(describeCluster(readSnapshot(fake.ports), fake.ports, "local"));
   };
   const share = wording("operation-words-of", "10", "10.0 GB");
-  expect(shownAfter(20_000)).toContain(`clone copying · ${wording("left", share, "51.2 MB", "3m")}`);
+  expect(shownAfter(20_000)).toContain(
+    `clone copying · ${wording("progress-and-time-left", share, "51.2 MB", "3m")}`,
+  );
   expect(shownAfter(500)).toContain(`clone copying · ${share}\n`);
 });
 

@@ -79,7 +79,7 @@ test.each<[string, Host, Host, RegExp]>([
     "another build",
     {},
     { facts: catalog("2") },
-    regex`"undoing".*${wording("on-could-not-run", "m2")}.*${wording("is-there-and-on", "Catalog version number", "2", "1", "m1")}`,
+    regex`"undoing".*${wording("on-could-not-run", "m2")}.*${wording("property-differs", "Catalog version number", "2", "1", "m1")}`,
   ],
 ])("before any session ends: %s", (_, m1, m2, decision) => {
   expect(JSON.stringify(decideUpgrade(viewOf(m1, m2)))).toMatch(decision);

@@ -116,8 +116,8 @@ describe("a parameter's value", () => {
   });
 
   test.each([
-    ["63kB", WORK_MEM, wording("from-to", "64", `2147483647${wording("in", "kB")}`)],
-    ["3TB", WORK_MEM, wording("from-to", "64", `2147483647${wording("in", "kB")}`)],
+    ["63kB", WORK_MEM, wording("value-range", "64", `2147483647${wording("value-unit", "kB")}`)],
+    ["3TB", WORK_MEM, wording("value-range", "64", `2147483647${wording("value-unit", "kB")}`)],
     ["64mb", WORK_MEM, wording("must-have-one-of-units", "B, kB, MB, GB, TB")],
     ["1s", WORK_MEM, wording("must-have-one-of-units", "B, kB, MB, GB, TB")],
     ["lots", WORK_MEM, wording("must-be-number", wording("in-or-with-one", "kB"))],

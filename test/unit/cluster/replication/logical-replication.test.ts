@@ -36,7 +36,7 @@ test.each<[Fields, string]>([
   [{ publications: { a: { tables: { b: { c: { columns: [] } } } } } }, wording("columns-is-empty")],
   [
     { publications: { a: { tables: { b: { c: { where: " " } } } } } },
-    wording("condition", wording("check-logical-is-empty")),
+    wording("row-filter-condition", wording("check-logical-is-empty")),
   ],
   [{ subscriptions: { A: { source: REMOTE, publications: ["b"] } } }, wording("small-letters")],
   [{ subscriptions: { a: { source: REMOTE, publications: [] } } }, wording("names-no-publication")],

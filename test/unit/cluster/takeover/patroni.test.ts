@@ -198,8 +198,8 @@ test("what has no counterpart is named, or is in the way", () => {
   const { warnings, obstacles } = planPatroni(underPatroni(dynamic, local, { watchdog: { mode: "off" } }));
   expect(warnings).toEqual([
     expect.stringContaining(wording("patroni-tags")),
-    expect.stringContaining(wording("patroni", "callbacks")),
-    expect.stringContaining(wording("patroni", "failsafe_mode")),
+    expect.stringContaining(wording("feature-of-patroni", "callbacks")),
+    expect.stringContaining(wording("feature-of-patroni", "failsafe_mode")),
   ]);
   expect(obstacles).toEqual([expect.stringContaining("standby_cluster")]);
 });

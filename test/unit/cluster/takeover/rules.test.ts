@@ -96,7 +96,7 @@ describe("the rules of a takeover", () => {
     ]);
     expect(plan.said("rule")).toEqual([
       `m2: host all app all reject -> ${wording("with-members", "host all app all reject", "m2")}`,
-      `m2: ${wording("not-there")} -> host all app all md5`,
+      `m2: ${wording("rule-not-there")} -> host all app all md5`,
     ]);
   });
 

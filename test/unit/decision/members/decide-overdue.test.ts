@@ -67,7 +67,7 @@ test.each(["switchover", "reinitialize", "remove", "stop", "start"] as const)(
   (kind) => {
     expect(say(kind, STILL_MS_MAX - 1)).toBeNull();
     const overdue = wording("decide-overdue-no-progress-for", "180");
-    const cause = wording("says", "m3", wording("reasons-disk-is-full"));
+    const cause = wording("member-says-reason", "m3", wording("reasons-disk-is-full"));
     expect(say(kind, STILL_MS_MAX)).toMatch(regex`^failed: ${overdue}.*${cause} \(no space\)$`);
   },
 );
