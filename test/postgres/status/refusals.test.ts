@@ -2,8 +2,10 @@
 import { expect, test } from "bun:test";
 import { existsSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
+import type postgres from "postgres";
 import { openSession } from "../../../src/postgres/own-session.ts";
 import { Probe } from "../../../src/postgres/probe.ts";
+import { refusalOf } from "../../../src/postgres/status/refusals.ts";
 import { readPidFile } from "../../../src/supervisor/postmaster.ts";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
 import { describePrimary } from "../../support/postgres/one-primary.ts";
@@ -108,29 +110,28 @@ describePrimary(
     test("a server is full once applications are refused, although the superuser gets in", async () => {
       primary.server.sql("CREATE ROLE app LOGIN PASSWORD 'pass'");
       const { socketDirectory, port } = primary.server;
-      const sessions = [];
+      const sessions: postgres.Sql[] = [];
+      // A session of psql or of the probe holds its connection until it has ended, even a reserved one. So a refusal proves nothing yet.
+      const takeConnection = async () => {
+        const sql = openSession(
+          { socketDirectory, port, user: "postgres", database: "shop" },
+          { idleTimeout: 0 },
+        );
+        sessions.push(sql);
+        await sql`SELECT`.catch((error) => {
+          if (refusalOf(error)?.cause !== "full") throw error;
+          return sql.end({ timeout: 0 });
+        });
+      };
       try {
-        while (primary.logIn("app", "pass") === "app") {
-          const sql = openSession(
-            { socketDirectory, port, user: "postgres", database: "shop" },
-            { idleTimeout: 0 },
-          );
-          sessions.push(sql);
-          await sql`SELECT`;
-        }
-        await until("it is full", async () => {
-          if ((await refusal())?.cause === "full") return true;
-          // The application was refused while the session before it was still ending.
-          const sql = openSession(
-            { socketDirectory, port, user: "postgres", database: "shop" },
-            { idleTimeout: 0 },
-          );
-          sessions.push(sql);
-          await sql`SELECT`;
+        while (primary.logIn("app", "pass") === "app") await takeConnection();
+        await until("the probe counts the server as full, and the application is refused", async () => {
+          const checked = await primary.server.probe.check(QUESTION, WAIT_MS_MAX);
+          if (checked.connection !== "works") return null;
+          if (checked.refusal?.cause !== "full") await takeConnection();
+          else if (/reserved|too many clients/.test(primary.logIn("app", "pass"))) return true;
           return null;
         });
-        // Sessions that are still ending can hold the reserved connections, too.
-        expect(primary.logIn("app", "pass")).toMatch(/reserved|too many clients/);
       } finally {
         await Promise.all(sessions.map((sql) => sql.end()));
       }
