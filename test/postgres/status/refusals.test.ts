@@ -86,27 +86,6 @@ describePrimary(
       set(collate);
     });
 
-    test("a fault is the server's only if the applications' databases have it, too", async () => {
-      const files = ["postgres", "template1", "shop"].map(fileOf);
-      const [shop = "", ...own] = files.toReversed();
-      await primary.server.probe.databases(WAIT_MS_MAX);
-      try {
-        for (const file of own) renameSync(file, `${file}.away`);
-        expect(await primary.server.probe.check(QUESTION, WAIT_MS_MAX)).toMatchObject({
-          connection: "unknown",
-          refusal: null,
-        });
-        renameSync(shop, `${shop}.away`);
-        expect(await refusal()).toMatchObject({
-          cause: "fault",
-          why: expect.stringContaining("pg_filenode.map"),
-        });
-      } finally {
-        for (const file of files.filter((each) => !existsSync(each))) renameSync(`${file}.away`, file);
-      }
-      await untilCause(undefined);
-    });
-
     test("a server is full once applications are refused, although the superuser gets in", async () => {
       primary.server.sql("CREATE ROLE app LOGIN PASSWORD 'pass'");
       const { socketDirectory, port } = primary.server;
@@ -159,6 +138,28 @@ describePrimary(
         expect(await probe.look(WAIT_MS_MAX)).toMatchObject({ kind: "primary" });
       } finally {
         allow();
+      }
+      await untilCause(undefined);
+    });
+
+    // This comes after the tests of a full server, because the probe keeps its fallback login for a moment after the fault has gone.
+    test("a fault is the server's only if the applications' databases have it, too", async () => {
+      const files = ["postgres", "template1", "shop"].map(fileOf);
+      const [shop = "", ...own] = files.toReversed();
+      await primary.server.probe.databases(WAIT_MS_MAX);
+      try {
+        for (const file of own) renameSync(file, `${file}.away`);
+        expect(await primary.server.probe.check(QUESTION, WAIT_MS_MAX)).toMatchObject({
+          connection: "unknown",
+          refusal: null,
+        });
+        renameSync(shop, `${shop}.away`);
+        expect(await refusal()).toMatchObject({
+          cause: "fault",
+          why: expect.stringContaining("pg_filenode.map"),
+        });
+      } finally {
+        for (const file of files.filter((each) => !existsSync(each))) renameSync(`${file}.away`, file);
       }
       await untilCause(undefined);
     });
