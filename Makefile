@@ -133,10 +133,13 @@ soak: build ## Run random commands and faults on real servers, with checks after
 	@$(BUN) test/support/pooler/pgbouncer.ts >/dev/null
 	@$(RUN_ENCLOSED) --in-memory test/soak/run-soak.ts $(ARGS)
 
+# These write a generated table or an output. Those in test/tidy come last, because one of them checks the outputs of the others.
+RECORDING_TESTS = $(shell grep -rlE --include='*.test.ts' 'expectGenerated|wording/outputs' test/unit test/tidy)
+
 record: $(if $(TESTS),build,setup) ## Rewrite the wording of messages, generated tables, transcripts and scenarios, or a page's sample output: TESTS=test/manual/quick-start.test.ts (read the diff)
 	@# The messages come first, because the other tests read them.
 	@$(if $(TESTS),,RECORD=1 $(RUN_TESTS) test/tidy/wording.test.ts)
-	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),$$(grep -rlE --include='*.test.ts' 'expectGenerated\(|wording/outputs' test/unit test/tidy) test/transcripts test/scenarios)
+	@RECORD=1 $(RUN_TESTS) $(or $(TESTS),$(RECORDING_TESTS) test/transcripts test/scenarios)
 
 record-release: build ## Have the releases' own code write their fixtures again, after a test was extended: TESTS=test/unit/store/released-logs.test.ts
 	@RECORD_RELEASE=1 $(RUN_TESTS) $(TESTS)

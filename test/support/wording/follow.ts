@@ -137,7 +137,7 @@ function quoteAgain(old: Quotation, message: Message): Quotation | null {
   const [best = null] = stretchesOf(pieces)
     .filter((stretch) => rank(stretch) > 0 && given.every((hole) => hasValue(stretch, hole)))
     .toSorted((one, other) => rank(other) - rank(one));
-  return best === null ? null : withValuesOnlyInside(best);
+  return best === null ? null : withValuesOnlyInside(trimmedLike(old, best));
 }
 
 /** A value stays with its expression. Only an expression that was renamed is known by its place. */
@@ -151,14 +151,21 @@ function valueFor(hole: Hole, message: Message, old: Quotation): number | null {
     : inItsPlace.value;
 }
 
-/** The parts of a message between the expressions for which tests give no value, without the blanks next to those. */
+/** The parts of a message between the expressions for which tests give no value. */
 function stretchesOf(pieces: Message): readonly Quotation[] {
   const gaps = pieces.flatMap((piece, at) => (isHole(piece) && piece.value === null ? [at] : []));
-  return [-1, ...gaps].map((gap, count) => {
-    const next = gaps[count] ?? pieces.length;
-    const start = gap >= 0 && pieces[gap + 1] === " " ? gap + 2 : gap + 1;
-    return { pieces, start, end: next < pieces.length && pieces[next - 1] === " " ? next - 1 : next };
-  });
+  return [-1, ...gaps].map((gap, count) => ({ pieces, start: gap + 1, end: gaps[count] ?? pieces.length }));
+}
+
+/** Tests often trim what they compare. So a quotation begins or ends with white space only if the old one did. */
+function trimmedLike(old: Quotation, { pieces, start, end }: Quotation): Quotation {
+  const isBlank = (piece: Piece | undefined) => typeof piece === "string" && piece.trim() === "";
+  const [before, now] = [quotedPieces(old), pieces.slice(start, end)];
+  return {
+    pieces,
+    start: isBlank(before[0]) ? start : start + now.findIndex((piece) => !isBlank(piece)),
+    end: isBlank(before.at(-1)) ? end : start + now.findLastIndex((piece) => !isBlank(piece)) + 1,
+  };
 }
 
 function withValuesOnlyInside({ pieces, start, end }: Quotation): Quotation {

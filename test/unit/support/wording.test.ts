@@ -57,6 +57,12 @@ describe("a recording", () => {
     expect(becomes("[it is cold]", ["it is cold"], ["it is cold, and dark"])).toBe("[it is cold, and dark]");
   });
 
+  test("takes a line break at the end only if it had one", () => {
+    const [before, now] = [["it is cold\\n"], ["no fire burns\\n"]];
+    expect(becomes("it [is cold]\\n", before, now)).toBe("[no fire burns]\\n");
+    expect(becomes("[it is cold\\n]", before, now)).toBe("[no fire burns\\n]");
+  });
+
   test("keeps each value with its expression when they change places", () => {
     expect(becomes("[{cook#1} lit {oven#2}]", ["<cook> lit <oven>"], ["<oven> was lit by <cook>"])).toBe(
       "[{oven#2} was lit by {cook#1}]",
