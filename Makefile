@@ -97,12 +97,12 @@ static: setup
 format: setup ## Format the code, sort imports, and apply the linter's safe fixes
 	@$(BIOME) check --write $(BIOME_FLAGS) .
 
-test: static build ## Run the main test suite, which includes real PostgreSQL (about twenty minutes)
+test: static build ## Run the main test suite, which includes real PostgreSQL (about twelve minutes)
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@# No shell in between: make waits until the runner has counted what a signal cut short.
 	@exec $(RUN_TESTS) $(RUNNER_ARGS) test
 
-test-long: build ## Run the long tests (about four hours on two cores), without the files that have passed on this source: PART=faults (PART=--help lists them), SHARD=2/8, JOBS=4
+test-long: build ## Run the long tests (about three hours on two cores), without the files that have passed on this source: PART=faults (PART=--help lists them), SHARD=2/8, JOBS=4
 	@$(BUN) test/support/postgres/find-postgres.ts --all >/dev/null
 	@exec $(RUN_TESTS) --remember $(addprefix --shard ,$(SHARD)) $(RUNNER_ARGS) $(or $(PART),long)
 
