@@ -1,6 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { KNOWN_BUGS, type KnownBug } from "./known-bugs.ts";
 import { type Found, PatchedCopy } from "./patched-copy.ts";
 
@@ -13,23 +11,10 @@ const LANES = 2;
 const isWhole = process.env["SEED"] === undefined && Number(process.env["SEEDS"] ?? "0") >= USUAL_SEEDS;
 const bugs = isWhole ? KNOWN_BUGS : KNOWN_BUGS.filter((_, at) => at % 15 === 3);
 
-/** Where each bug showed itself the last time: tried first, and no more than a hint. */
-const HINTS_FILE = join(import.meta.dir, "../../../.tools/simulation/known-bug-hints.json");
-
-function readHints(): Record<string, number> {
-  try {
-    return JSON.parse(readFileSync(HINTS_FILE, "utf8")) as Record<string, number>;
-  } catch {
-    // There is none before the first time.
-    return {};
-  }
-}
-
-async function search(bug: KnownBug, hint: number | undefined): Promise<Found | null> {
+async function search(bug: KnownBug): Promise<Found | null> {
   const copy = new PatchedCopy(bug.changes);
   try {
-    const again = hint === undefined ? null : await copy.simulate(hint, 1, bug.kind);
-    return again ?? (await copy.simulate(1, USUAL_SEEDS, bug.kind));
+    return await copy.simulate(USUAL_SEEDS, bug.kind);
   } finally {
     copy.remove();
   }
@@ -43,24 +28,20 @@ function complaint(bug: KnownBug, found: Found | null): string | null {
 }
 
 async function searchAll(): Promise<readonly string[]> {
-  const hints = readHints();
   const waiting = [...bugs];
   const complaints: string[] = [];
   const lane = async (): Promise<void> => {
     for (let bug = waiting.shift(); bug !== undefined; bug = waiting.shift()) {
       try {
-        const found = await search(bug, hints[bug.name]);
+        const found = await search(bug);
         const text = complaint(bug, found);
         if (text !== null) complaints.push(text);
-        else if (found !== null) hints[bug.name] = found.seed;
       } catch (error) {
         complaints.push(`${bug.name}: ${String(error)}`);
       }
     }
   };
   await Promise.all(Array.from({ length: LANES }, lane));
-  mkdirSync(join(HINTS_FILE, ".."), { recursive: true });
-  writeFileSync(HINTS_FILE, JSON.stringify(hints));
   return complaints;
 }
 
@@ -78,7 +59,7 @@ describe("bugs that others have had", () => {
   test("are not found in an unpatched copy", async () => {
     const copy = new PatchedCopy([]);
     try {
-      expect(await copy.simulate(1, 10)).toBeNull();
+      expect(await copy.simulate(10)).toBeNull();
     } finally {
       copy.remove();
     }

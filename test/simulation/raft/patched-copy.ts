@@ -37,9 +37,9 @@ export class PatchedCopy {
   }
 
   /** Lives in these worlds until one finds something. */
-  async simulate(from: number, count: number, only?: "safety" | "liveness"): Promise<Found | null> {
+  async simulate(count: number, only?: "safety" | "liveness"): Promise<Found | null> {
     const script = join(this.#directory, "test/simulation/raft/run-simulation.ts");
-    const options = [`--from=${from}`, `--count=${count}`, ...(only === undefined ? [] : [`--only=${only}`])];
+    const options = ["--from=1", `--count=${count}`, ...(only === undefined ? [] : [`--only=${only}`])];
     const run = Bun.spawn([process.execPath, script, "--brief", ...options], {
       cwd: this.#directory,
       stdio: ["ignore", "pipe", "pipe"],
