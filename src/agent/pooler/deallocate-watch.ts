@@ -85,7 +85,9 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
   #keptAtMs = Number.NEGATIVE_INFINITY;
   #settings: LogSettings | null = null;
   #askedAtMs = Number.NEGATIVE_INFINITY;
-  /** The spec's generation, and since when it is known. */
+  /** When the question was asked whose answer `#settings` is. */
+  #settingsAtMs = Number.NEGATIVE_INFINITY;
+  /** The generation of the spec that is in force on this member, and since when this loop knows that. */
   #changed = { generation: 0, atMs: 0 };
   #gapAtMs = Number.NEGATIVE_INFINITY;
   #isMissing = false;
@@ -172,15 +174,17 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
   }
 
   async #readSettings(isInUse: boolean): Promise<void> {
-    const { settings, consensus, clock } = this.options;
-    const [{ generation }, nowMs] = [consensus.state, clock.nowMs()];
+    const { settings, status, clock } = this.options;
+    // A busy member may apply a change long after it was committed.
+    const [generation, nowMs] = [status()?.spec?.generation ?? 0, clock.nowMs()];
     if (generation !== this.#changed.generation) this.#changed = { generation, atMs: nowMs };
     // PostgreSQL gets a changed parameter a moment after this loop has seen the change.
-    const isStale = this.#settings === null || this.#askedAtMs < this.#changed.atMs + LOOK_MS;
+    const isStale = this.#settingsAtMs < this.#changed.atMs + LOOK_MS;
     const dueMs = isInUse || isStale ? SETTINGS_MS.inUse : SETTINGS_MS.idle;
     if (nowMs - this.#askedAtMs < dueMs || !servesWrites(this.options)) return;
     this.#askedAtMs = nowMs;
-    this.#settings = (await settings(LOG_PARAMETERS, DEADLINE_MS).catch(this.#unanswered)) ?? this.#settings;
+    const answer = await settings(LOG_PARAMETERS, DEADLINE_MS).catch(this.#unanswered);
+    if (answer !== null) [this.#settings, this.#settingsAtMs] = [answer, nowMs];
   }
 
   /** The failures count without PostgreSQL's answer, too. */

@@ -55,7 +55,14 @@ async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = 7) {
   const file = statePaths(postgres.dataDir).postgresLogFile;
   for (const directory of [dirname(file), postgres.dataDir]) mkdirSync(directory, { recursive: true });
   writeFileSync(file, `[9] LOG:  starting\n${linesOf(APP)}`);
-  const given = { nowMs: Date.now(), clients: 1, asked: 0, backends: BACKENDS };
+  const given = {
+    nowMs: Date.now(),
+    clients: 1,
+    asked: 0,
+    backends: BACKENDS,
+    generationInForce: 1,
+    settings: async () => SETTINGS,
+  };
   const clock = { nowMs: () => given.nowMs, wallMs: () => given.nowMs } as CountingClock;
   const cluster = new WatchedCluster(clock);
   const { members, spec } = cluster.state;
@@ -65,7 +72,14 @@ async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = 7) {
     members: members.map((each) => ({ ...each, hasPooler: true })),
     spec: { ...spec, pooler: { ...DEFAULT_POOLER, ...pooler } },
   };
-  const self = { ...cluster.watcher("m1"), status: () => status("m1", { postgres: primary(1, []) }) };
+  const self = {
+    ...cluster.watcher("m1"),
+    status: () =>
+      status("m1", {
+        postgres: primary(1, []),
+        more: { spec: { generation: given.generationInForce, checksum: null } },
+      }),
+  };
   const pool = () => ({
     role: "app",
     activeClients: given.clients,
@@ -77,7 +91,7 @@ async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = 7) {
     new DeallocateWatch({
       ...self,
       serverLog: new LogFollower({ dataDir, postgres }, self.log),
-      settings: async () => SETTINGS,
+      settings: () => given.settings(),
       backends: async () => {
         given.asked += 1;
         return given.backends;
@@ -230,6 +244,23 @@ test("a log that somebody has removed is told of", async () => {
   rmSync(file);
   await look("", 1_000, join(dataDir, "other"));
   expect(unwatched()).toBe(wording("deallocate-watch-does-not-exist", file));
+});
+
+test("a changed log setting is seen soon, although the member applies it late and PostgreSQL misses a question", async () => {
+  const { cluster, given, look, unwatched } = await watching();
+  const lookTenTimes = async () => {
+    for (let count = 0; count < 10; count += 1) await look();
+  };
+  cluster.state = { ...cluster.state, generation: 2 };
+  await lookTenTimes();
+  given.generationInForce = 2;
+  given.settings = () => Promise.reject(new Error("busy"));
+  await lookTenTimes();
+  expect(unwatched()).toBeNull();
+  const fatal = { name: "log_min_messages", setting: "fatal" };
+  given.settings = async () => ({ settings: [...SETTINGS.settings, fatal] }) as LogSettings;
+  await lookTenTimes();
+  expect(unwatched()).toContain(wording("log-min-messages-leaves-errors"));
 });
 
 test("it rests where every role has session pooling, and below its feature level; a quiet log costs no query", async () => {
