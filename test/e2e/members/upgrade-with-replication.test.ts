@@ -109,11 +109,10 @@ for (const release of releasesFrom(RELEASE_0_3_0))
           const members = slots.find(({ name }) => name === SLOT)?.members ?? [];
           return members.length === life.cluster.members.length && members.every(({ isReady }) => isReady);
         });
-        // Either release may have worded it.
-        const details: unknown[] = [verbatim("1h late"), wording("delay-late", "1h")];
         await life.seen("the delayed standby replays late", ({ members }) =>
-          members.some(({ name, detail }) => name === late.name && details.includes(detail)),
+          members.some(({ name, state }) => name === late.name && state === "delayed"),
         );
+        expect(await life.sql(late, "SHOW recovery_min_apply_delay")).toBe("1h");
         expect(await life.sql(late, "SELECT to_regclass('after_delay')")).toBe("");
         // A later release may add fields.
         await life.until("every member sees the backup", async () =>

@@ -84,7 +84,7 @@ const THERE = { untilMs: 501, replayedAtMs: 501 };
 test.each<readonly [string, StandbyStatus, Delay | null, string | null]>([
   ["replays at once", standby(), null, null],
   ["still streams", standby(), LATE, wording("its-delay-begins-with-next")],
-  ["is late", late(), LATE, "1h late"],
+  ["is late", late(), LATE, wording("delay-late", "1h")],
   ["goes to a moment", late(), UNTIL, "restart"],
   ["has replayed no commit since its start", late({ replayedAtMs: null }), UNTIL, "restart"],
   ["is on its way there", late({ untilMs: 501 }), UNTIL, wording("replays-up-to-chosen-moment")],
