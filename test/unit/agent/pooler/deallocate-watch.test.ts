@@ -14,6 +14,7 @@ import { dirname, join } from "node:path";
 import { snapshotOf } from "../../../../src/agent/own-member.ts";
 import { DeallocateWatch } from "../../../../src/agent/pooler/deallocate-watch.ts";
 import { adviceOnUnwatched, describeLostCommits } from "../../../../src/api/pooler/describe-deallocate.ts";
+import type { Generation } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
 import type { Ask } from "../../../../src/cluster/host-calls.ts";
 import type { Backend } from "../../../../src/cluster/pooler/failed-deallocate.ts";
@@ -77,7 +78,7 @@ async function watching(pooler: Partial<PoolerSpec> = {}, featureLevel = 7) {
     status: () =>
       status("m1", {
         postgres: primary(1, []),
-        more: { spec: { generation: given.generationInForce, checksum: null } },
+        more: { spec: { generation: given.generationInForce as Generation, checksum: null } },
       }),
   };
   const pool = () => ({
@@ -251,7 +252,7 @@ test("a changed log setting is seen soon, although the member applies it late an
   const lookTenTimes = async () => {
     for (let count = 0; count < 10; count += 1) await look();
   };
-  cluster.state = { ...cluster.state, generation: 2 };
+  cluster.state = { ...cluster.state, generation: 2 as Generation };
   await lookTenTimes();
   given.generationInForce = 2;
   given.settings = () => Promise.reject(new Error("busy"));
