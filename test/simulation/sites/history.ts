@@ -11,6 +11,7 @@ const TRACE_TOLD = Number(process.env["TRACE_LINES"] ?? 80);
 /** One history: the sites are linked, there are handovers in this weather, and then everything heals (Y3). @returns it at its end. */
 export function live(seed: number, weather: Weather, bug: PlantedBug | null = null): TwoSites {
   const history = new TwoSites(seed, bug);
+  history.hasSteadyHeartbeats = weather === "calm";
   try {
     becomeWhole(history, false);
     history.weather = weather;

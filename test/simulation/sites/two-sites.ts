@@ -27,6 +27,7 @@ const WAITING_MAX = 150;
 const CUT_MS_MAX = 8_000;
 const AWAY_MS_MAX = 6_000;
 const STEP_MS_MAX = 150;
+const LONG_STEP_MS = 400;
 const LAG_MS = 300;
 const LATE_PLEDGE_MS = 450;
 
@@ -38,6 +39,11 @@ export class TwoSites {
   readonly counts = new Map<Change["kind"], number>();
   /** Null: nothing happens but writes. */
   weather: Weather | null = null;
+  /**
+   * Leaders send heartbeats after every long step. Otherwise heartbeats are left to chance, and two long steps without one make a healthy
+   * primary seem silent, which causes a failover.
+   */
+  hasSteadyHeartbeats = false;
   readonly #chance: Chance;
   readonly #network: Network;
   readonly #links: readonly ModelLink[];
@@ -84,7 +90,7 @@ export class TwoSites {
   /** A moment passes, and something happens on each site. */
   step(): void {
     const chance = this.#chance;
-    const passedMs = chance.is(0.01) ? 400 : 1 + chance.below(12);
+    const passedMs = chance.is(0.01) ? LONG_STEP_MS : 1 + chance.below(12);
     const [first, second] = this.sites;
     const untilMs = first.world.nowMs + passedMs;
     for (let due = this.#network.next(untilMs); due !== null; due = this.#network.next(untilMs)) {
@@ -93,6 +99,8 @@ export class TwoSites {
       this.#check();
     }
     for (const { world } of this.sites) world.nowMs = untilMs;
+    if (this.hasSteadyHeartbeats && passedMs === LONG_STEP_MS)
+      for (const { group } of this.sites) group.heartbeats();
     if (second.state.initialization === null) link(first, second);
     for (const site of this.sites) this.#live(site);
     for (const each of this.#links) {
