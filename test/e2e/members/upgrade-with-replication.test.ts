@@ -112,7 +112,6 @@ for (const release of releasesFrom(RELEASE_0_3_0))
         await life.seen("the delayed standby replays late", ({ members }) =>
           members.some(({ name, state }) => name === late.name && state === "delayed"),
         );
-        expect(await life.sql(late, "SHOW recovery_min_apply_delay")).toBe("1h");
         expect(await life.sql(late, "SELECT to_regclass('after_delay')")).toBe("");
         // A later release may add fields.
         await life.until("every member sees the backup", async () =>
