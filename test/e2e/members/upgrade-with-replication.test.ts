@@ -109,6 +109,10 @@ for (const release of releasesFrom(RELEASE_0_3_0))
           const members = slots.find(({ name }) => name === SLOT)?.members ?? [];
           return members.length === life.cluster.members.length && members.every(({ isReady }) => isReady);
         });
+        // After a change of the primary the delayed standby is restarted, and only then has its delay again.
+        await life.until("the delayed standby has its delay", async () => {
+          return (await life.sql(late, "SHOW recovery_min_apply_delay")) === "1h";
+        });
         await life.seen("the delayed standby replays late", ({ members }) =>
           members.some(({ name, state }) => name === late.name && state === "delayed"),
         );
