@@ -25,6 +25,8 @@ export interface LockWait {
 export interface UnresolvedName {
   readonly host: string;
   readonly why: string;
+  /** This host connects to the addresses that the name last had, so no change of primary fails for it. Absent: it cannot, or an older release. */
+  readonly isRemembered?: true;
 }
 
 /** A connection like the WAL receiver's fails. */
