@@ -73,7 +73,7 @@ import { startMember, stopMember } from "./members/apply-stop.ts";
 import { beginWindowRestart, noteWindow } from "./members/apply-window.ts";
 import { recoverGroup } from "./members/recover-group.ts";
 import { noteDelivery, noteWarnings } from "./monitoring/apply-monitoring.ts";
-import { withoutUnconfirmed } from "./monitoring/apply-unconfirmed.ts";
+import { withConfirmed } from "./monitoring/apply-unconfirmed.ts";
 import { noteDeallocate } from "./pooler/apply-deallocate.ts";
 import { asRelease020 } from "./release-0-2-0/answers.ts";
 import { forgetSlots } from "./replication/apply-slots.ts";
@@ -116,6 +116,7 @@ import { mirrorSite, unlessMirrored } from "./site/apply-mirror.ts";
 import { beginRenewal, renewSite } from "./site/apply-renewal.ts";
 import { versioned } from "./spec/spec-history.ts";
 import type { ClusterState } from "./state.ts";
+import { noteDamage } from "./status/damage.ts";
 
 export type { Applied } from "./applied.ts";
 
@@ -234,12 +235,13 @@ const HANDLERS: { readonly [Kind in FormedKind]: Handler<Kind> } = {
   "cancel-switchover": cancelSwitchover,
   "note-hook": noteHook,
   "note-drift": noteDrift,
+  "note-damage": (state, _command, change) => noteDamage(state, change),
   "note-replay-freed": noteReplayFreed,
   "note-left-slot": noteLeftSlot,
   "note-deallocate": noteDeallocate,
   "note-warnings": noteWarnings,
   "note-delivery": noteDelivery,
-  confirm: (state, _command, { subjects }) => accept(withoutUnconfirmed(state, subjects)),
+  confirm: (state, { atMs }, { subjects }) => accept(withConfirmed(state, subjects, atMs)),
   "request-break-glass": requestBreakGlass,
   "approve-break-glass": approveBreakGlass,
   "extend-break-glass": extendBreakGlass,

@@ -10,6 +10,7 @@ import type { Scope } from "./identity/identity.ts";
 import type { UpgradeChange } from "./major/upgrade-changes.ts";
 import type {
   CloneFrom,
+  Damage,
   DataNote,
   Member,
   MemberAddresses,
@@ -334,6 +335,8 @@ export type Change =
   | { readonly kind: "cancel-switchover"; readonly scheduleId: string; readonly reason: string | null }
   /** Records the result of a hook. */
   | ({ readonly kind: "note-hook"; readonly memberId: MemberId } & Omit<HookResult, "atMs">)
+  /** The member's PostgreSQL has found a damaged page. `damage` null: other data has replaced the damaged data. */
+  | { readonly kind: "note-damage"; readonly memberId: MemberId; readonly damage: Damage | null }
   /** Records a manual change of PostgreSQL's configuration on a host. */
   | ({ readonly kind: "note-drift"; readonly memberId: MemberId } & ConfigDrift)
   /** Records what a member has ended, because commits waited for its replay. */

@@ -54,6 +54,32 @@ export interface Member extends MemberAddresses {
   readonly hasPooler?: true;
   /** An operator stopped its PostgreSQL, which stays stopped until one starts it. Absent: it runs. */
   readonly stopped?: StoppedMember;
+  /** Its PostgreSQL has found a damaged page (`status/damage.ts`). Absent: it has found none in its present data. */
+  readonly damage?: Damage;
+}
+
+/** A page that PostgreSQL has read with a wrong checksum. */
+export interface ChecksumFailure {
+  /** Null: the page is in a catalog that all databases share. */
+  readonly database: string | null;
+  /** By the wall clock of that host. */
+  readonly atMs: number;
+}
+
+export interface Damage extends ChecksumFailure {
+  /** Names the data directory with the page. Empty: its supervisor is of a release without such ids. */
+  readonly dataId: string;
+  /** Somebody has confirmed the failures up to this time. Absent: the damage is a warning. */
+  readonly confirmedUntilMs?: number;
+}
+
+/** The member's damage, unless somebody has confirmed it. */
+export function openDamageOf({ damage }: Member): Damage | null {
+  return damage === undefined || damage.confirmedUntilMs !== undefined ? null : damage;
+}
+
+export function wordDamage({ database }: ChecksumFailure): string {
+  return `a damaged page in ${database === null ? "a shared catalog" : `the database ${database}`}`;
 }
 
 /** What a clone is made from. `primary` includes a standby with the tag `clone-source`. */

@@ -133,7 +133,7 @@ export const REASONS = {
   switchover: "A planned switchover.",
   "switchover-stopping": "The old primary writes a checkpoint, and then shuts down cleanly.",
   "switchover-scheduled": "A scheduled switchover is due.",
-  "switchover-due": "A scheduled switchover is due, and waits a moment for an obstacle to pass.",
+  "switchover-due": "A scheduled switchover is due, and waits for an obstacle to pass.",
   "switchover-asking":
     "A scheduled switchover is due; the hook before-switchover runs on the primary's host.",
   "switchover-given-up": "A scheduled switchover was given up: it was not possible at its time.",

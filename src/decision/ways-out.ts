@@ -87,7 +87,8 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "Start the old primary, raise the limit ('guacamole topology set --max-lag'), or accept the loss: 'guacamole failover --accept-loss'.",
   "switchover-stopping":
     "It continues by itself, also without a checkpoint that stands still. 'guacamole operation cancel ID' cancels it.",
-  "switchover-due": "It begins within seconds, or is given up. 'guacamole switchover --cancel' cancels it.",
+  "switchover-due":
+    "It begins when that has passed, or is given up within five minutes. 'guacamole switchover --cancel' cancels it.",
   "switchover-asking": "It continues when the hook before-switchover has ended.",
   "cohort-settling": "It continues when enough standbys have every commit.",
   "quorum-lost":

@@ -16,7 +16,7 @@ import { MEMBER_SLOT_PREFIX, type SeenLogicalSlots } from "../cluster/replicatio
 import type { SeenSlots, SlotStep } from "../cluster/replication/replication-slots.ts";
 import { RETENTION_SLOT_PREFIX } from "../cluster/replication/retention-slots.ts";
 import type { Crowd } from "../cluster/status/crowding.ts";
-import type { DatabaseTrouble } from "../cluster/status/database-troubles.ts";
+import type { DatabaseList, DatabaseTrouble } from "../cluster/status/database-troubles.ts";
 import type { LockWait } from "../cluster/status/obstacles.ts";
 import type { Refusal } from "../cluster/status/refusal.ts";
 import { prepare } from "./backup/prepare.ts";
@@ -76,7 +76,13 @@ import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./replication/logical-slots
 import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
 import { plainSession, superuserSession } from "./session-settings.ts";
 import { CROWD_QUERY, EVICT_QUERY } from "./status/crowd-query.ts";
-import { areAllFaulty, DATABASES_QUERY, troublesIn } from "./status/database-trial.ts";
+import {
+  areAllFaulty,
+  DATABASES_QUERY,
+  type DatabasesRow,
+  parseDatabases,
+  troublesIn,
+} from "./status/database-trial.ts";
 import { Glances } from "./status/glance.ts";
 import { KEPT_MS, KeptSession } from "./status/kept-session.ts";
 import { isLockTimeout, LOCK_QUERY, type LockRow, lockWaitOf } from "./status/lock-witness.ts";
@@ -290,11 +296,12 @@ export class Probe {
     }, true);
   }
 
-  /** The databases that applications may use. Rejects if it took too long. */
-  async databases(deadlineMs: number): Promise<readonly string[]> {
-    const rows = await this.#ask<{ name: string }>(DATABASES_QUERY, [], deadlineMs);
-    this.#databases = rows.map(({ name }) => name);
-    return this.#databases;
+  /** Rejects if it took too long. */
+  async databases(deadlineMs: number): Promise<DatabaseList> {
+    const [row] = await this.#ask<DatabasesRow>(DATABASES_QUERY, [], deadlineMs);
+    const list = parseDatabases(row);
+    this.#databases = list.names;
+    return list;
   }
 
   /** What applications would meet in this database. Rejects if nothing was learnt, as of a server that is full. */

@@ -146,7 +146,7 @@ export function postgresOf(name: string, clock: CountingClock): OwnPostgres {
         foreignSenders: [],
         idleSession: null,
       },
-      databases: ["postgres"],
+      databases: { names: ["postgres"], templateTroubles: [], checksumFailure: null },
       tryDatabase: [],
       slots: { slots: [], retention: [], redoLsn: lsn(60) },
       logicalSlots: { version: "18.0", slots: [], members: [] },

@@ -1,12 +1,18 @@
-/** Tries each database of the local PostgreSQL now and then, so that a host's lack is known before a failover or a reader meets it. */
+/** Tries each database of the local PostgreSQL now and then, so that a host's lack or a damaged page is known before a failover or a reader meets it. */
 
+import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
+import type { ChecksumFailure } from "../../cluster/member.ts";
 import { isOpen } from "../../cluster/observation.ts";
+import { memberById } from "../../cluster/state.ts";
+import { damageToNote } from "../../cluster/status/damage.ts";
 import {
   byWeight,
+  type DatabaseList,
   type DatabasesStatus,
   type DatabaseTrouble,
   TROUBLES_MAX,
 } from "../../cluster/status/database-troubles.ts";
+import { record } from "../members/note-for-record.ts";
 import type { OwnMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import { Reread, walSignOf } from "./reread.ts";
@@ -14,7 +20,7 @@ import { Reread, walSignOf } from "./reread.ts";
 export interface DatabaseWatchOptions extends OwnMember {
   /** Both reject if they learn nothing. */
   readonly server: {
-    databases(deadlineMs: number): Promise<readonly string[]>;
+    databases(deadlineMs: number): Promise<DatabaseList>;
     tryDatabase(name: string, deadlineMs: number): Promise<readonly DatabaseTrouble[]>;
   };
 }
@@ -47,6 +53,7 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
   readonly reports = () => ({ databases: this.#status });
   /** What was found holds for the host, and outlives a restart of PostgreSQL. */
   #tried = new Map<string, Tried>();
+  #templateTroubles: readonly DatabaseTrouble[] = [];
   readonly #names = new Reread();
   #listedAtMs = Number.NEGATIVE_INFINITY;
   /** Null: nothing is known yet. */
@@ -77,13 +84,24 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
   async #list(): Promise<void> {
     const { server, clock, status } = this.options;
     this.#listedAtMs = clock.nowMs();
-    const sign = walSignOf(status());
-    if (!this.#names.isDue(sign, this.#listedAtMs)) return;
-    const names = await server.databases(DEADLINE_MS);
-    this.#names.note(sign, this.#listedAtMs);
+    const [sign, dataId = ""] = [walSignOf(status()), status()?.promises.dataId];
+    // A reader can meet a damaged page while no WAL is written.
+    if (!this.#names.isDue(sign, this.#listedAtMs, CALM_MS)) return;
+    const { names, templateTroubles, checksumFailure } = await server.databases(DEADLINE_MS);
+    const isRecorded = await this.#recordDamage(dataId, checksumFailure);
+    this.#names.note(isRecorded ? sign : null, this.#listedAtMs);
+    this.#templateTroubles = templateTroubles;
     const never = { atMs: Number.NEGATIVE_INFINITY, troubles: null };
     this.#tried = new Map(names.map((name) => [name, this.#tried.get(name) ?? never]));
     if (this.#status !== null || names.length === 0) this.#sumUp();
+  }
+
+  /** @returns false if the cluster state lacks the finding, so that the next list tries again. */
+  async #recordDamage(dataId: string, failure: ChecksumFailure | null): Promise<boolean> {
+    const { selfId, consensus } = this.options;
+    const member = memberById(consensus.state, selfId);
+    const change = member === undefined ? null : damageToNote(member, dataId, failure);
+    return change === null || !isUnderstoodByAll(consensus.state, change) || record(this.options, change);
   }
 
   /** The databases with which any member has trouble. */
@@ -107,7 +125,9 @@ export class DatabaseWatch extends LoopBase<DatabaseWatchOptions> implements Sid
 
   #sumUp(): void {
     const all = [...this.#tried.values()];
-    const troubles = all.flatMap((each) => each.troubles ?? []).sort(byWeight);
+    const troubles = [...all.flatMap((each) => each.troubles ?? []), ...this.#templateTroubles].sort(
+      byWeight,
+    );
     const isPartial = troubles.length > TROUBLES_MAX || all.some((each) => each.troubles === null);
     this.#status = { troubles: troubles.slice(0, TROUBLES_MAX), ...(isPartial ? { isPartial } : {}) };
   }

@@ -61,6 +61,12 @@ export const PriceSchema = t.Object(
       },
       { description: "The estimated downtime for writes. `ms` null: not known" },
     ),
+    risks: t.Optional(
+      t.Array(t.String(), {
+        description:
+          "The warnings that predict its failure: damaged pages, unresolved names, collation versions",
+      }),
+    ),
     siteToCopy: t.Optional(
       t.String({ description: "The linked site, which is not current until it has cloned all data again" }),
     ),

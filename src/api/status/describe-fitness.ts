@@ -1,9 +1,11 @@
-/** Warnings of servers that refuse sessions, and of databases that cannot be used on some host. */
+/** Warnings of servers that refuse sessions or have damaged pages, and of databases that cannot be used on some host. */
 import type { MemberId } from "../../base/ids.ts";
+import { openDamageOf, wordDamage } from "../../cluster/member.ts";
 import type { DatabaseTrouble } from "../../cluster/status/database-troubles.ts";
 import { whyUnfit } from "../../cluster/status/fitness.ts";
 import type { RefusalCause } from "../../cluster/status/refusal.ts";
 import { type ClusterSnapshot, isUnreachable, statusOf } from "../../decision/cluster-snapshot.ts";
+import { toInstant } from "../http/instant.ts";
 import { adviseOnSessions } from "./describe-crowding.ts";
 import { lacksRoomToStart } from "./describe-disks.ts";
 import type { Warning } from "./warning.ts";
@@ -53,6 +55,25 @@ export function describeRefusals(snapshot: ClusterSnapshot): Warning[] {
         member: name,
         text: `PostgreSQL on ${name} refuses ${whom}: ${why}.`,
         hint: cause === "fault" && lacksRoom(snapshot, id) ? FREE_SPACE : HINTS[cause](name, snapshot, id),
+      },
+    ];
+  });
+}
+
+/** The cluster state has the findings, so they are shown while the member is away, too. */
+export function describeDamage({ state }: ClusterSnapshot): Warning[] {
+  return state.members.flatMap((member): Warning[] => {
+    const { id, name } = member;
+    const damage = openDamageOf(member);
+    if (damage === null) return [];
+    const switchover = id === state.reign?.primaryId ? "'guacamole switchover', and then " : "";
+    return [
+      {
+        code: "pages-damaged",
+        member: name,
+        reporters: [],
+        text: `PostgreSQL on ${name} has found ${wordDamage(damage)} (checksum failure at ${toInstant(damage.atMs)}). There may be more: pages are checked only when they are read.`,
+        hint: `Check the disk of that host; postgresql.log in <data-dir>.guacamole names the file. If another member's data is sound, run ${switchover}'guacamole member reinit ${name}'. If you have repaired the damage: 'guacamole confirm damaged-pages'.`,
       },
     ];
   });

@@ -54,7 +54,7 @@ import type { ClusterDocument } from "./cluster-documents.ts";
 import { describeMixedChecksums } from "./describe-checksums.ts";
 import { describeCrowding } from "./describe-crowding.ts";
 import { describeDisks, goneWithLowDisk, lacksRoomToStart } from "./describe-disks.ts";
-import { describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
+import { describeDamage, describeDatabaseTroubles, describeRefusals } from "./describe-fitness.ts";
 import { type SlotWarning, withHeldHorizon } from "./describe-horizon.ts";
 import { describeUntestedMajors } from "./describe-majors.ts";
 import { describeObstacles, namesBeforeMajority } from "./describe-obstacles.ts";
@@ -97,6 +97,7 @@ export function findWarnings(snapshot: ClusterSnapshot, now = toInstant(snapshot
     ...describeEntryProblems(snapshot),
     ...describeRefusals(snapshot),
     ...describeCrowding(snapshot),
+    ...describeDamage(snapshot),
     ...describeDatabaseTroubles(snapshot),
     ...describeMixedChecksums(snapshot),
     ...describePoolerTroubles(snapshot),

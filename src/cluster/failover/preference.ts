@@ -1,11 +1,14 @@
 /** Which of several members that could all take over should do so. Every choice of a primary uses this order. */
-import type { Member } from "../member.ts";
-import type { ClusterState } from "../state.ts";
-import { type Hosts, sortsOtherwise, whyUnfit } from "../status/fitness.ts";
+import { type Member, openDamageOf } from "../member.ts";
+import { sortsOtherwise, whyUnfit } from "../status/fitness.ts";
 import { keepsAllOut } from "../status/refusal.ts";
+import { type RiskView, risksOf } from "./risks.ts";
 
 export interface Preference {
   readonly refusesAll: boolean;
+  readonly isDamaged: boolean;
+  /** Another member cannot resolve its host name, and has no address for it. */
+  readonly isUnresolved: boolean;
   readonly isUnfit: boolean;
   readonly sortsOtherwise: boolean;
   readonly lacksSocket: boolean;
@@ -21,6 +24,8 @@ export interface Preference {
 export function byPreference(one: Preference, other: Preference): number {
   return (
     Number(one.refusesAll) - Number(other.refusesAll) ||
+    Number(one.isDamaged) - Number(other.isDamaged) ||
+    Number(one.isUnresolved) - Number(other.isUnresolved) ||
     Number(one.isUnfit) - Number(other.isUnfit) ||
     Number(one.sortsOtherwise) - Number(other.sortsOtherwise) ||
     Number(one.lacksSocket) - Number(other.lacksSocket) ||
@@ -38,6 +43,8 @@ export function preferenceByTags(
 ): Preference {
   return {
     refusesAll: false,
+    isDamaged: false,
+    isUnresolved: false,
     isUnfit: false,
     isShut: false,
     sortsOtherwise: false,
@@ -48,14 +55,14 @@ export function preferenceByTags(
 }
 
 /** By the settings, and the member's last report. */
-export function preferenceOf(
-  hosts: Hosts & { readonly state: Pick<ClusterState, "spec"> },
-  { id, tags }: Member,
-): Preference {
+export function preferenceOf(hosts: RiskView, member: Member): Preference {
+  const { id, tags } = member;
   const status = hosts.observations.get(id)?.status;
   return {
     ...preferenceByTags(hosts.state.spec.placement?.preferredZone, tags),
     refusesAll: keepsAllOut(status?.checks?.refusal),
+    isDamaged: openDamageOf(member) !== null,
+    isUnresolved: risksOf(hosts, member).some(({ kind, isGrave }) => kind === "name" && isGrave),
     isUnfit: whyUnfit(hosts, status) !== null,
     isShut: status?.postgres.kind === "standby" && status.postgres.whyShut !== undefined,
     sortsOtherwise: sortsOtherwise(hosts, status),

@@ -39,6 +39,8 @@ export interface Price {
   /** False: more slots may be lost than are named. */
   readonly areSlotsKnown: boolean;
   readonly pause: Pause;
+  /** The warnings that predict its failure (`risks.ts`), a sentence each. Absent: there are none. */
+  readonly risks?: string[];
   /** The linked site, which has to copy all data anew afterwards. Absent: none has. */
   readonly siteToCopy?: string;
 }
@@ -62,7 +64,14 @@ export function wordPrice(price: Price): string[] {
       : [
           `There is no current second site until ${price.siteToCopy} has copied all data anew, which it begins when the way back ends.`,
         ];
-  return [...wordLosses(price), ...wordUnknown(price), ...site, ...wordClients(price), wordPause(price)];
+  return [
+    ...(price.risks ?? []),
+    ...wordLosses(price),
+    ...wordUnknown(price),
+    ...site,
+    ...wordClients(price),
+    wordPause(price),
+  ];
 }
 
 /** The rows and slots that are known to be lost. */

@@ -1,13 +1,15 @@
 /** The record of facts that wait for a confirmation. */
 import type { Command } from "../command.ts";
+import { openDamageOf } from "../member.ts";
 import type { ClusterState } from "../state.ts";
-import type { Subject } from "./unconfirmed.ts";
+import { withDamageConfirmed } from "../status/damage.ts";
+import type { Subject, Unconfirmed } from "./unconfirmed.ts";
 
 /** Records the subjects, each once. Below feature level 7 nothing is recorded. */
 export function withUnconfirmed(
   state: ClusterState,
   { atMs, by }: Pick<Command, "atMs" | "by">,
-  subjects: readonly Subject[],
+  subjects: readonly Unconfirmed["subject"][],
 ): ClusterState {
   if (state.featureLevel < 7 || subjects.length === 0) return state;
   const { unconfirmed = [] } = withoutUnconfirmed(state, subjects);
@@ -22,7 +24,14 @@ export function withoutUnconfirmed(state: ClusterState, subjects: readonly Subje
   return left.length === 0 ? rest : { ...rest, unconfirmed: left };
 }
 
+/** The state after `guacamole confirm`. */
+export function withConfirmed(state: ClusterState, subjects: readonly Subject[], atMs: number): ClusterState {
+  const confirmed = withoutUnconfirmed(state, subjects);
+  return subjects.includes("damaged-pages") ? withDamageConfirmed(confirmed, atMs) : confirmed;
+}
+
 /** Whether its warning still waits for a person. */
-export function isUnconfirmed({ unconfirmed = [] }: ClusterState, subject: Subject): boolean {
+export function isUnconfirmed({ unconfirmed = [], members }: ClusterState, subject: Subject): boolean {
+  if (subject === "damaged-pages") return members.some((member) => openDamageOf(member) !== null);
   return unconfirmed.some((each) => each.subject === subject);
 }

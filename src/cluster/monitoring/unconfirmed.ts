@@ -20,13 +20,15 @@ export const SUBJECTS = [
   "lost-commits",
   "left-slots",
   "unlinked-site",
+  "damaged-pages",
   "recovered-tokens",
   "recovered-retention",
 ] as const;
 export type Subject = (typeof SUBJECTS)[number];
 
 export interface Unconfirmed {
-  readonly subject: Subject;
+  /** Damaged pages are recorded with their member (`status/damage.ts`). */
+  readonly subject: Exclude<Subject, "damaged-pages">;
   /** Of the command that has caused it. */
   readonly atMs: number;
   readonly by: string;

@@ -237,6 +237,10 @@ export const STATUS_WARNINGS = {
     "A database is unusable on a host that lacks a locale or an extension's library.",
     "Install it there, and run `guacamole member restart NAME`. Until then that member takes over only if no other one can, or if you name it. After an update of an extension's package on all hosts, run `ALTER EXTENSION … UPDATE`.",
   ),
+  "pages-damaged": critical(
+    "PostgreSQL on a member has read a page with a wrong checksum. Queries that need the page fail there. That member is the last choice for a new primary.",
+    "Check the disk of that host, and replace its data with `guacamole member reinit NAME`. For the primary, switch over first. If you have repaired or dropped the damaged table or index, run `guacamole confirm damaged-pages`.",
+  ),
   "collation-differs": warning(
     "A host's collation differs from the one that the indexes were built with, so they may return wrong results there.",
     "Give all hosts the same C library and ICU. If that is a new version, run `REINDEX DATABASE` on the primary, and then the statement that `guacamole status` prints.",

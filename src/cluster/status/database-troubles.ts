@@ -1,4 +1,5 @@
 /** What a database needs of its host, and does not find there. */
+import type { ChecksumFailure } from "../member.ts";
 
 export interface DatabaseTrouble {
   readonly database: string;
@@ -8,6 +9,15 @@ export interface DatabaseTrouble {
   readonly name: string;
   /** PostgreSQL's message, or what was found. */
   readonly why: string;
+}
+
+/** What a server's list of databases shows without a session in any of them. */
+export interface DatabaseList {
+  /** The databases that applications may use. */
+  readonly names: readonly string[];
+  readonly templateTroubles: readonly DatabaseTrouble[];
+  /** The latest one. Null: PostgreSQL has counted none since its statistics began. */
+  readonly checksumFailure: ChecksumFailure | null;
 }
 
 /** What a member found when it tried each database of its own server. */

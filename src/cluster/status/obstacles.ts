@@ -1,4 +1,4 @@
-/** What a member has found to stand in the way of applications, outside guacamole. It is only told: no decision depends on it. */
+/** What a member has found to stand in the way of applications, outside guacamole. Only unresolved names affect decisions (`failover/risks.ts`). */
 import type { Lsn } from "../../base/lsn.ts";
 
 export interface Obstacles {

@@ -55,6 +55,8 @@ function whyLess(chosen: Candidate, other: Candidate): string {
   if (!other.isEligible) return "tagged no-failover";
   if (other.isLeaving) return "being removed or stopped";
   if (chosen.isPreferred) return "not the switchover's target";
+  if (other.isDamaged && !chosen.isDamaged) return "has a damaged page";
+  if (other.isUnresolved && !chosen.isUnresolved) return "has a host name that does not resolve";
   if (other.sortsOtherwise && !chosen.sortsOtherwise) return "has another version of a collation";
   if (other.lacksSocket && !chosen.lacksSocket) return "has lost its Unix socket";
   if (

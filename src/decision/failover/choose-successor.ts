@@ -489,6 +489,7 @@ function outsiderInZone(view: ClusterView, reign: Reign, inside: readonly Candid
   // It may win by its WAL alone, so nothing may speak against it.
   const [best = null] = pledgedCandidates(view, reign, ids)
     .filter((each) => each.isInPreferredZone && each.isEligible && !each.isLeaving && !each.isUnfit)
+    .filter((each) => !each.isDamaged && !each.isUnresolved)
     .filter((each) => !each.sortsOtherwise && !each.lacksSocket && hasAllOf(each, inside))
     .toSorted(byMerit);
   return best;

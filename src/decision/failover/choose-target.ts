@@ -10,9 +10,10 @@ import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import { byPreference, preferenceByTags, preferenceOf } from "../../cluster/failover/preference.ts";
 import { forecastReplay, wordForecast } from "../../cluster/failover/replay-forecast.ts";
 import { replayObjection } from "../../cluster/failover/replay-objection.ts";
+import { risksOf } from "../../cluster/failover/risks.ts";
 import { isInCohort, isSpare } from "../../cluster/failover/spare.ts";
 import { holderOf, holderRuns } from "../../cluster/history/admit.ts";
-import { type Member, shouldRun } from "../../cluster/member.ts";
+import { type Member, openDamageOf, shouldRun } from "../../cluster/member.ts";
 import { positionOf } from "../../cluster/observation.ts";
 import { whyNeverPrimary } from "../../cluster/replication/delays.ts";
 import type { ClusterState, Reign } from "../../cluster/state.ts";
@@ -58,7 +59,7 @@ interface Objection {
   readonly mayPass: boolean;
 }
 
-/** Of the members without an objection: one whose replay keeps up, then the preferred one, then the one with the most WAL. */
+/** Of the members without an objection: an undamaged one, then one whose replay keeps up, then the preferred one, then the one with the most WAL. */
 export function chooseTarget(
   view: ClusterView,
   reign: Reign,
@@ -71,10 +72,12 @@ export function chooseTarget(
     ...(heldBy(state, member, occasion, id) ?? objectionTo(view, reign, member, occasion)),
   }));
   const isSlow = (member: Member) => Number(heardStandby(view, member.id)?.pace?.isSlow === true);
+  const isDamaged = (member: Member) => Number(openDamageOf(member) !== null);
   const able = looked
     .flatMap(({ member, why }) => (why === undefined ? [member] : []))
     .toSorted(
       (a, b) =>
+        isDamaged(a) - isDamaged(b) ||
         isSlow(a) - isSlow(b) ||
         byPreference(preferenceOf(view, a), preferenceOf(view, b)) ||
         byProgress(view, b, a),
@@ -84,7 +87,8 @@ export function chooseTarget(
   const wished = ({ tags }: Member) => preferenceByTags(state.spec.placement?.preferredZone, tags);
   const isBetter = (member: Member) =>
     target === null ||
-    (byPreference(wished(member), wished(target)) < 0 && whyOutside(state, reign.primaryId, member) === null);
+    ((isDamaged(member) - isDamaged(target) || byPreference(wished(member), wished(target))) < 0 &&
+      whyOutside(state, reign.primaryId, member) === null);
   const whys = looked.flatMap(({ member, why }) => (why === undefined ? [] : [`${member.name} ${why}`]));
   return {
     target,
@@ -140,9 +144,9 @@ function whyDefective(view: ClusterView, member: Member, occasion: Occasion): st
   if (useless !== null) return useless;
   if (occasion === "optional") return unfit === null ? null : `${unfit}, and takes over only if you name it`;
   if (occasion !== "return") return null;
-  const { sortsOtherwise, lacksSocket } = preferenceOf(view, member);
-  if (sortsOtherwise) return "has another version of a collation";
-  return lacksSocket ? "has lost its Unix socket" : unfit;
+  const risk = risksOf(view, member).find(({ isGrave }) => isGrave);
+  if (risk !== undefined) return risk.why;
+  return preferenceOf(view, member).lacksSocket ? "has lost its Unix socket" : unfit;
 }
 
 function whyNotReady(view: ClusterView, reign: Reign, member: Member, occasion: Occasion): string | null {

@@ -1,12 +1,13 @@
 /**
  * Decides about a scheduled switchover. Nothing happens before its time. Then it is started once, cancelled once, or, if the obstacle
- * may pass by itself, waits for a moment.
+ * may pass by itself, waits for a moment. For a risk of its target (`risks.ts`) it waits as long as it may be late.
  *
  * Its time is compared with the leader's wall clock, because people set it by such a clock. If that clock is wrong, the switchover is
  * early or late by as much. The command that starts it also removes the schedule, so two leaders cannot start it twice.
  */
 
 import { BY_PREFERRED_ZONE } from "../../cluster/failover/placement.ts";
+import { whyRisky } from "../../cluster/failover/risks.ts";
 import { type ClusterState, memberById, memberName, type ScheduledSwitchover } from "../../cluster/state.ts";
 import { isWritable } from "../../cluster/status/writable.ts";
 import { type ClusterDecision, hold, propose } from "../cluster-decision.ts";
@@ -36,6 +37,10 @@ export function decideSchedule(view: ClusterView, otherwise: ClusterDecision): C
   if (notNow !== null) return otherwise.reason === "steady" ? hold("switchover-due", notNow) : null;
   const { target, why } = chooseTarget(view, reign, requestOf(view.state, scheduled));
   if (target === null) return isPatient ? hold("switchover-due", why) : giveUp(scheduled, why);
+  const risk = whyRisky(view, target.id);
+  // It is given up a little before it is too late, so that the record names the risk.
+  if (risk !== null)
+    return lateMs < LATE_MS_MAX - PATIENCE_MS ? hold("switchover-due", risk) : giveUp(scheduled, risk);
   const begun = { id: scheduled.id, targetId: target.id, reason: "switchover-scheduled" } as const;
   return handOver(view, reign, begun, (refusal) => giveUp(scheduled, refusal));
 }

@@ -4,6 +4,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { LIST_USERS, UNLOGGED_TABLES } from "../../cluster/failover/calls.ts";
 import type { ChangeKind, Pause, Price } from "../../cluster/failover/price.ts";
 import type { PriceFacts } from "../../cluster/failover/price-facts.ts";
+import { risksOf } from "../../cluster/failover/risks.ts";
 import { pauseOf } from "../../cluster/failover/write-pause.ts";
 import type { Ask } from "../../cluster/host-calls.ts";
 import { KEEPS_REPLICATION_FROM } from "../../cluster/major/major-upgrade.ts";
@@ -11,7 +12,7 @@ import { isOpen } from "../../cluster/observation.ts";
 import { poolerOf } from "../../cluster/pooler/pooler-spec.ts";
 import { declaredSlots } from "../../cluster/replication/replication-slots.ts";
 import { carriesSlots } from "../../cluster/site/carried-slots.ts";
-import { memberName, type Reign } from "../../cluster/state.ts";
+import { memberById, memberName, type Reign } from "../../cluster/state.ts";
 import { streamingOf } from "../../cluster/status/writable.ts";
 import { isUnreachable } from "../cluster-snapshot.ts";
 import { type ClusterView, dataMembers, stayingDataMembers } from "../cluster-view.ts";
@@ -39,6 +40,7 @@ export function priceOf(view: ClusterView, change: PlannedChange, facts: PriceFa
   const emptied = emptiedBy(change, facts);
   const site = view.state.reign === null ? null : view.state.link?.other;
   const slots = empties(change) && primaryId !== undefined ? slotsLostBy(view, change, primaryId, facts) : [];
+  const risks = risksBy(view, change);
   return {
     kind: change.kind,
     isLoss: (emptied?.count ?? 0) > 0 || slots.length > 0,
@@ -53,6 +55,7 @@ export function priceOf(view: ClusterView, change: PlannedChange, facts: PriceFa
     areSlotsKnown:
       !empties(change) || change.kind === "takeover" || facts.users[primaryId ?? ""] !== undefined,
     pause: pauseBy(view, change),
+    ...(risks.length === 0 ? {} : { risks }),
     ...(change.kind === "upgrade" && site != null ? { siteToCopy: site.name } : {}),
   };
 }
@@ -89,6 +92,24 @@ function stoppedBy(view: ClusterView, change: PlannedChange): readonly MemberId[
     return id !== primaryId && postgres !== "stopped" && postgres !== "absent" && postgres !== "witness";
   });
   return primaryId === undefined ? running : [primaryId, ...running];
+}
+
+/** The risks of the member that is the primary afterwards. */
+function risksBy(view: ClusterView, change: PlannedChange): string[] {
+  const { kind, standbyIds, isRemoval } = change;
+  const { reign } = view.state;
+  if (reign === null || isRemoval || kind === "handover") return [];
+  const nextId = kind === "switchover" ? targetOf(view, reign, change) : reign.primaryId;
+  const next = nextId === undefined ? undefined : memberById(view.state, nextId);
+  if (next === undefined) return [];
+  const who = `${next.name}, ${nextId === reign.primaryId ? "the primary" : "which would take over"},`;
+  return risksOf(view, next, kind === "standbys" ? standbyIds : undefined).map(
+    ({ why }) => `Risk: ${who} ${why}.`,
+  );
+}
+
+function targetOf(view: ClusterView, reign: Reign, { toId }: PlannedChange): MemberId | undefined {
+  return toId ?? chooseTarget(view, reign, { occasion: "needed" }).target?.id;
 }
 
 function emptiedBy(change: PlannedChange, { unlogged }: PriceFacts): Price["emptied"] {
@@ -201,9 +222,9 @@ function removalPause(view: ClusterView, reign: Reign, { standbyIds = [] }: Plan
   return { ...(endsWait ? NONE : UNKNOWN), endsWait };
 }
 
-function switchoverPause(view: ClusterView, reign: Reign, { toId }: PlannedChange): Pause {
+function switchoverPause(view: ClusterView, reign: Reign, change: PlannedChange): Pause {
   const { failovers = [] } = view.state;
-  const nextId = toId ?? chooseTarget(view, reign, { occasion: "needed" }).target?.id;
+  const nextId = targetOf(view, reign, change);
   const cohort = { ...reign.cohort, standbyIds: reign.cohort.standbyIds.filter((id) => id !== nextId) };
   const [slowest] = nextId === undefined ? [] : awaitedReplay(view, nextId, cohort);
   // A major upgrade is recorded as a switchover to the same member.

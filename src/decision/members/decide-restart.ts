@@ -11,6 +11,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { ownSwitchoverId } from "../../cluster/failover/apply-switchover.ts";
 import { whyOutside } from "../../cluster/failover/outside-cohort.ts";
 import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
+import { whyRisky } from "../../cluster/failover/risks.ts";
 import { holderOf, holderRuns } from "../../cluster/history/admit.ts";
 import { operationById } from "../../cluster/history/operations.ts";
 import type { Member } from "../../cluster/member.ts";
@@ -92,6 +93,22 @@ export function decideRestart(view: ClusterView, otherwise: ClusterDecision): Cl
   );
 }
 
+/**
+ * Why a restart of these members waits if nobody watches it: each one connects to the primary anew, and the primary hands over.
+ *
+ * @param id that of its switchover, once the restart runs.
+ */
+export function whyRestartIsRisky(
+  view: ClusterView,
+  reign: Reign,
+  memberIds: readonly MemberId[],
+  id = "",
+): string | null {
+  const moves = view.state.following == null && memberIds.includes(reign.primaryId) && !shrinks(view, reign);
+  const target = moves ? chooseTarget(view, reign, { id, occasion: "optional" }).target : null;
+  return whyRisky(view, reign.primaryId) ?? (target === null ? null : whyRisky(view, target.id));
+}
+
 /** Between two members of a restart that the maintenance window began. `go-on`: the ordinary rules decide, and restart nobody after its end. */
 function decideInWindow(
   view: ClusterView,
@@ -102,7 +119,10 @@ function decideInWindow(
   const { operationId, isPaused, targets } = restart;
   const due = targets.filter((target) => isDue(view, reign, restart, target));
   if (due.length === 0 && isPaused !== true) return "go-on";
-  const obstacle = whyNotUnattended(view, operationId);
+  const dueIds = due.map(({ memberId }) => memberId);
+  const obstacle =
+    whyNotUnattended(view, operationId) ??
+    whyRestartIsRisky(view, reign, dueIds, ownSwitchoverId(operationId, reign.epoch));
   if (isWindowOpen(view))
     return obstacle === null || trouble !== null || isPaused === true
       ? "go-on"

@@ -21,7 +21,7 @@ import type { Reign } from "../../cluster/state.ts";
 import { type ClusterDecision, propose } from "../cluster-decision.ts";
 import { type ClusterView, runningDataMembers, statusIfHeard } from "../cluster-view.ts";
 import type { Reason } from "../reasons.ts";
-import { acknowledging, SICK_MS_MIN, whyNotNow } from "./decide-restart.ts";
+import { acknowledging, SICK_MS_MIN, whyNotNow, whyRestartIsRisky } from "./decide-restart.ts";
 import { whyNotUnattended } from "./unattended.ts";
 
 /** Members report a pending restart at different times, and the order of the restarts depends on all of them. */
@@ -99,6 +99,12 @@ function whyWait(view: ClusterView, reign: Reign, otherwise: ClusterDecision): s
   const down = members.find(({ id }) => observations.get(id)?.status.instance === undefined);
   if (down !== undefined) return `PostgreSQL on ${down.name} does not run`;
   const waiting = members.filter((member) => waits(view, member));
+  const risk = whyRestartIsRisky(
+    view,
+    reign,
+    waiting.map(({ id }) => id),
+  );
+  if (risk !== null) return risk;
   const standbys = { acknowledging: acknowledging(view, reign), isReached: () => true };
   const stall = waiting.map((member) => whyStall(state, reign, member, standbys)).find((why) => why !== null);
   const servers = waiting.map(({ id }) => observations.get(id)?.status);

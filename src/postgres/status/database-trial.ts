@@ -1,17 +1,44 @@
 /** Tries the databases of the local PostgreSQL as applications need them: a session, the libraries of their functions, their collations. */
 import postgres from "postgres";
+import type { ChecksumFailure } from "../../cluster/member.ts";
 import { POOLER_DATABASE } from "../../cluster/pooler/pooler-access.ts";
-import type { DatabaseTrouble } from "../../cluster/status/database-troubles.ts";
+import type { DatabaseList, DatabaseTrouble } from "../../cluster/status/database-troubles.ts";
 import { SUPERUSER } from "../login-fallbacks.ts";
 import { openSession } from "../own-session.ts";
 import { byDeadline, ignoreClosed, type Place } from "../probe-session.ts";
 import { identifier } from "../quote-sql.ts";
 import { refusalOf } from "./refusals.ts";
 
-/** Templates are left alone: a session in one holds up `CREATE DATABASE`. A limit of -2 marks a database whose `DROP` was cut short. */
+/**
+ * Templates are not tried, because a session in one holds up `CREATE DATABASE`. That statement fails if the template's collation has
+ * another version, which shows from outside. A limit of -2 marks a database whose `DROP` was cut short. The row of `pg_stat_database`
+ * without a name counts for the shared catalogs.
+ */
 export const DATABASES_QUERY = `
-  SELECT datname AS name FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2
-    AND datname <> '${POOLER_DATABASE}' ORDER BY oid DESC`;
+  SELECT
+    (SELECT json_agg(datname ORDER BY oid DESC) FROM pg_database
+      WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2 AND datname <> '${POOLER_DATABASE}') AS names,
+    (SELECT json_agg(json_build_object(
+        'database', datname, 'recorded', datcollversion, 'actual', pg_database_collation_actual_version(oid)))
+      FROM pg_database WHERE datistemplate AND datcollversion IS NOT NULL) AS templates,
+    (SELECT json_build_object('database', datname, 'atMs', floor(extract(epoch FROM checksum_last_failure) * 1000))
+      FROM pg_stat_database WHERE checksum_failures > 0 ORDER BY checksum_last_failure DESC LIMIT 1) AS failure`;
+
+/** The one row of `DATABASES_QUERY`. */
+export interface DatabasesRow {
+  readonly names: readonly string[] | null;
+  readonly templates:
+    | readonly { readonly database: string; readonly recorded: string; readonly actual: string | null }[]
+    | null;
+  readonly failure: ChecksumFailure | null;
+}
+
+export function parseDatabases(row: DatabasesRow | undefined): DatabaseList {
+  const templateTroubles = (row?.templates ?? []).flatMap(({ database, recorded, actual }) =>
+    otherVersion("", recorded, actual).map((found) => ({ database, ...found })),
+  );
+  return { names: row?.names ?? [], templateTroubles, checksumFailure: row?.failure ?? null };
+}
 
 /** Objects below it are part of the program, not of a library. */
 const FIRST_UNPINNED_OID = 12_000;

@@ -29,7 +29,7 @@ describePrimary(
 
     test("a sound server has no refusal, and its databases no trouble", async () => {
       primary.server.sql("CREATE DATABASE shop");
-      expect(await primary.server.probe.databases(WAIT_MS_MAX)).toEqual(["shop", "postgres"]);
+      expect((await primary.server.probe.databases(WAIT_MS_MAX)).names).toEqual(["shop", "postgres"]);
       expect(await refusal()).toBeNull();
       expect(await troubles("shop")).toEqual([]);
     });

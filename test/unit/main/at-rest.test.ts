@@ -39,7 +39,7 @@ const MEMBER: Budget = {
   "member-loop: SQL check": 6,
   "member-loop: statuses": 47,
   "databases: turns": 14,
-  "databases: SQL databases": 1,
+  "databases: SQL databases": 2,
   "databases: SQL tryDatabase": 2,
   "break-glass: turns": 6,
   "break-glass: supervisor look": 1,

@@ -1,0 +1,55 @@
+/** The warnings that predict the failure of a planned change. They rank its target, stand in its impact, and make an unattended change wait. */
+import type { MemberId } from "../../base/ids.ts";
+import { type Member, openDamageOf, wordDamage } from "../member.ts";
+import { type ClusterState, memberById, memberName } from "../state.ts";
+import { type Hosts, sortsOtherwise } from "../status/fitness.ts";
+
+export interface Risk {
+  readonly kind: "damage" | "name" | "collation";
+  /** The end of a sentence that starts with the member's name. */
+  readonly why: string;
+  /** False: the impact mentions it, but no unattended change waits for it. */
+  readonly isGrave: boolean;
+}
+
+export type RiskView = Hosts & { readonly state: ClusterState };
+
+/**
+ * What may go wrong if this member is the primary after a change. The present primary has only the risk of its name, since its data and
+ * its collations are in use already.
+ *
+ * @param connectingIds the members that have to connect to it anew. Absent: all do.
+ */
+export function risksOf(
+  view: RiskView,
+  member: Member,
+  connectingIds?: readonly MemberId[],
+): readonly Risk[] {
+  const { state, observations } = view;
+  const primary = state.reign === null ? undefined : memberById(state, state.reign.primaryId);
+  const risks: Risk[] = [];
+  const damage = member.id === primary?.id ? null : openDamageOf(member);
+  // Waiting gains nothing while the primary is damaged too.
+  const isPrimarySound = primary === undefined || openDamageOf(primary) === null;
+  if (damage !== null)
+    risks.push({ kind: "damage", why: `has ${wordDamage(damage)}`, isGrave: isPrimarySound });
+  const host = member.postgresAddress.slice(0, member.postgresAddress.lastIndexOf(":"));
+  for (const [id, { isConnected, status }] of observations) {
+    const name = status.obstacles?.names?.find((each) => each.host === host);
+    const connects = connectingIds?.includes(id) ?? status.postgres.kind !== "witness";
+    if (name === undefined || !isConnected || !connects || id === member.id) continue;
+    const why = `has a host name that ${memberName(state, id)} cannot resolve (${host})`;
+    const isGrave = name.isRemembered !== true;
+    risks.push({ kind: "name", why: isGrave ? why : `${why}, so the name's last address is used`, isGrave });
+  }
+  if (sortsOtherwise(view, observations.get(member.id)?.status))
+    risks.push({ kind: "collation", why: "has another version of a collation", isGrave: true });
+  return risks;
+}
+
+/** Why a change that nobody watches waits rather than have this member as its primary. Null: it need not wait. */
+export function whyRisky(view: RiskView, id: MemberId): string | null {
+  const member = memberById(view.state, id);
+  const risk = member === undefined ? undefined : risksOf(view, member).find(({ isGrave }) => isGrave);
+  return risk === undefined ? null : `${memberName(view.state, id)} ${risk.why}`;
+}

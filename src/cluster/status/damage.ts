@@ -1,0 +1,46 @@
+/**
+ * Damaged pages that a member's PostgreSQL has counted (`pg_stat_database.checksum_failures`). A crash or a reset of the statistics clears
+ * that counter and leaves the damage, so the cluster state keeps the finding until the data is replaced or somebody confirms it.
+ */
+import { type Applied, accept, type ChangeOf, refuse, withMember } from "../applied.ts";
+import { type ChecksumFailure, type Member, openDamageOf, UPGRADED_DATA } from "../member.ts";
+import { type ClusterState, memberById } from "../state.ts";
+
+/**
+ * Compares the server's latest checksum failure with the member's record. Further failures add nothing to an unconfirmed record, so a
+ * page that is read all the time does not fill the Raft log.
+ *
+ * @param dataId names the data directory that the server runs on.
+ * @returns null if the record is up to date.
+ */
+export function damageToNote(
+  { id: memberId, damage }: Member,
+  dataId: string,
+  failure: ChecksumFailure | null,
+): ChangeOf<"note-damage"> | null {
+  // A major upgrade gives the same files a new id.
+  const isOfThisData = damage !== undefined && (damage.dataId === dataId || dataId.startsWith(UPGRADED_DATA));
+  const knownUntilMs = isOfThisData ? (damage.confirmedUntilMs ?? Number.POSITIVE_INFINITY) : 0;
+  if (failure !== null && failure.atMs > knownUntilMs)
+    return { kind: "note-damage", memberId, damage: { ...failure, dataId } };
+  return damage === undefined || isOfThisData ? null : { kind: "note-damage", memberId, damage: null };
+}
+
+/** Replaces or removes a member's record. */
+export function noteDamage(state: ClusterState, { memberId, damage }: ChangeOf<"note-damage">): Applied {
+  const member = memberById(state, memberId);
+  if (member === undefined) return refuse(state, "member-unknown");
+  const { damage: _replaced, ...sound } = member;
+  return accept(withMember(state, damage === null ? sound : { ...sound, damage }));
+}
+
+/** Ends the warning of every member. The records stay, because PostgreSQL still counts the failures that were confirmed. */
+export function withDamageConfirmed(state: ClusterState, atMs: number): ClusterState {
+  return state.members.reduce((confirmed, member) => {
+    const damage = openDamageOf(member);
+    if (damage === null) return confirmed;
+    // The clock of the member's host may be ahead of the one that has timed the confirmation.
+    const confirmedUntilMs = Math.max(atMs, damage.atMs);
+    return withMember(confirmed, { ...member, damage: { ...damage, confirmedUntilMs } });
+  }, state);
+}
