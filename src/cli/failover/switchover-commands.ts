@@ -18,7 +18,7 @@ export function switchoverCommand(ports: CliPorts) {
   const command = clientCommand("switchover")
     .summary("planned switchover to another member, now or at a scheduled time")
     .description(
-      "Makes another member the primary. The old primary shuts down cleanly and rejoins as a standby. Clients wait briefly, and no acknowledged commit is lost.\n\nWith --at, the switchover is scheduled. At that time it is checked again and run once. If it is impossible then (the primary has changed, automatic failover is paused, the target is not streaming, or the cluster has had no Raft leader for five minutes), it is cancelled, and 'guacamole operation list' says why.",
+      "Makes another member the primary. The old primary shuts down cleanly and rejoins as a standby. Clients wait briefly, and no acknowledged commit is lost.\n\nWith --at, the switchover is scheduled. At that time it is checked again and run once. If it is impossible then (the primary has changed, automatic failover is paused, the target is not streaming, or the cluster has had no Raft leader for five minutes), it is cancelled, and 'guacamole operation list' says why. If the target has a risk, such as damaged pages, it first waits for up to five minutes.",
     )
     .argument("[member]", "the new primary, the same as --to")
     .option("--to <member>", "the new primary (default: a standby in the preferred zone, then by priority)")

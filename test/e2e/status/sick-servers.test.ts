@@ -1,7 +1,7 @@
 /** Servers that run while applications cannot work: they are restarted, replaced or passed over, and `status` names the cause. */
 
 import { expect } from "bun:test";
-import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, newestPostgres } from "../../support/cluster-life.ts";
@@ -31,6 +31,13 @@ function textOf(path: string): string {
     if (["ENOENT", "ESRCH"].includes((error as NodeJS.ErrnoException).code ?? "")) return "";
     throw error;
   }
+}
+
+/** Flips the last byte of a file's first page. The server must not run. */
+function damageFirstPage({ dataDirectory }: LocalMember, file: string): void {
+  const bytes = readFileSync(join(dataDirectory, file));
+  bytes.writeUInt8(bytes.readUInt8(8191) ^ 0xff, 8191);
+  writeFileSync(join(dataDirectory, file), bytes);
 }
 
 async function warning(life: ClusterLife, code: string) {
@@ -120,6 +127,54 @@ describeLife(
       for (const file of files.filter((each) => !isOfPrimary(each))) renameSync(`${file}.away`, file);
       await untilCalm(life);
       expect((await life.now()).reign?.epoch).toBe(reign?.epoch);
+    });
+
+    part("a standby with a damaged page comes last until it is cloned or that is confirmed", async (life) => {
+      const primary = await life.primary();
+      const [damaged, sound] = await life.standbys();
+      if (damaged === undefined || sound === undefined) throw new Error("two standbys");
+      await life.command("member", "set", damaged.name, "--failover-priority", "10");
+      // The standby starts again from this checkpoint, so no replay rewrites the pages.
+      for (const text of [
+        "CREATE TABLE pages AS SELECT generate_series(1, 100)",
+        "VACUUM FREEZE pages, pg_shdescription",
+        "CHECKPOINT",
+      ])
+        expect(await life.sql(primary, text)).toBe("");
+      const lsn = await life.sql(primary, "SELECT pg_current_wal_lsn()");
+      await life.until(
+        "it has the checkpoint",
+        async () => (await life.sql(damaged, `SELECT pg_last_wal_replay_lsn() >= '${lsn}'`)) === "t",
+      );
+      await life.command("member", "stop", damaged.name);
+      for (const table of ["pages", "pg_shdescription"])
+        damageFirstPage(damaged, await life.sql(primary, `SELECT pg_relation_filepath('${table}')`));
+      await life.command("member", "start", damaged.name);
+      await untilCalm(life);
+
+      expect(await life.sql(damaged, "TABLE pages")).toContain("invalid page");
+      expect((await warning(life, "pages-damaged"))?.text).toContain(damaged.name);
+      await life.cluster.killEverything(damaged);
+      await life.cluster.start(damaged);
+      await life.untilWhole();
+      expect(await life.sql(damaged, "SELECT sum(checksum_failures) FROM pg_stat_database")).toBe("0");
+      await life.until("it gets readers", () => isHealthy(life, damaged, "/replica"));
+      await life.seen("commits rest on it", ({ reign }) => reign?.cohort.standbys.length === 2);
+      const impact = await life.command("switchover", damaged.name, "--dry-run", "--output", "json");
+      expect(JSON.parse(impact).risks).toEqual([expect.stringContaining(damaged.name)]);
+      await life.command("switchover");
+      expect(await life.primary()).toBe(sound);
+      await warning(life, "pages-damaged");
+
+      await life.command("confirm", "damaged-pages");
+      await untilCalm(life);
+      // This catalog belongs to no database.
+      expect(await life.sql(damaged, "TABLE pg_shdescription")).toContain("invalid page");
+      await warning(life, "pages-damaged");
+      await life.command("member", "reinit", damaged.name, "--yes");
+      await untilCalm(life);
+      expect(await life.sql(damaged, "SELECT count(*) FROM pages")).toBe("100");
+      await life.command("member", "set", damaged.name, "--failover-priority", "0");
     });
 
     part("a standby without a database's locale comes last, for readers and as the primary", async (life) => {

@@ -73,6 +73,11 @@ describePrimary(
         ["version", ""],
         ...(hasIcu ? [["version", "de-x-icu"]] : []),
       ]);
+      server.sql("ALTER DATABASE moved IS_TEMPLATE true");
+      const { names, templateTroubles } = await server.probe.databases(WAIT_MS_MAX);
+      expect(names).not.toContain("moved");
+      expect(templateTroubles).toMatchObject([{ database: "moved", kind: "version" }]);
+      server.sql("ALTER DATABASE moved IS_TEMPLATE false");
       expect(server.sql("DROP DATABASE moved")).toBe("");
     });
 

@@ -123,6 +123,32 @@ describe("a maintenance window", () => {
     ]);
   });
 
+  test("waits for a risk of the primary or of its successor, before the restart and during it", () => {
+    const lacking = (...hosts: string[]) => ({
+      obstacles: { names: hosts.map((host) => ({ host, why: "no" })) },
+    });
+    for (const more of [{ m2: lacking("m1") }, { m1: lacking("m2", "m3") }]) {
+      const night = new Night();
+      night.more = more;
+      expect(night.turn(START)).toBe("window-waiting");
+      const why = night.pending?.waited?.why ?? "a reason";
+      night.more = {};
+      expect(night.turn(START + 1)).toBe("window-open");
+      night.restart("m2", START + 2);
+      night.restart("m3", START + 3);
+      night.more = more;
+      night.turn(START + 4);
+      expect([night.state.switchover, night.lastLine]).toEqual([null, expect.stringContaining(why)]);
+    }
+  });
+
+  test("does not wait for the risk of a successor while only standbys restart", () => {
+    const night = new Night();
+    night.restarted.add("m1");
+    night.more = { m1: { obstacles: { names: ["m2", "m3"].map((host) => ({ host, why: "no" })) } } };
+    expect(night.turn(START)).toBe("window-open");
+  });
+
   test("gives the other members time to report theirs", () => {
     const night = new Night();
     night.commit({ kind: "note-window", generation: night.state.generation, pending: null }, START);

@@ -1,0 +1,134 @@
+/** Damaged pages, unresolved names and collation versions, in the choice of a primary and in the impact of a change. */
+import { describe, expect, test } from "bun:test";
+import { NO_FACTS } from "../../../../src/cluster/failover/price-facts.ts";
+import type { MemberStatus } from "../../../../src/cluster/observation.ts";
+import { type ClusterState, memberName } from "../../../../src/cluster/state.ts";
+import { decideCluster } from "../../../../src/decision/decide-cluster.ts";
+import { chooseSuccessor } from "../../../../src/decision/failover/choose-successor.ts";
+import { chooseTarget, type Occasion } from "../../../../src/decision/failover/choose-target.ts";
+import { LATE_MS_MAX } from "../../../../src/decision/failover/decide-schedule.ts";
+import { type PlannedChange, priceOf } from "../../../../src/decision/failover/price-of.ts";
+import {
+  clusterState,
+  clusterView,
+  epoch,
+  id,
+  member,
+  NOW_MS,
+  pledgedStandby,
+  primary,
+  reign,
+  standby,
+} from "../../../support/situation.ts";
+
+const NAMES = ["m1", "m2", "m3"];
+const DAMAGE = { database: "shop", atMs: 1, dataId: "d" };
+
+interface Troubles {
+  readonly damaged?: readonly string[];
+  readonly more?: Readonly<Record<string, Partial<MemberStatus>>>;
+}
+
+const lacking = (hosts: readonly string[], extra = {}) => ({
+  obstacles: { names: hosts.map((host) => ({ host, why: "no answer", ...extra })) },
+});
+const OTHER_VERSION = {
+  databases: { troubles: [{ database: "shop", kind: "version", name: "", why: "2.17" }] },
+} as const;
+
+/** m1 is the primary, and m2 has the highest priority. */
+function stateWith({ damaged = [] }: Troubles, over: Partial<ClusterState> = {}): ClusterState {
+  const members = NAMES.map((name) =>
+    member(name, {
+      tags: { failoverPriority: name === "m2" ? 10 : 0, isNoFailover: false },
+      ...(damaged.includes(name) ? { damage: DAMAGE } : {}),
+    }),
+  );
+  return clusterState({ featureLevel: 8, members, ...over });
+}
+
+function viewWith(troubles: Troubles, over: Partial<ClusterState> = {}) {
+  const seen = NAMES.map((name) => {
+    const more = { databases: { troubles: [] }, ...troubles.more?.[name] };
+    return [
+      name,
+      { postgres: name === "m1" ? primary(1, ["guacamole:m2", "guacamole:m3"]) : standby(), more },
+    ];
+  });
+  return clusterView(stateWith(troubles, over), Object.fromEntries(seen));
+}
+
+const targetWith = (troubles: Troubles, occasion: Occasion) =>
+  chooseTarget(viewWith(troubles), reign(), { occasion }).target?.name;
+
+function scheduledWith(troubles: Troubles, lateMs: number) {
+  const times = { dueAtMs: NOW_MS - lateMs, atMs: 0 };
+  const scheduledSwitchover = { id: "s", primaryId: id("m1"), targetId: id("m2"), by: "ann", ...times };
+  return decideCluster(viewWith(troubles, { scheduledSwitchover }));
+}
+
+const risksIn = (troubles: Troubles, change: PlannedChange) =>
+  priceOf(viewWith(troubles), change, NO_FACTS).risks ?? [];
+
+describe.each<[string, Troubles, Troubles]>([
+  ["a damaged page", { damaged: ["m2"] }, { damaged: ["m2", "m3"] }],
+  ["an unresolved name", { more: { m3: lacking(["m2"]) } }, { more: { m1: lacking(["m2", "m3"]) } }],
+  ["another collation", { more: { m2: OTHER_VERSION } }, { more: { m2: OTHER_VERSION, m3: OTHER_VERSION } }],
+])("%s", (_name, ofM2, ofBoth) => {
+  test("ranks a member below one of lower priority, and stops only the failback", () => {
+    expect([targetWith({}, "optional"), targetWith(ofM2, "optional")]).toEqual(["m2", "m3"]);
+    const occasions = ["optional", "needed", "failover", "return"] as const;
+    expect(occasions.map((each) => targetWith(ofBoth, each))).toEqual(["m2", "m2", "m2", undefined]);
+  });
+
+  test("stands in the impact of a switchover to that member only", () => {
+    expect(risksIn(ofM2, { kind: "switchover", toId: id("m2") })).toEqual([expect.stringContaining("m2")]);
+    expect(risksIn(ofM2, { kind: "switchover" })).toEqual([]);
+    expect(risksIn(ofBoth, { kind: "switchover" })).toHaveLength(1);
+    expect(risksIn(ofBoth, { kind: "in-place" })).toEqual([]);
+  });
+
+  test("makes a scheduled switchover wait, until it is given up for that reason", () => {
+    const waiting = scheduledWith(ofM2, 60_000);
+    if (waiting.kind !== "hold") throw new Error(waiting.reason);
+    expect(waiting).toMatchObject({ reason: "switchover-due", detail: expect.stringContaining("m2") });
+    expect(scheduledWith(ofM2, LATE_MS_MAX - 1)).toMatchObject({
+      change: { kind: "cancel-switchover", reason: waiting.detail },
+    });
+    expect(scheduledWith({}, 60_000).reason).toBe("switchover-scheduled");
+  });
+});
+
+test.each<[string, Troubles]>([
+  ["a name whose last address is used", { more: { m3: lacking(["m2"], { isRemembered: true }) } }],
+  ["damage that all members have", { damaged: NAMES }],
+])("%s stands in the impact, and holds nothing up", (_name, troubles) => {
+  expect(targetWith(troubles, "return")).toBe("m2");
+  expect(risksIn(troubles, { kind: "switchover" })).toHaveLength(1);
+  expect(scheduledWith(troubles, 0).reason).toBe("switchover-scheduled");
+});
+
+test("the primary's name is a risk only for the standbys that have to connect anew", () => {
+  const troubles = { more: { m3: lacking(["m1"]) } };
+  const counts = ["m2", "m3"].map(
+    (name) => risksIn(troubles, { kind: "standbys", standbyIds: [id(name)] }).length,
+  );
+  expect(counts).toEqual([0, 1]);
+  expect(risksIn(troubles, { kind: "in-place" })).toHaveLength(1);
+});
+
+test("damage starts no failover, and takes nobody out of the synchronous standbys", () => {
+  for (const name of NAMES) expect(decideCluster(viewWith({ damaged: [name] })).reason).toBe("steady");
+});
+
+test("a failover passes over a damaged member, unless it has more WAL", () => {
+  const fenced = reign({ fence: { reason: "member-lost", preferredId: null, fencedAtWallMs: 0 } });
+  const state = stateWith({ damaged: ["m2"] }, { reign: fenced });
+  const pledged = (at: number) => ({ postgres: pledgedStandby(at), promises: { pledgedEpoch: epoch(1) } });
+  const successors = [100, 101].map((at) => {
+    const view = clusterView(state, { m2: pledged(at), m3: pledged(100) }, { fenceSinceMs: NOW_MS - 200 });
+    const found = chooseSuccessor(view, fenced);
+    return found.kind === "chosen" ? memberName(state, found.memberId) : found.kind;
+  });
+  expect(successors).toEqual(["m3", "m2"]);
+});
