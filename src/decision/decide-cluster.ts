@@ -74,13 +74,15 @@ const LACK_OF_STANDBYS: readonly Reason[] = ["quorum-lost", "cohort-settling"];
 export function decideCluster(view: ClusterView): ClusterDecision {
   const urgent = decideDoubt(view) ?? decideUrgent(view);
   if (urgent.kind === "propose") return urgent;
+  const scheduled = decideSchedule(view, urgent);
   return (
     decideLostSwitchover(view) ??
     decideLost(view) ??
     decideUpgrade(view) ??
     decideWayBack(view) ??
     decideOverdue(view, urgent) ??
-    decideSchedule(view, urgent) ??
+    // A scheduled switchover may wait for minutes, so the other work goes on meanwhile.
+    (scheduled?.kind === "hold" ? null : scheduled) ??
     decideBreakGlassEnd(view) ??
     decideStop(view, urgent) ??
     decideWindow(view, urgent) ??
@@ -89,6 +91,7 @@ export function decideCluster(view: ClusterView): ClusterDecision {
     decideSlots(view) ??
     decideReturn(view, urgent) ??
     (LACK_OF_STANDBYS.includes(urgent.reason) ? awaitReplay(view) : null) ??
+    scheduled ??
     urgent
   );
 }

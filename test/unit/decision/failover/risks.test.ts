@@ -61,10 +61,10 @@ function viewWith(troubles: Troubles, over: Partial<ClusterState> = {}) {
 const targetWith = (troubles: Troubles, occasion: Occasion) =>
   chooseTarget(viewWith(troubles), reign(), { occasion }).target?.name;
 
-function scheduledWith(troubles: Troubles, lateMs: number) {
+function scheduledWith(troubles: Troubles, lateMs: number, over: Partial<ClusterState> = {}) {
   const times = { dueAtMs: NOW_MS - lateMs, atMs: 0 };
   const scheduledSwitchover = { id: "s", primaryId: id("m1"), targetId: id("m2"), by: "ann", ...times };
-  return decideCluster(viewWith(troubles, { scheduledSwitchover }));
+  return decideCluster(viewWith(troubles, { scheduledSwitchover, ...over }));
 }
 
 const risksIn = (troubles: Troubles, change: PlannedChange) =>
@@ -106,6 +106,20 @@ test.each<[string, Troubles]>([
   expect(targetWith(troubles, "return")).toBe("m2");
   expect(risksIn(troubles, { kind: "switchover" })).toHaveLength(1);
   expect(scheduledWith(troubles, 0).reason).toBe("switchover-scheduled");
+});
+
+test("other operations end while a scheduled switchover waits for a risk", () => {
+  const times = { startedAtMs: NOW_MS, finishedAtMs: null };
+  const start = {
+    id: "op",
+    kind: "start",
+    memberId: id("m3"),
+    by: "ann",
+    status: "running",
+    phase: "",
+  } as const;
+  const operations = [{ ...start, ...times, log: [] }];
+  expect(scheduledWith({ damaged: ["m2"] }, 60_000, { operations }).reason).toBe("stop-ended");
 });
 
 test("the primary's name is a risk only for the standbys that have to connect anew", () => {
