@@ -55,6 +55,7 @@ const MEASURED = join(import.meta.dir, "failover/measured.json");
 const MEASURED_GROWN = join(import.meta.dir, "failover/grown/measured.json");
 const MEASURED_MISHAPS = join(import.meta.dir, "failover/mishaps/measured.json");
 const POOLED_RUNS = 5;
+const MISHAP_ROUNDS = 3;
 
 const HELP = `make bench-failover ARGS="[set-up …] [options]"
 
@@ -87,8 +88,9 @@ but frozen-agent. patroni-default gets only the README's failures, and pg_auto_f
   --tables N             with --grown: tables (${FULL_SIZE.tables})
   --dirty-mb N           with --grown: dirty buffers of each server (${FULL_SIZE.dirtyMb})
   --segment-mb A,B       with --grown: guacamole with each of these WAL segment sizes; --beside keeps its default
-  --mishaps              only transient incidents: write downtime and sessions ended, each set-up with its defaults, one run
-                         per round (15 min); --json, --continue and --publish then apply to its samples and table only
+  --mishaps              only transient incidents: write downtime and sessions ended, each set-up synchronous and with its default
+                         timeouts, in ${MISHAP_ROUNDS} rounds of one run (100 min); set-ups and --scenarios choose among those above;
+                         --json, --continue and --publish then apply to its samples and table only
   --json FILE            save all samples as JSON, after each run
   --continue             add to the samples in that file, or else to the published ones; with --rounds 0, add nothing
   --publish              rewrite the chart, its data and the tables of docs/benchmarks.md and the README
@@ -108,7 +110,7 @@ const { values: flags, positionals } = parseArgs({
     scenarios: { type: "string", default: "" },
     modes: { type: "string", default: "" },
     beside: { type: "string" },
-    rounds: { type: "string", default: "1" },
+    rounds: { type: "string" },
     runs: { type: "string" },
     independence: { type: "boolean" },
     "only-pooled": { type: "boolean", default: false },
@@ -167,7 +169,7 @@ async function main(): Promise<void> {
   const { samples, bringUps, described } = contest;
   const report = (): FailoverReport => ({ place, described, bringUps, samples });
   try {
-    for (let round = 0; round < wholeNumber("--rounds", flags.rounds, 0); round += 1) await contest.run();
+    for (let round = 0; round < chosenRounds(1); round += 1) await contest.run();
     const isWanted = flags.independence ?? effort.independenceRuns > 0;
     if (isWanted && effort.entrants.some(({ system }) => system === "guacamole")) {
       const runs = chosenRuns() ?? Math.max(effort.independenceRuns, 3);
@@ -213,7 +215,7 @@ async function compareGrown(common: Omit<RivalOptions, "mode" | "parameters">, p
         newRival(entrant, { ...common, mode: "sync", parameters }, segmentMb),
     })),
   );
-  for (let round = 0; round < wholeNumber("--rounds", flags.rounds, 0); round += 1) {
+  for (let round = 0; round < chosenRounds(1); round += 1) {
     for (const contender of contenders) {
       try {
         for await (const sample of measureGrown({
@@ -261,12 +263,14 @@ async function compareMishaps(
     throw new Error(`--continue: the earlier samples are of ${before.place}`);
   const samples = [...(before?.samples ?? [])];
   const report: MishapsReport = { place, samples };
-  for (let round = 0; round < wholeNumber("--rounds", flags.rounds, 0); round += 1) {
+  const rounds = chosenRounds(MISHAP_ROUNDS);
+  for (let round = 0; round < rounds; round += 1) {
     for (const contender of contenders) {
       const isComplete = await measureMishaps({
         contender,
-        newRival: () => newRival(contender, { ...common, mode: contender.mode, parameters: {} }),
+        newRival: () => newRival(contender, { ...common, mode: "sync", isStrict: true, parameters: {} }),
         mishaps,
+        phase: (round + 0.5) / rounds,
         cleanUps,
         clock: systemClock,
         say,
@@ -375,6 +379,10 @@ function when({ samples }: { readonly samples: readonly Pick<Sample, "atWallMs" 
   const [first, last] = [minuteOf(Math.min(...times)), minuteOf(Math.max(...times))];
   const until = last.startsWith(first.slice(0, 10)) ? last.slice(11) : last;
   return `measured ${first} to ${until} UTC, load average ${Math.min(...loads).toFixed(1)} to ${Math.max(...loads).toFixed(1)}`;
+}
+
+function chosenRounds(byDefault: number): number {
+  return flags.rounds === undefined ? byDefault : wholeNumber("--rounds", flags.rounds, 0);
 }
 
 function chosenRuns(): number | null {

@@ -23,14 +23,35 @@ describe("the table of mishaps", () => {
 
   test("holds each measure against whoever is better in that one", () => {
     const samples = [sample("guacamole", 7_000, 20), sample("patroni", 100, 20, 5), sample("bare", 10_000)];
-    expect(defeats(samples)).toEqual([
-      "6.9 s more downtime than with Patroni (asynchronous)",
+    expect(defeats(samples).map(({ text }) => text)).toEqual([
+      "6.9 s more downtime than with Patroni",
       "20 more sessions ended than with no manager",
     ]);
   });
 
-  test("counts a row that is lost in one round of two", () => {
-    const samples = [sample("guacamole", 100, 0, 1), sample("guacamole", 100), sample("bare", 100)];
-    expect(defeats(samples)).toEqual(["0.5 more rows lost than with no manager"]);
+  test("counts a lost row and a failed recovery in one run of three", () => {
+    const sound = sample("guacamole", 100);
+    const samples = [{ ...sound, lost: 1, isWhole: false }, sound, sound, sample("bare", 100)];
+    expect(defeats(samples).map(({ measure }) => measure)).toEqual(["rows", "recovery"]);
+  });
+
+  const FAILED_OVER = { ended: 20, isReplaced: true };
+  test.each<[string, Partial<MishapSample>, readonly (string | null)[]]>([
+    ["network-out-10", FAILED_OVER, ["early failover"]],
+    ["disk-stall-60", FAILED_OVER, ["early failover"]],
+    ["network-out-5", FAILED_OVER, [null]],
+    ["catalog-locked", FAILED_OVER, [null]],
+    ["network-out-10", { ended: 20 }, [null]],
+    ["network-out-10", { ...FAILED_OVER, stalls: stalls(12_000), lost: 1 }, [null, "early failover", null]],
+    ["standbys-away", { stalls: stalls(12_000), ended: 20 }, ["checked start", null]],
+    ["standbys-away", { stalls: stalls(14_000) }, [null]],
+    ["power-cut", { stalls: stalls(14_000) }, ["promotion after a power cut"]],
+    ["power-cut", { stalls: stalls(16_000) }, [null]],
+  ])("lets a trade-off excuse only what it explains: %s with %j", (mishap, ours, tradeOffs) => {
+    const samples = [
+      { ...sample("guacamole", 10_000), ...ours, mishap },
+      { ...sample("bare", 10_000), mishap },
+    ];
+    expect(defeats(samples).map(({ tradeOff }) => tradeOff?.name ?? null)).toEqual([...tradeOffs]);
   });
 });

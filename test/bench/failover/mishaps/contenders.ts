@@ -1,18 +1,16 @@
-/** Who meets the mishaps: each as it comes. */
+/** The set-ups that meet the incidents. Each has its default timeouts, and acknowledges no commit that a standby lacks. */
 import { type Entrant, pick } from "../effort.ts";
-import type { Mode } from "../rival.ts";
 
 export interface Contender extends Entrant {
   readonly title: string;
-  readonly mode: Mode;
 }
 
-export const OURS: Contender = { system: "guacamole", tuning: "default", mode: "sync", title: "guacamole" };
+export const OURS: Contender = { system: "guacamole", tuning: "default", title: "guacamole" };
 
 export const CONTENDERS: readonly Contender[] = [
   OURS,
-  { system: "patroni", tuning: "default", mode: "async", title: "Patroni (asynchronous)" },
-  { system: "bare", tuning: "unmanaged", mode: "sync", title: "no manager" },
+  { system: "patroni", tuning: "default", title: "Patroni" },
+  { system: "bare", tuning: "unmanaged", title: "no manager" },
 ];
 
 /** No names: all. */

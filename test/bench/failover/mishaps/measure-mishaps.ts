@@ -6,6 +6,7 @@ import type { CleanUps } from "../../clean-ups.ts";
 import { type Arena, openArena, prepareFor, until } from "../arena.ts";
 import type { Rival, RivalServer } from "../rival.ts";
 import { reached } from "../trial.ts";
+import { ask } from "../writers.ts";
 import { ZombieWatch } from "../zombies.ts";
 import type { Contender } from "./contenders.ts";
 import type { Mishap } from "./mishap.ts";
@@ -17,6 +18,8 @@ export interface MishapsOptions {
   /** Null: it is not on this machine. */
   readonly newRival: () => Rival | null;
   readonly mishaps: readonly Mishap[];
+  /** The share of the rival's loop, from 0 to 1, that passes before each mishap. Patroni's results depend on it. */
+  readonly phase: number;
   readonly cleanUps: CleanUps;
   readonly clock: Clock;
   readonly say: (line: string) => void;
@@ -40,7 +43,7 @@ export async function measureMishaps(options: MishapsOptions): Promise<boolean> 
         break;
       }
       const zombies = new ZombieWatch(clock);
-      const sample = await meet(mishap, arena, clock).finally(() => zombies.end());
+      const sample = await meet(mishap, arena, options).finally(() => zombies.end());
       options.keep(sample);
       say(sampleLine(contender, sample));
       if (sample.isWhole) continue;
@@ -66,12 +69,13 @@ async function enter({ newRival, cleanUps, clock }: MishapsOptions): Promise<Are
   return arena;
 }
 
-async function meet(mishap: Mishap, arena: Arena, clock: Clock): Promise<MishapSample> {
+async function meet(mishap: Mishap, arena: Arena, { phase, clock }: MishapsOptions): Promise<MishapSample> {
   const { rival, servers, writers, password } = arena;
   // Rows from before the mishap can be lost in it, too.
   const booksFromMs = clock.nowMs();
   // As for the failure that needs the longest rest: no mishap is judged by the one before it.
   await prepareFor("host-death", arena, clock);
+  await clock.sleep(phase * (rival.loopMs ?? 0));
   const primary = await awaitPrimary(arena, clock);
   if (primary === undefined) throw new Error("no server takes writes");
   const host = rival.hosts.host(rival.servers.indexOf(primary));
@@ -81,6 +85,7 @@ async function meet(mishap: Mishap, arena: Arena, clock: Clock): Promise<MishapS
       await sessions.add();
       return sessions.count === SESSIONS;
     });
+    await until(clock, "commits wait for a standby", () => isSynchronous(arena, primary));
     const [fromMs, atWallMs, load] = [clock.nowMs(), clock.wallMs(), loadavg()[0] ?? Number.NaN];
     await mishap.happen({ ...arena, primary, host, clock });
     await clock.sleep(WATCH_MS);
@@ -109,6 +114,11 @@ async function meet(mishap: Mishap, arena: Arena, clock: Clock): Promise<MishapS
   } finally {
     await sessions.close();
   }
+}
+
+/** PostgreSQL itself confirms that a standby is synchronous, and that commits wait for its flush. */
+async function isSynchronous({ servers }: Arena, primary: RivalServer): Promise<boolean> {
+  return (await servers.areWhole("sync")) && (await ask(primary, "show synchronous_commit")) === "on";
 }
 
 /** On a busy machine one question may go unanswered. Undefined: no server takes writes, however often it is asked. */

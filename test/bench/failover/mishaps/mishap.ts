@@ -1,4 +1,4 @@
-/** Ten ordinary mishaps, and how each is done. Each passes by itself: a host that stays dead is among the failovers. */
+/** Ordinary mishaps, and how each is done. Each passes by itself: a host that stays dead is among the failovers. */
 import type postgres from "postgres";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { MANY_SAVEPOINTS } from "../../../support/open-transaction.ts";
@@ -19,12 +19,15 @@ export interface Scene extends Arena {
 export interface Mishap {
   readonly name: string;
   readonly title: string;
+  /** How long the primary's network or disk is out. It is absent for the other incidents. */
+  readonly outageMs?: number;
   /** Resolves when the cause is gone; the cluster may need longer. */
   happen(scene: Scene): Promise<void>;
 }
 
 const PAUSE_MS = 3_000;
-/** Longer than our patience, and shorter than Patroni's `ttl`. */
+/** One outage is shorter than our patience, one lies between that and Patroni's `ttl`, and one is longer than both. */
+const OUTAGES_MS = [5_000, 10_000, 60_000];
 const TROUBLE_MS = 10_000;
 const REBOOT_MS = 20_000;
 const POWER_CUT_MS = 5_000;
@@ -65,24 +68,30 @@ export const MISHAPS: readonly Mishap[] = [
       hosts.wake(frozen);
     },
   },
-  {
-    name: "network-out",
-    title: `the primary's network is down for ${TROUBLE_MS / 1000} s`,
-    async happen({ rival: { hosts }, host, clock }) {
-      hosts.unplug(host);
-      await clock.sleep(TROUBLE_MS);
-      hosts.mend();
-    },
-  },
-  {
-    name: "disk-stall",
-    title: `the primary's disk stalls for ${TROUBLE_MS / 1000} s`,
-    async happen({ rival: { hosts }, host, clock }) {
-      hosts.stallDisk(host);
-      await clock.sleep(TROUBLE_MS);
-      hosts.thawDisks();
-    },
-  },
+  ...OUTAGES_MS.map(
+    (outageMs): Mishap => ({
+      name: `network-out-${outageMs / 1000}`,
+      title: `the primary's network is down for ${outageMs / 1000} s`,
+      outageMs,
+      async happen({ rival: { hosts }, host, clock }) {
+        hosts.unplug(host);
+        await clock.sleep(outageMs);
+        hosts.mend();
+      },
+    }),
+  ),
+  ...OUTAGES_MS.map(
+    (outageMs): Mishap => ({
+      name: `disk-stall-${outageMs / 1000}`,
+      title: `the primary's disk stalls for ${outageMs / 1000} s`,
+      outageMs,
+      async happen({ rival: { hosts }, host, clock }) {
+        hosts.stallDisk(host);
+        await clock.sleep(outageMs);
+        hosts.thawDisks();
+      },
+    }),
+  ),
   {
     name: "catalog-locked",
     title: `a system catalog is locked for ${TROUBLE_MS / 1000} s`,

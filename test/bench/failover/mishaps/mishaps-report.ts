@@ -1,10 +1,11 @@
 /** What the mishaps cost each contender, and where we do worse than the better of the others. */
-import { median } from "../../measured.ts";
+import { median, sum } from "../../measured.ts";
 import { table } from "../../publish.ts";
 import type { System } from "../rival.ts";
 import type { Stall } from "../writers.ts";
 import { CONTENDERS, type Contender, OURS } from "./contenders.ts";
 import { MISHAPS } from "./mishap.ts";
+import { type Defeat, TRADE_OFFS, type TradeOff, tradeOffFor } from "./trade-offs.ts";
 
 export interface MishapSample {
   readonly system: System;
@@ -34,27 +35,46 @@ export interface MishapsReport {
 /** A busy machine causes shorter silences by itself: they neither add up nor decide a row. */
 const NOISE_MS = 500;
 
-/** Why we lose, by the mishap's name. Shown only where the figures say that we do. */
-const CAUSES: Readonly<Record<string, string>> = {
-  "network-out":
-    "The outage is longer than the heartbeat timeout, so guacamole fails over, which ends the sessions.",
-  "disk-stall":
-    "The stall is longer than the heartbeat timeout, so guacamole fails over. That gains little if the disk recovers soon afterwards.",
-  "standbys-away":
-    "Commits wait for a synchronous standby, whose member starts before its PostgreSQL. An isolated primary also cannot know whether it was replaced, so it disconnects its clients after the heartbeat timeout.",
-  "power-cut":
-    "The members first start and elect a leader. The servers then recover as standbys, and one is promoted. Without a manager, crash recovery starts immediately.",
-};
+interface Measure {
+  readonly measure: Defeat["measure"];
+  /** The figure of one set-up's runs. */
+  of(runs: readonly MishapSample[]): number;
+  readonly tolerance: number;
+  text(more: number): string;
+}
 
-const MEASURES = [
-  { of: silentMs, tolerance: NOISE_MS, text: (more: number) => `${seconds(more)} s more downtime` },
+/** A median would hide a lost row or a failed recovery in one run of three, so those count over all runs. */
+const MEASURES: readonly Measure[] = [
   {
-    of: ({ ended }: MishapSample) => ended,
-    tolerance: 0,
-    text: (more: number) => `${more} more sessions ended`,
+    measure: "downtime",
+    of: (runs) => median(runs.map(silentMs)),
+    tolerance: NOISE_MS,
+    text: (more) => `${seconds(more)} s more downtime`,
   },
-  { of: ({ lost }: MishapSample) => lost, tolerance: 0, text: (more: number) => `${more} more rows lost` },
+  {
+    measure: "sessions",
+    of: (runs) => median(runs.map(({ ended }) => ended)),
+    tolerance: 0,
+    text: (more) => `${more} more sessions ended`,
+  },
+  {
+    measure: "rows",
+    of: (runs) => sum(runs.map(({ lost }) => lost)),
+    tolerance: 0,
+    text: (more) => `${more} more rows lost`,
+  },
+  {
+    measure: "recovery",
+    of: (runs) => runs.filter(({ isWhole }) => !isWhole).length,
+    tolerance: 0,
+    text: (more) => `${more} more runs without recovery`,
+  },
 ];
+
+export interface JudgedDefeat extends Defeat {
+  /** Null: the defeat is unexplained. */
+  readonly tradeOff: TradeOff | null;
+}
 
 /** The longest silence, and every other one that is no noise. */
 export function silentMs({ stalls }: Pick<MishapSample, "stalls">): number {
@@ -62,16 +82,20 @@ export function silentMs({ stalls }: Pick<MishapSample, "stalls">): number {
   return others.filter((forMs) => forMs >= NOISE_MS).reduce((sum, forMs) => sum + forMs, longest);
 }
 
-/** Of one mishap's samples: each measure in which our median is worse than the best other one's. */
-export function defeats(samples: readonly MishapSample[]): readonly string[] {
-  return MEASURES.flatMap(({ of, tolerance, text }) => {
-    const figureOf = (contender: Contender): number => median(samplesOf(contender, samples).map(of));
+/** Of one mishap's samples: each measure in which we are worse than the best other set-up. */
+export function defeats(samples: readonly MishapSample[]): readonly JudgedDefeat[] {
+  const ours = samplesOf(OURS, samples);
+  const mishap = ours[0]?.mishap;
+  if (mishap === undefined) return [];
+  return MEASURES.flatMap(({ measure, of, tolerance, text }) => {
+    const figureOf = (contender: Contender): number => of(samplesOf(contender, samples));
     const others = CONTENDERS.filter((each) => each !== OURS && samplesOf(each, samples).length > 0);
     const [best] = others.sort((a, b) => figureOf(a) - figureOf(b));
     if (best === undefined) return [];
     const more = figureOf(OURS) - figureOf(best);
     const winners = others.filter((each) => figureOf(each) === figureOf(best)).map(({ title }) => title);
-    return more > tolerance ? [`${text(more)} than with ${winners.join(" or ")}`] : [];
+    const defeat = { measure, more, text: `${text(more)} than with ${winners.join(" or ")}` };
+    return more > tolerance ? [{ ...defeat, tradeOff: tradeOffFor(defeat, { mishap, ours }) }] : [];
   });
 }
 
@@ -89,9 +113,10 @@ export function mishapsMarkdown({ samples }: MishapsReport): string {
   const rows = MISHAPS.flatMap(({ name, title }) => {
     const own = samples.filter(({ mishap }) => mishap === name);
     const cells = contenders.map((each) => samplesOf(each, own));
-    return own.length === 0 ? [] : [{ name, title, cells, worse: defeats(own) }];
+    return own.length === 0 ? [] : [{ title, cells, worse: defeats(own) }];
   });
   const lost = rows.filter(({ worse }) => worse.length > 0);
+  const unexplained = lost.filter(({ worse }) => worse.some(({ tradeOff }) => tradeOff === null));
   const rounds = span(rows.flatMap(({ cells }) => cells.map(({ length }) => length)));
   const header = [
     `write downtime; sessions ended, of ${span(samples.map(({ sessions }) => sessions))}`,
@@ -101,15 +126,10 @@ export function mishapsMarkdown({ samples }: MishapsReport): string {
   const parts = [
     table(
       header,
-      rows.map(({ title, cells, worse }) => [title, ...cells.map(cell), worse.length > 0 ? "**yes**" : ""]),
+      rows.map(({ title, cells, worse }) => [title, ...cells.map(cell), worse.map(verdict).join("; ")]),
     ),
-    `Runs of each incident: ${rounds}. A range gives their minimum and maximum. guacamole counts as worse if, by the medians, another set-up has over ${seconds(NOISE_MS)} s less downtime, ends fewer sessions or loses fewer rows. It is worse in ${lost.length} of ${rows.length} incidents.`,
-    lost
-      .map(({ name, title, worse }) => {
-        const cause = CAUSES[name] ?? "The cause is not known.";
-        return `- **${title.charAt(0).toUpperCase()}${title.slice(1)}**: ${worse.join("; ")}. ${cause}`;
-      })
-      .join("\n"),
+    `Runs of each incident: ${rounds}. A range gives their minimum and maximum. guacamole counts as worse if another set-up has over ${seconds(NOISE_MS)} s less downtime or ends fewer sessions by the medians, or if it loses fewer rows or recovers more often in all runs. It is worse in ${lost.length} of ${rows.length} incidents, and these trade-offs explain ${lost.length - unexplained.length} of them:`,
+    TRADE_OFFS.map(({ name, reason }) => `- *${name}*: ${reason}`).join("\n"),
     "Set-ups:",
     contenders
       .map((each) => {
@@ -120,7 +140,11 @@ export function mishapsMarkdown({ samples }: MishapsReport): string {
       })
       .join("\n"),
   ];
-  return parts.filter((part) => part !== "").join("\n\n");
+  return parts.join("\n\n");
+}
+
+function verdict({ text, tradeOff }: JudgedDefeat): string {
+  return `${text} (${tradeOff === null ? "**unexplained**" : `trade-off: *${tradeOff.name}*`})`;
 }
 
 function cell(samples: readonly MishapSample[]): string {

@@ -6,6 +6,8 @@ import type { Mode, RivalServer } from "../rival.ts";
 
 export interface RivalOptions {
   readonly mode: Mode;
+  /** Patroni keeps commits waiting while it has no standby, as guacamole and bare PostgreSQL always do in the mode `sync`. */
+  readonly isStrict?: boolean;
   readonly binDirectory: string;
   readonly postgresVersion: string;
   /** PostgreSQL's settings, on all three servers once they are up. */

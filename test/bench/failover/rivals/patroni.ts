@@ -56,6 +56,7 @@ export class PatroniServers implements Rival {
   readonly hosts: BenchHosts;
   readonly servers: readonly RivalServer[];
   readonly #installation: PatroniInstallation;
+  readonly #isStrict: boolean;
   readonly #binDirectory: string;
   readonly #parameters: RivalOptions["parameters"];
   readonly #clock: Clock;
@@ -68,13 +69,18 @@ export class PatroniServers implements Rival {
   }
 
   constructor(tuning: PeerTuning, options: RivalOptions, installation: PatroniInstallation) {
-    const { mode, binDirectory, parameters, clock } = options;
+    const { mode, isStrict = false, binDirectory, parameters, clock } = options;
     this.#installation = installation;
+    this.#isStrict = isStrict;
     this.#parameters = parameters;
     this.tuning = tuning;
     this.mode = mode;
     this.version = installation.version;
-    this.settings = `${TIMINGS[tuning].text}${mode === "sync" ? `, synchronous_mode ${synchronousMode(installation)}` : ""}`;
+    this.settings = [
+      TIMINGS[tuning].text,
+      ...(mode === "sync" ? [`synchronous_mode ${synchronousMode(installation)}`] : []),
+      ...(isStrict ? ["synchronous_mode_strict"] : []),
+    ].join(", ");
     this.loopMs = 1_000 * TIMINGS[tuning].patroni.loop_wait;
     this.#binDirectory = binDirectory;
     this.#clock = clock;
@@ -143,8 +149,16 @@ export class PatroniServers implements Rival {
       members.length === this.servers.length &&
       members.every(({ state }) => state === "running" || state === "streaming") &&
       leaders.length === 1 &&
-      (this.mode === "async" || synchronous.length > 0)
+      (this.mode === "async" || synchronous.length > 0) &&
+      (!this.#isStrict || (await this.#isStrictInForce(synchronous.length)))
     );
+  }
+
+  /** Patroni's own configuration has the strict mode, and a quorum has both standbys, which Patroni adds some loops after they stream. */
+  async #isStrictInForce(synchronous: number): Promise<boolean> {
+    const config = await this.#get<{ readonly synchronous_mode_strict?: boolean }>("/config");
+    const wanted = synchronousMode(this.#installation) === "quorum" ? this.servers.length - 1 : 1;
+    return config?.synchronous_mode_strict === true && synchronous === wanted;
   }
 
   async remove(): Promise<void> {
@@ -183,6 +197,7 @@ export class PatroniServers implements Rival {
         dcs: {
           ...timing.patroni,
           synchronous_mode: this.mode === "sync" ? synchronousMode(this.#installation) : false,
+          synchronous_mode_strict: this.#isStrict,
           postgresql: {
             use_pg_rewind: true,
             use_slots: true,
@@ -208,13 +223,17 @@ export class PatroniServers implements Rival {
     };
   }
 
+  #cluster(): Promise<ClusterAnswer | null> {
+    return this.#get("/cluster");
+  }
+
   /** As the first that answers tells it; null: nobody does. */
-  async #cluster(): Promise<ClusterAnswer | null> {
+  async #get<Answer>(path: string): Promise<Answer | null> {
     for (const { name } of this.servers) {
       try {
         const signal = AbortSignal.timeout(ANSWER_MS_MAX);
-        const answer = await fetch(this.#url(name, "/cluster"), { signal });
-        if (answer.ok) return (await answer.json()) as ClusterAnswer;
+        const answer = await fetch(this.#url(name, path), { signal });
+        if (answer.ok) return (await answer.json()) as Answer;
       } catch {
         // It is not there (yet, or any more): the next one is asked.
       }
