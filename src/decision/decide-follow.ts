@@ -18,7 +18,7 @@ import { REASONS } from "./reasons.ts";
 import { chooseUpstream } from "./replication/choose-upstream.ts";
 import { CLONE_REASONS } from "./replication/clone-reasons.ts";
 import { decideDelayed } from "./replication/decide-delayed.ts";
-import { describeFailure, spentCopy } from "./replication/failed-copies.ts";
+import { afterSpentRewind, describeFailure, spentCopy } from "./replication/failed-copies.ts";
 import { isReplayHeld } from "./replication/held-replay.ts";
 import { fetchOf, type Lack, whatIsGone } from "./replication/missing-wal.ts";
 import {
@@ -71,7 +71,11 @@ export function decideFollow(view: MemberView, reign: Reign, postgres: StandbySt
       if (cutOff !== null) return cutOff;
       const source = upstreamOf(view.state, reign.primaryId);
       const spent = spentCopy(view, "rewind", source);
-      if (spent !== null) return decideClone(view, `${CLONE_REASONS.notRewound}: ${describeFailure(spent)}`);
+      if (spent !== null) {
+        const [next, why] = [afterSpentRewind(view, spent), describeFailure(spent)];
+        if (next === "wait") return wait("disk-full", why);
+        if (next === "clone") return decideClone(view, `${CLONE_REASONS.notRewound}: ${why}`);
+      }
       const settings = followingSettings(view, reign.primaryId);
       const fork = { forkTimeline: relation.timeline, forkLsn: relation.atLsn, ...forkCare(view, reign) };
       return act(

@@ -4,6 +4,9 @@
 export const AWAITS_CHECKPOINT = "waiting for a checkpoint";
 export const AWAITS_FILE_LIST = "listing the source's files";
 
+/** The supervisor refuses a rewind with these words, and the member recognizes the refusal by them. */
+export const NO_ROOM_FOR_REWIND = "there is not enough space for the rewind";
+
 /** The latest failure of one kind of copy from one source. */
 export interface FailedCopy {
   readonly kind: "clone" | "rewind";
@@ -30,6 +33,8 @@ export function copyWayOut(why: string, name: string): string {
   const again = `'guacamole member reinit ${name}'`;
   if (/checksum/.test(why))
     return `The source has damaged pages. If it is the primary, make a sound standby primary with 'guacamole switchover'. Then run ${again} for this member, and the same for the damaged one.`;
+  if (why.includes(NO_ROOM_FOR_REWIND))
+    return `Enlarge that disk of ${name}, or free space on it: the rewind then starts by itself. Otherwise ${name} is cloned within about ten minutes, or at once with ${again}.`;
   if (/needs WAL from/.test(why))
     return "The primary removes WAL before the new copy asks for it. Give its WAL more disk space, or set up an archive.";
   return `Repair what the message names, on the source or on ${name}. Then ${again} tries again at once.`;

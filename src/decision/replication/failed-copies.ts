@@ -9,8 +9,8 @@ import { doubtOf } from "../../cluster/failover/known-data.ts";
 import { isUnderstoodByAll } from "../../cluster/feature-level.ts";
 import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { Observation } from "../../cluster/observation.ts";
-import { copyWayOut, type FailedCopy } from "../../cluster/replication/copies.ts";
-import { type ClusterState, memberName, type Operation } from "../../cluster/state.ts";
+import { copyWayOut, type FailedCopy, NO_ROOM_FOR_REWIND } from "../../cluster/replication/copies.ts";
+import { type ClusterState, isNamedByReign, memberName, type Operation } from "../../cluster/state.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 
@@ -19,6 +19,8 @@ const TRIES = 2;
 const TRIES_MAX = 4;
 const FIRST_PAUSE_MS = 10_000;
 const PAUSE_MS_MAX = 10 * 60_000;
+/** A rewind that lacks space is tried for about ten minutes. After that a clone follows, which may be the only way to make space. */
+const ROOM_TRIES = 60;
 
 /** host:port. */
 export function nameOfSource({ host, port }: Upstream): string {
@@ -36,6 +38,16 @@ export function spentCopy(view: MemberView, kind: FailedCopy["kind"], source: Up
   return (
     view.failedCopies?.find((each) => each.kind === kind && each.source === name && isSpent(each)) ?? null
   );
+}
+
+/**
+ * What follows once a rewind's source is spent. A rewind that was refused for lack of space is tried again after each pause, also between
+ * clones that fail. A member that commits may wait for tries a clone without delay, because its clone never removes the data first.
+ */
+export function afterSpentRewind(view: MemberView, spent: FailedCopy): "rewind" | "wait" | "clone" {
+  if (!spent.why.includes(NO_ROOM_FOR_REWIND)) return "clone";
+  if (spent.agoMs >= FIRST_PAUSE_MS) return "rewind";
+  return spent.count < ROOM_TRIES && !isNamedByReign(view.state, view.selfId) ? "wait" : "clone";
 }
 
 /** As a clause. */

@@ -14,6 +14,7 @@ import type { SupervisorRequest } from "../socket/protocol.ts";
 import { refuseIf, unavailable } from "../socket/refused.ts";
 import type { StatePaths } from "../state-directory.ts";
 import { dropCopiedLogs, putLogsAside, putLogsBack } from "./own-logs.ts";
+import { requireRoomForRewind } from "./rewind-room.ts";
 import { separateWalOf } from "./separate-wal.ts";
 import { trimForRewind } from "./trim-wal.ts";
 
@@ -56,6 +57,10 @@ export class Rewinding {
       const fork = { timeline: request.forkTimeline, lsn: request.forkLsn };
       const kept = await data.keepFork(fork, request.forkCare);
       await trimForRewind(this.#parts, control, fork);
+      const [first, second] = MEMBER_DATABASES;
+      const sourceIn = (database: string) =>
+        configuration.connection(request.source, "guacamole_rewind", database);
+      await requireRoomForRewind(this.#parts, sourceIn(first), program.signal);
       data.requireStopped();
       const keptDirectory = this.#keepCommon(request, control.walSegmentBytes);
       log.info("supervisor.rewind.started", { epoch: request.epoch, kept });
@@ -71,7 +76,7 @@ export class Rewinding {
           binDirectory: installation.binDirectory,
           dataDirectory: this.#paths.dataDirectory,
           configFile: this.#paths.configFile,
-          source: configuration.connection(request.source, "guacamole_rewind", database),
+          source: sourceIn(database),
           program,
           onProgress: (phase, progress) => task.progressed("rewind", phase, progress),
           onTouching: () => {
@@ -79,7 +84,6 @@ export class Rewinding {
             task.passPointOfNoReturn();
           },
         });
-      const [first, second] = MEMBER_DATABASES;
       let rewound = await rewindBy(first);
       if (!rewound.ok && mayGoElsewhere(rewound.error.stderr)) rewound = await rewindBy(second);
       data.forgetControl();

@@ -9,10 +9,12 @@ import {
   statfsSync,
   statSync,
   symlinkSync,
+  truncateSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { defined } from "../../../src/base/assert.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { type ClusterLife, describeLife, makeCluster, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { mountRefusal, TinyDisk } from "../../support/hosts/small-disk.ts";
@@ -151,6 +153,40 @@ describeLife(
       expect(clonesOf(life)).toBe(clones);
       await life.command("config", "reset", "--member", former.name, "wal_keep_size");
       expectNoDiskWasFull(life);
+    });
+
+    part("rewind a former primary only when its disk has space for the new primary's WAL", async (life) => {
+      const former = await life.primary();
+      const clones = clonesOf(life);
+      const rewinds = life.countEvents(former, "supervisor.rewind.started");
+      await life.until("the primary keeps little WAL", async () => {
+        await write(life, former, 4);
+        await life.sql(former, "checkpoint");
+        return usedMegabytes(former) < 120;
+      });
+      await whileStopped(life, former, "walsender", async () => {
+        await write(life, former, 4, true);
+        await life.cluster.killEverything(former);
+      });
+      // The new primary gets more WAL than the former one can free by removing its own old WAL.
+      const successor = await life.successorOf(former);
+      await life.command("config", "set", "--member", successor.name, "wal_keep_size=160MB");
+      while (usedMegabytes(successor) < 160) await write(life, successor, 8);
+      const disk = defined(disks.get(former), "each member has a small disk");
+      disk.fill();
+      const filler = join(disk.directory, "filler");
+      truncateSync(filler, statSync(filler).size - 16 * 2 ** 20);
+      await life.cluster.start(former);
+      await life.until("the rewind is refused, or a clone has begun", async () => {
+        const warnings = (await life.seenByAny())?.warnings ?? [];
+        return warnings.some(({ code }) => code === "clone-failing") || clonesOf(life) > clones;
+      });
+      expect(life.countEvents(former, "supervisor.rewind.started")).toBe(rewinds);
+      disk.free();
+      await life.untilWhole();
+      expect(life.countEvents(former, "supervisor.rewind.started")).toBe(rewinds + 1);
+      expect(clonesOf(life)).toBe(clones);
+      await life.command("config", "reset", "--member", successor.name, "wal_keep_size");
     });
 
     part(

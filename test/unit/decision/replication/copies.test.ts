@@ -5,7 +5,7 @@ import type { LocalPostgres } from "../../../../src/agent/ports.ts";
 import { CopyWatch } from "../../../../src/agent/replication/copy-watch.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import type { Log } from "../../../../src/base/log.ts";
-import { AWAITS_CHECKPOINT } from "../../../../src/cluster/replication/copies.ts";
+import { AWAITS_CHECKPOINT, NO_ROOM_FOR_REWIND } from "../../../../src/cluster/replication/copies.ts";
 import { type ClusterState, memberById } from "../../../../src/cluster/state.ts";
 import { decideMember } from "../../../../src/decision/decide-member.ts";
 import { upstreamOf } from "../../../../src/decision/desired-settings.ts";
@@ -176,23 +176,46 @@ test("a clone that never begins beside a running standby is ended", async () => 
   expect(requests).toEqual([{ kind: "hang-up", what: "copy" }]);
 });
 
+const FORKED = {
+  postgres: standby({
+    walReceiver: null,
+    replayedLsn: lsn(900),
+    receivedLsn: lsn(900),
+    timeline: timeline(1),
+  }),
+  promises: promises({ pledgedEpoch: epoch(1) }),
+  primary: observation("m1", { postgres: primary(1, ["m3"]), promises: { walEpoch: epoch(2) } }),
+};
+
 test("a rewind that has changed nothing is repeated before it becomes a clone", async () => {
-  const forked = {
-    postgres: standby({
-      walReceiver: null,
-      replayedLsn: lsn(900),
-      receivedLsn: lsn(900),
-      timeline: timeline(1),
-    }),
-    promises: promises({ pledgedEpoch: epoch(1) }),
-    primary: observation("m1", { postgres: primary(1, ["m3"]), promises: { walEpoch: epoch(2) } }),
-  };
-  const { turns } = failingMember("pg_rewind: error: could not find previous WAL record", forked);
+  const { turns } = failingMember("pg_rewind: error: could not find previous WAL record", FORKED);
   expect(await turns({ ...STATE, reign: reign({ epoch: epoch(2) }) }, 3)).toEqual([
     "rewind m1:5432",
     "rewind m1:5432",
     "clone m1:5432",
   ]);
+});
+
+test("a rewind without space is tried for ten minutes before it becomes a clone", async () => {
+  const state = { ...STATE, reign: reign({ epoch: epoch(2), cohort: cohort(1, "m3") }) };
+  const { time, turns } = failingMember(NO_ROOM_FOR_REWIND, FORKED);
+  expect(await turns(state, 3)).toEqual(["rewind m1:5432", "rewind m1:5432", "disk-full"]);
+  let next: string | undefined = "disk-full";
+  while (next === "disk-full" && time.nowMs < 20 * MINUTE_MS) {
+    time.nowMs += 10_000;
+    expect(await turns(state, 1)).toEqual(["rewind m1:5432"]);
+    [next] = await turns(state, 1);
+  }
+  expect(next).toBe("clone m1:5432");
+  expect(time.nowMs).toBeWithin(9 * MINUTE_MS, 11 * MINUTE_MS);
+});
+
+test("a member that commits may wait for tries a clone between rewinds without space", async () => {
+  const state = { ...STATE, reign: reign({ epoch: epoch(2), cohort: cohort(1, "m2") }) };
+  const { time, turns } = failingMember(NO_ROOM_FOR_REWIND, FORKED);
+  expect(await turns(state, 3)).toEqual(["rewind m1:5432", "rewind m1:5432", "clone m1:5432"]);
+  time.nowMs += 10_000;
+  expect(await turns(state, 1)).toEqual(["rewind m1:5432"]);
 });
 
 test("the second clone without a stream in between is a warning", async () => {
