@@ -43,8 +43,6 @@ export async function perform(action: Action, postgres: LocalPostgres): Promise<
       return postgres.feedUpgrade?.(action);
     case "free-replay":
       return freeReplay(postgres);
-    case "end-sessions":
-      return postgres.probe.endClients(action.whose, SECOND_MS);
     case "checkpoint":
       if (action.isInNewSegment === true) await postgres.probe.switchWal(10 * SECOND_MS);
       return checkpoint(action, postgres);
@@ -132,14 +130,7 @@ async function freeReplay({ probe, tellReplayFreed }: LocalPostgres): Promise<vo
 type SupervisorAction = Exclude<
   Action,
   {
-    kind:
-      | "provision"
-      | "checkpoint"
-      | "free-replay"
-      | "end-sessions"
-      | "list-backups"
-      | "drain-poolers"
-      | "feed-upgrade";
+    kind: "provision" | "checkpoint" | "free-replay" | "list-backups" | "drain-poolers" | "feed-upgrade";
   }
 >;
 

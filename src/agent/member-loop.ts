@@ -17,8 +17,9 @@ import type {
 } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
 import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
-import { type ClusterState, type CohortName, newestCohort } from "../cluster/state.ts";
+import { type ClusterState, type CohortName, newestCohort, standbyNameOf } from "../cluster/state.ts";
 import { decideMember } from "../decision/decide-member.ts";
+import { mustSendClientsAway } from "../decision/failover/cut-off.ts";
 import { primaryChanges } from "../decision/failover/primary-changes.ts";
 import { needsLease } from "../decision/failover/quorum.ts";
 import { NO_REIGN_SEEN, type ReignSeen, seeReign } from "../decision/failover/reign-seen.ts";
@@ -34,8 +35,10 @@ import { DownWatch } from "./failover/down-watch.ts";
 import type { LeaseGrant } from "./failover/lease-grants.ts";
 import { isBystander, PauseWatch } from "./failover/pause-watch.ts";
 import { goneMsOf, PrimaryWatch } from "./failover/primary-watch.ts";
+import { ClientSender } from "./failover/send-clients-away.ts";
 import { StartWatch } from "./failover/start-watch.ts";
 import { SynchronousWatch } from "./failover/synchronous-watch.ts";
+import { VoterPorts } from "./failover/voter-ports.ts";
 import {
   accessStatus,
   asAllUnderstand,
@@ -115,6 +118,8 @@ export class MemberLoop {
   /** As the supervisor last reported it: it never goes back, and so holds while it does not answer. */
   #fencingState: FencingState = INITIAL_FENCING_STATE;
   readonly #cutOff = new CutOffWatch();
+  readonly #voterPorts: VoterPorts;
+  readonly #clients: ClientSender | null;
   readonly #down = new DownWatch();
   #leaseEnded: Pick<MemberStatus, "leaseEndedIn"> = {};
   readonly #upstream = new UpstreamWatch();
@@ -164,6 +169,8 @@ export class MemberLoop {
     this.#rest = new RestWatch(options.selfId);
     this.#checks = local === null ? null : new HealthChecks(local.probe, clock, wake, loginLocks(options));
     this.#streams = local === null ? null : new StreamKeeper(local, clock, options.log);
+    this.#voterPorts = new VoterPorts(clock, local?.isRefusing);
+    this.#clients = local === null ? null : new ClientSender(local, options.log);
     this.#copies = new CopyWatch(local, clock, options.log);
     this.#standstill = new StandstillWatch(clock);
     this.#loop = new WakeableLoop(options.clock, async () => {
@@ -352,7 +359,7 @@ export class MemberLoop {
       failedCopies: this.#copies.failures({ state: consensus.state, selfId }, nowMs),
       triedRemedy: this.#remedies.seen(nowMs),
       ...this.#backupClone.seen(this.#running !== null),
-      ...this.#cutOff.look(consensus.raft.leaderId !== null, status, nowMs),
+      ...this.#seeIsolation(status.postgres, nowMs),
       settingsHash: status.settingsHash,
       instance: status.instance,
       refusal: this.#checks?.refusalOf(status.instance) ?? null,
@@ -376,6 +383,7 @@ export class MemberLoop {
     this.#backupClone.notePlan(plan);
     this.#copies.note(view, plan, status.work, nowMs);
     this.#publish({ ...status, postgres: judged }, plan, cohortKnown);
+    if (mustSendClientsAway(view, plan)) void this.#clients?.sendAway();
     const delayMs = Math.min(
       this.#carryOut(plan, local),
       attentionMs(status, plan, consensus.state, this.#primary(), this.#options.clock.nowMs()),
@@ -385,6 +393,20 @@ export class MemberLoop {
     this.#deciding?.resolve(plan);
     this.#deciding = null;
     return delayMs;
+  }
+
+  /** The part of a view by which a primary finds that it is cut off. */
+  #seeIsolation(postgres: LocalStatus["postgres"], nowMs: number) {
+    const { consensus, selfId } = this.#options;
+    const [{ leaderId, voterIds }, state] = [consensus.raft, consensus.state];
+    const silence = this.#cutOff.look(leaderId !== null, postgres, nowMs);
+    if (postgres.kind !== "primary" || leaderId !== null) return silence;
+    const voters = state.members.filter(({ id }) => id !== selfId && voterIds.includes(id));
+    // A server that ends closes its stream. So while a silent one is left, refusals come from a firewall, behind which the others may run.
+    const names = new Set(state.members.map(({ id }) => standbyNameOf(state, id)));
+    const hasStreams = [...postgres.standbys, ...this.#watch.gone].some(({ name }) => names.has(name));
+    if (!hasStreams && this.#reason !== "cut-off") this.#voterPorts.ask(voters);
+    return { ...silence, otherVoters: this.#voterPorts.seen(voters, nowMs) };
   }
 
   /** A switchover goes on once the primary shuts down and its streams have ended. That is long before its last process is gone. */
@@ -449,6 +471,7 @@ export class MemberLoop {
       restingMs: this.#rest.isAtRest(nowMs) ? calmMsOf(consensus.state.spec.timing) : null,
       isPaused: this.#pause.isYoung(consensus.state, this.#primary(), nowMs),
       isPrimaryRefusing: this.#primary()?.status.checks?.refusal !== undefined,
+      ...(consensus.state.reign?.primaryId === selfId && { primaryDisks: status.disks }),
     });
     const held = this.#retryLater.whyHeld(keyOf(plan), nowMs);
     const hasLastWords = plan.reason === "starting" && status.fatal !== undefined;
@@ -586,7 +609,6 @@ export class MemberLoop {
           this.#fetches = 0;
         }
         if (action.kind === "fetch-wal") this.#fetches += 1;
-        if (action.kind === "end-sessions") this.#cutOff.noteLetGo();
         if (action.kind === "restart-in-place") this.#leaseEnded = {};
         if (action.kind === "reload") this.#checks?.noteReload();
       }

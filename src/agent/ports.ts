@@ -49,8 +49,13 @@ export interface ProbePort {
   switchWal(deadlineMs: number): Promise<void>;
   /** Ends what holds up a standby's replay, if anything does. `onEnded` is told each session; null stands for a pause. */
   freeReplay(deadlineMs: number, onEnded: (session: string | null) => void): Promise<void>;
-  /** Ends the sessions of clients, as `Action` says it. */
-  endClients(whose: "clients" | "waiting-clients", deadlineMs: number): Promise<void>;
+  /**
+   * Ends the sessions of clients that use a primary which has become read-only.
+   *
+   * @param waiting what happens to those whose commits wait for a standby.
+   * @returns the process ids of the sessions that it has spared for that.
+   */
+  endClients(waiting: "spared" | "ended", deadlineMs: number): Promise<readonly number[]>;
   /** Ends these WAL senders. Absent: they end by themselves. */
   endSessionsOf?(whom: { readonly senderPids: readonly number[] }, deadlineMs: number): Promise<unknown>;
   /** Opens a new connection and, on a primary that writes nothing else, writes a little WAL. Never rejects. */
@@ -106,6 +111,8 @@ export interface LocalPostgres {
   readonly probe: ProbePort;
   /** Whether the PostgreSQL at host:port gives a sign of life in time. Never rejects. Absent: nobody can be asked. */
   readonly askForSign?: (address: string, deadlineMs: number) => Promise<boolean>;
+  /** Whether a host says that nothing listens at host:port. Never rejects. Absent: nobody can be asked. */
+  readonly isRefusing?: (address: string) => Promise<boolean>;
   /** For the cluster's events. Never waits, never throws. Absent: nobody listens. */
   readonly tellReplayFreed?: (freed: FreedReplay) => void;
   /** The same for the log and the member's operation: the rest of a sentence that begins with its name. */

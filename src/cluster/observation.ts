@@ -310,6 +310,14 @@ export interface DiskStatus {
   readonly totalBytes: number;
   /** There is no space for the test file. */
   readonly isFull: boolean;
+  /** The tests end with another error, and do not hang. Absent: not so, or a release before 0.6.0. */
+  readonly isRefusing?: true;
+}
+
+/** How a stalled or full disk keeps PostgreSQL from working (`agent/status/hindrance-watch.ts`). */
+export interface Hindrance {
+  readonly sign: "test" | "waits" | "rollbacks";
+  readonly forMs: number;
 }
 
 /** For how long a test has been failing. Null: it succeeds, or does not run now. */
@@ -320,6 +328,8 @@ export interface Checks {
   readonly writeFailingMs: number | null;
   /** The postmaster's process has been stopped. */
   readonly postmasterStoppedMs: number | null;
+  /** Null: PostgreSQL works, although a disk does not. Absent: this is no primary with such a disk, or a release before 0.6.0. */
+  readonly hindrance?: Hindrance | null;
   /** Absent: it refuses nobody, or only the member's own roles. */
   readonly refusal?: LastingRefusal;
   /** No failure. Absent: the tests wait for no lock, or an older release. */

@@ -27,6 +27,16 @@ export interface CheckQuestion {
   readonly isAfterWal?: boolean;
   /** The session stays for the next check. `any`: and that of the last one will do. Absent: only where logins are logged. */
   readonly keepsSession?: "new" | "any";
+  /** Also how the clients fare. Absent: no disk is in trouble. */
+  readonly withClients?: true;
+}
+
+/** What a disk in trouble may do to the clients of a primary. */
+export interface ClientTrouble {
+  /** The statements that wait for a disk now, or for a process that may be waiting for one. Each has the same name at every check. */
+  readonly waiting: readonly string[];
+  /** How many transactions the server has rolled back. */
+  readonly rollbacks: number;
 }
 
 /** What a glance at a server shows, as reasons for a check. The texts are only good to be compared. */
@@ -70,6 +80,8 @@ export interface CheckResult {
   readonly lockWait?: LockWait;
   /** The session that was ended for `freesLogins`. Absent: none was. */
   readonly endedPid?: number;
+  /** Absent: not asked this time. */
+  readonly clients?: ClientTrouble;
   /** The check had a new session, and not one that was kept. */
   readonly isAdmitted?: true;
 }

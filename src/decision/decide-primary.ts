@@ -3,7 +3,7 @@ import type { PrimaryStatus } from "../cluster/observation.ts";
 import type { Reign } from "../cluster/state.ts";
 import { desiredSynchronousStandbyNames, isWritable } from "../cluster/status/writable.ts";
 import { primarySettings, reignOf } from "./desired-settings.ts";
-import { letClientsGo, settingsIfCutOff } from "./failover/cut-off.ts";
+import { settingsIfCutOff } from "./failover/cut-off.ts";
 import { isLeasedReign, needsLease } from "./failover/quorum.ts";
 import type { MemberView } from "./member-view.ts";
 import { isSettled } from "./members/decide-stopped-member.ts";
@@ -22,7 +22,7 @@ export function decidePrimary(view: MemberView, postgres: PrimaryStatus): Plan {
   const settings = settingsIfCutOff(view, writable);
   const isInEffect = postgres.synchronous.names === desiredSynchronousStandbyNames(view.state);
   if (!isConfigured(view, settings) || !isInEffect) return configurePrimary(view, reign, settings, postgres);
-  if (settings !== writable) return letClientsGo(view, postgres);
+  if (settings !== writable) return wait("cut-off");
   if (repair !== null) return repair;
   if (view.lease !== null && view.lease !== undefined && !needsLease(view.state)) {
     return act("configuring", { kind: "release-lease", epoch: reign.epoch });

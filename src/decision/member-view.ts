@@ -88,8 +88,8 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly leaderlessMs?: number | null;
   /** Of a primary: for how long no standby has streamed from it that says anything. Absent or null: one does. */
   readonly unwitnessedMs?: number | null;
-  /** The sessions that began before the present settings were ended. Absent: not that it is known. */
-  readonly hasLetGo?: boolean;
+  /** The other voters, each with the time since its ports last refused this primary's connections (null: they never did). */
+  readonly otherVoters?: readonly { readonly refusedAgoMs: number | null }[];
   /** The supervisor refuses looks, because a disk is stalled. Absent: it does not. */
   readonly waitsForDisk?: boolean;
   /** The disk of PostgreSQL's data is full. */

@@ -59,8 +59,6 @@ export type Action =
   | { readonly kind: "provision" }
   /** Ends the pause of replay, or the sessions that it waits for, at `replayedLsn`. */
   | { readonly kind: "free-replay"; readonly replayedLsn: Lsn }
-  /** Ends the sessions of clients, or of those whose commits wait. Not those of members, break-glass access and the superuser on this host. */
-  | { readonly kind: "end-sessions"; readonly whose: "clients" | "waiting-clients" }
   /**
    * Waits until no pooler uses this server. A primary has them paused, for the planned stop `stopId`. If transactions outlast the time, the
    * operation is given up, or else they fail.

@@ -191,7 +191,7 @@ export const REASONS = {
   "taking-over-others": "The standbys that ran before are taken over one after the other.",
   "initdb-done": "initdb is done; waiting to become the first primary.",
   "cut-off":
-    "This primary hears neither a majority nor a standby, so no commit can be acknowledged: it is read-only until it hears one, and its clients were disconnected.",
+    "This primary hears neither a majority nor a standby, so no commit can be acknowledged: it is read-only until it hears one, and disconnects the clients that use it.",
   "waiting-for-primary": "There is no primary to follow yet.",
   cloning: "The data is being cloned from the primary.",
   "listing-backups": "The member needs a clone, and looks for a backup to begin with.",

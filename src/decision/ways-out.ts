@@ -53,7 +53,7 @@ export const WAYS_OUT: Partial<Readonly<Record<Reason, string>>> = {
     "Repair a standby that can take over, or the primary: its log says why it refuses.",
   "successor-unfit": "It continues by itself within five seconds, if need be with that member.",
   "writes-stalled": "Repair a standby that can take over, or the disk with the primary's WAL.",
-  "disk-stalled": "Repair a standby that can take over, or the disk.",
+  "disk-stalled": "Repair the disk. Once PostgreSQL stops working, a standby takes over if one can.",
   "disk-full": "Free space on the disk, or repair a standby whose disk has space.",
   "commits-stalled": "Repair the network between the primary and its standbys.",
   "replay-awaited":

@@ -11,6 +11,7 @@ import type { Backend } from "../cluster/pooler/failed-deallocate.ts";
 import type { EndedSessions } from "../cluster/roles/calls.ts";
 import type { IdAges } from "../cluster/status/obstacles.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
+import { isPortRefusing } from "../peer/port-refusal.ts";
 import { askForSign } from "../peer/sign-of-life.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
 import { readServerUsers, readUnloggedTables } from "../postgres/failover/read-price-facts.ts";
@@ -161,6 +162,7 @@ export function ownPostgres(
     settings: places.next,
     hashSettings,
     askForSign,
+    isRefusing: isPortRefusing,
     backupTool: postgres.backupTool,
   };
 }

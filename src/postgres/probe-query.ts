@@ -189,17 +189,26 @@ export const FREE_REPLAY_QUERY = `
   UNION ALL SELECT NULL FROM resumed`;
 
 /**
- * Ends the sessions of clients. Whoever looks after this host stays: the superuser and members on its Unix socket, and break-glass access. So
- * do standbys, which are no `client backend`.
+ * Ends the sessions of clients that must find another primary, once the last reload has made this one read-only. Those are the ones that
+ * were there before, and have been in use since. A session that listens for notifications or holds an advisory lock is in use without a
+ * statement. A later session knows that it only reads, and is ended only if it commits all the same.
+ *
+ * Sessions whose commits wait for a standby are ended if `$1` is true, and otherwise returned. Whoever looks after this host stays: the
+ * superuser and members on its Unix socket, and break-glass access. So do standbys, which are no `client backend`.
  */
 export const END_CLIENTS_QUERY = `
-  SELECT pg_terminate_backend(pid) FROM pg_stat_activity LEFT JOIN pg_roles ON pg_roles.oid = usesysid
-  WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()
-    AND NOT (client_addr IS NULL AND (rolsuper OR rolname = '${REPLICATION_ROLE}'))
-    AND NOT starts_with(coalesce(rolname, ''), '${BREAK_GLASS_PREFIX}')`;
-
-/** Of those only whose commit waits for standbys. */
-export const END_WAITING_CLIENTS_QUERY = `${END_CLIENTS_QUERY} AND wait_event = 'SyncRep'`;
+  WITH leaving AS MATERIALIZED (
+    SELECT pid, wait_event IS NOT DISTINCT FROM 'SyncRep' AS is_waiting
+    FROM pg_stat_activity LEFT JOIN pg_roles ON pg_roles.oid = usesysid
+    WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()
+      AND NOT (client_addr IS NULL AND (rolsuper OR rolname = '${REPLICATION_ROLE}'))
+      AND NOT starts_with(coalesce(rolname, ''), '${BREAK_GLASS_PREFIX}')
+      AND (wait_event = 'SyncRep' OR backend_start < pg_conf_load_time() AND (
+        state IS DISTINCT FROM 'idle' OR state_change > pg_conf_load_time() OR query ~* '^[[:space:]]*listen[[:space:]]'
+        OR pid IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory')))
+  )
+  SELECT pid FROM leaving
+  WHERE CASE WHEN is_waiting AND NOT $1::text::boolean THEN true ELSE pg_terminate_backend(pid) IS NULL END`;
 
 /** Those that began with the certificates of members with these common names, or these WAL senders. */
 export type Sessions = readonly string[] | { readonly senderPids: readonly number[] };

@@ -44,7 +44,6 @@ import {
   CHECK_QUERY,
   type CheckRow,
   END_CLIENTS_QUERY,
-  END_WAITING_CLIENTS_QUERY,
   endSessionsQuery,
   PROVISION_STATEMENTS,
   type Sessions,
@@ -75,6 +74,7 @@ import { freeReplay } from "./replication/free-replay.ts";
 import { LOGICAL_SLOTS_QUERY, MARK_STATEMENT } from "./replication/logical-slots-query.ts";
 import { SLOTS_QUERY, slotStatement } from "./replication/slots-query.ts";
 import { plainSession, superuserSession } from "./session-settings.ts";
+import { readClientTrouble } from "./status/client-trouble.ts";
 import { CROWD_QUERY, EVICT_QUERY } from "./status/crowd-query.ts";
 import {
   areAllFaulty,
@@ -265,12 +265,14 @@ export class Probe {
     await this.#work(deadlineMs, true, (sql) => freeReplay(sql, this.#options.clock, onEnded));
   }
 
-  /** Ends the sessions of clients, or of those whose commits wait. Rejects if it took too long. */
-  async endClients(whose: "clients" | "waiting-clients", deadlineMs: number): Promise<void> {
-    const query = whose === "clients" ? END_CLIENTS_QUERY : END_WAITING_CLIENTS_QUERY;
-    await this.#work(deadlineMs, true, async (sql) => {
-      await sql.unsafe(query);
-    });
+  /** As in `ProbePort`. Rejects if it took too long. */
+  async endClients(waiting: "spared" | "ended", deadlineMs: number): Promise<readonly number[]> {
+    const rows = await this.#ask<{ pid: number }>(
+      END_CLIENTS_QUERY,
+      [String(waiting === "ended")],
+      deadlineMs,
+    );
+    return rows.map(({ pid }) => pid);
   }
 
   /** Ends these sessions. Rejects if it took too long. @returns how many there were. */
@@ -539,14 +541,16 @@ export class Probe {
     sql: postgres.Sql,
     { lsn }: CheckRow,
     login: Login,
-    { isPrimary, withParameters, writes }: CheckQuestion,
+    { isPrimary, withParameters, withClients, writes }: CheckQuestion,
     untilMs: number,
   ): Promise<CheckResult> {
+    let clients: Pick<CheckResult, "clients"> = {};
     try {
       if (isPrimary && lsn !== "") {
         const isIdle = lsn === this.#flushedLsn;
         this.#flushedLsn = lsn;
         if (writes ?? isIdle) await this.#within(untilMs, writeLittle(sql));
+        if (withClients) clients = { clients: await this.#within(untilMs, readClientTrouble(sql)) };
       }
     } catch (error) {
       if (error instanceof postgres.PostgresError) return { ...UNKNOWN, connection: "works" };
@@ -555,7 +559,7 @@ export class Probe {
     const write = isPrimary ? "works" : "unknown";
     const isAsked = withParameters && login.isWalSender !== true;
     const pending = isAsked ? await pendingRestart(this.#options.clock, sql, untilMs) : {};
-    return { connection: "works", write, detail: null, ...pending };
+    return { connection: "works", write, detail: null, ...pending, ...clients };
   }
 
   /**

@@ -32,6 +32,7 @@ import {
 } from "../postgres/data-directory.ts";
 import { forgetReachedData, hasReachedData } from "../postgres/parameters/dry-start.ts";
 import { saidOf } from "../postgres/parameters/try-config.ts";
+import { closeConnectionsOf } from "./process/client-socket.ts";
 import { FastStop, type StopLimit } from "./process/fast-stop.ts";
 import { HeadwayWatch } from "./process/headway-watch.ts";
 import { onProcessEnd } from "./process/process-end.ts";
@@ -361,6 +362,16 @@ export class Postmaster {
     for (const pid of childIdsOf(postmaster.pid) ?? this.processes().map((own) => own.pid)) {
       const own = processTitle(pid)?.startsWith(title) ? postgresIn(postmaster.directory, pid) : null;
       if (own !== null) signalOwn(own, "SIGTERM");
+    }
+  }
+
+  /** As the message `disconnect-clients` says. */
+  disconnectClients(pids: readonly number[]): void {
+    const postmaster = this.#running?.own ?? null;
+    if (postmaster === null) return;
+    for (const pid of pids) {
+      const own = pid === postmaster.pid ? null : postgresIn(postmaster.directory, pid);
+      if (own !== null && !closeConnectionsOf(pid)) signalOwn(own, "SIGTERM");
     }
   }
 

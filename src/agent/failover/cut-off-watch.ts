@@ -6,20 +6,18 @@ import type { MemberView } from "../../decision/member-view.ts";
 /** Between looks that are farther apart anything may have been heard: this process, or its host, stood still. */
 const LOOKS_APART_MS_MAX = 2_000;
 
-/** For how long a primary has heard nobody, and whether its clients were let go for that. */
+/** Measures for how long a primary has heard nobody. */
 export class CutOffWatch {
   #leaderlessSinceMs: number | null = null;
   #unwitnessedSinceMs: number | null = null;
   #muteMs = 0;
-  #settingsHash: string | null = null;
-  #hasLetGo = false;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
 
   look(
     isLed: boolean,
-    { postgres, settingsHash }: Pick<MemberView, "postgres" | "settingsHash">,
+    postgres: PostgresStatus,
     nowMs: number,
-  ): Pick<MemberView, "leaderlessMs" | "unwitnessedMs" | "hasLetGo"> {
+  ): Pick<MemberView, "leaderlessMs" | "unwitnessedMs"> {
     if (nowMs - this.#lookedAtMs > LOOKS_APART_MS_MAX) {
       this.#leaderlessSinceMs = null;
       this.#unwitnessedSinceMs = null;
@@ -31,18 +29,10 @@ export class CutOffWatch {
     this.#muteMs = muteMs;
     this.#lookedAtMs = nowMs;
     this.#leaderlessSinceMs = isLed ? null : (this.#leaderlessSinceMs ?? nowMs);
-    // Under other settings there were other sessions.
-    if (settingsHash !== this.#settingsHash) this.#hasLetGo = false;
-    this.#settingsHash = settingsHash;
     return {
       leaderlessMs: this.#leaderlessSinceMs === null ? null : nowMs - this.#leaderlessSinceMs,
       unwitnessedMs: this.#unwitnessedSinceMs === null ? null : nowMs - this.#unwitnessedSinceMs,
-      hasLetGo: this.#hasLetGo,
     };
-  }
-
-  noteLetGo(): void {
-    this.#hasLetGo = true;
   }
 }
 

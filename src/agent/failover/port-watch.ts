@@ -9,7 +9,7 @@ export interface PortWatchOptions {
 
 const AGAIN_MS = 100;
 
-/** The leader's search for proof that a primary is gone: the ports of its member and of its PostgreSQL both refuse connections. */
+/** Searches for proof that a member is gone: its own port refuses connections, and so does its PostgreSQL's, unless it is a witness. */
 export class PortWatch {
   readonly #options: PortWatchOptions;
   #askedAtMs = Number.NEGATIVE_INFINITY;
@@ -25,13 +25,15 @@ export class PortWatch {
     return this.#refused !== null && this.#refused.of === id ? this.#refused.atMs : null;
   }
 
-  /** Asks again if that is due, beside the leader's loop. */
-  ask({ id, peerAddress, postgresAddress }: Member, onRefused: () => void): void {
+  /** Asks again if that is due, beside the caller's loop. */
+  ask({ id, kind, peerAddress, postgresAddress }: Member, onRefused: () => void): void {
     const { clock, isRefusing } = this.#options;
     const atMs = clock.nowMs();
-    if (this.#isAsking || postgresAddress === null || atMs - this.#askedAtMs < AGAIN_MS) return;
+    const isPortUnknown = kind === "data" && postgresAddress === null;
+    if (this.#isAsking || isPortUnknown || atMs - this.#askedAtMs < AGAIN_MS) return;
     [this.#isAsking, this.#askedAtMs] = [true, atMs];
-    void Promise.all([peerAddress, postgresAddress].map(isRefusing)).then((refusals) => {
+    const addresses = postgresAddress === null ? [peerAddress] : [peerAddress, postgresAddress];
+    void Promise.all(addresses.map(isRefusing)).then((refusals) => {
       this.#isAsking = false;
       this.#refused = refusals.every(Boolean) ? { of: id, atMs } : null;
       if (this.#refused !== null) onRefused();

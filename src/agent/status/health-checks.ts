@@ -7,6 +7,7 @@ import type { Clock } from "../../base/clock.ts";
 import { type Lsn, mayBeInsideRecord } from "../../base/lsn.ts";
 import {
   type Checks,
+  type DiskStatus,
   isOpen,
   type MemberStatus,
   type PostgresStatus,
@@ -18,6 +19,7 @@ import type { CheckQuestion, CheckResult } from "../../cluster/probed-server.ts"
 import type { LockWait } from "../../cluster/status/obstacles.ts";
 import type { LastingRefusal, Refusal } from "../../cluster/status/refusal.ts";
 import type { ProbePort } from "../ports.ts";
+import { HindranceWatch } from "./hindrance-watch.ts";
 import { RestingChecks } from "./resting-checks.ts";
 
 const CHECK_MS = 1_000;
@@ -53,10 +55,13 @@ export interface Circumstances {
   readonly isPrimaryRefusing: boolean;
   /** Writes wait for the next primary, and a test login would only delay it. */
   readonly isPaused?: boolean;
+  /** The disks of a member that is the appointed primary. Absent: it is not. */
+  readonly primaryDisks?: readonly DiskStatus[];
 }
 
 export class HealthChecks {
   readonly #resting = new RestingChecks();
+  readonly #hindrance = new HindranceWatch();
   readonly #probe: ProbePort;
   readonly #clock: Clock;
   readonly #onNews: () => void;
@@ -139,7 +144,10 @@ export class HealthChecks {
     postmasterState: PostmasterState | null,
     named: string | null = null,
     seen: Refusal | null = null,
-    { restingMs, isPrimaryRefusing, isPaused }: Circumstances = { restingMs: null, isPrimaryRefusing: true },
+    { restingMs, isPrimaryRefusing, isPaused, primaryDisks = [] }: Circumstances = {
+      restingMs: null,
+      isPrimaryRefusing: true,
+    },
   ): Checks {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#consideredAtMs > PAUSED_MS) this.#countAnew(nowMs);
@@ -156,6 +164,7 @@ export class HealthChecks {
     this.#noteRefusal(seen ?? this.#answers.refusal ?? null, postgres, nowMs);
     this.#instance = instance;
     const [refusal, admitted] = [this.refusalOf(instance), isPrimaryRefusing ? this.#admitted : null];
+    const hindrance = this.#hindrance.look(primaryDisks, nowMs);
     if (isUp && isPaused !== true && !this.#isAsking && nowMs - this.#askedAtMs >= CHECK_MS) {
       const question = this.#questionDue(postgres.kind === "primary", restingMs, nowMs);
       if (question !== null) this.#ask(question, postgres, nowMs);
@@ -166,6 +175,7 @@ export class HealthChecks {
       writeFailingMs: sinceOf(this.#writeFailingSinceMs),
       postmasterStoppedMs: sinceOf(this.#stoppedSinceMs),
       detail: this.#detail,
+      ...hindrance,
       ...(this.#isReplayStuck(postgres, nowMs) ? { isReplayStuck: true } : {}),
       ...(refusal === null ? {} : { refusal }),
       ...(this.#lockWait === undefined ? {} : { lockWait: this.#lockWait }),
@@ -227,7 +237,11 @@ export class HealthChecks {
     const deadlineMs = isFailing ? SECOND_DEADLINE_MS : CHECK_DEADLINE_MS;
     const mayBeDeadlocked =
       asked.isPrimary && this.#lockWait !== undefined && this.#locks?.isStandbyKeptOut() === true;
-    const question = mayBeDeadlocked ? ({ ...asked, freesLogins: true } as const) : asked;
+    const question: CheckQuestion = {
+      ...asked,
+      ...(mayBeDeadlocked && { freesLogins: true }),
+      ...(this.#hindrance.isWatching && { withClients: true }),
+    };
     void this.#probe.check(question, deadlineMs).then(({ endedPid, ...result }) => {
       if (endedPid !== undefined) this.#locks?.onEnded(endedPid);
       this.#isAsking = false;
@@ -237,7 +251,8 @@ export class HealthChecks {
       // At rest the next reading would be minutes away.
       if (asked.withParameters && result.connection === "works" && result.limits === undefined)
         this.#parametersOwed ||= 1;
-      const { isAdmitted, ...rest } = result;
+      this.#hindrance.noteTest(result, askedAtMs);
+      const { isAdmitted, clients: _clients, ...rest } = result;
       if (isAdmitted === true)
         this.#admitted =
           postgres.kind === "standby" ? { atMs: askedAtMs, replayedLsn: postgres.replayedLsn } : null;

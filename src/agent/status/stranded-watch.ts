@@ -6,6 +6,7 @@
 
 import { messageOf } from "../../base/message-of.ts";
 import { failoverOf } from "../../cluster/spec/spec.ts";
+import { judgeDisks } from "../../decision/failover/disk-trouble.ts";
 import { isLeasedReign } from "../../decision/failover/quorum.ts";
 import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 import type { OwnMember } from "../own-member.ts";
@@ -73,9 +74,7 @@ export class StrandedWatch extends LoopBase<StrandedWatchOptions> implements Sid
     const { reign, spec, pauses = [], members } = this.options.consensus.state;
     if (status === null || reign?.primaryId !== status.memberId || pauses.length > 0) return false;
     const { diskStallMs } = failoverOf(spec);
-    const isStalled = status.disks?.some(
-      ({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= diskStallMs,
-    );
-    return isStalled === true && members.filter(({ kind }) => kind === "data").length > 1;
+    const isStalled = judgeDisks(status, diskStallMs, status.memberId)?.reason === "disk-stalled";
+    return isStalled && members.filter(({ kind }) => kind === "data").length > 1;
   }
 }

@@ -116,7 +116,7 @@ export const FailoverPolicySchema = t.Object(
     diskStallMs: t.Integer({
       minimum: 500,
       maximum: 600_000,
-      description: "A disk counts as stalled if syncing a small file takes longer than this",
+      description: "How long a stalled or full disk may keep PostgreSQL from working before a failover",
     }),
   } satisfies Record<keyof FailoverSpec, TSchema>,
   { ...closed, title: "FailoverPolicy", description: "Settings for automatic failover" },

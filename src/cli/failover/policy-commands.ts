@@ -114,7 +114,7 @@ function setOptions() {
     )
     .option(
       "--disk-stall <duration>",
-      "treat a disk as stalled if a small sync takes longer than this (default: the patience)",
+      "fail over once a stalled or full disk has kept PostgreSQL from working for this long (default: the patience)",
       milliseconds,
     )
     .addOption(

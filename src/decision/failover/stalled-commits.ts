@@ -1,19 +1,22 @@
 /** Whether the network between the primary and its standbys is interrupted. */
+import type { MemberId } from "../../base/ids.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
-import type { PrimaryStatus, StandbyStatus } from "../../cluster/observation.ts";
+import type { MemberStatus, PrimaryStatus, StandbyStatus } from "../../cluster/observation.ts";
 import { memberName, type Reign, standbyNameOf } from "../../cluster/state.ts";
-import { type ClusterView, heardStandby } from "../cluster-view.ts";
+import { cohortInForce } from "../../cluster/status/writable.ts";
+import { type ClusterView, heardStandby, statusIfHeard } from "../cluster-view.ts";
 import { type Lost, lost } from "./judgement.ts";
 
-/** Commits wait although enough standbys run: they do not reach this primary, and would reach another member. */
+/** Commits wait, or would wait, although enough standbys run: they do not reach this primary, and would reach another member. */
 export function judgeCommits(
   view: ClusterView,
   reign: Reign,
-  { commitWaitMs = null, standbys, walFromLsn }: PrimaryStatus,
+  status: Pick<MemberStatus, "checks" | "crowding">,
+  primary: PrimaryStatus,
   name: string,
 ): Lost | null {
+  const { commitWaitMs = null, standbys, walFromLsn } = primary;
   const { commitsMs, streamMs } = patienceOf(view.state.spec);
-  if (commitWaitMs === null || commitWaitMs < commitsMs) return null;
   // After an outage of the whole network there is a new leader, and the standbys are about to dial again.
   if (view.nowMs - view.leadingSinceMs < commitsMs - streamMs) return null;
   const apart = reign.cohort.standbyIds.filter((id) => {
@@ -31,10 +34,38 @@ export function judgeCommits(
     return state === "streaming" && !isApart;
   });
   if (apart.length === 0 || areLeft.length > 0) return null;
-  return lost("commits-stalled", commitWaitMs, [
-    `commits on ${name} have been waiting for standbys for ${Math.round(commitWaitMs)} ms`,
-    `${apart.map((id) => memberName(view.state, id)).join(", ")} run, and receive nothing from it`,
+  const receiveNothing = `${apart.map((id) => memberName(view.state, id)).join(", ")} run, and receive nothing from it`;
+  if (commitWaitMs !== null && commitWaitMs >= commitsMs)
+    return lost("commits-stalled", commitWaitMs, [
+      `commits on ${name} have been waiting for standbys for ${Math.round(commitWaitMs)} ms`,
+      receiveNothing,
+    ]);
+  const needsStandbys = primary.synchronous.names !== "" && cohortInForce(view.state, reign, primary).k > 0;
+  const unreachedMs = needsStandbys && !keepsStandbysOut(status) ? triedInVainMs(view, reign, apart) : 0;
+  if (unreachedMs < commitsMs) return null;
+  return lost("commits-stalled", unreachedMs, [
+    `commits on ${name} need a standby, and none has reached it for ${unreachedMs} ms`,
+    receiveNothing,
   ]);
+}
+
+/**
+ * For how long every synchronous standby that is heard has tried to get WAL from the primary. A firewall or a lost route keeps the clients out
+ * together with the standbys, so no commit waits there. A standby that is busy with something else, such as a rewind, may yet get through.
+ */
+function triedInVainMs(view: ClusterView, reign: Reign, apart: readonly MemberId[]): number {
+  const triedMs = reign.cohort.standbyIds.flatMap((id) => {
+    const reason = statusIfHeard(view, id)?.reason;
+    if (reason === undefined) return [];
+    const isTrying = apart.includes(id) && (reason === "connecting" || reason === "streaming");
+    return isTrying ? (heardStandby(view, id)?.unfedMs ?? 0) : 0;
+  });
+  return Math.min(...triedMs);
+}
+
+/** The primary is reached, and says why it lets no standby in. Each of these causes has a rule of its own. */
+function keepsStandbysOut({ checks, crowding }: Pick<MemberStatus, "checks" | "crowding">): boolean {
+  return (checks?.refusal ?? checks?.lockWait) !== undefined || crowding?.senders?.left === 0;
 }
 
 /** Data arrives. A connection to a dead host can stay open for long. */

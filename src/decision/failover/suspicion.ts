@@ -26,6 +26,7 @@ import { isCuredByRestart } from "../../cluster/status/refusal.ts";
 import type { ClusterView } from "../cluster-view.ts";
 import { dataMembers, heardStandby, isHeard, postgresAddress, silentMs } from "../cluster-view.ts";
 import { isSpared } from "./decide-sick.ts";
+import { judgeDisks, noteStalledDisk } from "./disk-trouble.ts";
 import { judgeChecks } from "./failed-checks.ts";
 import { HEALTHY, type Judgement, type Lost, lost, suspect } from "./judgement.ts";
 import { hasReignedBefore } from "./lineage.ts";
@@ -190,15 +191,18 @@ function isMostlySilent(view: ClusterView): boolean {
 /** PostgreSQL runs, but does not answer its own member. */
 function judgeMute(view: ClusterView, reign: Reign, status: MemberStatus): Judgement {
   const name = nameOf(view, reign.primaryId);
+  const { diskMs } = patienceOf(view.state.spec);
   const trouble =
-    judgeDisks(view, status, name) ?? judgeFrozen(view, status, name) ?? judgeChecks(view, status, name);
+    judgeDisks(status, diskMs, name) ?? judgeFrozen(view, status, name) ?? judgeChecks(view, status, name);
   if (trouble !== null) return withSuccessor(view, reign, trouble);
   // A restart that cures the refusal needs no successor, and there may be none: the server refuses standbys, too.
   const refusal = judgeRefusal(view, reign, status);
   if (refusal?.kind === "lost") return refusal;
   const unseen = judgeUnseen(view, reign, status, name);
   if (unseen !== null) return withSuccessor(view, reign, unseen);
-  return refusal ?? suspect("primary-not-answering", detailOf(status));
+  return (
+    refusal ?? noteStalledDisk(status, diskMs, name) ?? suspect("primary-not-answering", detailOf(status))
+  );
 }
 
 /** The member cannot tell whether PostgreSQL works, so its standbys decide, after the same time as for a silent member. */
@@ -227,15 +231,17 @@ function judgeServing(
   primary: PrimaryStatus,
 ): Judgement {
   const name = nameOf(view, reign.primaryId);
+  const { diskMs } = patienceOf(view.state.spec);
   // With one of these a new server might not start there, so the primary is not restarted for a refusal.
   const trouble =
-    judgeFrozen(view, status, name) ?? judgeDisks(view, status, name) ?? judgeChecks(view, status, name);
+    judgeFrozen(view, status, name) ?? judgeDisks(status, diskMs, name) ?? judgeChecks(view, status, name);
   if (trouble !== null) return withSuccessor(view, reign, trouble);
   const refusal = judgeRefusal(view, reign, status);
   // A server that refuses sessions refuses standbys, too. Commits wait because of that, and must not hold up what cures it.
   if (refusal?.kind === "lost") return refusal;
-  const stall = judgeCommits(view, reign, primary, name);
-  return stall === null ? (refusal ?? HEALTHY) : withSuccessor(view, reign, stall);
+  const stall = judgeCommits(view, reign, status, primary, name);
+  if (stall !== null) return withSuccessor(view, reign, stall);
+  return refusal ?? noteStalledDisk(status, diskMs, name) ?? HEALTHY;
 }
 
 /** Standbys that have lost the same are restarted first. After this time the primary is restarted without one. */
@@ -281,21 +287,6 @@ function judgeFrozen(
   return lost("postmaster-frozen", stoppedMs, [
     `the postmaster of ${name} has been stopped (by a signal or a debugger) for ${Math.round(stoppedMs)} ms`,
   ]);
-}
-
-function judgeDisks(view: ClusterView, { disks = [] }: MemberStatus, name: string): Lost | null {
-  const { diskMs } = patienceOf(view.state.spec);
-  const ofServer = disks.filter(({ place }) => place !== "state");
-  const stalled = ofServer.find(({ pendingMs }) => pendingMs !== null && pendingMs >= diskMs);
-  if (stalled !== undefined) {
-    return lost("disk-stalled", stalled.pendingMs ?? 0, [
-      `a small file in the ${stalled.place} directory of ${name} has not been synced for ${Math.round(stalled.pendingMs ?? 0)} ms`,
-    ]);
-  }
-  const full = ofServer.find(({ isFull }) => isFull);
-  return full === undefined
-    ? null
-    : lost("disk-full", 0, [`there is no space left in the ${full.place} directory of ${name}`]);
 }
 
 /** A primary that still answers is replaced only if another member can take over. Otherwise it stays and can be repaired. */

@@ -1,6 +1,7 @@
-/** What the kernel knows of the TCP connection of one of PostgreSQL's processes. It takes no session and no disk. */
+/** The TCP connection of one of PostgreSQL's processes, as the kernel has it. It takes no session and no disk. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { isGoneOrHidden } from "../../outside/own-processes.ts";
+import { endConnectionOf } from "./libc.ts";
 
 export interface ClientSocket {
   /** Bytes that the other host has not acknowledged. */
@@ -15,12 +16,7 @@ const PROBE_MS = 1_000;
 
 /** Null: the process is gone, or has no such connection. */
 export function clientSocketOf(pid: number): ClientSocket | null {
-  const inodes = new Set(
-    orNothing(() => readdirSync(`/proc/${pid}/fd`), []).flatMap(
-      (fd) =>
-        /^socket:\[(\d+)\]$/.exec(orNothing(() => readlinkSync(`/proc/${pid}/fd/${fd}`), ""))?.[1] ?? [],
-    ),
-  );
+  const inodes = new Set(socketsOf(pid).map(({ inode }) => inode));
   for (const table of ["tcp", "tcp6"]) {
     const found = findSocket(
       orNothing(() => readFileSync(`/proc/${pid}/net/${table}`, "latin1"), ""),
@@ -29,6 +25,23 @@ export function clientSocketOf(pid: number): ClientSocket | null {
     if (found !== null) return found;
   }
   return null;
+}
+
+/**
+ * Closes the TCP connections of a process without a signal to it. Its other sockets are left, because they may be shared with the postmaster.
+ *
+ * @returns false if it has none, or the kernel does not hand them out.
+ */
+export function closeConnectionsOf(pid: number): boolean {
+  return socketsOf(pid).filter(({ descriptor }) => endConnectionOf(pid, descriptor)).length > 0;
+}
+
+function socketsOf(pid: number): readonly { readonly descriptor: number; readonly inode: string }[] {
+  return orNothing(() => readdirSync(`/proc/${pid}/fd`), []).flatMap((name) => {
+    const target = orNothing(() => readlinkSync(`/proc/${pid}/fd/${name}`), "");
+    const inode = /^socket:\[(\d+)\]$/.exec(target)?.[1];
+    return inode === undefined ? [] : [{ descriptor: Number(name), inode }];
+  });
 }
 
 /** @param table as in proc_net_tcp of the kernel's documentation. */

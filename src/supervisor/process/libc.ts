@@ -7,7 +7,7 @@ import { closeSync, readdirSync, readlinkSync } from "node:fs";
  */
 const SYMBOLS = {
   flock: { args: [FFIType.i32, FFIType.i32], returns: FFIType.i32 },
-  syscall: { args: [FFIType.i64, FFIType.i64, FFIType.i64], returns: FFIType.i64 },
+  syscall: { args: [FFIType.i64, FFIType.i64, FFIType.i64, FFIType.i64], returns: FFIType.i64 },
   poll: { args: [FFIType.ptr, FFIType.u64, FFIType.i32], returns: FFIType.i32 },
   ioctl: { args: [FFIType.i32, FFIType.u64, FFIType.ptr], returns: FFIType.i32 },
   adjtimex: { args: [FFIType.ptr], returns: FFIType.i32 },
@@ -34,8 +34,9 @@ const LIBRARIES = ["libc.so.6", "libc.musl-x86_64.so.1", "libc.musl-aarch64.so.1
 
 const LOCK_EX = 2;
 const LOCK_NB = 4;
-/** The same number on every architecture. */
+/** These have the same numbers on every architecture. */
 const SYS_PIDFD_OPEN = 434;
+const SYS_PIDFD_GETFD = 438;
 const POLLIN = 1;
 const POLLOUT = 4;
 const WNOHANG = 1;
@@ -71,7 +72,7 @@ export function tryLock(fileDescriptor: number): boolean {
 
 /** A descriptor for the process, immune to reuse of its id. Null: no such process, or a kernel before 5.3. */
 export function openProcess(pid: number): number | null {
-  const fileDescriptor = Number(libc.symbols.syscall(BigInt(SYS_PIDFD_OPEN), BigInt(pid), 0n));
+  const fileDescriptor = Number(libc.symbols.syscall(BigInt(SYS_PIDFD_OPEN), BigInt(pid), 0n, 0n));
   return fileDescriptor >= 0 ? fileDescriptor : null;
 }
 
@@ -293,6 +294,22 @@ function readName(name: "getsockname" | "getpeername", file: number): boolean {
 /** Ends a connection of this process. Its owner, who has the descriptor, hears of it as if the client had left. */
 export function endConnection(file: number): void {
   libc.symbols.shutdown(file, SHUT_RDWR);
+}
+
+/**
+ * Ends a TCP connection of another process, through a copy of its descriptor. False: it is none, the kernel is older than 5.6, or it does not
+ * let this process trace the other, as under the default seccomp profile of containers.
+ */
+export function endConnectionOf(pid: number, theirs: number): boolean {
+  const handle = openProcess(pid);
+  if (handle === null) return false;
+  const copy = Number(libc.symbols.syscall(BigInt(SYS_PIDFD_GETFD), BigInt(handle), BigInt(theirs), 0n));
+  closeSync(handle);
+  if (copy < 0) return false;
+  const isTcp = tcpConnection(copy) !== null;
+  if (isTcp) endConnection(copy);
+  closeSync(copy);
+  return isTcp;
 }
 
 function whyNot(code = errorNumber()): string {

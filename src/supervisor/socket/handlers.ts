@@ -113,6 +113,7 @@ export const HANDLERS = {
   },
   "hang-up": ({ task, postmaster, configuration }, { what }) =>
     what === "copy" ? task.endCopy() : postmaster.endWalReceiver(configuration.effective?.memberName ?? ""),
+  "disconnect-clients": ({ postmaster }, { pids }) => postmaster.disconnectClients(pids),
 
   initdb: ({ cloning }, request) => cloning.initdb(request),
   "take-over": ({ existing }, request) => existing.takeOver(request),

@@ -156,6 +156,11 @@ export const MESSAGES = {
   "extend-lease": message({ request: { epoch, stampMs: duration, durationMs: duration }, deadlineMs: 1_000 }),
   /** Ends the WAL receiver, so that PostgreSQL connects anew, or the clone or rewind that runs. Releases before 0.5.0 refuse it. */
   "hang-up": message({ request: { what: oneOf(["receiver", "copy"]) }, deadlineMs: 2_000 }),
+  /**
+   * Closes the connections of these sessions, and lets their processes live. Where the host does not allow that, the session is ended.
+   * Releases before 0.6.0 refuse it.
+   */
+  "disconnect-clients": message({ request: { pids: listOf(whole) }, deadlineMs: 1_000 }),
 
   /**
    * The member's process: while a lease is held, one that is frozen or gone is replaced. Only from the same host. `storeKey` opens its

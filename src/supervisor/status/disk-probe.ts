@@ -83,7 +83,15 @@ export class DiskProbe {
     const nowMs = this.#clock.nowMs();
     const waitedMs = Math.round(nowMs - (this.#refusedSinceMs ?? this.#startedAtMs ?? nowMs));
     const pendingMs = this.#refusedSinceMs === null && waitedMs < PENDING_MS_MIN ? null : waitedMs;
-    return { place, lastSyncMs: this.#lastSyncMs, pendingMs, ...this.#room, isFull: this.#isFull };
+    const refusal = this.#refusedSinceMs === null ? {} : ({ isRefusing: true } as const);
+    return {
+      place,
+      lastSyncMs: this.#lastSyncMs,
+      pendingMs,
+      ...this.#room,
+      isFull: this.#isFull,
+      ...refusal,
+    };
   }
 
   /** The next test looks at the directory anew, and allocates space. */

@@ -1,4 +1,4 @@
-/** Whose sessions end on a primary that is cut off: those of clients, and not of whoever looks after it. */
+/** Whose sessions end on a primary that is cut off: those of clients that use it, and not of whoever looks after it. */
 import { expect, test } from "bun:test";
 import postgres from "postgres";
 import { WAIT_MS_MAX } from "../../support/limits.ts";
@@ -13,28 +13,41 @@ describePrimary((primary) => {
     return { sql, pid: row?.pid ?? 0 };
   };
 
-  test("applications are let go, over the network and on the host; superusers on the host and break-glass access stay", async () => {
+  test("applications are let go once they use it; idle ones, later ones, superusers on the host and break-glass access stay", async () => {
     const { server } = primary;
     server.sql("CREATE ROLE app LOGIN PASSWORD 'x'");
     server.sql("CREATE ROLE dba LOGIN SUPERUSER PASSWORD 'x'");
     server.sql("CREATE ROLE guacamole_bg_1 LOGIN SUPERUSER PASSWORD 'x'");
-    const sessions = {
+    const used = {
       appByNetwork: await open("127.0.0.1", "app"),
       appOnHost: await open(server.socketDirectory, "app"),
       dbaByNetwork: await open("127.0.0.1", "dba"),
       dbaOnHost: await open(server.socketDirectory, "dba"),
       breakGlass: await open("127.0.0.1", "guacamole_bg_1"),
     };
+    const unused = {
+      idle: await open("127.0.0.1", "app"),
+      listening: await open("127.0.0.1", "app"),
+      locking: await open("127.0.0.1", "app"),
+    };
+    await unused.listening.sql`LISTEN jobs`;
+    await unused.locking.sql`SELECT pg_advisory_lock(1)`;
+    const loadedAt = server.sql("SELECT pg_conf_load_time()");
+    server.sql("SELECT pg_reload_conf()");
+    await untilTrue("it has reloaded", () => server.sql("SELECT pg_conf_load_time()") !== loadedAt);
+    // The member's standing session reads the files at its next statement.
+    await server.probe.look(WAIT_MS_MAX);
+    const later = await open("127.0.0.1", "app");
+    for (const { sql } of Object.values(used)) await sql`SELECT 1`;
+    const sessions = { ...used, ...unused, later };
     const left = (): readonly string[] => {
       const pids = new Set(server.sql("SELECT pid FROM pg_stat_activity").trim().split("\n"));
       return Object.entries(sessions).flatMap(([name, { pid }]) => (pids.has(String(pid)) ? [name] : []));
     };
     try {
-      await server.probe.endClients("waiting-clients", WAIT_MS_MAX);
-      expect(left()).toEqual(Object.keys(sessions));
-      await server.probe.endClients("clients", WAIT_MS_MAX);
-      await untilTrue("the clients' sessions have ended", () => left().length <= 2);
-      expect(left()).toEqual(["dbaOnHost", "breakGlass"]);
+      expect(await server.probe.endClients("spared", WAIT_MS_MAX)).toEqual([]);
+      await untilTrue("the clients' sessions have ended", () => left().length <= 4);
+      expect(left()).toEqual(["dbaOnHost", "breakGlass", "idle", "later"]);
     } finally {
       await Promise.all(Object.values(sessions).map(({ sql }) => sql.end({ timeout: 0 })));
     }

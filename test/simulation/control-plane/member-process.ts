@@ -113,6 +113,7 @@ export class MemberProcess {
               supervisor: this.#supervisor,
               probe,
               askForSign: (address, deadlineMs) => probe.askForSign(address, deadlineMs),
+              isRefusing: (address) => this.#isRefusing(address),
               settings: { listenAddresses: "*", port: 5432, socketDirectory: "/tmp" },
               toolInUse: () => ({ kind: "pg_basebackup", directory: "/backups", walDirectory: null }),
               hashSettings: (settings) => JSON.stringify(settings),
@@ -283,9 +284,11 @@ export class MemberProcess {
     const world = this.#world;
     const asked = world.hosts.find((each) => address.startsWith(`${each.address}:`));
     const isReached = asked?.isUp === true && world.network.connects(this.#host.name, asked.name);
+    const isFirewall = !isReached && asked?.isUp === true && world.hasRefusingFirewalls;
     const isRefused =
-      isReached &&
-      (address === addressesOf(asked).peerAddress ? asked.process === null : !asked.postgres.isRunning);
+      isFirewall ||
+      (isReached &&
+        (address === addressesOf(asked).peerAddress ? asked.process === null : !asked.postgres.isRunning));
     return new Promise((resolve) => {
       world.later(this.#host, isReached ? 1 : 500, () => this.enter(() => resolve(isRefused)));
     });

@@ -384,9 +384,10 @@ export class ModelProbePort implements ProbePort {
     });
   }
 
-  async endClients(_whose: string, deadlineMs: number): Promise<void> {
+  async endClients(_waiting: string, deadlineMs: number): Promise<readonly number[]> {
     this.#world.observer?.acts(this.#host, { kind: "end-sessions" });
     await this.#work(deadlineMs, () => this.#invariants.letClientsGo(this.#host));
+    return [];
   }
 
   async checkpoint(

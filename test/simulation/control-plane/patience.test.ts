@@ -133,3 +133,44 @@ test("a host whose ports both refuse is given up at once", () => {
   pass(simulation, RECOVERY_MS);
   expect(world.latest.failovers?.at(-1)?.reason).toBe("member-gone");
 });
+
+/** Clusters of three and of five whose commits need standbys. With the other seeds a lease ends the primary. */
+const QUORUM_SEEDS = [2, 3, 8];
+
+/** The programs of every other host end, and their ports refuse. @returns the hosts. */
+function endOthers(world: World, primary: Host): readonly Host[] {
+  const others = world.hosts.filter((host) => host !== primary);
+  for (const host of others) {
+    host.process?.end();
+    host.process = null;
+    host.postgres.losePower();
+  }
+  return others;
+}
+
+test.each(QUORUM_SEEDS)(
+  "F15: a primary only waits while the ports of the others refuse, and while they return: seed %d",
+  (seed) => {
+    const [simulation, harms] = watched(seed, "patient");
+    const { world } = simulation;
+    const primary = primaryOf(world);
+    const others = endOthers(world, primary);
+    pass(simulation, 4 * patienceOf(world.latest.spec).cutOffMs);
+    for (const host of others) simulation.startMember(host);
+    pass(simulation, 4 * RECOVERY_MS);
+    expect(harms.filter((harm) => harm.startsWith(primary.name) || harm.startsWith("fence"))).toEqual([]);
+    expect(simulation.isWhole()).toBe(true);
+  },
+);
+
+test.each(QUORUM_SEEDS)(
+  "F15: a primary disconnects its clients if the others are only silent: seed %d",
+  (seed) => {
+    const [simulation, harms] = watched(seed, "patient");
+    const { world } = simulation;
+    const primary = primaryOf(world);
+    SILENCES["network"]?.(world, primary);
+    pass(simulation, patienceOf(world.latest.spec).cutOffMs + 2 * RECOVERY_MS);
+    expect(harms).toContain(`${primary.name}: end-sessions`);
+  },
+);

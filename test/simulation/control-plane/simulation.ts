@@ -63,6 +63,10 @@ export class Simulation {
     for (const host of this.#world.hosts) this.#faults.startMember(host);
   }
 
+  startMember(host: Host): void {
+    this.#faults.startMember(host);
+  }
+
   get world(): World {
     return this.#world;
   }

@@ -194,6 +194,8 @@ export class World {
   readonly network: Network;
   readonly sabotage: Sabotage | "none";
   readonly theme: Theme;
+  /** Hosts that are cut from each other refuse connections, so that running members seem to be gone. */
+  readonly hasRefusingFirewalls: boolean;
   /** The log, by what was agreed after each entry. */
   readonly states: ClusterState[];
   hosts: readonly Host[] = [];
@@ -234,6 +236,7 @@ export class World {
     neighbourhood: Neighbourhood | null = null,
   ) {
     this.theme = theme;
+    this.hasRefusingFirewalls = theme === "all" && seed !== null && seed % 5 === 0;
     this.#neighbourhood = neighbourhood;
     this.trace = neighbourhood?.trace ?? [];
     this.chance = neighbourhood?.chance ?? new Chance(seed);

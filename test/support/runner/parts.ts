@@ -279,7 +279,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
     ...paths("test/faults/break-glass.test.ts"),
     ...using(OLDEST_AND_NEWEST, e2e("vanished-wal")),
     ...e2e("locked-catalogs", "torn-records", "crowded-primary", "remedies", "sick-servers"),
-    ...e2e("host-changes", "cut-off", "full-disks", "trouble", "hosts", "at-rest"),
+    ...e2e("host-changes", "cut-off", "data-volume", "full-disks", "trouble", "hosts", "at-rest"),
   ],
   packages: [...filesIn(PACKAGES, "containers", "rpm-file", "rpm-on-hosts"), ...filesIn(MANUAL, "install")],
   images: filesIn(PACKAGES, "image", "arm64"),

@@ -2,10 +2,7 @@ import { expect, test } from "bun:test";
 import { CutOffWatch } from "../../../src/agent/failover/cut-off-watch.ts";
 import { primary } from "../../support/situation.ts";
 
-const seen = (standbys: readonly string[], settingsHash = "a") => ({
-  postgres: primary(1, standbys),
-  settingsHash,
-});
+const seen = (standbys: readonly string[]) => primary(1, standbys);
 
 test("it counts from the look at which nobody was heard any more", () => {
   const watch = new CutOffWatch();
@@ -17,10 +14,10 @@ test("it counts from the look at which nobody was heard any more", () => {
 
 test("a standby whose connection stands, and that flushes nothing, is none", () => {
   const watch = new CutOffWatch();
-  const { postgres } = seen(["m2"]);
+  const postgres = seen(["m2"]);
   const look = (nowMs: number, stuckMs: number) => {
     const standbys = postgres.standbys.map((each) => ({ ...each, stuckMs }));
-    return watch.look(true, { postgres: { ...postgres, standbys }, settingsHash: "a" }, nowMs).unwitnessedMs;
+    return watch.look(true, { ...postgres, standbys }, nowMs).unwitnessedMs;
   };
   // The silence before counts, unless another standby spoke meanwhile, or this process stood still.
   expect([look(0, 1_500), look(500, 2_000), look(1_000, 2_500)]).toEqual([null, 1_500, 2_000]);
@@ -31,12 +28,4 @@ test("a process that stood still begins to count again", () => {
   const watch = new CutOffWatch();
   watch.look(false, seen([]), 0);
   expect(watch.look(false, seen([]), 60_000)).toMatchObject({ leaderlessMs: 0, unwitnessedMs: 0 });
-});
-
-test("clients were let go under the present settings only", () => {
-  const watch = new CutOffWatch();
-  watch.look(false, seen([]), 0);
-  watch.noteLetGo();
-  expect(watch.look(false, seen([]), 500).hasLetGo).toBe(true);
-  expect(watch.look(false, seen([], "b"), 1_000).hasLetGo).toBe(false);
 });

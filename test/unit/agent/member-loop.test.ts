@@ -118,7 +118,7 @@ class Member {
         look: async () => (isPrimary ? probed : standby()),
         provision: async () => {},
         freeReplay: async () => {},
-        endClients: async () => {},
+        endClients: async () => [],
         switchWal: async () => {},
         checkpoint: () => {
           const checkpoint = Promise.withResolvers<void>();

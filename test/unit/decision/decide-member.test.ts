@@ -4,6 +4,7 @@ import { type PostgresStatus, REPLAYING_OWN_WAL } from "../../../src/cluster/obs
 import { type ClusterSpec, DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
+import { mustSendClientsAway } from "../../../src/decision/failover/cut-off.ts";
 import type { MemberView } from "../../../src/decision/member-view.ts";
 import type { Plan } from "../../../src/decision/plan.ts";
 import {
@@ -636,18 +637,31 @@ describe("a primary that is cut off", () => {
     expect(decide({ leaderlessMs: 1_599, unwitnessedMs: 2_000 })).toBe("serving");
   });
 
-  test("then ends the sessions of clients, and later those whose commits hang all the same", () => {
-    const closed = { ...LONG, settingsHash: hashReadOnly };
-    // Load balancers hear of it first: what waits becomes visible when its session ends.
-    expect(decide({ ...closed, unwitnessedMs: 2_999 })).toBe("cut-off");
-    expect(decide(closed)).toBe("cut-off: end-sessions");
-    expect(decide({ ...closed, hasLetGo: true })).toBe("cut-off");
-    const hanging = { ...primary(1, ["m2", "m3"]), commitWaitMs: 1_000 };
-    expect(decide({ ...closed, hasLetGo: true }, clusterState(), hanging)).toBe("cut-off: end-sessions");
+  test("disconnects its clients a second later, when load balancers have heard of it", () => {
+    const sendsAway = (extra: Partial<MemberView>) => {
+      const seen = view(primary(1, ["m2", "m3"]), clusterState(), { ...own, ...LONG, ...extra });
+      return mustSendClientsAway(seen, decideMember(seen));
+    };
+    expect(sendsAway({})).toBe(false);
+    expect(sendsAway({ settingsHash: hashReadOnly, unwitnessedMs: 2_999 })).toBe(false);
+    expect(sendsAway({ settingsHash: hashReadOnly })).toBe(true);
+  });
+
+  test.each([
+    ["both others refuse", [0, 0], "serving"],
+    ["one of two refuses, and the other is no majority", [100, null], "serving"],
+    ["the only other voter refuses", [100], "serving"],
+    ["two of four refuse", [100, 100, null, null], "serving"],
+    ["they are back, and have no leader yet", [1_999, 1_999], "serving"],
+    ["they have been back for the patience", [2_000, 2_000], CLOSES],
+    ["one of four refuses, and three are a majority", [100, null, null, null], CLOSES],
+    ["all are silent", [null, null], CLOSES],
+  ])("only waits while refused ports show that nobody can take over: %s", (_, agesMs, expected) => {
+    expect(decide({ ...LONG, otherVoters: agesMs.map((refusedAgoMs) => ({ refusedAgoMs })) })).toBe(expected);
   });
 
   test("stays read-only after a restart of its member, and takes writes as soon as it hears somebody", () => {
-    const closed = { settingsHash: hashReadOnly, hasLetGo: true };
+    const closed = { settingsHash: hashReadOnly };
     expect(decide({ ...closed, leaderlessMs: 0, unwitnessedMs: 0 })).toBe("cut-off");
     expect(decide({ ...closed, leaderlessMs: null, unwitnessedMs: 1e9 })).toBe(CLOSES);
     expect(decide({ ...closed, leaderlessMs: 1e9, unwitnessedMs: null })).toBe(CLOSES);

@@ -50,6 +50,7 @@ const SAMPLES: readonly SupervisorRequest[] = [
   { kind: "end-host", begin: { withinMs: 180_000, drainMs: 60_000, isFinal: true } },
   { kind: "follow-end", word: { step: "handing-over", awaited: "the switchover" } },
   { kind: "hand-over", dropsWatchdog: true },
+  { kind: "disconnect-clients", pids: [7, 8] },
   { kind: "trim-wal", beforeLsn: null, mostBytes: 1_024 },
 ];
 

@@ -82,6 +82,8 @@ describe("a primary that is heard, but in trouble", () => {
   const full = { disks: [{ ...DISK, place: "wal", isFull: true }] } as const;
   const closed = { checks: { ...WORKS, connectionFailingMs: 4_500, detail: "a new connection: refused" } };
   const dumb = { checks: { ...WORKS, writeFailingMs: 4_500 } };
+  const hindered = (forMs: number | null) =>
+    ({ checks: { ...WORKS, hindrance: forMs === null ? null : { sign: "waits" as const, forMs } } }) as const;
   const short = { checks: { ...WORKS, connectionFailingMs: 1_500, writeFailingMs: 1_500 } };
 
   test.each([
@@ -92,9 +94,39 @@ describe("a primary that is heard, but in trouble", () => {
       primaryWith({ postmasterState: "stopped", checks: { ...WORKS, postmasterStoppedMs: 100 } }),
       "hold steady",
     ],
-    ["whose disk stands still", primaryWith(stalled), "fence disk-stalled"],
-    ["whose disk stands still, and that hangs", primaryWith(stalled, MUTE), "fence disk-stalled"],
-    ["whose disk is full", primaryWith(full), "fence disk-full"],
+    [
+      "whose disk stands still, while it works",
+      primaryWith({ ...stalled, ...hindered(null) }),
+      "hold disk-stalled",
+    ],
+    [
+      "whose disk has hindered it for a moment",
+      primaryWith({ ...stalled, ...hindered(2_999) }),
+      "hold disk-stalled",
+    ],
+    [
+      "whose disk has hindered it for long",
+      primaryWith({ ...stalled, ...hindered(3_000) }),
+      "fence disk-stalled",
+    ],
+    [
+      "whose disk stands still, and that hangs",
+      primaryWith({ ...stalled, ...hindered(3_000) }, MUTE),
+      "fence disk-stalled",
+    ],
+    ["whose disk is full, while it works", primaryWith({ ...full, ...hindered(null) }), "hold steady"],
+    [
+      "whose full disk has hindered it for a moment",
+      primaryWith({ ...full, ...hindered(2_999) }),
+      "hold steady",
+    ],
+    [
+      "whose full disk has hindered it for long",
+      primaryWith({ ...full, ...hindered(3_000) }),
+      "fence disk-full",
+    ],
+    ["of 0.5.0 whose disk stands still", primaryWith(stalled), "fence disk-stalled"],
+    ["of 0.5.0 whose disk is full", primaryWith(full), "fence disk-full"],
     ["that takes no new connections", primaryWith(closed), "fence not-taking-connections"],
     ["that writes nothing", primaryWith(dumb), "fence writes-stalled"],
     ["that is slow for a moment", primaryWith(short), "hold steady"],
@@ -160,6 +192,36 @@ describe("a primary that is heard, but in trouble", () => {
     expect(decide(STATE, { m1: primaryWith({}, postgres), m2: apart, m3: apart })).toBe(
       "fence commits-stalled",
     );
+  });
+
+  describe("that no standby reaches, and on which no commit waits", () => {
+    const idle = { ...primary(1, ["m2", "m3"]), standbys: [], commitWaitMs: null };
+    const unfed = (unfedMs: number, reason = "connecting") => ({
+      postgres: standby({ walReceiver: null, unfedMs }),
+      more: { reason },
+    });
+    const verdict = (seen: Readonly<Record<string, Seen>>, state = STATE) =>
+      decide(state, { m1: primaryWith({}, idle), m2: unfed(3_000), m3: unfed(3_000), ...seen });
+
+    test("is replaced once all have tried for the patience", () => {
+      expect(verdict({})).toBe("fence commits-stalled");
+      expect(verdict({ m3: unfed(2_999) })).toStartWith("hold");
+    });
+
+    test("stays while a standby is busy with something else, and may yet get through", () => {
+      expect(verdict({ m3: unfed(60_000, "fetching-wal") })).toStartWith("hold");
+    });
+
+    test("stays if it keeps them out itself, because it is full", () => {
+      const refusal = { cause: "full", why: "no connection is left", forMs: 60_000 } as const;
+      expect(verdict({ m1: primaryWith({ checks: { ...WORKS, refusal } }, idle) })).toStartWith("hold");
+    });
+
+    test("stays where commits need no standby", () => {
+      const alone = { ...idle, synchronous: { names: "", sinceLsn: lsn(0) } };
+      const state = clusterState({ reign: reign({ cohort: cohort(0, "m2", "m3") }) });
+      expect(verdict({ m1: primaryWith({}, alone) }, state)).not.toStartWith("fence");
+    });
   });
 
   test("is not replaced if its standbys receive nothing because it has removed their WAL", () => {

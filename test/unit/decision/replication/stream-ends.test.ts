@@ -43,6 +43,7 @@ test("commits that have waited for long blame the primary only if standbys were 
     return judgeCommits(
       clusterView(STATE, { m1: { postgres: own }, m2: unfed, m3: unfed }),
       reign(),
+      {},
       own,
       "m1",
     );

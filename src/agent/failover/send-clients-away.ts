@@ -1,0 +1,54 @@
+/**
+ * Disconnects the clients of a primary that is cut off. It runs beside the member's plans, at each look, because an idle session is left
+ * alone until it runs its next statement.
+ *
+ * PostgreSQL makes a commit visible when the session that waits for its standbys is ended. So of such a session only the connection is
+ * closed: its client goes elsewhere, and its process waits on.
+ */
+import type { Log } from "../../base/log.ts";
+import { messageOf } from "../../base/message-of.ts";
+import { ask } from "../../supervisor/socket/ask.ts";
+import type { LocalPostgres } from "../ports.ts";
+
+const DEADLINE_MS = 1_000;
+
+export class ClientSender {
+  readonly #local: LocalPostgres;
+  readonly #log: Log;
+  #isUnderWay = false;
+  /** The waiting sessions whose connections are closed already. */
+  #closedPids: readonly number[] = [];
+
+  constructor(local: LocalPostgres, log: Log) {
+    this.#local = local;
+    this.#log = log;
+  }
+
+  /** Never rejects. After a failure the next look tries again. */
+  async sendAway(): Promise<void> {
+    if (this.#isUnderWay) return;
+    this.#isUnderWay = true;
+    try {
+      const waitingPids = await this.#local.probe.endClients("spared", DEADLINE_MS);
+      const pids = waitingPids.filter((pid) => !this.#closedPids.includes(pid));
+      if (pids.length > 0) await this.#disconnect(pids);
+      this.#closedPids = waitingPids;
+    } catch (error) {
+      this.#log.warn("member.hang-up-failed", { what: "clients", error: messageOf(error) });
+    } finally {
+      this.#isUnderWay = false;
+    }
+  }
+
+  async #disconnect(pids: readonly number[]): Promise<void> {
+    const fields = { what: "clients", why: "their commits wait on a primary that is cut off" };
+    try {
+      await ask(this.#local.supervisor, { kind: "disconnect-clients", pids });
+    } catch (error) {
+      // The supervisor hangs, or is of a release before 0.6.0. The clients must not wait for that.
+      this.#log.info("member.hang-up-failed", { ...fields, error: messageOf(error) });
+      await this.#local.probe.endClients("ended", DEADLINE_MS);
+    }
+    this.#log.info("member.hung-up", { ...fields, count: pids.length });
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * A primary whose disk is stalled or full. The test of the disk only names the cause: PostgreSQL may commit all the while, as with its WAL on
+ * another volume during a snapshot of the data. So the primary is replaced only once PostgreSQL has not worked for `diskStallMs`.
+ */
+import type { MemberStatus } from "../../cluster/observation.ts";
+import { type Judgement, type Lost, lost, suspect } from "./judgement.ts";
+
+/** Null: the disks are sound, or PostgreSQL works, or has not been hindered for long. */
+export function judgeDisks(status: MemberStatus, diskMs: number, name: string): Lost | null {
+  const trouble = troubleOf(status, diskMs, name);
+  const hindrance = status.checks?.hindrance;
+  // A member before 0.6.0 does not say whether PostgreSQL works, so the disk's test decides.
+  if (trouble === null || hindrance === undefined) return trouble;
+  if (hindrance === null || hindrance.forMs < diskMs) return null;
+  return lost(trouble.reason, Math.max(trouble.detectionMs, hindrance.forMs), [
+    ...trouble.evidence,
+    `${HINDRANCES[hindrance.sign] ?? HINDRANCES.test} for ${hindrance.forMs} ms`,
+  ]);
+}
+
+/** What `status` says of a stalled disk while PostgreSQL works. A full disk has a warning of its own. Null: none is stalled. */
+export function noteStalledDisk(status: MemberStatus, diskMs: number, name: string): Judgement | null {
+  const trouble = troubleOf(status, diskMs, name);
+  if (trouble?.reason !== "disk-stalled") return null;
+  return suspect("disk-stalled", `${trouble.evidence.join("; ")}; it stays primary while PostgreSQL works`);
+}
+
+const HINDRANCES = {
+  test: "PostgreSQL has passed no test of a login and a commit",
+  waits: "a client's statement has been waiting for the disk",
+  rollbacks: "transactions have been failing",
+} as const;
+
+function troubleOf({ disks = [] }: MemberStatus, diskMs: number, name: string): Lost | null {
+  const ofServer = disks.filter(({ place }) => place !== "state");
+  const stalled = ofServer.find(({ pendingMs }) => pendingMs !== null && pendingMs >= diskMs);
+  if (stalled !== undefined) {
+    return lost("disk-stalled", stalled.pendingMs ?? 0, [
+      `a small file in the ${stalled.place} directory of ${name} has not been synced for ${Math.round(stalled.pendingMs ?? 0)} ms`,
+    ]);
+  }
+  const full = ofServer.find(({ isFull }) => isFull);
+  return full === undefined
+    ? null
+    : lost("disk-full", 0, [`there is no space left in the ${full.place} directory of ${name}`]);
+}
