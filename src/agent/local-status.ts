@@ -72,7 +72,10 @@ export interface LocalStatus {
     | "besideClone"
   >;
   /** As in `MemberView`. */
-  readonly told?: Pick<MemberView, "tellsHeadway" | "hasRule" | "obstacle" | "confirmedWal" | "vanishedWal">;
+  readonly told?: Pick<
+    MemberView,
+    "tellsHeadway" | "hasRule" | "obstacle" | "confirmedWal" | "vanishedWal" | "dialled"
+  >;
   /** As in `SupervisorReport`. */
   readonly startProblem?: string | undefined;
   /** Why PostgreSQL has ended by itself, while it does not run again. Absent: it has not, or did not say. */
@@ -196,6 +199,7 @@ export async function readLocalStatus(
       obstacle,
       confirmedWal: supervisor.confirmedWal ?? null,
       vanishedWal: supervisor.vanishedWal ?? null,
+      ...(supervisor.dialled === undefined ? {} : { dialled: supervisor.dialled }),
     },
     data: {
       ...(headway === undefined ? {} : { headway }),

@@ -368,6 +368,7 @@ export class MemberLoop {
       takesPassword: status.takesPassword !== false,
       takesSites: status.takesSites !== false,
       hashSettings: local.hashSettings,
+      knownAddresses: local.knownAddresses?.(),
       local: local.settings,
       avoidedUpstreamId: this.#upstream.avoidedId(nowMs),
       canCopySlots: status.canCopySlots === true,

@@ -113,6 +113,8 @@ export interface LocalPostgres {
   readonly askForSign?: (address: string, deadlineMs: number) => Promise<boolean>;
   /** Whether a host says that nothing listens at host:port. Never rejects. Absent: nobody can be asked. */
   readonly isRefusing?: (address: string) => Promise<boolean>;
+  /** As in `MemberView`. */
+  readonly knownAddresses?: () => ReadonlyMap<string, readonly string[]>;
   /** For the cluster's events. Never waits, never throws. Absent: nobody listens. */
   readonly tellReplayFreed?: (freed: FreedReplay) => void;
   /** The same for the log and the member's operation: the rest of a sentence that begins with its name. */

@@ -9,10 +9,20 @@ export const SITE_NAME_PREFIX = "guacamole-site:";
 export interface Upstream {
   readonly host: string;
   readonly port: number;
+  /** Connections go to these IP addresses, and `host` is not looked up. Absent: it is, as by supervisors before 0.6.0. */
+  readonly addresses?: readonly string[];
   /** As in `Member`. */
   readonly asksPassword?: true;
   /** It is no member. `name`: the `application_name`, which no member of any cluster has. */
   readonly outside?: SourceLogin & { readonly name: string };
+}
+
+/** The same server at these addresses. Without any, its name is looked up. */
+export function atAddresses(
+  { addresses: _former, ...upstream }: Upstream,
+  addresses: readonly string[] | undefined,
+): Upstream {
+  return addresses === undefined ? upstream : { ...upstream, addresses };
 }
 
 /** Lines of `pg_hba.conf` and `pg_ident.conf` after guacamole's own. */

@@ -17,6 +17,7 @@ import type {
 import type { HeardFormer } from "../cluster/members/former-clusters.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { ClusterState } from "../cluster/state.ts";
+import { type KnownAddresses, knownAddresses, setKnownAddresses } from "../peer/known-addresses.ts";
 import type { PeerProof } from "../peer/transport-options.ts";
 import { withParts } from "./state-parts.ts";
 import { withTimes } from "./status/observation-times.ts";
@@ -55,6 +56,8 @@ export interface ConsensusOptions {
 export interface MemberConsensus extends Consensus {
   /** Uses this certificate for new connections. Existing ones continue. */
   renew(credentials: PeerProof): void;
+  /** Replaces the known addresses of host names, on this thread and on the worker's. */
+  setAddresses(addresses: KnownAddresses): void;
   /** Members of the clusters that this one was recovered from, which this member hears. */
   readonly formerMembers: readonly HeardFormer[];
 }
@@ -131,6 +134,7 @@ class ConsensusClient implements MemberConsensus {
     signal?.addEventListener("abort", abort, { once: true });
     try {
       await this.#measureClock();
+      this.setAddresses(knownAddresses());
       this.#post({ type: "start", start: { databasePath, credentials, listen, seed, limits } });
       await this.#started.promise;
     } finally {
@@ -216,6 +220,11 @@ class ConsensusClient implements MemberConsensus {
 
   renew(credentials: PeerProof): void {
     this.#post({ type: "renew", credentials });
+  }
+
+  setAddresses(addresses: KnownAddresses): void {
+    setKnownAddresses(addresses);
+    this.#post({ type: "addresses", addresses });
   }
 
   changeConfig(target: ConfigTarget): void {

@@ -2,6 +2,7 @@
 
 import type { Log, LogFields } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
+import { setKnownAddresses } from "../peer/known-addresses.ts";
 import { ConsensusWorker } from "./consensus-worker.ts";
 import { EXIT_CONSENSUS_BROKEN, type FromWorker, type ToWorker } from "./worker-protocol.ts";
 
@@ -57,6 +58,7 @@ self.onmessage = ({ data }: MessageEvent<readonly ToWorker[]>) => {
 
 function hear(data: ToWorker): void {
   if (data.type === "clock") post({ type: "clock", requestId: data.requestId, nowMs: nowMs() });
+  else if (data.type === "addresses") setKnownAddresses(data.addresses);
   else if (data.type === "start") void start(data);
   else worker?.receive(data);
 }

@@ -99,6 +99,7 @@ export class RequestHandler {
       case "close":
         this.#ports.close();
         return;
+      case "addresses":
       case "clock":
       case "start":
         return;

@@ -16,6 +16,7 @@ import type {
 } from "../cluster/consensus.ts";
 import type { HeardFormer } from "../cluster/members/former-clusters.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
+import type { KnownAddresses } from "../peer/known-addresses.ts";
 import type { PeerProof } from "../peer/transport-options.ts";
 import type { EngineLimits } from "../raft/engine/limits.ts";
 import type { StateParts } from "./state-parts.ts";
@@ -37,6 +38,7 @@ export type RequestId = number;
 
 export type ToWorker =
   | { readonly type: "clock"; readonly requestId: RequestId }
+  | { readonly type: "addresses"; readonly addresses: KnownAddresses }
   | { readonly type: "start"; readonly start: WorkerStart }
   | {
       readonly type: "propose";

@@ -1,8 +1,14 @@
 import { assert } from "../base/assert.ts";
 import type { MemberId } from "../base/ids.ts";
+import { isSameAddress } from "../base/same-address.ts";
 import { accessLinesFor, givenAccess } from "../cluster/hba/hba-own.ts";
 import type { HbaRole } from "../cluster/hba/hba-rule.ts";
-import { type ManagedSettings, SITE_NAME_PREFIX, type Upstream } from "../cluster/managed-settings.ts";
+import {
+  atAddresses,
+  type ManagedSettings,
+  SITE_NAME_PREFIX,
+  type Upstream,
+} from "../cluster/managed-settings.ts";
 import type { PostgresStatus } from "../cluster/observation.ts";
 import { parametersOf, restoreCommandOf } from "../cluster/parameters/parameters.ts";
 import { hasPoolers } from "../cluster/pooler/pooler-access.ts";
@@ -66,13 +72,32 @@ export function followingSettings(view: MemberView, wantedId: MemberId): Managed
   // While its replay is paused PostgreSQL ends no WAL receiver.
   const needsNoMember = delay?.untilMs !== undefined || isDoneStreaming(view.postgres);
   const readsArchive = restoreCommand !== "" && needsNoMember;
-  const upstream = readsArchive ? null : withUsableSlot(view, upstreamOf(view.state, upstreamId));
+  const upstream = readsArchive ? null : withUsableSlot(view, upstreamToDial(view, upstreamId));
   const settings = standbySettings(view, upstream, restoreCommand);
   if (upstreamId === SOURCE_ID && upstream !== null) return withCopies(view, settings);
   const { logical } = settings;
   if (logical === undefined || upstream === null) return settings;
   const withSlot = { ...settings, logical: { ...logical, slotName: memberSlotOf(view.selfId) } };
   return maySlot(view, upstreamId, withSlot) ? withSlot : settings;
+}
+
+/**
+ * The upstream at the addresses that its name last had. Other addresses would restart the WAL receiver, so a stream that works keeps those
+ * that it has. A stream that the primary does not list may come from another member, which has got the primary's former address.
+ */
+function upstreamToDial(view: MemberView, id: MemberId): Upstream {
+  const { state, selfId, postgres, observations, dialled, knownAddresses } = view;
+  const upstream = upstreamOf(state, id);
+  const known = knownAddresses?.get(upstream.host);
+  if (dialled === undefined || (known ?? dialled?.addresses) === undefined) return upstream;
+  const receiver = postgres.kind === "standby" ? postgres.walReceiver : null;
+  const theirs = observations.get(id)?.status.postgres;
+  const isWorking =
+    dialled?.host === upstream.host &&
+    receiver?.status === "streaming" &&
+    isSameAddress(receiver.upstream, `${upstream.host}:${upstream.port}`) &&
+    (theirs?.kind !== "primary" || theirs.standbys.some(({ name }) => name === standbyNameOf(state, selfId)));
+  return atAddresses(upstream, isWorking ? dialled.addresses : known);
 }
 
 /** A head that copies the other site's logical slots. While it does not see the source, it changes nothing. */

@@ -3,7 +3,7 @@ import type { Lsn, Position } from "../base/lsn.ts";
 import type { HeldData } from "../cluster/failover/known-data.ts";
 import type { VanishedWal } from "../cluster/failover/vanished-wal.ts";
 import type { UpgradeReport } from "../cluster/major/major-upgrade.ts";
-import type { ManagedSettings } from "../cluster/managed-settings.ts";
+import type { ManagedSettings, Upstream } from "../cluster/managed-settings.ts";
 import type { MemberStatus, Observation } from "../cluster/observation.ts";
 import type { BackupAttempt, SeenBackups } from "../cluster/replication/backup-clone.ts";
 import type { FailedCopy } from "../cluster/replication/copies.ts";
@@ -106,6 +106,10 @@ export interface MemberView extends Omit<HeldData, "memberId"> {
   readonly failedCopies?: readonly FailedCopy[];
   /** Hash of the settings in PostgreSQL's files. Null: unknown. */
   readonly settingsHash: string | null;
+  /** Of the upstream in those files. Null: there is none. Absent: the supervisor takes no addresses, as before release 0.6.0. */
+  readonly dialled?: Pick<Upstream, "host" | "addresses"> | null;
+  /** The addresses that host names last had. Absent: none are known. */
+  readonly knownAddresses?: ReadonlyMap<string, readonly string[]> | undefined;
   /** Identifies the running server instance. Absent or null: none runs, or it is unknown. */
   readonly instance?: string | null;
   /** The supervisor can set rules for applications. Absent: it can. */

@@ -32,6 +32,7 @@ import type { FreedReplay } from "../cluster/replication/freed-replay.ts";
 import { memberById, memberName } from "../cluster/state.ts";
 import { type MemberConsensus, startConsensus } from "../consensus/consensus-client.ts";
 import { gatherFacts } from "../decision/failover/price-of.ts";
+import { setKnownAddresses } from "../peer/known-addresses.ts";
 import { isPortRefusing } from "../peer/port-refusal.ts";
 import { ERASED_METHOD } from "../peer/say-erased.ts";
 import { storePaths } from "../store/marker.ts";
@@ -49,6 +50,7 @@ import { ownPostgres, type Supervised, supervised } from "./local-postgres.ts";
 import { type DeclaredLoops, declareLoops, type LoopParts } from "./loops.ts";
 import { answerMember, askFrom, type CalledMember } from "./member-calls.ts";
 import { CannotStart, type MemberProcessOptions } from "./member-options.ts";
+import { readAddresses, writeAddresses } from "./members/address-file.ts";
 import { beginIncarnation } from "./members/incarnation.ts";
 import { readMemberTls } from "./members/member-files.ts";
 import { keepName } from "./members/member-name.ts";
@@ -103,6 +105,7 @@ export async function startControlPlane(
 ): Promise<ControlPlane> {
   const { postgres } = options.config;
   const host = postgres && supervised(options, postgres);
+  setKnownAddresses(readAddresses(options.config.dataDir, options.log));
   const consensus = await openConsensus(options, dependencies);
   try {
     const config = consensus.state.isDrill === true ? hostOfDrill(options.config) : options.config;
@@ -221,6 +224,10 @@ async function startLoops(
     asOwner: dependencies.asOwner,
     local,
     ask: (...call) => ask(...call),
+    keepAddresses: (known) => {
+      consensus.setAddresses(known);
+      writeAddresses(config.dataDir, known);
+    },
   });
   const probe = local?.probe ?? null;
   const supportFile: CalledMember["supportFile"] = (name) =>

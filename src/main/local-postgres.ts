@@ -11,6 +11,7 @@ import type { Backend } from "../cluster/pooler/failed-deallocate.ts";
 import type { EndedSessions } from "../cluster/roles/calls.ts";
 import type { IdAges } from "../cluster/status/obstacles.ts";
 import type { OwnSettings } from "../cluster/takeover/host.ts";
+import { knownAddresses } from "../peer/known-addresses.ts";
 import { isPortRefusing } from "../peer/port-refusal.ts";
 import { askForSign } from "../peer/sign-of-life.ts";
 import { majorOfData } from "../postgres/data-directory.ts";
@@ -163,6 +164,7 @@ export function ownPostgres(
     hashSettings,
     askForSign,
     isRefusing: isPortRefusing,
+    knownAddresses,
     backupTool: postgres.backupTool,
   };
 }

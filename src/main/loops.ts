@@ -31,15 +31,18 @@ import { TrialLoop } from "../agent/site/trial-loop.ts";
 import { UnlinkedLoop } from "../agent/site/unlinked-loop.ts";
 import { CrowdWatch } from "../agent/status/crowd-watch.ts";
 import { DatabaseWatch } from "../agent/status/database-watch.ts";
+import { NameWatch } from "../agent/status/name-watch.ts";
 import { ObstacleWatch } from "../agent/status/obstacle-watch.ts";
 import { exchangeWith } from "../api/site/link-client.ts";
 import { findWarnings } from "../api/status/warnings.ts";
 import type { Ask } from "../cluster/host-calls.ts";
+import { poolersNeedNames } from "../cluster/pooler/server-trust.ts";
 import { planBackup } from "../dispatch/plan-backup.ts";
 import { planRehearsal } from "../dispatch/plan-rehearsal.ts";
 import type { FounderOptions } from "../founding/founder-options.ts";
+import { type KnownAddresses, knownAddresses } from "../peer/known-addresses.ts";
 import { isPortRefusing } from "../peer/port-refusal.ts";
-import { whyUnresolved } from "../postgres/resolve-name.ts";
+import { resolveName } from "../postgres/resolve-name.ts";
 import { checkedWalFile } from "./backup/checked-wal-file.ts";
 import type { MemberConfig } from "./config/config.ts";
 import { kubernetesLoops } from "./kubernetes/kubernetes-loops.ts";
@@ -58,6 +61,7 @@ export interface LoopParts {
   /** Null: a witness. */
   readonly local: OwnPostgres | null;
   readonly ask: Ask;
+  readonly keepAddresses: (addresses: KnownAddresses) => void;
   /** Sends requests to this member's own API. */
   readonly asOwner: FounderOptions["asOwner"];
 }
@@ -73,7 +77,7 @@ export interface DeclaredLoops
 /** Those of a witness, or of a member with data. `SideLoops` runs them. */
 export function declareLoops(
   config: MemberConfig,
-  { self, wakeMember, local, ask, asOwner }: LoopParts,
+  { self, wakeMember, local, ask, keepAddresses, asOwner }: LoopParts,
 ): DeclaredLoops {
   const notifier = config.notify === null ? null : new Notifier(self, config.notify, config);
   const retention = {
@@ -102,7 +106,17 @@ export function declareLoops(
     ...(config.kubernetes === null ? [] : kubernetesLoops(self, config.kubernetes, asOwner)),
   ];
   const asked = { notifier, retention, outageWatch, scrapes, trials };
-  const obstacles = new ObstacleWatch({ ...self, whyUnresolved, local }).loops;
+  const canUseAddresses = () =>
+    local?.supervisor.takesAddresses !== false &&
+    (config.pooler === null || !poolersNeedNames(self.consensus.state, self.clock.wallMs()));
+  const names = new NameWatch({
+    ...self,
+    resolveName,
+    known: knownAddresses,
+    keep: keepAddresses,
+    canUseAddresses,
+  });
+  const obstacles = new ObstacleWatch({ ...self, names, local }).loops;
   if (local === null)
     return { ...asked, loops: [...ofEveryMember, ...obstacles], catalogLoop: null, pooler: null };
   const { supervisor, probe, backupTool, newCatalog } = local;
@@ -114,7 +128,7 @@ export function declareLoops(
   const pooler =
     host === null
       ? null
-      : new PoolerLoop({ ...self, supervisor, host, accessFor, isRefusing: isPortRefusing });
+      : new PoolerLoop({ ...self, supervisor, host, accessFor, names, isRefusing: isPortRefusing });
   const archive = new ArchiveLoop({
     ...self,
     ask,

@@ -9,8 +9,10 @@ import type { Log } from "../base/log.ts";
 import { messageOf } from "../base/message-of.ts";
 import { err, ok, type Result } from "../base/result.ts";
 import type { OwnTls, OwnTlsInUse } from "../cluster/identity/own-tls.ts";
+import { atAddresses, type Upstream } from "../cluster/managed-settings.ts";
 import type { DiskStatus, SupervisorStatus } from "../cluster/observation.ts";
 import type { HealthNotice, HealthPlace, Hearing } from "../cluster/status/health-notice.ts";
+import { knownAddresses } from "../peer/known-addresses.ts";
 import { processStartTicks } from "../supervisor/process/process-table.ts";
 import {
   replaceSupervisorProcess,
@@ -63,6 +65,14 @@ function isAboutOutside(request: SupervisorRequest): boolean {
   return request.kind === "look-at-source" || ("source" in request && request.source.outside !== undefined);
 }
 
+/** A clone, a rewind or a question goes to the addresses that its server's name last had. Those of a stream are part of the settings. */
+function withAddresses<Request extends SupervisorRequest>(request: Request): Request {
+  const located = (server: Upstream) => atAddresses(server, knownAddresses().get(server.host));
+  const asked: SupervisorRequest = request;
+  if (asked.kind === "look-at-source") return { ...request, hosts: asked.hosts.map(located) };
+  return "source" in asked ? { ...request, source: located(asked.source) } : request;
+}
+
 export class SupervisorLink implements SupervisorPort {
   readonly #options: SupervisorLinkOptions;
   readonly #listeners = new Set<(event: SupervisorEvent) => void>();
@@ -77,6 +87,8 @@ export class SupervisorLink implements SupervisorPort {
   #ownInUse: OwnTlsInUse | null | undefined = null;
   /** What the supervisor was last asked to answer for. */
   #shared: { readonly client: SupervisorClient; readonly key: string; takes: Hearing } | null = null;
+  /** The supervisor reads `addresses` of an upstream. */
+  takesAddresses = false;
   /** Called when a plain look has been sent. */
   onLook: () => void = () => undefined;
   #connecting: Promise<SupervisorClient> | null = null;
@@ -98,7 +110,7 @@ export class SupervisorLink implements SupervisorPort {
     if (!this.#knowsSites && isAboutOutside(request))
       return { ok: false, code: "unsupported", message: KNOWS_NO_SITES };
     const isPlainLook = request.kind === "look" && Object.keys(request).length === 1;
-    const asked = isPlainLook ? client.look() : client.request<Kind>(request);
+    const asked = isPlainLook ? client.look() : client.request<Kind>(withAddresses(request));
     if (isPlainLook) this.onLook();
     const response = (await asked) as SupervisorResponse<Kind>;
     if (!response.ok && response.disks !== undefined) this.#stalledDisks = response.disks;
@@ -106,6 +118,7 @@ export class SupervisorLink implements SupervisorPort {
     this.#release.saw(response.look);
     this.#options.onReport?.(response.look);
     this.#ownInUse = response.look.ownTls;
+    this.takesAddresses = response.look.dialled !== undefined;
     return response;
   }
 

@@ -9,6 +9,7 @@
 import type { PeerCertificate } from "node:tls";
 import { messageOf } from "../base/message-of.ts";
 import type { Address } from "./address.ts";
+import { hostsToDial } from "./known-addresses.ts";
 
 export interface Credentials {
   readonly cert: string;
@@ -239,7 +240,7 @@ const KNOCK_EVERY_MS = 400;
 
 /**
  * While the host does not answer, further connections are begun, and the first that stands is used. A frozen process gets only one: its
- * kernel answers.
+ * kernel answers. The known addresses of a name take turns, and the attempt fails when each of them has.
  *
  * @returns a function that gives up the attempt. After it no callback is called. It has no effect once the connection is secure.
  */
@@ -261,13 +262,17 @@ export function dialSecurely(
     clearInterval(knocking);
     raw?.data.destroy();
   };
-  const failToConnect = (error: unknown): void => {
-    if (raw === null) fail(messageOf(error));
+  const candidates = [...hostsToDial(host)];
+  const failToConnect = (hostname: string, error: unknown): void => {
+    if (raw !== null || isOver || !candidates.includes(hostname)) return;
+    candidates.splice(candidates.indexOf(hostname), 1);
+    if (candidates.length === 0) fail(messageOf(error));
+    else knock();
   };
-  const options: Bun.TCPSocketConnectOptions<SecureSocket> = {
-    hostname: host,
+  const optionsFor = (hostname: string): Bun.TCPSocketConnectOptions<SecureSocket> => ({
+    hostname,
     port,
-    tls: { ...credentials, rejectUnauthorized: true },
+    tls: { ...credentials, rejectUnauthorized: true, ...(hostname === host ? {} : { serverName: host }) },
     socket: {
       ...LIVE,
       open(opened) {
@@ -296,11 +301,17 @@ export function dialSecurely(
         LIVE.close(opened, error);
       },
       // Without a route to the host Bun calls this before `connect` returns.
-      connectError: (_, error) => void setImmediate(() => failToConnect(error)),
+      connectError: (_, error) => void setImmediate(() => failToConnect(hostname, error)),
     },
-  };
+  });
   // No callback is called before this function returns, whatever is wrong.
-  const knock = (): void => void (async () => Bun.connect<SecureSocket>(options))().catch(failToConnect);
+  const knock = (): void => {
+    const hostname = candidates.shift() ?? host;
+    candidates.push(hostname);
+    Promise.try(() => Bun.connect(optionsFor(hostname))).catch((error: unknown) =>
+      failToConnect(hostname, error),
+    );
+  };
   const knocking = setInterval(knock, KNOCK_EVERY_MS);
   knock();
   return giveUp;

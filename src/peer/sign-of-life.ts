@@ -1,6 +1,7 @@
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
-import { parseAddress } from "./address.ts";
+import { type Address, parseAddress } from "./address.ts";
+import { hostsToDial } from "./known-addresses.ts";
 
 /** @see https://www.postgresql.org/docs/current/protocol-message-formats.html */
 const SSL_REQUEST = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
@@ -12,8 +13,15 @@ const SSL_REQUEST = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
 export function askForSign(address: string, deadlineMs: number): Promise<boolean> {
   const place = parseAddress(address);
   if (!place.ok) return Promise.resolve(false);
+  const { host, port } = place.value;
+  const asked = hostsToDial(host).map((each) => askAt({ host: each, port }, deadlineMs));
+  // The first sign counts at once, while another address may be silent.
+  return Promise.any(asked.map(async (sign) => (await sign) || Promise.reject(sign))).catch(() => false);
+}
+
+function askAt(place: Address, deadlineMs: number): Promise<boolean> {
   const { promise, resolve } = Promise.withResolvers<boolean>();
-  const socket = connect(place.value, () => socket.write(SSL_REQUEST));
+  const socket = connect(place, () => socket.write(SSL_REQUEST));
   const giveUp = (): void => {
     clearTimeout(timer);
     socket.destroy();

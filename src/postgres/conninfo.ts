@@ -39,10 +39,20 @@ export function renderCopyConninfo(connection: ReplicationConnection): string {
   return render(connection, lastingLimits(COPY_TIMEOUT_S));
 }
 
+/** libpq looks up no name that has a `hostaddr`, and still verifies certificates by the name. It wants a `host` for each address. */
+export function hostFields({ host, addresses }: Upstream): {
+  readonly host: string;
+  readonly hostaddr?: string;
+} {
+  return addresses === undefined
+    ? { host }
+    : { host: addresses.map(() => host).join(), hostaddr: addresses.join() };
+}
+
 function render(connection: ReplicationConnection, limits: readonly (readonly [string, string])[]): string {
   const { outside } = connection;
   const fields: readonly (readonly [string, string])[] = [
-    ["host", connection.host],
+    ...Object.entries(hostFields(connection)),
     ["port", String(connection.port)],
     ["user", outside?.user ?? REPLICATION_ROLE],
     ...(connection.database === null ? [] : [["dbname", connection.database] as const]),

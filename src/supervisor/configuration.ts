@@ -367,6 +367,12 @@ export class Configuration {
     return isClean ? hashSettings(settings) : null;
   }
 
+  /** As in `SupervisorReport`. */
+  get dialled(): Pick<Upstream, "host" | "addresses"> | null {
+    const { host, addresses } = this.effective?.upstream ?? {};
+    return host === undefined ? null : { host, ...(addresses && { addresses }) };
+  }
+
   /** The arguments of `postgres`. @throws {RequestRefused} if nothing was configured yet. */
   commandLine(): readonly string[] {
     const settings = this.effective;

@@ -612,6 +612,7 @@ export class Supervisor {
       work: this.#task.work,
       busy: this.#jobs.busy,
       settingsHash: this.#configuration.hash,
+      dialled: this.#configuration.dialled,
       ...this.#configuration.byHand,
       ...(problem === null ? {} : { startProblem: problem }),
       needsClone: this.#data.needsClone,

@@ -6,6 +6,7 @@ import { messageOf } from "../../base/message-of.ts";
 import type { Result } from "../../base/result.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import { accessInForce, givenAccess } from "../../cluster/hba/hba-own.ts";
+import { atAddresses } from "../../cluster/managed-settings.ts";
 import type { DrainRequest, PauseRequest } from "../../cluster/pooler/calls.ts";
 import type { OtherPoolers } from "../../cluster/pooler/listening.ts";
 import type {
@@ -19,6 +20,7 @@ import type {
 import type { PoolerAccess } from "../../cluster/pooler/pooler-access.ts";
 import { POOLER_FEATURE_LEVEL, poolingOf } from "../../cluster/pooler/pooler-spec.ts";
 import { resets } from "../../cluster/pooler/reset-default.ts";
+import { poolersNeedNames } from "../../cluster/pooler/server-trust.ts";
 import { memberName } from "../../cluster/state.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
@@ -31,6 +33,7 @@ import type { SupervisorRequest } from "../../supervisor/socket/protocol.ts";
 import type { OwnMember } from "../own-member.ts";
 import type { SupervisorPort } from "../ports.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { NameWatch } from "../status/name-watch.ts";
 
 export interface PoolerLoopOptions extends OwnMember {
   readonly supervisor: SupervisorPort;
@@ -39,6 +42,7 @@ export interface PoolerLoopOptions extends OwnMember {
   readonly accessFor: (route: Route) => Promise<Result<PoolerAccess, string>>;
   /** Whether a host itself says that nothing listens at `host:port`. Never rejects. */
   readonly isRefusing: (address: string) => Promise<boolean>;
+  readonly names: Pick<NameWatch, "addressesOf" | "standInsFor">;
 }
 
 export type Route = Pick<PoolerDecision, "primaryId" | "standbyId">;
@@ -186,19 +190,28 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
 
   #settingsFor({ primaryId, standbyId }: Route, access: PoolerAccess): PoolerSettings {
     const { state, observations } = this.options.consensus;
-    const { selfId } = this.options;
+    const { selfId, names, clock } = this.options;
+    const [primary, standby] = [this.#serverOf(primaryId), this.#serverOf(standbyId)];
+    const avoidsNames =
+      [primary, standby].some(({ host }) => names.standInsFor(host) !== undefined) &&
+      !poolersNeedNames(state, clock.wallMs());
+    const { ownId, others } = peersOf(state, observations, selfId);
     // The supervisor alone cannot work out the rules of another primary.
     const isAlike = accessInForce(state).hba.every(({ members }) => members === undefined);
     return {
       host: this.options.host,
       spec: poolingOf(state.spec),
       ...(resets(state) ? { resets: true } : {}),
-      primary: this.#serverOf(primaryId),
-      standby: this.#serverOf(standbyId),
+      primary,
+      standby,
+      ...(avoidsNames ? { avoidsNames } : {}),
       ...(state.following == null ? {} : { isReadOnly: true }),
       patienceMs: patienceOf(state.spec).hostMs,
       servers: isAlike ? dataMembers(state).map(({ id }) => this.#serverOf(id)) : [],
-      peers: peersOf(state, observations, selfId),
+      peers: {
+        ownId,
+        others: others.map((peer) => ({ ...peer, host: names.standInsFor(peer.host)?.[0] ?? peer.host })),
+      },
       access,
       rulesRevision: givenAccess(state)?.revision ?? null,
       generation: state.generation,
@@ -210,7 +223,11 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
 
   #serverOf(id: MemberId): PooledServer {
     const { state } = this.options.consensus;
-    return { ...upstreamOf(state, id), member: memberName(state, id) };
+    const server = upstreamOf(state, id);
+    return {
+      ...atAddresses(server, this.options.names.addressesOf(server.host)),
+      member: memberName(state, id),
+    };
   }
 
   async #keep(question: SupervisorRequest<"keep-pooler" | "describe-pooler">): Promise<void> {

@@ -1,35 +1,30 @@
 /** Looks for what stands in the way of applications while every server runs (`cluster/status/obstacles.ts`). Nothing waits for it. */
 
 import type { MemberId } from "../../base/ids.ts";
-import { parseIpAddress } from "../../base/ip-network.ts";
 import { messageOf } from "../../base/message-of.ts";
 import { memberById } from "../../cluster/state.ts";
-import type { Obstacles, UnresolvedName, UpstreamRefusal } from "../../cluster/status/obstacles.ts";
+import type { Obstacles, UpstreamRefusal } from "../../cluster/status/obstacles.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 import { HorizonWatch, type HorizonWatchOptions } from "./horizon-watch.ts";
+import type { NameWatch } from "./name-watch.ts";
 
 export interface ObstacleWatchOptions extends HorizonWatchOptions {
-  /** Null: this host resolves the name. Never rejects. */
-  readonly whyUnresolved: (host: string) => Promise<string | null>;
+  readonly names: NameWatch;
 }
 
 const TURN_MS = 2_000;
-/** Each name takes a process. */
-const NAMES_MS = 30_000;
-const UNRESOLVED_MS = 10_000;
 
 export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
   readonly #horizon = new HorizonWatch(this.options);
   /** One for each question, because each can take seconds. The member's end waits for none, and so for no name server. */
   readonly loops: readonly SideLoop[] = [
-    { name: "host-names", atStop: "leave", turn: () => this.#resolveNames() },
+    this.options.names,
     { name: "upstream-trial", atStop: "leave", turn: () => this.#tryUpstream() },
     this.#horizon,
     { name: "obstacles", reports: () => ({ obstacles: this.status }) },
   ];
-  #names: readonly UnresolvedName[] = [];
   /** The primary that this standby did not stream from at the last turn. */
   #missed: string | null = null;
   #upstream: UpstreamRefusal | null = null;
@@ -37,33 +32,13 @@ export class ObstacleWatch extends LoopBase<ObstacleWatchOptions> {
   /** Null: there are none. */
   get status(): Obstacles | null {
     const upstream = this.#upstream?.address === this.#missedPrimary()?.address ? this.#upstream : null;
+    const names = this.options.names.unresolved;
     const found: Obstacles = {
-      ...(this.#names.length === 0 ? {} : { names: this.#names }),
+      ...(names.length === 0 ? {} : { names }),
       ...(upstream === null ? {} : { upstream }),
       ...this.#horizon.found,
     };
     return Object.keys(found).length === 0 ? null : found;
-  }
-
-  /** Open connections need no name, so nothing else shows this before a failover or a restart needs new ones. */
-  async #resolveNames(): Promise<Pause> {
-    const { selfId, consensus, local, whyUnresolved } = this.options;
-    const { members } = consensus.state;
-    const hosts = members
-      .filter(({ id }) => id !== selfId)
-      .flatMap(({ kind, peerAddress, postgresAddress }) =>
-        kind === "data" && local !== null ? [peerAddress, postgresAddress] : [peerAddress],
-      )
-      .map((address) => address.slice(0, address.lastIndexOf(":")))
-      .filter((host) => !host.startsWith("[") && parseIpAddress(host) === null);
-    const asked = [...new Set(hosts)].map(async (host) => {
-      const why = await whyUnresolved(host);
-      return why === null ? [] : [{ host, why }];
-    });
-    this.#names = (await Promise.all(asked)).flat();
-    const until = () => consensus.state.members !== members;
-    if (hosts.length === 0) return { until };
-    return this.#names.length === 0 ? NAMES_MS : UNRESOLVED_MS;
   }
 
   /** The primary that this standby has been told to follow, or the head of a site that follows, if it does not stream from there. */

@@ -3,7 +3,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import type { MemberStatus } from "../../cluster/observation.ts";
 import { memberName } from "../../cluster/state.ts";
-import type { Obstacles } from "../../cluster/status/obstacles.ts";
+import type { Obstacles, UnresolvedName } from "../../cluster/status/obstacles.ts";
 import {
   type ClusterSnapshot,
   isUnreachable,
@@ -35,9 +35,17 @@ function describeNames(snapshot: ClusterSnapshot): Warning[] {
       : [`${member} cannot resolve ${names.map(({ host }) => host).join(", ")} (${names[0]?.why})`],
   );
   if (told.length === 0) return [];
-  const text = `${told.join("; ")}. Open connections go on, but a failover or a restart needs new ones.`;
+  const effect = foundBy(snapshot).every(({ names = [] }) => names.every(({ isRemembered }) => isRemembered))
+    ? "Connections go to the addresses that these names last had, so a member that gets another address is not found."
+    : "Open connections go on, but a failover or a restart needs new ones.";
+  const text = `${told.join("; ")}. ${effect}`;
   const reporters = foundBy(snapshot).flatMap(({ member, names = [] }) => (names.length === 0 ? [] : member));
   return [{ code: "name-unresolved", reporters, text, hint: NAMES_HINT }];
+}
+
+/** Whether the host of this `host:port` does not resolve, and has no remembered address either. */
+function lacksAddress(names: readonly UnresolvedName[], address: string): boolean {
+  return names.some(({ host, isRemembered }) => isRemembered !== true && address.startsWith(`${host}:`));
 }
 
 /** The primary, or the head of a site that follows. Null: it does not run. */
@@ -61,8 +69,7 @@ function describeUpstreams(snapshot: ClusterSnapshot): Warning[] {
       ? "The members' password is set by the site that writes: both sites need release 0.5.0 or later, and 'guacamole upgrade finish'."
       : `Members use the password of the source's login. Give the present one with 'guacamole site set', and let the source store it for ${REPLICATION_ROLE} with password_encryption = 'scram-sha-256'.`;
   return foundBy(snapshot).flatMap(({ member, upstream, names = [] }) => {
-    if (upstream === undefined || names.some(({ host }) => upstream.address.startsWith(`${host}:`)))
-      return [];
+    if (upstream === undefined || lacksAddress(names, upstream.address)) return [];
     return [
       {
         code: "primary-unreachable",
@@ -108,8 +115,7 @@ function wayToPrimary(snapshot: ClusterSnapshot): string | null {
   const primary = snapshot.state.members.find(({ id }) => id === snapshot.state.reign?.primaryId);
   if (primary === undefined) return null;
   const isUnresolved = foundBy(snapshot).some(
-    ({ member, names = [] }) =>
-      member !== primary.name && names.some(({ host }) => primary.postgresAddress.startsWith(`${host}:`)),
+    ({ member, names = [] }) => member !== primary.name && lacksAddress(names, primary.postgresAddress),
   );
   if (isUnresolved) return `Make the host name of ${primary.name} resolve on its standbys: see the warning.`;
   return describeUpstreams(snapshot).length === 0

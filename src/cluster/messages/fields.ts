@@ -184,6 +184,7 @@ const outsideLogin = object({
 export const upstream: Reader<Upstream> = object({
   host: text,
   port: whole,
+  addresses: optional(texts),
   asksPassword: flag,
   outside: optional(outsideLogin),
 });

@@ -82,7 +82,7 @@ export const STATUS_WARNINGS = {
     "`guacamole status` says where it is set, and how to reset it. If it is intended, declare it with `guacamole database set`.",
   ),
   "name-unresolved": warning(
-    "A member cannot resolve another member's host name, which a failover or a restart would need.",
+    "A member cannot resolve another member's host name. It uses the address that the name last had, if it knows one.",
     "Fix DNS on that host, or add the names to `/etc/hosts`.",
   ),
   "primary-unreachable": warning(

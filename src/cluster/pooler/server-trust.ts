@@ -39,6 +39,18 @@ export function serversTrustOf(
   };
 }
 
+/**
+ * PgBouncer cannot verify the name of a server that it is given by address. An owner's CA signs for strangers too, so whoever disturbs DNS
+ * must not be able to switch that check off. The cluster's CA alone is what members trust, too.
+ */
+export function poolersNeedNames(
+  state: Pick<ClusterState, "members" | "featureLevel">,
+  wallMs: number,
+): boolean {
+  const { verifies, roots } = serversTrustOf(state, wallMs);
+  return verifies === "name" && roots.length > 0;
+}
+
 type ServerCas = Pick<PoolerAccess, "caPem" | "namelessCaPem">;
 
 /** The CAs by which every pooler is to verify the servers. */

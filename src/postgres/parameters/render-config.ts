@@ -65,6 +65,7 @@ export function hashSettings(settings: ManagedSettings): string {
     ...(settings.admitsLink === true ? ["admits-link"] : []),
     ...(settings.holdsWorkers === true ? ["holds-workers"] : []),
     ...(upstream?.outside === undefined ? [] : [["outside", outsideText(upstream.outside)]]),
+    ...(upstream?.addresses === undefined ? [] : [["addresses", upstream.addresses]]),
     ...(upstream?.asksPassword === true ? ["upstream-asks-password"] : []),
     ...(settings.late === undefined ? [] : [["late", lateText(settings.late)]]),
     ...(settings.logical === undefined

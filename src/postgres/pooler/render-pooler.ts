@@ -10,6 +10,7 @@ import {
   WRITABLE_NAME,
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import { hostFields } from "../conninfo.ts";
 import { authQuery } from "./login-function.ts";
 import { beyondSize, GATE_OPEN, sizeInFile, unhurried } from "./pool-limits.ts";
 import { renderPoolerHba } from "./render-pooler-hba.ts";
@@ -136,12 +137,14 @@ export function withholdsReaders({ spec, primary, standby, isReadOnly }: PoolerS
 /** How `psql` logs in to a server as the pooler's role. */
 export function loginEnvironment(
   { access }: PoolerSettings,
-  { host, port }: PooledServer,
+  server: PooledServer,
   directory: string,
 ): Record<string, string> {
+  const { host, hostaddr } = hostFields(server);
   return {
     PGHOST: host,
-    PGPORT: String(port),
+    ...(hostaddr === undefined ? {} : { PGHOSTADDR: hostaddr }),
+    PGPORT: String(server.port),
     PGUSER: POOLER_ROLE,
     PGPASSWORD: access.password,
     PGDATABASE: POOLER_DATABASE,
@@ -155,10 +158,14 @@ export function loginEnvironment(
   };
 }
 
-function databaseLines(
-  { primary, standby, spec, holdsWriters }: Rendered,
-  names: readonly PooledName[],
-): string[] {
+function databaseLines(settings: Rendered, names: readonly PooledName[]): string[] {
+  const { spec, holdsWriters, avoidsNames } = settings;
+  // PgBouncer takes turns through a list of hosts, as it does through the addresses of a name.
+  const placed = ({ host, port, addresses = [host] }: PooledServer) => ({
+    host: avoidsNames === true ? addresses.join() : host,
+    port,
+  });
+  const [primary, standby] = [placed(settings.primary), placed(settings.standby)];
   const writing = { auth_dbname: holdsWriters === true ? OWN_NAMES.mark : OWN_NAMES.primary };
   // However small the budget makes the pools, these keep a connection that `sizeToPass` has got them, and keep it for long.
   const spared = { reserve_pool_size: String(spec.poolSize), server_lifetime: "3600" };
@@ -227,10 +234,11 @@ function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
   };
 }
 
-function accessSettingsOf({ access }: PoolerSettings, places: PoolerPlaces) {
+function accessSettingsOf({ access, avoidsNames }: PoolerSettings, places: PoolerPlaces) {
   const own = (name: string) => join(places.poolerDirectory, name);
   const withoutNames = access.namelessCaPem === undefined ? "require" : "verify-ca";
-  const sslMode = access.caPem === null ? withoutNames : "verify-full";
+  const withNames = avoidsNames === true ? "verify-ca" : "verify-full";
+  const sslMode = access.caPem === null ? withoutNames : withNames;
   return {
     auth_type: "hba",
     auth_hba_file: own(FILES.hba),

@@ -1,5 +1,5 @@
 import { dirname, join } from "node:path";
-import type { ManagedSettings } from "../../cluster/managed-settings.ts";
+import { atAddresses, type ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { MemberFiles } from "../conninfo.ts";
 import { ownedSettingsIn, withoutOwnedSettings } from "../parameters/auto-conf.ts";
 import {
@@ -79,7 +79,9 @@ const OF_FAILOVER: ReadonlySet<string> = new Set([
  */
 export function renderReleasedConf(settings: ManagedSettings, base: string, places: ConfigPlaces): string {
   const line = ([name, value]: readonly [string, string]): string => `${name} = ${quoteSetting(value)}`;
-  const owned = ownedSettings({ ...settings, synchronousStandbyNames: null }, places);
+  // Nobody would keep the addresses up to date.
+  const upstream = settings.upstream && atAddresses(settings.upstream, undefined);
+  const owned = ownedSettings({ ...settings, upstream, synchronousStandbyNames: null }, places);
   // Each stands once: whoever edits a line that a later one overrules sees no effect.
   const later = new Set([
     ...Object.keys(settings.parameters ?? {}),

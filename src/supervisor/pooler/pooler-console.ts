@@ -344,9 +344,9 @@ export function consoleWord(name: string): string | null {
 }
 
 /** Tells by host:port whether a server connection leads to this server, whose host may be a name. */
-export async function leadsTo({ host, port }: Upstream): Promise<(server: string) => boolean> {
-  const addresses = (await lookup(host, { all: true })).map(({ address }) => `${address}:${port}`);
-  return (server) => addresses.some((address) => isSameAddress(address, server));
+export async function leadsTo({ host, port, addresses }: Upstream): Promise<(server: string) => boolean> {
+  const hosts = addresses ?? (await lookup(host, { all: true })).map(({ address }) => address);
+  return (server) => hosts.some((address) => isSameAddress(`${address}:${port}`, server));
 }
 
 /** Whether a server, named by host:port as PgBouncer shows it, takes a connection. */

@@ -65,6 +65,7 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
   standby: pooledServer,
   resets: flag,
   isReadOnly: flag,
+  avoidsNames: flag,
   patienceMs: optional(whole),
   servers: listOf(pooledServer),
   peers: optional(object({ ownId: whole, others: listOf(object({ id: whole, host: text, port: whole })) })),

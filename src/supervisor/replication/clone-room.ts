@@ -35,12 +35,12 @@ export async function whyNoRoomBeside(dataDirectory: string): Promise<string | n
 }
 
 /** Whether a server can be copied: nothing is removed for a clone that cannot even start. */
-export async function isReachable({ host, port }: Upstream, clock: Clock): Promise<boolean> {
-  const connecting = Bun.connect({
-    hostname: host,
-    port,
-    socket: { open: (socket) => void socket.end(), data() {} },
-  });
+export async function isReachable(
+  { host, port, addresses = [host] }: Upstream,
+  clock: Clock,
+): Promise<boolean> {
+  const socket = { open: (opened: Bun.Socket) => void opened.end(), data() {} };
+  const connecting = Promise.any(addresses.map((hostname) => Bun.connect({ hostname, port, socket })));
   try {
     await within(connecting, CONNECT_MS_MAX, { clock, what: `${host}:${port}` });
     return true;

@@ -5,7 +5,7 @@ import type { Ancestor } from "../../cluster/failover/timelines.ts";
 import type { VanishedWal } from "../../cluster/failover/vanished-wal.ts";
 import type { OwnTlsInUse } from "../../cluster/identity/own-tls.ts";
 import type { UpgradeReport } from "../../cluster/major/major-upgrade.ts";
-import type { ServerPlace } from "../../cluster/managed-settings.ts";
+import type { ServerPlace, Upstream } from "../../cluster/managed-settings.ts";
 import type { Lane, RequestIn } from "../../cluster/messages/message.ts";
 import type {
   AccessStatus,
@@ -141,6 +141,8 @@ export interface SupervisorReport {
    * somebody's edit says otherwise.
    */
   readonly settingsHash: string | null;
+  /** Of the upstream in those settings. Null: there is none. Absent in releases before 0.6.0, which ignore `addresses`. */
+  readonly dialled?: Pick<Upstream, "host" | "addresses"> | null;
   /** Settings that ALTER SYSTEM had changed although they are managed: taken out since the supervisor started. */
   readonly takenOut?: readonly string[];
   /** Files of guacamole's that somebody had changed: written anew since the supervisor started. */

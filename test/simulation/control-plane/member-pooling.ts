@@ -11,7 +11,7 @@ import type { Host } from "./host.ts";
 import type { MemberProcess } from "./member-process.ts";
 import type { World } from "./world.ts";
 
-type Parts = Omit<PoolerLoopOptions, "host" | "accessFor" | "isRefusing">;
+type Parts = Omit<PoolerLoopOptions, "host" | "accessFor" | "isRefusing" | "names">;
 type Answer = Result<unknown, string>;
 
 export class MemberPooling {
@@ -32,6 +32,7 @@ export class MemberPooling {
       // Nobody logs in to a model.
       accessFor: async () => ok({} as PoolerAccess),
       isRefusing: async () => false,
+      names: { addressesOf: () => undefined, standInsFor: () => undefined },
     });
   }
 

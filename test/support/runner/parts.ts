@@ -253,6 +253,7 @@ export const LONG_PARTS: Readonly<Record<string, Runs>> = {
   pooler: e2e(
     ...["planned-changes", "pauses", "logins", "pooled-tls", "pooled-failovers", "pooler-process"],
     "closed-ports",
+    "failing-dns",
     "copies-and-cancels",
     "budget",
     "random-rules",

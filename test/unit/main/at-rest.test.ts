@@ -109,6 +109,7 @@ test.each([
   });
   const config = { dataDir: root, notify: null, pooler: null, kubernetes: null } as unknown as MemberConfig;
   const { loops } = declareLoops(config, {
+    keepAddresses: () => expect.unreachable(),
     self: { ...common, newId: () => crypto.randomUUID(), status: () => memberLoop.status },
     wakeMember: () => memberLoop.wake(),
     local,

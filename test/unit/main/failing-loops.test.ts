@@ -57,6 +57,7 @@ test.each([
     const config = { dataDir: root, ...features } as unknown as MemberConfig;
     const never = () => expect.unreachable();
     const { loops } = declareLoops(config, {
+      keepAddresses: () => expect.unreachable(),
       self: { ...common, newId: () => crypto.randomUUID(), status: () => memberLoop.status },
       wakeMember: () => memberLoop.wake(),
       local,

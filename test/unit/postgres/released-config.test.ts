@@ -38,3 +38,12 @@ test("a released server keeps what was in force, and waits for no standby", () =
   for (const name of ["config_file", "data_directory", "hba_file", "ident_file"])
     expect(settings.has(name)).toBe(false);
 });
+
+test("a released standby looks its primary's name up, because nobody keeps the address up to date", () => {
+  const upstream = { host: "db1.test", port: 5432, addresses: ["10.0.0.1"] };
+  const settings = inForce(
+    renderReleasedConf({ ...SETTINGS, upstream }, "", usualPlaces("/data", 17, false)),
+  );
+  expect(settings.get("primary_conninfo")).toContain("db1.test");
+  expect(settings.get("primary_conninfo")).not.toContain("hostaddr");
+});

@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ShownTrust } from "../../../../src/cluster/member.ts";
-import { serversTrustOf } from "../../../../src/cluster/pooler/server-trust.ts";
+import { poolersNeedNames, serversTrustOf } from "../../../../src/cluster/pooler/server-trust.ts";
 import {
   announceCertificate,
   type CertificateStep,
@@ -57,6 +57,8 @@ test.each([
     at > 0 ? each : { ...each, asksPassword: true as const, ...(shows && { shows }) },
   );
   expect(serversTrustOf({ members, featureLevel }, 0).verifies).toBe(verifies);
+  // Only the check of a name is lost at an address.
+  expect(poolersNeedNames({ members, featureLevel }, 0)).toBe(verifies === "name");
 });
 
 /** A look each second: what poolers trust, with a star once the server shows the new certificate. */

@@ -1,0 +1,126 @@
+/**
+ * Looks up the host names of the members and of a followed site, and remembers their addresses. Connections go to those addresses, so no
+ * change of primary waits for a name server (`roadmap/0002-failover.md`, "Host names").
+ */
+
+import { parseIpAddress } from "../../base/ip-network.ts";
+import { withinOr } from "../../base/within.ts";
+import { sourceOf } from "../../cluster/site/followed-reign.ts";
+import type { UnresolvedName } from "../../cluster/status/obstacles.ts";
+import { placeOf } from "../../decision/desired-settings.ts";
+import type { OwnMember } from "../own-member.ts";
+import { LoopBase, type SideLoop } from "../side-loops.ts";
+import type { Pause } from "../wakeable-loop.ts";
+
+type Addresses = ReadonlyMap<string, readonly string[]>;
+
+export interface NameWatchOptions extends OwnMember {
+  /** As `postgres/resolve-name.ts`. Never rejects. */
+  readonly resolveName: (host: string) => Promise<readonly string[] | null>;
+  readonly known: () => Addresses;
+  /** Replaces `known`. */
+  readonly keep: (addresses: Addresses) => void;
+  /** Whether all that this host runs can connect to an address in place of a name. */
+  readonly canUseAddresses: () => boolean;
+}
+
+/** Each name takes a process. The shorter pause is for a member that is missing, and may come back with another address. */
+const PAUSE_MS = { calm: 10_000, missing: 2_000 };
+/** After the first time the pooler stops waiting for the name server, and after the second the name is reported. */
+const LATE_MS = { pooler: 1_000, reported: 3_000 };
+/** PgBouncer remembers a failed look-up of its own for 15 s. */
+const DISTRUST_MS = 30_000;
+
+export class NameWatch extends LoopBase<NameWatchOptions> implements SideLoop {
+  readonly name = "host-names";
+  #hosts: readonly string[] = [];
+  readonly #underWay = new Set<string>();
+  readonly #whyUnresolved = new Map<string, string>();
+  readonly #distrustedUntilMs = new Map<string, number>();
+
+  /** Only other members' names. Open connections need no name, so nothing else shows that one fails. */
+  get unresolved(): readonly UnresolvedName[] {
+    if (this.#whyUnresolved.size === 0) return [];
+    const { selfId, consensus, known, canUseAddresses } = this.options;
+    const others = consensus.state.members.filter(({ id }) => id !== selfId);
+    return namesIn(others.flatMap((each) => [each.peerAddress, each.postgresAddress])).flatMap((host) => {
+      const why = this.#whyUnresolved.get(host);
+      const isRemembered = known().has(host) && canUseAddresses();
+      return why === undefined ? [] : [{ host, why, ...(isRemembered ? { isRemembered } : {}) }];
+    });
+  }
+
+  addressesOf(host: string): readonly string[] | undefined {
+    return this.options.known().get(host);
+  }
+
+  /** The same, but only while a program that looks this name up by itself may fail or wait. */
+  standInsFor(host: string): readonly string[] | undefined {
+    const isDistrusted = this.options.clock.nowMs() < (this.#distrustedUntilMs.get(host) ?? 0);
+    return isDistrusted ? this.addressesOf(host) : undefined;
+  }
+
+  /** A change of primary may come in the first second of an outage, and the pooler has to know of that. */
+  wakesOn(): string {
+    if (this.#hosts.length === 0) return "";
+    const { reign } = this.options.consensus.state;
+    return `${reign?.epoch} ${reign?.fence === null} ${this.#missesServer()}`;
+  }
+
+  /** The turn waits for no look-up, so a name that hangs delays no other. */
+  turn(): Pause {
+    const { selfId, consensus, known, keep } = this.options;
+    const { members, following, link } = consensus.state;
+    const hasData = members.some(({ id, kind }) => id === selfId && kind === "data");
+    const servers = [
+      ...members.flatMap(({ kind, postgresAddress }) => (kind === "data" ? [postgresAddress] : [])),
+      ...(sourceOf(consensus.state)?.hosts ?? []),
+    ];
+    const peers = members.flatMap(({ id, peerAddress }) => (id === selfId ? [] : [peerAddress]));
+    this.#hosts = namesIn(hasData ? [...peers, ...servers] : peers);
+    for (const host of this.#hosts) if (!this.#underWay.has(host)) void this.driver.guard(this.#lookUp(host));
+    const stillUsed = [...known()].filter(([host]) => this.#hosts.includes(host));
+    if (stillUsed.length < known().size) keep(new Map(stillUsed));
+    const until = () => {
+      const { state } = consensus;
+      return state.members !== members || state.following !== following || state.link !== link;
+    };
+    if (this.#hosts.length === 0) return { until };
+    return { until, atMostMs: this.#missesServer() ? PAUSE_MS.missing : PAUSE_MS.calm };
+  }
+
+  #missesServer(): boolean {
+    const { selfId, consensus, status } = this.options;
+    const { state, observations } = consensus;
+    const isMissing = state.members.some(({ id }) => id !== selfId && !observations.get(id)?.isConnected);
+    return isMissing || status()?.reason === "connecting";
+  }
+
+  /** A late answer still counts: where the first of two name servers is dead, every answer is late. */
+  async #lookUp(host: string): Promise<void> {
+    const { resolveName, clock, known, keep } = this.options;
+    this.#underWay.add(host);
+    const answer = resolveName(host);
+    const isLate = async (ms: number) => (await withinOr(answer, ms, clock, () => "late")) === "late";
+    const isSlow = await isLate(LATE_MS.pooler);
+    if (isSlow) this.#distrustedUntilMs.set(host, Number.POSITIVE_INFINITY);
+    const isSilent = isSlow && (await isLate(LATE_MS.reported - LATE_MS.pooler));
+    if (isSilent) this.#whyUnresolved.set(host, `no answer within ${LATE_MS.reported / 1_000} s`);
+    const addresses = await answer;
+    this.#underWay.delete(host);
+    if (isSlow || addresses === null) this.#distrustedUntilMs.set(host, clock.nowMs() + DISTRUST_MS);
+    if (!isSilent && addresses === null) this.#whyUnresolved.set(host, "not found");
+    else if (!isSilent) this.#whyUnresolved.delete(host);
+    // Name servers rotate their answers, and another order would be another `primary_conninfo`.
+    if (addresses === null || addresses.toSorted().join() === (known().get(host) ?? []).toSorted().join())
+      return;
+    const others = [...known()].filter(([name]) => name !== host);
+    keep(new Map(addresses.length === 0 ? others : [...others, [host, addresses]]));
+  }
+}
+
+/** The distinct hosts of these `host:port` that are no IP addresses. */
+function namesIn(addresses: readonly string[]): readonly string[] {
+  const hosts = addresses.map((address) => placeOf(address).host);
+  return [...new Set(hosts)].filter((host) => !host.includes(":") && parseIpAddress(host) === null);
+}
