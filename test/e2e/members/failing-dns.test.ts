@@ -76,13 +76,13 @@ function untilKnown(life: ClusterLife, member: LocalMember, host: string, addres
   });
 }
 
-/** The primary's host dies with WAL that no standby has, so that it needs a rewind. */
-async function failOverAndRewind(life: ClusterLife, beforeDeath: () => void): Promise<void> {
+/** The name server falls silent, and the primary's host dies with WAL that no standby has, so that it needs a rewind. */
+async function failOverInSilence(life: ClusterLife): Promise<void> {
   const [primary, standbys] = [await life.primary(), await life.standbys()];
   const hostOf = ({ host }: LocalMember) => hosts.filter(({ address }) => address === host.address);
   const rewinds = life.countEvents(primary, "supervisor.rewind.started");
   const clones = life.countMemberEvents(primary, "cloning");
-  beforeDeath();
+  publish(null);
   for (const from of hostOf(primary)) for (const to of standbys.flatMap(hostOf)) network?.cut(from, to);
   await life.sql(primary, "SET synchronous_commit = local; CREATE TABLE forked ()");
   await life.cluster.killEverything(primary);
@@ -93,6 +93,15 @@ async function failOverAndRewind(life: ClusterLife, beforeDeath: () => void): Pr
   await life.untilWhole();
   expect(life.countEvents(primary, "supervisor.rewind.started")).toBe(rewinds + 1);
   expect(life.countMemberEvents(primary, "cloning")).toBe(clones);
+}
+
+async function bootAll(life: ClusterLife, zone: Zone): Promise<void> {
+  const { members } = life.cluster;
+  await Promise.all(members.map((member) => life.cluster.killEverything(member)));
+  publish(zone);
+  await Promise.all(members.map((member) => life.cluster.start(member)));
+  await life.untilWhole();
+  await life.untilWritesGoOn();
 }
 
 describeLife(
@@ -121,10 +130,10 @@ describeLife(
         expect(await life.sql(standby, "SHOW work_mem")).toBe("5MB");
         expect(await receiver()).toBe(before);
 
-        await life.until("the standby connects to the new address", async () => {
-          await life.sql(standby, "SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver");
-          return (await life.sql(standby, "SHOW primary_conninfo")).includes("127.0.0.9");
-        });
+        life.cluster.killPostmaster(standby);
+        await life.until("the standby connects to the new address", async () =>
+          (await life.sql(standby, "SHOW primary_conninfo")).includes("127.0.0.9"),
+        );
         publish(ZONE);
         await life.untilWhole();
         await writeThroughPoolers(life);
@@ -158,23 +167,19 @@ describeLife(
             "server_tls_sslmode = verify-full",
           ),
         );
-      await failOverAndRewind(life, () => publish(null));
+      await failOverInSilence(life);
       await writeThroughPoolers(life);
     });
 
-    part("starts all hosts in the silence, with names of several addresses", async (life) => {
-      const { members } = life.cluster;
-      await Promise.all(members.map((member) => life.cluster.killEverything(member)));
-      const several = Object.entries(ZONE).map(([name, addresses]) => [name, [...NOBODY, ...addresses]]);
-      for (const { directory } of members)
-        writeFileSync(
-          join(directory, "member", "addresses.json"),
-          JSON.stringify(Object.fromEntries(several)),
-        );
-      await Promise.all(members.map((member) => life.cluster.start(member)));
-      await life.untilWhole();
-      await life.untilWritesGoOn();
-      await writeThroughPoolers(life);
+    part("starts all hosts in a silence, with names of several addresses", async (life) => {
+      const several = Object.entries(ZONE).map(
+        ([name, addresses]) => [name, [...NOBODY, ...addresses]] as const,
+      );
+      await bootAll(life, Object.fromEntries(several));
+      for (const member of life.cluster.members)
+        for (const [name, addresses] of several) await untilKnown(life, member, name, addresses);
+      await bootAll(life, null);
+      await untilPooled(life);
       await life.expectNothingLost();
     });
   },
