@@ -97,7 +97,8 @@ function upstreamToDial(view: MemberView, id: MemberId): Upstream {
     receiver?.status === "streaming" &&
     isSameAddress(receiver.upstream, `${upstream.host}:${upstream.port}`) &&
     (theirs?.kind !== "primary" || theirs.standbys.some(({ name }) => name === standbyNameOf(state, selfId)));
-  return atAddresses(upstream, isWorking ? dialled.addresses : known);
+  // A stream by the bare name gets addresses once. At the death of its primary it would look the name up, and hold up the failover.
+  return atAddresses(upstream, (isWorking ? dialled.addresses : undefined) ?? known);
 }
 
 /** A head that copies the other site's logical slots. While it does not see the source, it changes nothing. */

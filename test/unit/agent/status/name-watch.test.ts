@@ -97,7 +97,7 @@ const unlisted = new Map([[id("m1"), observation("m1", { postgres: primary(1, ["
 
 test.each<[string, Partial<MemberView>, readonly string[] | undefined]>([
   ["a stream that works keeps its address", { dialled }, OLD],
-  ["a stream that an earlier release began keeps its bare name", { dialled: { host: "m1" } }, undefined],
+  ["a stream that an earlier release began gets the address", { dialled: { host: "m1" } }, NEW],
   [
     "a standby without a stream takes the new address",
     { dialled, postgres: standby({ walReceiver: null }) },
