@@ -12,6 +12,7 @@ import { isLossAccepted } from "../../cluster/failover/apply-policy.ts";
 import { followingEpoch } from "../../cluster/failover/following-epoch.ts";
 import { doubtOfMember } from "../../cluster/failover/known-data.ts";
 import { isNeverSynchronous } from "../../cluster/failover/outside-cohort.ts";
+import { patienceOf } from "../../cluster/failover/patience.ts";
 import { byPreference, preferenceOf } from "../../cluster/failover/preference.ts";
 import type { TimelineEpoch } from "../../cluster/failover/timelines.ts";
 import {
@@ -346,8 +347,6 @@ export function cleanEnd(view: ClusterView, reign: Reign): EpochPosition | null 
 
 /** How long to wait for a standby that is heard, when its pledge is not needed to end the epoch. */
 const PLEDGE_MS_MAX = 4_000;
-/** The same for the target of a switchover. Writes stand still meanwhile. */
-const TARGET_PLEDGE_MS_MAX = 1_000;
 
 /**
  * The same for those who acknowledge the next primary's commits. Without them it would take no writes until they have joined its cohort, which
@@ -370,9 +369,12 @@ function givePatience(
   if (isToComeBack(view, reign) && !pledged.has(reign.primaryId) && view.nowMs < restartUntilMs)
     return { kind: "patience", reason: "primary-restarting", untilMs: restartUntilMs };
   const targetId = reign.fence?.preferredId;
-  const targetUntilMs = sinceMs + TARGET_PLEDGE_MS_MAX;
+  // A pause that the cluster bears must not cost the target its turn: appointing another member would take a second switchover.
+  const targetUntilMs = sinceMs + patienceOf(view.state.spec).hostMs;
   const isTargetAwaited =
     targetId != null &&
+    // A primary that is to come back has had its own time above.
+    !(targetId === reign.primaryId && isToComeBack(view, reign)) &&
     (isFollowingOutsider(view, reign, targetId)
       ? isOutsiderAboutToPledge(view, reign, targetId)
       : participants(view, reign).includes(targetId) && isAboutToPledge(view, targetId, pledged)) &&

@@ -1,5 +1,6 @@
 /** F20: a silence that is shorter than the patience does no harm. */
 import { expect, test } from "bun:test";
+import { defined } from "../../../src/base/assert.ts";
 import { patienceOf } from "../../../src/cluster/failover/patience.ts";
 import type { Host } from "./host.ts";
 import { Simulation } from "./simulation.ts";
@@ -106,6 +107,30 @@ const SEEDS = Array.from({ length: HISTORIES }, (_, at) => at + 1);
 
 test.each(SEEDS)("a new cluster bears pauses of up to 5 s, in quorum and in async: seed %d", (seed) => {
   expect(harmsOfPauses(seed, "patient")).toEqual([]);
+});
+
+test.each([2, 3, 5, 6])("a switchover reaches a target that pauses before its pledge: seed %d", (seed) => {
+  const [simulation] = watched(seed, "patient");
+  const { world } = simulation;
+  const { epoch, primaryId } = defined(world.latest.reign, "there is a reign");
+  const target = defined(
+    world.hosts.find(({ id }) => id !== primaryId),
+    "there is a standby",
+  );
+  const former = primaryOf(world);
+  simulation.agree({
+    kind: "begin-switchover",
+    operationId: world.newOperationId(),
+    targetId: target.id,
+    epoch,
+  });
+  for (let step = 0; step < STEPS_TO_HEAL && former.postgres.kind === "primary"; step += 1)
+    simulation.step(false);
+  const end = SILENCES["member"]?.(world, target);
+  pass(simulation, PAUSE_MS_MAX);
+  end?.();
+  pass(simulation, 2 * RECOVERY_MS);
+  expect([primaryOf(world).name, Number(world.latest.reign?.epoch)]).toEqual([target.name, epoch + 1]);
 });
 
 test("the same pauses harm a cluster with the times of lan", () => {

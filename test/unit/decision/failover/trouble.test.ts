@@ -720,10 +720,14 @@ describe("a primary that stopped cleanly and pledged (F1, F5)", () => {
     expect(decide(state, { m1: ended(), m2: pledged(101), m3: frozen })).toBe("appoint m2 any 1");
   });
 
-  test("is followed by the switchover's target, which gets a second to pledge after another standby has", () => {
+  test("is followed by the switchover's target, which gets the patience to pledge after another standby has", () => {
     const seen = { m1: ended(), m2: { postgres: standby() }, m3: pledged(101) };
-    expect(decide(state, seen, { fenceSinceMs: NOW_MS - 900 })).toBe("hold standbys-pledging");
-    expect(decide(state, seen, { fenceSinceMs: NOW_MS - 1_000 })).toBe("appoint m3 any 1");
+    const timing = { ...state.spec.timing, suspectMs: 6_500 };
+    const patient = { ...state, spec: { ...state.spec, timing } };
+    expect(decide(patient, seen, { fenceSinceMs: NOW_MS - 6_400 })).toBe("hold standbys-pledging");
+    expect(decide(patient, seen, { fenceSinceMs: NOW_MS - 6_500 })).toBe("appoint m3 any 1");
+    const gone = { ...seen, m2: { ...seen.m2, isConnected: false } };
+    expect(decide(patient, gone, { fenceSinceMs: NOW_MS - 200 })).toBe("appoint m3 any 1");
     expect(decide(state, { ...seen, m2: pledged(101) }, { fenceSinceMs: NOW_MS })).toBe("appoint m2 any 1");
   });
 
@@ -799,7 +803,7 @@ describe("a failover that an operator requests", () => {
       }
     });
 
-    test("waits a second for its pledge, if it follows this epoch", () => {
+    test("waits for its pledge for the patience, if it follows this epoch", () => {
       const streaming: Seen = { postgres: standby() };
       const seen = { m1: mute, m2: streaming, m3: pledged(100) };
       expect(decide(state, seen, { fenceSinceMs: NOW_MS - 900 })).toBe("hold standbys-pledging");
