@@ -140,8 +140,14 @@ function requestOf(action: SupervisorAction, { toolInUse }: LocalPostgres): Supe
     return tool == null ? action : { ...action, tool };
   }
   if (action.kind !== "stop") return action;
-  const { kind, mode, withinMs = STOP_STILL_MS } = action;
+  const { kind, mode, withinMs = STOP_STILL_MS, awaitsConsumers } = action;
   if (mode === "immediate") return { kind, mode, deadlineMs: 2 * SECOND_MS };
   const isPatient = action.whileAdvancing === true || action.withinMs === undefined;
-  return { kind, mode, deadlineMs: withinMs, ...(isPatient ? { whileAdvancing: true } : {}) };
+  return {
+    kind,
+    mode,
+    deadlineMs: withinMs,
+    ...(isPatient ? { whileAdvancing: true } : {}),
+    ...(awaitsConsumers ? { awaitsConsumers } : {}),
+  };
 }

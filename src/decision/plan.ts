@@ -28,6 +28,8 @@ export type Action =
       readonly withinMs?: number;
       /** `withinMs` counts from the last advance of the shutdown. */
       readonly whileAdvancing?: true;
+      /** A logical consumer gets `withinMs` to confirm its changes, even if it has them all. */
+      readonly awaitsConsumers?: true;
       /** Nothing else has ended what holds up replay. */
       readonly freesReplay?: true;
     }

@@ -169,7 +169,7 @@ export function declareLoops(
     new PowerfulRolesLoop({ ...self, catalog: newCatalog() }),
     subscriptionWatch,
     new FormerMembers({ ...self, server: probe }),
-    new CrowdWatch({ ...self, server: probe }),
+    new CrowdWatch({ ...self, supervisor, server: probe }),
     new DatabaseWatch({ ...self, server: probe }),
   ];
   return { ...asked, loops, catalogLoop, pooler };

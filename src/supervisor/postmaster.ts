@@ -37,6 +37,7 @@ import { FastStop, type StopLimit } from "./process/fast-stop.ts";
 import { HeadwayWatch } from "./process/headway-watch.ts";
 import { onProcessEnd } from "./process/process-end.ts";
 import { parentOf, processState, processTitle } from "./process/process-table.ts";
+import { endStalledLogins } from "./process/stalled-logins.ts";
 import { IMMEDIATE_DEADLINE_MS } from "./socket/protocol.ts";
 
 export interface RunningPostmaster {
@@ -373,6 +374,12 @@ export class Postmaster {
       const own = pid === postmaster.pid ? null : postgresIn(postmaster.directory, pid);
       if (own !== null && !closeConnectionsOf(pid)) signalOwn(own, "SIGTERM");
     }
+  }
+
+  /** @returns how many connections were ended. */
+  endStalledLogins(): number {
+    const postmaster = this.#running?.own ?? null;
+    return postmaster === null ? 0 : endStalledLogins(postmaster);
   }
 
   /** What the walreceiver's title says of it; null: there is none. */

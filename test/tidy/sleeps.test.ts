@@ -12,6 +12,7 @@ const REASONS: Readonly<Record<string, string>> = {
   "test/manual/install.test.ts": "PostgreSQL must outlast a lease",
   "test/postgres/failover/shared-name.test.ts": "the sleep paces the looks of its loops",
   "test/postgres/headway.test.ts": "the fault is a session that stands still for longer than a limit",
+  "test/postgres/replication/stop-with-consumers.test.ts": "the fault is a consumer that waits for a time",
   "test/unit/api/server/listen-api.test.ts": "an answer must outlast the runtime's idle limit",
   "test/unit/main/client-certificate-listener.test.ts": "the fault is a slow reader",
   "test/unit/main/process-log.test.ts": "a child process must outlive its failed writes",

@@ -1,12 +1,19 @@
 /** On the primary: tells when others leave members too few WAL senders or connections, and makes room for one that is kept out. */
 
 import { type Crowd, type Crowding, crowdingOf } from "../../cluster/status/crowding.ts";
-import { type Claim, claimsOn, decideEvictions } from "../../decision/replication/make-room.ts";
+import {
+  type Claim,
+  claimsOn,
+  decideEvictions,
+  memberCrowdedOut,
+} from "../../decision/replication/make-room.ts";
+import type { Askable } from "../../supervisor/socket/ask.ts";
 import type { OwnMember } from "../own-member.ts";
 import { LoopBase, type SideLoop } from "../side-loops.ts";
 import type { Pause } from "../wakeable-loop.ts";
 
 export interface CrowdWatchOptions extends OwnMember {
+  readonly supervisor: Askable;
   /** Each rejects if the server does not answer. */
   readonly server: {
     crowd(deadlineMs: number): Promise<Crowd>;
@@ -32,9 +39,33 @@ export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop 
   /** Null: there is room, or this is no primary. */
   #crowding: Crowding | null = null;
   #rewind: { readonly claim: Claim; readonly atMs: number } | null = null;
+  #crowdedOut: { readonly member: string; readonly atMs: number } | null = null;
 
   onChange(): void {
     this.#claims();
+    this.#refusedMember();
+  }
+
+  /** Asked at each change in consensus too. Null: nobody has just been refused for too many clients. */
+  #refusedMember(): string | null {
+    const { selfId, consensus, status, clock } = this.options;
+    const isFull = status()?.checks?.refusal?.cause === "full";
+    const member = memberCrowdedOut(consensus.state, consensus.observations, selfId, isFull);
+    if (member !== null) this.#crowdedOut = { member, atMs: clock.nowMs() };
+    const last = this.#crowdedOut;
+    return last !== null && clock.nowMs() - last.atMs < REMEMBERED_MS ? last.member : null;
+  }
+
+  /** Needs no session, because the member's own login is refused as well. */
+  async #endStalledLogins(member: string): Promise<void> {
+    const answer = await this.options.supervisor.request({ kind: "end-stalled-logins" });
+    // A supervisor of an older release refuses the request.
+    if (answer.ok && answer.endedLogins > 0)
+      this.options.log.warn("member.room-made", {
+        of: "stalled-logins",
+        for: member,
+        count: answer.endedLogins,
+      });
   }
 
   /** Asked at each change in consensus, so that none is missed. */
@@ -55,6 +86,8 @@ export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop 
       this.#crowding = null;
       return { until: isPrimary };
     }
+    const refused = this.#refusedMember();
+    if (refused !== null) await this.#endStalledLogins(refused);
     const crowd = await server.crowd(DEADLINE_MS);
     const standbys = consensus.state.members.filter(({ id, kind }) => kind === "data" && id !== selfId);
     this.#crowding = crowdingOf(crowd, standbys.length);
@@ -64,6 +97,8 @@ export class CrowdWatch extends LoopBase<CrowdWatchOptions> implements SideLoop 
     }
     const waiting = claims();
     if (waiting.length > 0) return waiting.some(({ of }) => of === "sender") ? CLAIMED_MS : SESSIONS_MS;
-    return { until: () => !isPrimary() || claims().length > 0, atMostMs: TURN_MS };
+    const isRefusing = () => this.#refusedMember() !== null;
+    if (isRefusing()) return CLAIMED_MS;
+    return { until: () => !isPrimary() || claims().length > 0 || isRefusing(), atMostMs: TURN_MS };
   }
 }

@@ -80,8 +80,11 @@ export function stopSickStandby(): Plan {
 /** For the server that reigns, whether it answers or not. Null: no switchover has begun. */
 export function decideHandOver(view: MemberView, { epoch }: Reign): Plan | null {
   if (view.state.switchover?.epoch !== epoch) return null;
+  // `pg_upgrade` refuses a logical slot whose consumer has not confirmed everything.
+  const isUpgrade = view.state.upgrade?.operationId === view.state.switchover.operationId;
+  const consumers = isUpgrade ? ({ awaitsConsumers: true } as const) : {};
   // With the pledge the last checkpoint proves which standbys have everything, without asking others.
-  const stop: Action = { kind: "stop", mode: "fast", ...limitOf(view, "handOver") };
+  const stop: Action = { kind: "stop", mode: "fast", ...limitOf(view, "handOver"), ...consumers };
   return act("handing-over", checkpointFirst(view), ...drainFirst(view), stop, { kind: "pledge", epoch });
 }
 

@@ -59,6 +59,28 @@ export function isStandbyKeptOut(
   );
 }
 
+/**
+ * The name of a member whose stream, rewind or clone this primary has refused for too many clients. Null: there is none.
+ *
+ * @param isFull the primary's own member finds it full. That stands in for the refusal's words, which may be in any language.
+ */
+export function memberCrowdedOut(
+  state: ClusterState,
+  observations: ReadonlyMap<MemberId, Observation>,
+  primaryId: MemberId,
+  isFull: boolean,
+): string | null {
+  if (state.reign?.primaryId !== primaryId || state.reign.fence !== null) return null;
+  const refused = state.members.find((member) => {
+    const seen = observations.get(member.id);
+    if (member.id === primaryId || !shouldRun(member) || seen?.isConnected !== true) return false;
+    const { obstacles, detail } = seen.status;
+    if (obstacles?.upstream !== undefined) return isFull || lacksConnection(obstacles.upstream.why);
+    return /pg_rewind|pg_basebackup/.test(detail ?? "") && lacksConnection(detail ?? "");
+  });
+  return refused?.name ?? null;
+}
+
 function claimOf(state: ClusterState, status: MemberStatus): Omit<Claim, "member"> | null {
   const { memberId, reason, detail, obstacles, postgres } = status;
   if (detail?.includes("pg_rewind") === true && lacksConnection(detail))

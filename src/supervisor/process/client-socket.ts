@@ -36,11 +36,19 @@ export function closeConnectionsOf(pid: number): boolean {
   return socketsOf(pid).filter(({ descriptor }) => endConnectionOf(pid, descriptor)).length > 0;
 }
 
-function socketsOf(pid: number): readonly { readonly descriptor: number; readonly inode: string }[] {
-  return orNothing(() => readdirSync(`/proc/${pid}/fd`), []).flatMap((name) => {
-    const target = orNothing(() => readlinkSync(`/proc/${pid}/fd/${name}`), "");
-    const inode = /^socket:\[(\d+)\]$/.exec(target)?.[1];
-    return inode === undefined ? [] : [{ descriptor: Number(name), inode }];
+/** The files that a process has open, each with its path. */
+export function openFilesOf(pid: number): readonly { readonly descriptor: number; readonly path: string }[] {
+  return orNothing(() => readdirSync(`/proc/${pid}/fd`), []).map((name) => ({
+    descriptor: Number(name),
+    path: orNothing(() => readlinkSync(`/proc/${pid}/fd/${name}`), ""),
+  }));
+}
+
+/** All its sockets, whatever their family. */
+export function socketsOf(pid: number): readonly { readonly descriptor: number; readonly inode: string }[] {
+  return openFilesOf(pid).flatMap(({ descriptor, path }) => {
+    const inode = /^socket:\[(\d+)\]$/.exec(path)?.[1];
+    return inode === undefined ? [] : [{ descriptor, inode }];
   });
 }
 

@@ -13,6 +13,7 @@ import {
   signalOwn,
 } from "../../outside/own-processes.ts";
 import { clientSocketOf } from "./client-socket.ts";
+import { ConsumerWatch } from "./consumer-watch.ts";
 import { bytesMovedBy, type HeadwayWatch, WORKER_TITLES } from "./headway-watch.ts";
 import { processTitle } from "./process-table.ts";
 
@@ -26,6 +27,8 @@ export interface StopLimit {
   readonly hasRowsAtStake?: (() => boolean) | undefined;
   /** With `whileAdvancing`, for the end of a host: until its checkpoint is written it gets this time, however long it stands still. */
   readonly cleanWithinMs?: number | undefined;
+  /** A logical consumer that has every change still gets the stop's time to confirm them, because `pg_upgrade` demands that. */
+  readonly awaitsConsumers?: true | undefined;
 }
 
 export interface FastStopOptions extends StopLimit {
@@ -61,6 +64,7 @@ export class FastStop {
   /** Those that the first look found, and that have not ended. Later ones are only refused. */
   #sessions: ReadonlySet<number> | null = null;
   readonly #sent = new Map<number, { readonly sign: string; readonly sinceMs: number }>();
+  readonly #consumers = new Map<number, ConsumerWatch>();
   /** The members' senders of the last look that were left to run. */
   #spared: readonly number[];
   #hasStandbyConfirmed = false;
@@ -137,6 +141,7 @@ export class FastStop {
       .map((own) => ({ ...own, title: processTitle(own.pid) ?? "" }));
     const senders = titled.filter(({ title }) => title.includes(": walsender "));
     const isSending = this.#endSenders(senders, nowMs);
+    if (!this.isWritten && this.#options.awaitsConsumers !== true) this.#endServedConsumers(senders);
     if (whileAdvancing !== true || headway === null) return false;
     this.#commitsNoMore ||= this.#options.cleanWithinMs !== undefined && isPastCommits(titled);
     const sessions = titled.filter(
@@ -183,6 +188,15 @@ export class FastStop {
     return isOver && spared.length > 0;
   }
 
+  /** PostgreSQL begins the checkpoint only when each consumer has confirmed its last change, and many confirm only every few seconds. */
+  #endServedConsumers(senders: readonly Sender[]): void {
+    for (const sender of senders.filter(isForeign)) {
+      const watch = this.#consumers.get(sender.pid) ?? new ConsumerWatch(sender.pid);
+      this.#consumers.set(sender.pid, watch);
+      if (watch.hasEverything()) signalOwn(sender, "SIGTERM");
+    }
+  }
+
   /** For how long a sender has read no WAL, and nothing has left its socket. */
   #stillMs(pid: number, unsentBytes: number, nowMs: number): number {
     // Each signal that wakes it is a small read.
@@ -197,7 +211,7 @@ export class FastStop {
    */
   #release(senders: readonly Sender[]): boolean {
     if (this.#released !== null || this.isWritten) return false;
-    const others = senders.filter((sender) => !isOf(sender, REPLICATION_ROLE) && !isOf(sender, LINK_ROLE));
+    const others = senders.filter(isForeign);
     this.#released = new Set(others.map(({ pid }) => pid));
     for (const sender of others) signalOwn(sender, "SIGTERM");
     return others.length > 0;
@@ -208,12 +222,14 @@ function isOf({ title }: Pick<Sender, "title">, role: string): boolean {
   return title.includes(`: walsender ${role} `);
 }
 
+function isForeign(sender: Sender): boolean {
+  return !isOf(sender, REPLICATION_ROLE) && !isOf(sender, LINK_ROLE);
+}
+
 /** The background writer counts as a session, and ends only with them. Another's sender may run SQL. */
 function isPastCommits(processes: readonly Sender[]): boolean {
   const mayCommit = (each: Sender) =>
-    each.title.includes(": walsender ")
-      ? !isOf(each, REPLICATION_ROLE) && !isOf(each, LINK_ROLE)
-      : isSession(each.title);
+    each.title.includes(": walsender ") ? isForeign(each) : isSession(each.title);
   return processes.some(({ title }) => WORKER_TITLES.checkpoint.test(title)) && !processes.some(mayCommit);
 }
 

@@ -131,6 +131,7 @@ export function bytesMovedBy(pid: number): number {
   return counter(io, "rchar") + counter(io, "wchar");
 }
 
-function counter(text: string, name: string): number {
+/** A number in a file of `/proc` that has lines like `name: 12`. 0 if it is missing. */
+export function counter(text: string, name: string): number {
   return Number(new RegExp(`^${name}:\\s*(\\d+)`, "m").exec(text)?.[1] ?? 0);
 }

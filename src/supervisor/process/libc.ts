@@ -166,7 +166,7 @@ export function hasDeadChild(): boolean {
   return found === 0 && siginfo[0] !== 0;
 }
 
-const AF_UNIX = 1;
+export const AF_UNIX = 1;
 const SOCK_DGRAM = 2;
 const SOCK_CLOEXEC = 0o2000000;
 const MSG_DONTWAIT = 0x40;
@@ -319,4 +319,13 @@ function whyNot(code = errorNumber()): string {
 function errorNumber(): number {
   const at = libc.symbols.__errno_location();
   return at === null ? 0 : read.i32(at, 0);
+}
+
+const AF_NETLINK = 16;
+const NETLINK_SOCK_DIAG = 4;
+
+/** A descriptor for questions about sockets, as in sock_diag(7). Null: this process may not have one. */
+export function openSocketDiagnostics(): number | null {
+  const file = libc.symbols.socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
+  return file < 0 ? null : file;
 }

@@ -46,7 +46,7 @@ export function processState(pid: number): "running" | "stopped" | "uninterrupti
 }
 
 /** Linux counts processor time in hundredths of a second, whatever its own tick is. */
-const TICK_MS = 10;
+export const TICK_MS = 10;
 
 /**
  * Of a process's main thread: the processor time that it has had, and whether it waits for a processor or a disk now. Null: it does not

@@ -114,6 +114,7 @@ export const HANDLERS = {
   "hang-up": ({ task, postmaster, configuration }, { what }) =>
     what === "copy" ? task.endCopy() : postmaster.endWalReceiver(configuration.effective?.memberName ?? ""),
   "disconnect-clients": ({ postmaster }, { pids }) => postmaster.disconnectClients(pids),
+  "end-stalled-logins": ({ postmaster }) => ({ endedLogins: postmaster.endStalledLogins() }),
 
   initdb: ({ cloning }, request) => cloning.initdb(request),
   "take-over": ({ existing }, request) => existing.takeOver(request),

@@ -115,6 +115,8 @@ const STOP = {
   whileAdvancing: flag,
   /** As in `StopLimit`. */
   cleanWithinMs: optional(whole),
+  /** As in `StopLimit`. Releases before 0.6.0 ignore it, and always wait. */
+  awaitsConsumers: flag,
 };
 const SOURCE_HOSTS = { hosts: listOf(upstream), wantsFacts: flag };
 const DRAIN = { server: pooledServer, withinMs: whole, pauseId: optional(text) };
@@ -161,6 +163,8 @@ export const MESSAGES = {
    * Releases before 0.6.0 refuse it.
    */
   "disconnect-clients": message({ request: { pids: listOf(whole) }, deadlineMs: 1_000 }),
+  /** Ends the connections that have stalled in their login. Releases before 0.6.0 refuse it. */
+  "end-stalled-logins": message({ answer: trusted<{ readonly endedLogins: number }>, deadlineMs: 2_000 }),
 
   /**
    * The member's process: while a lease is held, one that is frozen or gone is replaced. Only from the same host. `storeKey` opens its

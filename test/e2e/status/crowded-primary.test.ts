@@ -1,6 +1,7 @@
 /** Others hold what members need of a sound primary: locks on catalogs, WAL senders, connections. It stays, and the members get in. */
 
 import { expect } from "bun:test";
+import { connect, type Socket } from "node:net";
 import type postgres from "postgres";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
 import { openSession } from "../../../src/postgres/own-session.ts";
@@ -56,6 +57,27 @@ function crowd(life: ClusterLife, count: number, options: string): () => Promise
     isOver = true;
     for (const psql of running) psql.kill();
     await Promise.all(clients);
+  };
+}
+
+/** Connections that never send a startup packet, and come back soon after they are closed. @returns what ends them. */
+function storm({ host, postgresPort }: LocalMember, count: number): () => void {
+  const open = new Set<Socket>();
+  let isOver = false;
+  const dial = (): void => {
+    if (isOver) return;
+    const socket = connect(postgresPort, host.address).resume();
+    open.add(socket);
+    socket.on("error", () => socket.destroy());
+    socket.on("close", () => {
+      open.delete(socket);
+      setTimeout(dial, 300);
+    });
+  };
+  for (let made = 0; made < count; made += 1) dial();
+  return () => {
+    isOver = true;
+    for (const socket of open) socket.destroy();
   };
 }
 
@@ -157,6 +179,26 @@ describeLife(
       } finally {
         await end();
       }
+    });
+
+    part("connections that never log in keep no standby from the next primary", async (life) => {
+      await life.untilWritesGoOn();
+      const former = await life.primary();
+      // With max_connections = 20 the postmaster takes fewer than 100 children.
+      const ends = (await life.standbys()).map((standby) => storm(standby, 120));
+      try {
+        await life.seen("both standbys are full", ({ warnings }) => {
+          return warnings.filter(({ code }) => code === "server-full").length === 2;
+        });
+        life.cluster.killPostmaster(former);
+        const successor = await life.successorOf(former);
+        await life.untilWhole();
+        expect(life.countMemberEvents(successor, "stalled-logins")).toBeGreaterThan(0);
+      } finally {
+        for (const end of ends) end();
+      }
+      await life.untilWritesGoOn();
+      await life.expectNothingLost();
     });
   },
 );

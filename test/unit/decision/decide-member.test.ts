@@ -6,6 +6,7 @@ import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
 import { mustSendClientsAway } from "../../../src/decision/failover/cut-off.ts";
 import type { MemberView } from "../../../src/decision/member-view.ts";
+import { decideHandOver } from "../../../src/decision/members/planned-stops.ts";
 import type { Plan } from "../../../src/decision/plan.ts";
 import {
   clusterState,
@@ -513,6 +514,17 @@ const table: readonly (readonly [string, MemberView, string])[] = [
 
 test.each([...table])("decideMember() %s", (_name, situation, expected) => {
   expect(say(decideMember(situation))).toBe(expected);
+});
+
+test("only the stop for a major upgrade waits for consumers to confirm", () => {
+  const switchover = { operationId: "op", epoch: epoch(1), targetId: id("m1") };
+  const awaitsConsumers = (more: object) => {
+    const state = { ...clusterState({ switchover }), ...more };
+    const plan = decideHandOver(view(primary(1, ["m2", "m3"]), state, { selfId: id("m1") }), reign());
+    return plan?.actions.some((action) => action.kind === "stop" && action.awaitsConsumers === true);
+  };
+  expect(awaitsConsumers({})).toBe(false);
+  expect(awaitsConsumers({ upgrade: { operationId: "op" } })).toBe(true);
 });
 
 test.each([

@@ -52,6 +52,7 @@ const SAMPLES: readonly SupervisorRequest[] = [
   { kind: "hand-over", dropsWatchdog: true },
   { kind: "disconnect-clients", pids: [7, 8] },
   { kind: "trim-wal", beforeLsn: null, mostBytes: 1_024 },
+  { kind: "end-stalled-logins" },
 ];
 
 describe("the declarations", () => {

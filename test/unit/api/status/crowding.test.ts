@@ -3,7 +3,11 @@ import { describeCrowding } from "../../../../src/api/status/describe-crowding.t
 import type { MemberStatus } from "../../../../src/cluster/observation.ts";
 import { type Crowd, crowdingOf } from "../../../../src/cluster/status/crowding.ts";
 import type { ClusterSnapshot } from "../../../../src/decision/cluster-snapshot.ts";
-import { claimsOn, decideEvictions } from "../../../../src/decision/replication/make-room.ts";
+import {
+  claimsOn,
+  decideEvictions,
+  memberCrowdedOut,
+} from "../../../../src/decision/replication/make-room.ts";
 import { wording } from "../../../support/wording/wording.ts";
 import { M1, M2, M3, observed, PRIMARY, STANDBY, stateOf, statusOf } from "../fixture.ts";
 
@@ -82,6 +86,24 @@ test("an idle session goes only for a rewind that was refused, while the server 
   expect(ended(refused, crowd(0, { ...FULL, idleSession: null }))).toEqual([]);
   expect(ended(refused, crowd(0, { ...FULL, ownNames: ["guacamole_rewind"] }))).toEqual([]);
   expect(ended({ reason: "rewinding" }, crowd(0, FULL))).toEqual([]);
+});
+
+test("stalled logins are ended only for a member that the primary has refused", () => {
+  const crowdedOut = (m2: Partial<MemberStatus>, isFull = false, isConnected = true) => {
+    const observations = new Map([[M2, observed(statusOf(M2, STANDBY, m2), { isConnected })]]);
+    return memberCrowdedOut(stateOf(), observations, M1, isFull);
+  };
+  const refused = (why: string) => ({ obstacles: { upstream: { address: "m1:5432", why } } });
+  const tooMany = "FATAL:  sorry, too many clients already";
+  expect(crowdedOut(refused(tooMany))).toBe("m2");
+  expect(crowdedOut({ detail: `pg_rewind: ${tooMany}` })).toBe("m2");
+  expect(crowdedOut({ detail: `pg_basebackup: ${tooMany}` })).toBe("m2");
+  expect(crowdedOut(refused("FATAL:  tut mir leid, schon zu viele Verbindungen"), true)).toBe("m2");
+  expect(crowdedOut(refused("certificate has expired"))).toBeNull();
+  expect(crowdedOut(refused(tooMany), true, false)).toBeNull();
+  expect(crowdedOut({ reason: "connecting" }, true)).toBeNull();
+  // This is its own server, which refuses its member.
+  expect(crowdedOut({ detail: tooMany }, true)).toBeNull();
 });
 
 test("a lock's holder is named where it is known", () => {
