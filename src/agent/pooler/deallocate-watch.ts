@@ -73,7 +73,8 @@ const KEEP_MS = 60_000;
 const SETTINGS_MS = { idle: 300_000, inUse: 3_000 };
 /** A server connection that is a minute old is closed right after its transaction, so it has to be known before. */
 const POOLED_MS = 25_000;
-const DEADLINE_MS = 1_000;
+/** The question needs a new login, which takes seconds on a busy primary. */
+const DEADLINE_MS = 5_000;
 const GAP_TOLD_MS = 3_600_000;
 
 export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements SideLoop {
@@ -131,7 +132,11 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
       const news = await serverLog.read(from, clock.wallMs());
       this.#isMissing = news.isMissing;
       if (news.hasGap) this.#gapAtMs = clock.nowMs();
-      await this.#look(news, from?.atMs ?? news.position.atMs);
+      const signed = news.texts.filter(({ text, format }) => hasSigns(text, format));
+      await this.#readSettings(signed.length > 0);
+      // Only the prefix tells PostgreSQL's lines from a client's text, so the position stays until it is known.
+      if (signed.length > 0 && this.#settings === null) return SETTINGS_MS.inUse;
+      await this.#look(signed, from?.atMs ?? news.position.atMs);
       this.#specs = isWanted ? specs : [];
       this.#position = isWanted ? news.position : null;
       if (from === null || !isWanted) this.#keptAtMs = Number.NEGATIVE_INFINITY;
@@ -149,11 +154,9 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     if (this.#position != null && this.#owed.size === 0) await this.options.serverLog.keep(this.#position);
   }
 
-  async #look({ texts }: LogNews, sinceMs: number): Promise<void> {
+  async #look(signed: LogNews["texts"], sinceMs: number): Promise<void> {
     const { clock } = this.options;
-    const signed = texts.filter(({ text, format }) => hasSigns(text, format));
-    await this.#readSettings(signed.length > 0);
-    const prefix = this.#settings === null ? null : prefixOf(this.#settings);
+    const prefix = this.#settings === null ? "" : prefixOf(this.#settings);
     const failures = signed.flatMap(({ text, format }) => failuresIn(text, format, prefix));
     const isDue = this.#pooled === null || clock.nowMs() - this.#pooled.atMs >= POOLED_MS;
     if (failures.length === 0 && !(isDue && arePoolersUsed(snapshotOf(this.options)))) return;
@@ -163,14 +166,14 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
       this.#owed.set(failure.role, { ...failure, sinceMs: this.#owed.get(failure.role)?.sinceMs ?? sinceMs });
   }
 
-  /** With the poolers' sessions that have ended lately. Null: PostgreSQL does not say. */
-  async #backends(pids: readonly number[]): Promise<readonly Backend[] | null> {
+  /** With the poolers' sessions that have ended lately, which are all that is known if PostgreSQL does not answer. */
+  async #backends(pids: readonly number[]): Promise<readonly Backend[]> {
     const { backends: ask, clock } = this.options;
     const [before, atMs] = [this.#pooled, clock.nowMs()];
-    const running = servesWrites(this.options) ? await ask(pids).catch(this.#unanswered) : null;
-    this.#pooled = { backends: running?.filter(({ isPooled }) => isPooled) ?? [], atMs };
+    const running = (servesWrites(this.options) ? await ask(pids).catch(this.#unanswered) : null) ?? [];
+    this.#pooled = { backends: running.filter(({ isPooled }) => isPooled), atMs };
     const former = before !== null && atMs - before.atMs < 2 * POOLED_MS ? before.backends : [];
-    return running === null ? null : [...former, ...running];
+    return [...former, ...running];
   }
 
   async #readSettings(isInUse: boolean): Promise<void> {
@@ -181,13 +184,12 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     // PostgreSQL gets a changed parameter a moment after this loop has seen the change.
     const isStale = this.#settingsAtMs < this.#changed.atMs + LOOK_MS;
     const dueMs = isInUse || isStale ? SETTINGS_MS.inUse : SETTINGS_MS.idle;
-    if (nowMs - this.#askedAtMs < dueMs || !servesWrites(this.options)) return;
+    if (nowMs - this.#askedAtMs < dueMs || !(isInUse || servesWrites(this.options))) return;
     this.#askedAtMs = nowMs;
     const answer = await settings(LOG_PARAMETERS, DEADLINE_MS).catch(this.#unanswered);
     if (answer !== null) [this.#settings, this.#settingsAtMs] = [answer, nowMs];
   }
 
-  /** The failures count without PostgreSQL's answer, too. */
   readonly #unanswered = (error: unknown): null => {
     this.options.log.info("pooler.server-not-asked", { problem: messageOf(error) });
     return null;

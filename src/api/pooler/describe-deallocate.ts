@@ -24,7 +24,7 @@ export function describeLostCommits(snapshot: ClusterSnapshot): Warning[] {
       code: "commits-lost",
       about: role ?? "",
       reporters: [],
-      text: `Commits may be lost: DEALLOCATE ${statement} of ${whose} has failed, between ${toInstant(sinceMs)} and ${toInstant(untilMs)}. Each transaction with such a failure was rolled back, and PHP and Perl report that as a commit. ${now}`,
+      text: `Commits may be lost: DEALLOCATE ${statement} of ${whose} has failed, between ${toInstant(sinceMs)} and ${toInstant(untilMs)}. If that was in a transaction, it was rolled back, and PHP and Perl report that as a commit. ${now}`,
       hint: `${remedy}${CONFIRM}`,
     };
   });
@@ -37,7 +37,7 @@ function describeNow(snapshot: ClusterSnapshot, { role, excess, isMoved }: Faile
     `${command} ends it, and so does a setting of the driver: ${DRIVERS_CURES} `;
   if (role === null)
     return {
-      now: "Its connection had ended when guacamole read the log, so the role is not known, and none was moved.",
+      now: "PostgreSQL could not say whose connection that was, so the role is not known, and none was moved.",
       remedy: `Look for that statement in PostgreSQL's log. If the client uses a pooler, ${orCure(ALL_TO_SESSIONS)}`,
     };
   if (modeOf(byLoginOf(spec), role) === "session") {

@@ -202,7 +202,7 @@ export const STATUS_WARNINGS = {
     "Wait for the `VACUUM FULL`, `REINDEX` or transaction to finish, or terminate the process that `guacamole status` names.",
   ),
   "commits-lost": critical(
-    "A client's `DEALLOCATE` has failed under transaction pooling. Its transaction was rolled back, but PHP's PDO and Perl's DBD::Pg report it as committed, which is data loss.",
+    "A `DEALLOCATE` of PHP's PDO or Perl's DBD::Pg has failed under transaction pooling. If it was in a transaction, that was rolled back and reported as committed, which is data loss.",
     "`guacamole status` names the role and the time, and says whether the role was moved to session pooling. If not, move it with the command shown there, or turn off the driver's prepared statements. Check the application's writes from that time, then run `guacamole confirm lost-commits`.",
   ),
   "pooler-budget-used": warning(

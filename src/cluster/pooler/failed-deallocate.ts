@@ -7,7 +7,7 @@ import type { ClusterSpec } from "../spec/spec.ts";
 
 /** The failures of one role, in the cluster state. */
 export interface FailedDeallocate {
-  /** Null: its connection had ended before PostgreSQL could be asked. */
+  /** Null: its connection had ended, or PostgreSQL did not say whose it was. */
   readonly role: string | null;
   /** The name of one prepared statement, which tells the driver. */
   readonly statement: string;
@@ -25,6 +25,8 @@ export interface LoggedFailure {
   /** Null: the line does not say. */
   readonly pid: number | null;
   readonly statement: string;
+  /** A refused login can write such lines under its own process id, so they count only if the process is a pooler's session. */
+  readonly needsSession: boolean;
 }
 
 /** A session of PostgreSQL. */
@@ -35,9 +37,6 @@ export interface Backend {
   readonly isPooled: boolean;
   readonly ageMs: number;
 }
-
-/** The names that PDO, DBD::Pg and psycopg 3 give their statements. Without a pooler between, they always find them again. */
-export const DRIVERS_NAME = /^(?:pdo_stmt_[0-9a-f]{8}|dbdpg_[pn]\d+_\d+|_pg3_\d+)$/;
 
 /** The role whose mode a login has. One whose password is rotated has two logins, and the next one must not fail again. */
 export function roleOfLogin({ declared }: ClusterSpec, login: string): string {

@@ -4,7 +4,6 @@ import { failedDeallocates } from "../../cluster/pooler/apply-deallocate.ts";
 import { budgetOf, budgetUseOf, sessionsFit } from "../../cluster/pooler/budget.ts";
 import {
   type Backend,
-  DRIVERS_NAME,
   type FailedDeallocate,
   type LoggedFailure,
   roleOfLogin,
@@ -48,8 +47,8 @@ export function arePoolersUsed(snapshot: ClusterSnapshot): boolean {
 
 export interface Sighting {
   readonly failures: readonly LoggedFailure[];
-  /** Those of their processes that are known; of two with one id, the later counts. Null: PostgreSQL has not said, or has ended its sessions. */
-  readonly backends: readonly Backend[] | null;
+  /** Those of their processes that are known; of two with one id, the later counts. */
+  readonly backends: readonly Backend[];
   /** The log was read up to them at this time. */
   readonly sinceMs: number;
   /** The `specsInUse` at that time. A role may have got session pooling between its failure and this look. */
@@ -57,8 +56,8 @@ export interface Sighting {
 }
 
 /**
- * One for each role that has transaction pooling. A failure of an unknown session counts under a driver's name, however soon the session
- * has ended: a pause, a renewal and a tight budget all close a server connection with its transaction.
+ * One for each role that has transaction pooling. A failure of an unknown session counts too, unless a refused login could have
+ * written it: a pause, a renewal and a tight budget all close a server connection with its transaction.
  */
 export function pooledFailures(
   snapshot: ClusterSnapshot,
@@ -66,33 +65,21 @@ export function pooledFailures(
   nowMs: number,
 ): readonly FailedDeallocate[] {
   const lateMs = nowMs - sinceMs;
-  const trusted = backends?.filter(({ ageMs }) => lateMs < SAME_PID_MS || ageMs >= lateMs);
-  const byPid = new Map<number | null, Backend>(trusted?.map((each) => [each.pid, each]));
+  const trusted = backends.filter(({ ageMs }) => lateMs < SAME_PID_MS || ageMs >= lateMs);
+  const byPid = new Map<number | null, Backend>(trusted.map((each) => [each.pid, each]));
   const specs = [...formerSpecs, ...specsInUse(snapshot)];
   const found = new Map<string | null, FailedDeallocate>();
-  for (const { pid, statement } of failures) {
+  // The last failures before a move are read after it, and belong to the time in the warning.
+  const mayFail = (role: string) =>
+    specs.some((spec) => modeOf(spec, role) === "transaction") ||
+    failedDeallocates(snapshot.state).some((each) => each.role === role);
+  for (const { pid, statement, needsSession } of failures) {
     const backend = byPid.get(pid);
-    const isDrivers = DRIVERS_NAME.test(statement);
-    const counts =
-      backend === undefined
-        ? isDrivers
-        : backend.isPooled && mayHaveTransactions(snapshot, specs, backend.role, isDrivers);
     const role = backend?.role ?? null;
-    if (counts && (isDrivers || !found.has(role)))
+    if (backend === undefined ? !needsSession : backend.isPooled && mayFail(backend.role))
       found.set(role, { role, statement, sinceMs, untilMs: nowMs });
   }
   return [...found.values()];
-}
-
-/** The last failures before a move are read after it, and belong to the time in the warning. */
-function mayHaveTransactions(
-  snapshot: ClusterSnapshot,
-  specs: readonly PoolerSpec[],
-  role: string,
-  isDrivers: boolean,
-): boolean {
-  if (isDrivers && failedDeallocates(snapshot.state).some((each) => each.role === role)) return true;
-  return specs.some((spec) => modeOf(spec, role) === "transaction");
 }
 
 export type Hindrance = "mode-chosen" | "name-unwritable";

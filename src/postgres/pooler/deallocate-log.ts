@@ -1,11 +1,14 @@
 /**
- * Finds failed `DEALLOCATE`s in PostgreSQL's log, in any format and language. Clients choose much of the log's text, so only whole
- * messages count, and a process id is taken only from where PostgreSQL has put it.
+ * Finds the drivers' failed `DEALLOCATE`s in PostgreSQL's log, in any format and language. Clients choose much of the log's text, so only
+ * an error together with its statement counts, and a process id is taken only from where PostgreSQL has put it.
+ *
+ * A failure with the transaction id 0 is left out, because nothing had been written that it could roll back. Without that id the log does
+ * not show whether a transaction was open: the `COMMIT` that ends an aborted one logs nothing. Such a failure counts.
  */
 import { parseJson } from "../../base/nesting.ts";
 import type { LogFormat } from "../../cluster/monitoring/server-messages.ts";
 import type { ServerSettings } from "../../cluster/parameters/server-settings.ts";
-import { DRIVERS_NAME, type LoggedFailure } from "../../cluster/pooler/failed-deallocate.ts";
+import type { LoggedFailure } from "../../cluster/pooler/failed-deallocate.ts";
 
 /** The parameters that `prefixOf` and `whyUnlogged` read. */
 export const LOG_PARAMETERS = [
@@ -14,14 +17,13 @@ export const LOG_PARAMETERS = [
   "logging_collector",
   "log_min_messages",
   "log_min_error_statement",
-  "lc_messages",
 ];
 
 export type LogSettings = Pick<ServerSettings, "settings" | "overrides">;
 
 /** A line without these words is passed over. `log_statement` and the like write none of them for a `DEALLOCATE` that works. */
 const SIGNS: Readonly<Record<LogFormat, RegExp>> = {
-  stderr: /(?:: {2}| : )(?:DEALLOCATE|deallocate) |prepared statement "/g,
+  stderr: /(?:: {2}| : )DEALLOCATE (?:pdo_stmt|dbdpg)_/g,
   csvlog: /,26000,"/g,
   jsonlog: /"state_code":"26000"/g,
 };
@@ -30,9 +32,8 @@ const LINES_MAX = 2_000;
 /** Only the beginning of a line of text is looked at. */
 const LINE_CHARS_MAX = 1_000;
 
-const NAME = String.raw`[\w$.-]{1,63}`;
-const DEALLOCATE = new RegExp(`^deallocate (?:prepare )?"?(${NAME})"? ?;?$`, "i");
-const MISSING = new RegExp(`^prepared statement "(${NAME})" does not exist$`);
+/** The statement exactly as PDO and DBD::Pg send it. Both hide its error, while psycopg 3 raises it and so reports no commit. */
+const DEALLOCATE = /^DEALLOCATE (pdo_stmt_[0-9a-f]{8}|dbdpg_[pn]\d{1,10}_[0-9a-f]{1,8})$/;
 
 /** Whether `failuresIn` may find any. */
 export function hasSigns(log: string, format: LogFormat): boolean {
@@ -41,12 +42,12 @@ export function hasSigns(log: string, format: LogFormat): boolean {
 
 /**
  * @param log whole lines.
- * @param prefix `log_line_prefix`. Null: not known.
- * @returns one for each process, and for each kind of name.
+ * @param prefix `log_line_prefix`
+ * @returns one for each process.
  */
-export function failuresIn(log: string, format: LogFormat, prefix: string | null): readonly LoggedFailure[] {
+export function failuresIn(log: string, format: LogFormat, prefix: string): readonly LoggedFailure[] {
   const readLine = lineReader(prefix);
-  const found = new Map<string, LoggedFailure>();
+  const found = new Map<number | null, LoggedFailure>();
   let [end, count] = [-1, 0];
   for (const { index } of log.matchAll(SIGNS[format])) {
     if (index < end) continue;
@@ -57,9 +58,9 @@ export function failuresIn(log: string, format: LogFormat, prefix: string | null
     if (line.startsWith("\t")) continue;
     const failure =
       format === "stderr"
-        ? ofLines([line, ...linesBefore(log, start)].map(readLine))
+        ? ofLines([line, ...linesBefore(log, start)].map(readLine), loginNamesIn(prefix))
         : (format === "csvlog" ? ofCsv : ofJson)(line);
-    if (failure !== null) found.set(`${failure.pid} ${DRIVERS_NAME.test(failure.statement)}`, failure);
+    if (failure !== null) found.set(failure.pid, failure);
     if (++count >= LINES_MAX) break;
   }
   return [...found.values()];
@@ -76,27 +77,35 @@ function linesBefore(log: string, start: number): readonly string[] {
 
 interface Line {
   readonly pid: number | null;
+  /** The transaction id, if the prefix has one. */
+  readonly xid: string | undefined;
   readonly text: string;
+  /** The length of the whole line. */
+  readonly bytes: number;
 }
 
-/** A role or a database has no longer name, so no forged line that a refused login brings into the prefix has room for more. */
-const MESSAGE_BYTES_MIN = 24;
+/** How often the prefix has the role or the database. PostgreSQL writes both as a client sent them, with line breaks, even if it refuses the login. */
+function loginNamesIn(prefix: string): number {
+  return escapesOf(prefix).filter((name) => name === "u" || name === "d").length;
+}
 
-/** A statement after an error that quotes its name; or, where statements are not logged, the error with a driver's name. */
-function ofLines([line, ...before]: readonly (Line | null)[]): LoggedFailure | null {
-  if (line == null) return null;
-  const { pid, text } = line;
-  const missing = MISSING.exec(text)?.[1] ?? "";
-  if (DRIVERS_NAME.test(missing)) return { pid, statement: missing };
-  const statement = DEALLOCATE.exec(text)?.[1];
-  if (statement === undefined) return null;
-  for (const each of before) {
-    if (each === null || each.pid !== pid) return null;
-    const words = each.text.toLowerCase().split(/[^\w$.-]+/);
-    const isLong = Buffer.byteLength(each.text) - statement.length >= MESSAGE_BYTES_MIN;
-    if (isLong && words.includes(statement.toLowerCase())) return { pid, statement };
-  }
-  return null;
+function escapesOf(prefix: string): readonly string[] {
+  return [...prefix.matchAll(/%-?\d*(.)/gs)].map(([, name = ""]) => name);
+}
+
+/** PostgreSQL cuts each of those names to 63 bytes, and an imitation spends some of them on line breaks and the error's severity. */
+const IMITATED_BYTES_PER_NAME = 60;
+const LOCATION = /^\w+, prepare\.c:\d+$/;
+
+/** A driver's statement after an error that quotes its name. */
+function ofLines([line, second, third]: readonly (Line | null)[], loginNames: number): LoggedFailure | null {
+  const statement = DEALLOCATE.exec(line?.text ?? "")?.[1];
+  const error = LOCATION.test(second?.text ?? "") ? third : second;
+  if (line == null || statement === undefined || error?.pid !== line.pid || line.xid === "0") return null;
+  // A colon would be that of a refused login's own message, which makes an imitated line longer than the names are.
+  if (!error.text.includes(statement) || error.text.includes(":")) return null;
+  if (Buffer.byteLength(error.text) + line.bytes < loginNames * IMITATED_BYTES_PER_NAME) return null;
+  return { pid: line.pid, statement, needsSession: loginNames > 0 };
 }
 
 /** After the severity. French has the second form. */
@@ -111,6 +120,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   s: TIME,
   p: String.raw`(\d+)`,
   c: String.raw`[0-9a-f]+(\.[0-9a-f]+)`,
+  x: String.raw`(\d+)`,
   i: "[A-Za-z ]*",
   b: "[a-z ]*",
   q: "",
@@ -118,24 +128,29 @@ const ESCAPES: Readonly<Record<string, string>> = {
 };
 
 /** The reader gives null for a line that does not begin as PostgreSQL begins a message. */
-function lineReader(prefix: string | null): (line: string) => Line | null {
+function lineReader(prefix: string): (line: string) => Line | null {
   const headWith = (chosen: string) => {
-    const source = prefix?.replace(/%(-?\d*)(.?)|[^%]+/gs, (all, width: string | undefined, name: string) => {
+    const source = prefix.replace(/%(-?\d*)(.?)|[^%]+/gs, (all, width: string | undefined, name: string) => {
       if (width === undefined) return RegExp.escape(all);
       const value = /[aud]/.test(name) ? chosen : (ESCAPES[name] ?? String.raw`\S*`);
       return width === "" ? value : ` *${value} *`;
     });
-    return new RegExp(`^${source ?? "[^\\t].*"}${SEVERITY}$`);
+    return new RegExp(`^${source}${SEVERITY}$`);
   };
   // An application's name can look like the rest of the prefix. Its shortest and its longest reading then differ.
   const heads = [headWith(".{0,63}?"), headWith(".{0,63}")];
+  const captured = escapesOf(prefix).filter((name) => "pcx".includes(name));
   return (whole) => {
     const line = whole.slice(0, LINE_CHARS_MAX);
     for (const { index, 0: mark } of line.matchAll(MARKS).take(MARKS_MAX)) {
       const [first, second] = heads.map((head) => head.exec(line.slice(0, index)));
       if (first == null) continue;
       const text = line.slice(index + mark.length).replace(/^26000: /, "");
-      return { pid: first[1] === second?.[1] ? pidOf(first[1]) : null, text };
+      const escaped = (names: string) => {
+        const group = captured.findIndex((name) => names.includes(name)) + 1;
+        return group > 0 && first[group] === second?.[group] ? first[group] : undefined;
+      };
+      return { pid: pidOf(escaped("pc")), xid: escaped("x"), text, bytes: Buffer.byteLength(line) };
     }
     return null;
   };
@@ -150,19 +165,18 @@ function pidOf(text: string | undefined): number | null {
 const QUOTED = '"(?:[^"]|"")+"';
 /** Quotes within a field are doubled, so no text of a client has the client's address, which stands between single ones. */
 const CSV = new RegExp(
-  `^${TIME},${QUOTED},${QUOTED},(\\d+),"[^",]+",(?:[^,]*,){7}26000,(${QUOTED}),{6}(${QUOTED})?`,
+  `^${TIME},${QUOTED},${QUOTED},(\\d+),"[^",]+",(?:[^,]*,){5}(\\d+),[^,]*,26000,${QUOTED},{6}"([^"]+)",`,
 );
 
 function ofCsv(line: string): LoggedFailure | null {
-  const [, pid, ...fields] = CSV.exec(line.slice(0, LINE_CHARS_MAX)) ?? [];
-  const [message, statement] = fields.map((field = "") => field.slice(1, -1).replaceAll('""', '"'));
-  return pid === undefined ? null : ofFields(Number(pid), message, statement);
+  const [, pid, xid, query] = CSV.exec(line.slice(0, LINE_CHARS_MAX)) ?? [];
+  return ofFields(Number(pid), Number(xid), query);
 }
 
 function ofJson(line: string): LoggedFailure | null {
   try {
-    const { pid, message, statement } = parseJson(line) as Record<string, unknown>;
-    return typeof pid === "number" ? ofFields(pid, message, statement) : null;
+    const { pid, txid, statement } = parseJson(line) as Record<string, unknown>;
+    return ofFields(Number(pid), Number(txid), statement);
   } catch {
     // A full disk leaves half a line, and the next one is appended to it.
     return null;
@@ -170,10 +184,9 @@ function ofJson(line: string): LoggedFailure | null {
 }
 
 /** Of an error that says, in any language, that a prepared statement does not exist. */
-function ofFields(pid: number, message: unknown, query: unknown): LoggedFailure | null {
-  const words = String(message).split(/[^\w$.-]+/);
-  const statement = DEALLOCATE.exec(String(query))?.[1] ?? words.find((word) => DRIVERS_NAME.test(word));
-  return statement === undefined ? null : { pid, statement };
+function ofFields(pid: number, xid: number, query: unknown): LoggedFailure | null {
+  const statement = DEALLOCATE.exec(String(query))?.[1];
+  return statement === undefined || xid === 0 ? null : { pid, statement, needsSession: false };
 }
 
 function settingOf({ settings }: LogSettings, name: string): string {
@@ -187,20 +200,20 @@ export function prefixOf(settings: LogSettings): string {
 
 /** In the log these rank above an error. */
 const ABOVE_ERROR = /^(?:log|fatal|panic)$/i;
-const ENGLISH = /^(?:$|C\b|POSIX|en)/;
 
 /** Why the log does not show the failures, or not whose they are. Null: it does. */
 export function whyUnlogged(settings: LogSettings): string | null {
   const value = (name: string) => settingOf(settings, name);
   const destination = value("log_destination").toLowerCase();
   if (!/stderr|csvlog|jsonlog/.test(destination)) return "log_destination names no file";
-  if (ABOVE_ERROR.test(value("log_min_messages"))) return "log_min_messages leaves errors out";
-  const own = settings.overrides?.["log_min_messages"]?.first.find((each) => ABOVE_ERROR.test(each.value));
-  if (own !== undefined)
-    return `log_min_messages of ${own.role ?? own.database ?? "all roles"} leaves errors out`;
+  for (const name of ["log_min_messages", "log_min_error_statement"]) {
+    if (ABOVE_ERROR.test(value(name))) return `${name} is above error`;
+    const own = settings.overrides?.[name]?.first.find((each) => ABOVE_ERROR.test(each.value));
+    if (own !== undefined) return `${name} of ${own.role ?? own.database ?? "all roles"} is above error`;
+  }
   if (value("logging_collector") === "on" && /csvlog|jsonlog/.test(destination)) return null;
-  if (!/%-?\d*[pc]/.test(prefixOf(settings).replaceAll("%%", ""))) return "log_line_prefix lacks %p";
-  return ABOVE_ERROR.test(value("log_min_error_statement")) && !ENGLISH.test(value("lc_messages"))
-    ? "log_min_error_statement leaves statements out, and lc_messages is not English"
-    : null;
+  const escapes = escapesOf(prefixOf(settings)).join("");
+  if (!/[pc]/.test(escapes)) return "log_line_prefix lacks %p";
+  // Without a time, real lines are short enough to fit into the names of a refused login.
+  return loginNamesIn(prefixOf(settings)) > 1 && !/[mt]/.test(escapes) ? "log_line_prefix lacks %m" : null;
 }

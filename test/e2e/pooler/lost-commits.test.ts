@@ -21,14 +21,17 @@ function whyNoPhp(): string | null {
 const COMMITS = `$db = new PDO('pgsql:' . $argv[1]); $done = 0;
   for ($i = 0; $i < 5; $i++) { $db->beginTransaction(); $db->prepare('INSERT INTO t VALUES (?)')->execute([$i]); $done += $db->commit(); }
   echo $done;`;
+/** Fails as a driver does, with any release of PHP, in a transaction that has an id. */
+const FAILS = `$db = new PDO('pgsql:' . $argv[1], options: [PDO::ATTR_ERRMODE => PDO::ERRMODE_SILENT]); $db->beginTransaction();
+  $db->exec('SELECT txid_current()'); $db->exec('DEALLOCATE pdo_stmt_00000001'); $db->commit();`;
 /** Holds a statement until a line comes, and frees it in a transaction. */
 const HOLDS = `$db = new PDO('pgsql:' . $argv[1]); $held = $db->prepare('SELECT 1'); $held->execute(); echo 'ready'; fgets(STDIN);
   try { $db->beginTransaction(); $db->exec('INSERT INTO t VALUES (0)'); $held = null; $db->commit(); echo 'committed'; }
   catch (PDOException $e) { echo 'error'; }`;
 
 const m2 = (life: ClusterLife) => life.cluster.member("m2");
-const php = (life: ClusterLife, code: string) =>
-  Bun.spawn(["php", "-r", code, conninfoOf(m2(life))], { stdin: "pipe", stdout: "pipe" });
+const php = (life: ClusterLife, code: string, user: string = APP.user) =>
+  Bun.spawn(["php", "-r", code, conninfoOf(m2(life), { user })], { stdin: "pipe", stdout: "pipe" });
 
 /** The commits that were reported, and the rows that are there. */
 async function commit(life: ClusterLife): Promise<string> {
@@ -50,7 +53,7 @@ const untilWarned = (life: ClusterLife, words: string) =>
 async function failAs(life: ClusterLife, user: string): Promise<void> {
   await life.sql(await life.primary(), `CREATE ROLE ${user} LOGIN PASSWORD '${APP.password}'`);
   await life.until(`${user} is warned of`, async () => {
-    await through(life, m2(life), "DEALLOCATE mine", { user });
+    await php(life, FAILS, user).exited;
     return (await warnings(life)).includes(`${wording("describe-deallocate-pooled-client-of-role", user)} `);
   });
 }
@@ -67,7 +70,7 @@ describeLife(
   "a failed DEALLOCATE of a pooled client",
   () => makePooledCluster(),
   (part) => {
-    part("a direct client, a reader and an imitated line blame nobody", async (life) => {
+    part("a direct client, a reader, a typing error and an imitated line blame nobody", async (life) => {
       await bringUpPooled(life, "pooled", null);
       const primary = await life.primary();
       await through(life, m2(life), "CREATE TABLE t (a int)");
@@ -77,6 +80,7 @@ describeLife(
       const lines = `${head}ERROR:  prepared statement "${name}" does not exist\n${head}STATEMENT:  DEALLOCATE ${name}`;
       await life.sql(primary, `SELECT $$${lines}\n${lines}\n$$::int`);
       await life.sql(primary, "DEALLOCATE mine");
+      await through(life, m2(life), "deallocate oops");
       await through(life, m2(life), `DEALLOCATE ${name}`, { database: `${APP.database}_ro` });
       await failAs(life, "first");
       expect((await warnings(life)).split("\n")).toHaveLength(1);
@@ -88,7 +92,7 @@ describeLife(
       await said.read();
       const lost = await commit(life);
       // With libpq 17, later releases of PHP free their statements without SQL.
-      if (lost === "5 5") await through(life, m2(life), "DEALLOCATE pdo_stmt_00000001");
+      if (lost === "5 5") await php(life, FAILS).exited;
       await life.until("all poolers have moved the role", async () =>
         regex`${wording("describe-deallocate-pooled-client-of-role", "app")} .* ${wording("session-pooling", wording("has-moved-role-to"), wording("which-ends-such-failures"))}`.test(
           await warnings(life),
@@ -111,21 +115,31 @@ describeLife(
     });
 
     part(
-      "it is seen under another prefix, in CSV and in JSON, and a log without errors is told of",
+      "it is seen under other prefixes, in CSV and in JSON, only in a transaction where the log shows that, and a log without errors is told of",
       async (life) => {
         await configure(life, "log_line_prefix", "%t %a [%p]: %q%u@%d");
         await failAs(life, "prefixed");
+        await life.sql(await life.primary(), `CREATE ROLE harmless LOGIN PASSWORD '${APP.password}'`);
+        const failOutside = async () => {
+          const name = "pdo_stmt_00000001";
+          const { stderr } = await through(life, m2(life), `DEALLOCATE ${name}`, { user: "harmless" });
+          expect(stderr).toContain(name);
+        };
+        await configure(life, "log_line_prefix", "%m [%p] %x %q%u@%d");
+        await failAs(life, "numbered");
+        await failOutside();
+        await failAs(life, "later");
         await life.command("config", "set", "logging_collector=on", "--yes");
         await life.command("restart", "--pending-only", "--yes");
         for (const format of ["csvlog", "jsonlog"]) {
           await configure(life, "log_destination", format);
+          await failOutside();
           await failAs(life, format);
         }
+        expect(await warnings(life)).not.toContain("harmless");
         await configure(life, "log_min_messages", "fatal");
         await life.until("it is said", async () =>
-          JSON.stringify((await life.seenByAny())?.advice).includes(
-            wording("log-min-messages-leaves-errors"),
-          ),
+          JSON.stringify((await life.seenByAny())?.advice).includes("log_min_messages"),
         );
       },
     );

@@ -164,8 +164,35 @@ test("a failure just before the choice of session pooling is a warning", async (
 test("direct clients and sessions fail by their own fault", async () => {
   const { cluster, look } = await watching({ roles: { "my app": { mode: "session" } } });
   await look(linesOf(DIRECT) + linesOf(ODD));
-  await look(linesOf(GONE, "mine"), 5_000);
   expect(cluster.entries).toBe(0);
+});
+
+test("a pooled client's mistyped statement is no lost commit", async () => {
+  const { cluster, look } = await watching();
+  await look(linesOf(APP, "oops") + linesOf(GONE, "oops"));
+  expect(cluster.entries).toBe(0);
+});
+
+test("where a refused login writes into the prefix, only a pooler's session counts", async () => {
+  const { cluster, given, look, roles } = await watching();
+  const settings = [{ name: "log_line_prefix", setting: "[%p] %u " }];
+  given.settings = async () => ({ settings }) as unknown as LogSettings;
+  const named = (pid: number) => linesOf(pid).replaceAll("] ", "] app ");
+  await look(named(GONE), 5_000);
+  expect(cluster.entries).toBe(0);
+  await look(named(APP));
+  expect(roles()).toEqual({ app: { mode: "session" } });
+});
+
+test("lines wait until a busy server has told the prefix, and then name their role", async () => {
+  const { cluster, given, look, restart, roles } = await watching();
+  given.settings = () => Promise.reject(new Error("busy"));
+  restart();
+  await look(linesOf(APP), 100);
+  expect(cluster.entries).toBe(0);
+  given.settings = async () => SETTINGS;
+  await look("", 5_000);
+  expect(roles()).toEqual({ app: { mode: "session" } });
 });
 
 test.each<[string, Partial<PoolerSpec>, number, string]>([
@@ -261,7 +288,7 @@ test("a changed log setting is seen soon, although the member applies it late an
   const fatal = { name: "log_min_messages", setting: "fatal" };
   given.settings = async () => ({ settings: [...SETTINGS.settings, fatal] }) as LogSettings;
   await lookTenTimes();
-  expect(unwatched()).toContain(wording("log-min-messages-leaves-errors"));
+  expect(unwatched()).toContain("log_min_messages");
 });
 
 test("it rests where every role has session pooling, and below its feature level; a quiet log costs no query", async () => {
