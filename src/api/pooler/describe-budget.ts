@@ -32,11 +32,11 @@ export function describeExcess(budget: BudgetUse | null, spec: PoolerSpec, pools
   const total = wanted.reduce((sum, count) => sum + count, 0);
   if (total <= budget.connections) return [];
   return [
-    `The clients of ${wanted.length} ${wanted.length === 1 ? "pool" : "pools"} can ask for ${total} connections to the primary at once, and the budget is ${budget.connections}. Then transactions wait their turn, and new sessions fail. ${MORE}`,
+    `The clients of ${wanted.length} ${wanted.length === 1 ? "pool" : "pools"} can ask for ${total} connections to the primary at once, and the budget is ${budget.connections}. Then transactions wait their turn, and new sessions wait for others to end. ${MORE}`,
   ];
 }
 
-/** Each pooler tells of its own clients, whether they wait for the primary or for a standby. */
+/** Each pooler tells of its own clients. */
 export function describeBudgetWaits(snapshot: ClusterSnapshot): Warning[] {
   const budget = budgetIn(snapshot);
   if (budget === null || budget.waiting === 0) return [];
@@ -46,7 +46,7 @@ export function describeBudgetWaits(snapshot: ClusterSnapshot): Warning[] {
   return [
     {
       code: "pooler-budget-used",
-      text: `${waiting} ${waiting === 1 ? "client waits" : "clients wait"} for the poolers' budget. On the primary they use ${used} of its ${connections} connections${direct}. Transactions take turns, and a session that finds none fails after 10 s.`,
+      text: `${waiting} ${waiting === 1 ? "client waits" : "clients wait"} for the poolers' budget. On the primary they use ${used} of its ${connections} connections${direct}. Transactions take turns, and a new session waits up to two minutes for another to end.`,
       hint: `'guacamole pooler show' has the pools. ${MORE}`,
     },
   ];

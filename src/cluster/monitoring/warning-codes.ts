@@ -206,7 +206,7 @@ export const STATUS_WARNINGS = {
     "`guacamole status` names the role and the time, and says whether the role was moved to session pooling. If not, move it with the command shown there, or turn off the driver's prepared statements. Check the application's writes from that time, then run `guacamole confirm lost-commits`.",
   ),
   "pooler-budget-used": warning(
-    "Clients are waiting because the poolers have used up their connection budget. Transactions queue, and a session that gets no connection fails after 10 s.",
+    "Clients are waiting because the poolers have used up their connection budget. Transactions queue, and a new session waits up to two minutes for another to end.",
     "`guacamole pooler show` shows the budget and the pools. Raise `max_connections` with `guacamole config set`, lower the reserve with `guacamole pooler set --reserve`, or have applications keep fewer sessions.",
   ),
   "pooler-failing": warning(

@@ -1,6 +1,6 @@
 /**
- * Decides how far one host's pools may grow (`roadmap/0023-pooler.md`). Each host decides alone, by its own pools and the servers' count of
- * all others.
+ * Decides how far one host's pools to the primary may grow (`roadmap/0023-pooler.md`). Each host decides alone, by its own pools and the
+ * primary's count of all others. Pools to a standby have fixed limits, and no part in this.
  */
 
 /** One of this host. */
@@ -39,9 +39,12 @@ export interface Share {
   readonly takesBack: boolean;
   /** Little of the budget is free, so a client of any host may soon need the place of an idle connection. */
   readonly isCrowded: boolean;
+  /** It is crowded, and a pool whose clients have all left still has a connection. */
+  readonly hasLeftovers: boolean;
+  /** The most connections that this host may have. At this number PgBouncer closes an idle one of the database before it opens another. */
+  readonly most: number;
   /** Clients that wait because the budget is used up. */
-  readonly shortSessions: number;
-  readonly shortTransactions: number;
+  readonly waiting: number;
   /** `roomy`: the budget holds whatever the pools do. `growing`: it holds for their present demand. `short`: clients wait for it. */
   readonly reason: "roomy" | "growing" | "short";
 }
@@ -53,49 +56,42 @@ const TRANSACTIONS_PART = 1 / 4;
 /** A server is crowded with no more than this part of the budget free. */
 const CROWDED_PART = 1 / 10;
 
-/** PgBouncer has one size for all pools, so the fullest server decides. @param servers those that have been counted. */
-export function shareBudget(servers: readonly ServerDemand[], poolSize: number): Share {
-  const rooms = servers.map((server) => roomOf(server, poolSize));
-  const least = (of: (room: Room) => number) => Math.min(poolSize, ...rooms.map(of));
-  const own = servers.flatMap((server) => server.own);
-  const needed = Math.max(0, ...own.filter(isTransactions).map((pool) => demandOf(pool, poolSize)));
-  // A full server does not hold back the pools of the other one, unless this host's pools want more than their share of it.
-  const wantsMore = (pools: readonly OwnPool[], fair: number) =>
-    pools.filter(isTransactions).some((pool) => demandOf(pool, poolSize) > fair);
-  const safe = least((room) => room.safe);
-  const size = Math.max(
-    1,
-    Math.min(
-      least(({ own, fair }) => (wantsMore(own, fair) ? fair : poolSize)),
-      least(({ grown }) => grown),
-      Math.max(safe, needed),
-    ),
-  );
-  const stuck = (pools: readonly OwnPool[]) =>
-    pools.filter(({ held, waiting }) => waiting > 0 && held >= size);
-  const asking = rooms.filter((room) => stuck(room.own).some(isSessions));
-  const admitsSessions = asking.length > 0 && asking.every((room) => room.takesSession);
-  const takesBack = rooms.some(({ own, fair }) =>
-    own.filter(isTransactions).some(({ held, busy, waiting }) => Math.min(held, busy + waiting) > fair),
-  );
-  const shortSessions = admitsSessions ? 0 : sum(stuck(own).filter(isSessions), ({ waiting }) => waiting);
-  const belowPoolSize = stuck(own).filter((pool) => !pool.isSession && pool.held < poolSize);
-  const shortTransactions = sum(belowPoolSize, ({ waiting }) => waiting);
-  const isShort = shortSessions + shortTransactions > 0;
-  const reason = isShort ? "short" : size > safe || admitsSessions || takesBack ? "growing" : "roomy";
-  const isCrowded = isShort || rooms.some((room) => room.isCrowded);
-  return { size, admitsSessions, takesBack, isCrowded, shortSessions, shortTransactions, reason };
+export function shareBudget(server: ServerDemand, poolSize: number): Share {
+  const { own, available } = server;
+  const { free, fair, grown, safe, takesSession } = roomOf(server, poolSize);
+  const transactions = own.filter(isTransactions);
+  const needed = Math.max(0, ...transactions.map((pool) => demandOf(pool, poolSize)));
+  const size = Math.min(needed > fair ? fair : poolSize, grown, Math.max(safe, needed));
+  const stuck = own.filter(({ held, waiting }) => waiting > 0 && held >= size);
+  const admitsSessions = takesSession && stuck.some(isSessions);
+  const takesBack = transactions.some(({ held, busy, waiting }) => Math.min(held, busy + waiting) > fair);
+  const short = stuck.filter(({ isSession, held }) => (isSession ? !admitsSessions : held < poolSize));
+  const waiting = sum(short, (pool) => pool.waiting);
+  const isCrowded = waiting > 0 || free <= available * CROWDED_PART;
+  const hasLeftovers = isCrowded && own.some(({ hasClients, held }) => !hasClients && held > 0);
+  // A pool that has no connection gets one, even beyond the budget.
+  const held = sum(own, (pool) => Math.max(pool.held, Math.min(1, pool.waiting)));
+  const reason = waiting > 0 ? "short" : size > safe || admitsSessions || takesBack ? "growing" : "roomy";
+  return {
+    size,
+    admitsSessions,
+    takesBack,
+    isCrowded,
+    hasLeftovers,
+    most: Math.max(1, held + free),
+    waiting,
+    reason,
+  };
 }
 
 interface Room {
-  readonly own: readonly OwnPool[];
+  readonly free: number;
   /** The size at which the transaction pools of all hosts fit beside the sessions. */
   readonly fair: number;
   /** The sizes that this host's part of the free connections allows: for the clients that wait now, and for any that may come. */
   readonly grown: number;
   readonly safe: number;
   readonly takesSession: boolean;
-  readonly isCrowded: boolean;
 }
 
 function roomOf({ available, poolers, own, others }: ServerDemand, poolSize: number): Room {
@@ -120,12 +116,11 @@ function roomOf({ available, poolers, own, others }: ServerDemand, poolSize: num
   );
   const mayReach = ({ hasClients }: OwnPool) => (hasClients ? poolSize : 0);
   return {
-    own,
+    free,
     fair: largest(poolSize, (size) => ofTransactions(size) <= available - ofSessions),
     grown: largest(poolSize, (size) => growth(size, ({ busy, waiting }) => busy + waiting) <= ownPart),
     safe: largest(poolSize, (size) => growth(size, mayReach) + NEWCOMERS * size <= free / poolers),
     takesSession: free > 0 && sessionsHeld < sessionsMax,
-    isCrowded: free <= available * CROWDED_PART,
   };
 }
 

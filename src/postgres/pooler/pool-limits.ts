@@ -1,9 +1,10 @@
 /**
  * PgBouncer's settings that keep its pools within the budget. `SET` changes them without a reload, and ends no login.
  *
- * All pools have one size. Session pools grow beyond it as PgBouncer's "reserve pool", but only while that has a timeout: so it is a gate.
+ * All pools to the primary have one size. Session pools grow beyond it as PgBouncer's "reserve pool", but only while that has a timeout: so it is a gate.
  */
 import { ownModesOf, type PoolerSpec, type PoolMode } from "../../cluster/pooler/pooler-spec.ts";
+import type { Share } from "../../cluster/pooler/share-budget.ts";
 
 export type PoolLimits = Readonly<Record<string, string>>;
 
@@ -18,18 +19,25 @@ const GIVES_BACK = { server_idle_timeout: "3" } as const;
  * PgBouncer's own times, as in release 0.4.0.
  */
 export function unhurried(resets: boolean): PoolLimits {
-  const times = resets
+  return resets
     ? { server_lifetime: "60", ...GIVES_BACK }
     : { server_lifetime: "3600", server_idle_timeout: "600" };
-  return { ...times, query_wait_timeout: "120" };
 }
 
-/** A session's first query fails when it has waited so long for the budget. */
-export const SESSION_WAIT_MS = 10_000;
+/** No pool begins a login. The limit for each role also holds the readers' pools, which have a size of their own. */
+export const NO_GROWTH = {
+  default_pool_size: "1",
+  max_user_connections: "1",
+  ...GATE_SHUT,
+  ...unhurried(false),
+};
+
+/** PgBouncer takes a limit of 0 on a line for the general one, so this stands for none. */
+export const UNLIMITED = 1_000_000;
 
 /** How far a pool may grow through the gate. */
 export function beyondSize(mode: PoolMode): number {
-  return mode === "session" ? 1_000_000 : 0;
+  return mode === "session" ? UNLIMITED : 0;
 }
 
 /** The size in PgBouncer's file, which holds without a supervisor. Nobody passes cancels then, so it is large unless it limits transactions. */
@@ -60,23 +68,20 @@ export function sizeToPass({ isOwn, servers, cancels, longestWaitMs }: BlockedPo
 }
 
 /**
- * @param takesBack PgBouncer closes only idle connections beyond the size, but old ones whenever a transaction ends: in each pool one in
- * the lifetime divided by the size, which is then a tenth of a second.
- * @param isCrowded as in `Share`.
+ * PgBouncer closes only idle connections beyond the size, but old ones whenever a transaction ends: in each pool one in the lifetime divided
+ * by the size. So a share that `takesBack` has a lifetime which makes that a tenth of a second.
  */
 export function poolLimits(
-  size: number,
-  takesBack: boolean,
-  refusesSessions: boolean,
+  { size, most, takesBack, isCrowded, hasLeftovers }: Share,
   resets = false,
-  isCrowded = false,
 ): PoolLimits {
   return {
     default_pool_size: String(size),
+    max_db_connections: String(Math.min(most, UNLIMITED)),
+    min_pool_size: hasLeftovers ? "0" : "1",
     ...GATE_SHUT,
     ...unhurried(resets),
     ...(isCrowded ? GIVES_BACK : {}),
     ...(takesBack ? { server_lifetime: String(size / 10) } : {}),
-    ...(refusesSessions ? { query_wait_timeout: String(SESSION_WAIT_MS / 1_000) } : {}),
   };
 }

@@ -12,7 +12,7 @@ import {
 import { POOLER_DATABASE, POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { hostFields } from "../conninfo.ts";
 import { authQuery } from "./login-function.ts";
-import { beyondSize, GATE_OPEN, sizeInFile, unhurried } from "./pool-limits.ts";
+import { beyondSize, GATE_OPEN, sizeInFile, UNLIMITED, unhurried } from "./pool-limits.ts";
 import { renderPoolerHba } from "./render-pooler-hba.ts";
 import { userLines } from "./render-pooler-users.ts";
 import { RESET_QUERY, readerSetup } from "./reset-query.ts";
@@ -89,6 +89,8 @@ export interface PoolerFiles {
 interface Rendered extends PoolerSettings {
   /** Writers' logins wait for the name that leads nowhere, which the supervisor has paused. */
   readonly holdsWriters?: boolean;
+  /** As `Budget.connections` of the primary. A standby has at least as many. Absent: it has not been counted. */
+  readonly budget?: number | undefined;
 }
 
 /** PgBouncer reads them at its start and at each reload. `formerRoles`: see `userLines`. */
@@ -159,7 +161,7 @@ export function loginEnvironment(
 }
 
 function databaseLines(settings: Rendered, names: readonly PooledName[]): string[] {
-  const { spec, holdsWriters, avoidsNames } = settings;
+  const { spec, holdsWriters, avoidsNames, budget = UNLIMITED } = settings;
   // PgBouncer takes turns through a list of hosts, as it does through the addresses of a name.
   const placed = ({ host, port, addresses = [host] }: PooledServer) => ({
     host: avoidsNames === true ? addresses.join() : host,
@@ -168,8 +170,17 @@ function databaseLines(settings: Rendered, names: readonly PooledName[]): string
   const [primary, standby] = [placed(settings.primary), placed(settings.standby)];
   const writing = { auth_dbname: holdsWriters === true ? OWN_NAMES.mark : OWN_NAMES.primary };
   // However small the budget makes the pools, these keep a connection that `sizeToPass` has got them, and keep it for long.
-  const spared = { reserve_pool_size: String(spec.poolSize), server_lifetime: "3600" };
+  const spared = {
+    reserve_pool_size: String(spec.poolSize),
+    server_lifetime: "3600",
+    max_db_connections: String(UNLIMITED),
+  };
   const own = { dbname: POOLER_DATABASE, pool_mode: "transaction", ...spared };
+  // The supervisor steers the general limits by the primary. Readers on a standby have fixed ones, so neither server limits the other.
+  const fixed =
+    settings.standby.member === settings.primary.member
+      ? {}
+      : { pool_size: String(sizeInFile(spec)), max_db_connections: String(Math.max(1, budget)) };
   return [
     `${OWN_NAMES.primary} = ${target(primary, own)}`,
     `${OWN_NAMES.watch} = ${target(primary, { ...own, pool_mode: "session" })}`,
@@ -182,7 +193,7 @@ function databaseLines(settings: Rendered, names: readonly PooledName[]): string
         auth_dbname: OWN_NAMES.standby,
         connect_query: readerSetup(oid),
       };
-      return `${name} = ${target(standby, { dbname, ...reading, ...auth })}`;
+      return `${name} = ${target(standby, { dbname, ...reading, ...fixed, ...auth })}`;
     }),
     `* = ${target(primary, writing)}`,
   ];
@@ -211,6 +222,8 @@ function settingsOf({ host, spec, resets, patienceMs = 0 }: PoolerSettings) {
     // These hold without a supervisor, which narrows them to the budget.
     default_pool_size: sizeInFile(spec),
     reserve_pool_size: beyondSize(spec.mode),
+    max_db_connections: 0,
+    max_user_connections: 0,
     ...GATE_OPEN,
     ...unhurried(resets === true),
     // The supervisor has up to six sessions.

@@ -1,4 +1,4 @@
-/** Keeps PgBouncer's pools within the budget of connections. It looks with each step, and more often while a pool may have to grow or shrink. */
+/** Keeps PgBouncer's pools to the primary within the budget of connections. It looks with each step, and more often while a pool may have to grow or shrink. */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -13,13 +13,7 @@ import {
   shareBudget,
 } from "../../cluster/pooler/share-budget.ts";
 import type { StartedProcess } from "../../outside/own-processes.ts";
-import {
-  GATE_OPEN,
-  type PoolLimits,
-  poolLimits,
-  SESSION_WAIT_MS,
-} from "../../postgres/pooler/pool-limits.ts";
-import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
+import { GATE_OPEN, type PoolLimits, poolLimits, sizeInFile } from "../../postgres/pooler/pool-limits.ts";
 import { DeadMan } from "./dead-man.ts";
 import type { PoolerConsole, PoolLoad } from "./pooler-console.ts";
 import { ServerCount } from "./server-count.ts";
@@ -46,7 +40,6 @@ const LOOK_MS = { growing: 10, tight: 50, near: 200 };
 const GROWING_MS = 500;
 /** After that, the look goes on with the count before. */
 const COUNT_MS = 100;
-const RECOUNT_MS = 1_000;
 /** A shorter wait is a burst, or the time in which other pools make room. */
 const SHORT_MS = 3_000;
 
@@ -55,12 +48,10 @@ export class BudgetKeeper {
   use: BudgetUse | null = null;
   readonly #options: BudgetOptions;
   readonly #primary: ServerCount;
-  readonly #standby: ServerCount;
   /** Null: PgBouncer has the limits of its file. */
-  #size: number | null = null;
+  #share: Share | null = null;
   #grownAtMs = Number.NEGATIVE_INFINITY;
   #shortSinceMs: number | null = null;
-  #pausedAtMs = Number.NEGATIVE_INFINITY;
   #problem: string | null = null;
   #isLooking = false;
   #isClosed = false;
@@ -72,13 +63,12 @@ export class BudgetKeeper {
   constructor(options: BudgetOptions) {
     const { socketPath, clock, log } = options;
     this.#options = options;
-    this.#primary = new ServerCount(socketPath, OWN_NAMES.primary, clock, log);
-    this.#standby = new ServerCount(socketPath, OWN_NAMES.standby, clock, log);
+    this.#primary = new ServerCount(socketPath, clock, log);
   }
 
   /** Whether PgBouncer has other limits than those of its file. */
   get hasLimited(): boolean {
-    return this.#size !== null;
+    return this.#share !== null;
   }
 
   /** Returns at once. @param pools as the step has just seen them. Null: it has not. */
@@ -96,7 +86,7 @@ export class BudgetKeeper {
   close(): void {
     this.#isClosed = true;
     clearTimeout(this.#timer);
-    for (const count of [this.#primary, this.#standby]) count.close();
+    this.#primary.close();
     this.#deadMan?.dismiss();
   }
 
@@ -142,44 +132,55 @@ export class BudgetKeeper {
     const settings = this.#options.settings();
     // A supervisor that was killed with its shell has left the gate shut, and this one has no budget until its member speaks.
     if (settings === null) return await console.limit(GATE_OPEN).then(() => null);
+    const { spec, primary, standby } = settings;
     const pools = isUsed && isServing() ? await console.loads() : [];
-    const servers = isServing() ? await this.#count(settings, pools) : [];
+    const readers = this.#options.readers();
+    const isAtStandby = ({ database }: Pool) => readers.has(database) && standby.member !== primary.member;
+    const used = pools.filter((pool) => pool.activeClients + pool.waitingClients + pool.servers > 0);
+    const server = isServing()
+      ? await this.#count(
+          settings,
+          used.filter((pool) => !isAtStandby(pool)),
+        )
+      : null;
     if (this.#isClosed) return null;
-    if (!isServing()) return await this.#rest();
-    const share = shareBudget(servers, settings.spec.poolSize);
+    if (server === null || !isServing()) return await this.#rest();
+    const share = shareBudget(server, spec.poolSize);
     const nowMs = clock.nowMs();
     this.#note(settings, share, nowMs);
-    const own = servers.flatMap((server) => server.own);
-    const isWaiting = own.some(({ waiting }) => waiting > 0);
-    if (share.admitsSessions || (isWaiting && share.size > (this.#size ?? 0))) this.#grownAtMs = nowMs;
-    this.#size = share.size;
-    const refuses =
-      share.shortSessions > 0 &&
-      nowMs - this.#pausedAtMs >= SESSION_WAIT_MS &&
-      onlySessionsWaitLong(settings, pools);
-    await this.#limit(poolLimits(share.size, share.takesBack, refuses, settings.resets, share.isCrowded));
-    if (share.admitsSessions) await console.admitSessions();
+    const isWaiting = server.own.some(({ waiting }) => waiting > 0);
+    if (share.admitsSessions || (isWaiting && share.size > (this.#share?.size ?? 0))) this.#grownAtMs = nowMs;
+    this.#share = share;
+    await this.#limit(poolLimits(share, settings.resets));
+    // A line has one size for the roles of both modes. So beside transaction pools, the readers' sessions pass the gate, too.
+    const hasReadersAtGate = used
+      .filter(isAtStandby)
+      .some(
+        ({ role, waitingClients, servers }) =>
+          modeOf(spec, role) === "session" && waitingClients > 0 && servers >= sizeInFile(spec),
+      );
+    if (share.admitsSessions || (hasReadersAtGate && share.waiting === 0)) await console.admitSessions();
     if (await console.passBlocked()) this.#grownAtMs = nowMs;
     if (nowMs - this.#grownAtMs < GROWING_MS) return LOOK_MS.growing;
-    if (share.reason !== "roomy") return LOOK_MS.tight;
+    if (share.reason !== "roomy" || hasReadersAtGate) return LOOK_MS.tight;
     const isNear = ({ isSession, busy, held }: OwnPool) =>
-      held >= 2 * share.size ||
-      (2 * busy >= share.size && (isSession || share.size < settings.spec.poolSize));
-    return isWaiting || own.some(isNear) ? LOOK_MS.near : null;
+      held >= 2 * share.size || (2 * busy >= share.size && (isSession || share.size < spec.poolSize));
+    return isWaiting || server.own.some(isNear) ? LOOK_MS.near : null;
   }
 
   /** In a pause all clients wait, and for no budget. The size stays, for the next primary. */
   async #rest(): Promise<null> {
-    [this.#shortSinceMs, this.#pausedAtMs] = [null, this.#options.clock.nowMs()];
+    this.#shortSinceMs = null;
     if (this.use !== null) this.use = { ...this.use, waiting: 0 };
-    if (this.#size !== null) await this.#limit(poolLimits(this.#size, false, false));
+    const calm = { takesBack: false, isCrowded: false, hasLeftovers: false };
+    if (this.#share !== null) await this.#limit(poolLimits({ ...this.#share, ...calm }));
     return null;
   }
 
   #note(settings: PoolerSettings, share: Share, nowMs: number): void {
     this.#shortSinceMs = share.reason === "short" ? (this.#shortSinceMs ?? nowMs) : null;
     const shortMs = nowMs - (this.#shortSinceMs ?? nowMs);
-    const waiting = shortMs < SHORT_MS ? 0 : share.shortSessions + share.shortTransactions;
+    const waiting = shortMs < SHORT_MS ? 0 : share.waiting;
     const census = this.#primary.last?.census;
     const use =
       census === undefined ? null : { ...useOf(census, poolersOf(settings), settings.spec.reserve), waiting };
@@ -188,32 +189,22 @@ export class BudgetKeeper {
     this.use = use;
   }
 
-  /** A server is asked after a change, and again and again while clients wait for it. */
-  async #count(settings: PoolerSettings, pools: readonly PoolLoad[]): Promise<readonly ServerDemand[]> {
+  /** The primary is asked after a change, and again and again while clients wait for it. */
+  async #count(settings: PoolerSettings, pools: readonly PoolLoad[]): Promise<ServerDemand> {
     const { clock, primarySign } = this.#options;
-    const { spec, primary, standby } = settings;
-    const readers = this.#options.readers();
-    const used = pools.filter((pool) => pool.activeClients + pool.waitingClients + pool.servers > 0);
-    const reading = used.filter(({ database }) => readers.has(database) && standby.member !== primary.member);
-    const writing = used.filter((pool) => !reading.includes(pool));
-    const places = [{ count: this.#primary, pools: writing, sign: [primary.member, primarySign()] }];
-    // Without the reset idle connections stay, and only a count tells that another host needs their places on a standby.
-    const period = settings.resets === true ? "" : String(Math.floor(clock.nowMs() / RECOUNT_MS));
-    if (reading.length > 0)
-      places.push({ count: this.#standby, pools: reading, sign: [standby.member, period] });
-    else this.#standby.close();
-    const counts = places.map(({ count, pools, sign }) => {
-      const own = new Map<string, number>();
-      for (const { role, servers, logins } of pools) own.set(role, (own.get(role) ?? 0) + servers - logins);
-      const isWaiting = pools.some(({ waitingClients }) => waitingClients > 0);
-      return count.count(
-        own,
-        JSON.stringify([sign, [...own], isWaiting && Math.floor(clock.nowMs() / LOOK_MS.near)]),
-      );
-    });
-    await Promise.race([Promise.all(counts), clock.sleep(COUNT_MS)]);
-    const poolers = poolersOf(settings);
-    return places.map(({ count: { last }, pools }) => ({
+    const { spec, primary } = settings;
+    const own = new Map<string, number>();
+    for (const { role, servers, logins } of pools) own.set(role, (own.get(role) ?? 0) + servers - logins);
+    const isWaiting = pools.some(({ waitingClients }) => waitingClients > 0);
+    const sign = [
+      primary.member,
+      primarySign(),
+      [...own],
+      isWaiting && Math.floor(clock.nowMs() / LOOK_MS.near),
+    ];
+    await Promise.race([this.#primary.count(own, JSON.stringify(sign)), clock.sleep(COUNT_MS)]);
+    const [{ last }, poolers] = [this.#primary, poolersOf(settings)];
+    return {
       poolers,
       // Without a count only PostgreSQL's own limit holds.
       available:
@@ -226,19 +217,10 @@ export class BudgetKeeper {
         busy: pool.activeServers,
         waiting: pool.waitingClients,
       })),
-    }));
+    };
   }
 }
 
 function poolersOf({ peers }: PoolerSettings): number {
   return 1 + (peers?.others.length ?? 0);
-}
-
-/** PgBouncer has one limit for all waits, and a transaction gets its turn in the end. */
-function onlySessionsWaitLong({ spec }: PoolerSettings, pools: readonly Pool[]): boolean {
-  const long = pools.filter(({ longestWaitMs }) => longestWaitMs >= SESSION_WAIT_MS / 2);
-  return (
-    long.every(({ role }) => modeOf(spec, role) === "session") &&
-    long.some(({ longestWaitMs }) => longestWaitMs >= SESSION_WAIT_MS)
-  );
 }

@@ -10,8 +10,8 @@ import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import {
   GATE_OPEN,
   GATE_SHUT,
+  NO_GROWTH,
   type PoolLimits,
-  poolLimits,
   sizeToPass,
 } from "../../postgres/pooler/pool-limits.ts";
 import { PoolerSession, type Row, type SessionPlace } from "../../postgres/pooler/pooler-session.ts";
@@ -224,7 +224,7 @@ export class PoolerConsole {
    */
   async finishLogins(): Promise<void> {
     this.#isFinishingLogins = true;
-    await this.#set(poolLimits(1, false, false));
+    await this.#set(NO_GROWTH);
     const untilMs = this.#clock.nowMs() + LOGINS_MS_MAX;
     while ((await this.#ask("SHOW POOLS")).some((row) => row["sv_login"] !== "0")) {
       if (this.#clock.nowMs() >= untilMs) return;

@@ -35,6 +35,8 @@ interface Note {
   readonly peerId?: number;
   /** As in `WriterHold`. Absent: it does not. */
   readonly holdsWriters?: boolean;
+  /** The budget of connections, as it was counted last. Absent: it was not. */
+  readonly budget?: number;
 }
 
 export class PoolerFiles {
@@ -100,6 +102,10 @@ export class PoolerFiles {
     return true;
   }
 
+  noteBudget(budget: number | undefined): void {
+    if (budget !== undefined && budget !== this.#note.budget) this.#note = { ...this.#note, budget };
+  }
+
   /** The next `write` looks at every file. */
   noteStart(start: Start, { peers }: PoolerSettings): void {
     this.#note = { names: this.#note.names, start, peerId: peers?.ownId ?? 0 };
@@ -118,7 +124,7 @@ export class PoolerFiles {
     const peers = { ownId: note.peerId ?? 0, others: settings.peers?.others ?? [] };
     const access = accessWithMembers(settings.access, this.groups);
     const started = note.start?.isClosed === true ? asClosed(settings) : settings;
-    const rendered = { ...started, peers, access, holdsWriters: this.holdsWriters };
+    const rendered = { ...started, peers, access, holdsWriters: this.holdsWriters, budget: note.budget };
     const { files, mark } = renderPooler(rendered, note.names, this.#places, roles);
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
     const all = [...files, [NOTE_FILE, JSON.stringify(note)] as const];

@@ -294,6 +294,7 @@ export class PoolerSteering {
     await this.#readNewGroups(settings);
     const { holdsWriters } = files;
     if (holdsWriters && !this.isPaused) await this.#writers.prepare();
+    files.noteBudget(this.budget.use?.connections);
     const mark = await files.write(settings);
     this.#mark ??= await this.#console.mark();
     if (this.#mark !== mark && !this.isPaused) await this.#finishLogins();

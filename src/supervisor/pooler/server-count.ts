@@ -1,4 +1,4 @@
-/** Asks one server, through the pooler, how many connections it has. */
+/** Asks the primary, through the pooler, how many connections it has. */
 import type { Clock } from "../../base/clock.ts";
 import type { Log } from "../../base/log.ts";
 import { messageOf } from "../../base/message-of.ts";
@@ -7,6 +7,7 @@ import type { Census } from "../../cluster/pooler/census.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { CENSUS_SIGNATURE } from "../../postgres/pooler/census-function.ts";
 import { PoolerSession } from "../../postgres/pooler/pooler-session.ts";
+import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
 
 const ANSWER_MS = 3_000;
 const RETRY_MS = 1_000;
@@ -30,9 +31,8 @@ export class ServerCount {
   #retryAtMs = 0;
   #problem: string | null = null;
 
-  /** @param database the pooler's own name for the server. */
-  constructor(socketPath: string, database: string, clock: Clock, log: Log) {
-    this.#session = new PoolerSession({ socketPath, user: POOLER_ROLE, database }, clock);
+  constructor(socketPath: string, clock: Clock, log: Log) {
+    this.#session = new PoolerSession({ socketPath, user: POOLER_ROLE, database: OWN_NAMES.primary }, clock);
     this.#clock = clock;
     this.#log = log;
   }
@@ -61,10 +61,8 @@ export class ServerCount {
     }
   }
 
-  /** The server is no longer used. */
   close(): void {
     this.#session.close();
-    [this.last, this.#sign] = [null, null];
   }
 
   async #ask(value: string): Promise<string> {

@@ -1,9 +1,12 @@
 /** All poolers share one budget of connections, with PostgreSQL's default of 100. */
 
 import { expect } from "bun:test";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { PoolerDocument } from "../../../src/api/pooler/pooler-documents.ts";
 import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { INI_FILE } from "../../../src/postgres/pooler/render-pooler.ts";
+import { statePaths } from "../../../src/supervisor/state-directory.ts";
 import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
 import { OpenSession } from "../../support/pooler/open-session.ts";
 import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
@@ -51,7 +54,7 @@ describeLife(
   () => makePooledCluster(),
   (part) => {
     part(
-      "Q19: sessions of one host get the whole budget, and one more fails while direct clients get in",
+      "Q19: sessions of one host get the whole budget, and more wait their turn while direct clients get in",
       async (life) => {
         await bringUpPooled(life);
         const primary = await life.primary();
@@ -70,16 +73,16 @@ describeLife(
         await life.until("status warns", async () =>
           (await life.ask(primary, "status")).stdout.includes(wording("for-poolers-budget", "wait")),
         );
-        const { sessions, errors } = await more;
-        // Another host may keep a connection of the test's start.
-        expect(errors.length).toBeWithin(7, 9);
-        expect((await last).stderr).toContain("query_wait_timeout");
-        expect(await heldBy(life, APP.user)).toBe(78);
-        expect((await shown(life)).budget).toMatchObject({ used: 78, reserve: 10 });
+        // Two hosts may both take the last place.
+        expect(await heldBy(life, APP.user)).toBeWithin(78, 80);
+        expect((await shown(life)).budget).toMatchObject({ connections: 78, reserve: 10 });
         const direct = { user: "report", more: `host=${primary.host.address} port=${primary.postgresPort}` };
         for (const login of [direct, { user: "report" }])
           expect((await through(life, m1, "SELECT 1", login)).stdout).toBe("1");
         expect(started.sessions.filter(({ hasEnded }) => hasEnded)).toEqual([]);
+        await Promise.all(started.sessions.splice(0, 10).map((session) => session.end()));
+        const { sessions, errors } = await more;
+        expect([errors, (await last).stdout]).toEqual([[], "1"]);
         await Promise.all(sessions.map((session) => session.end()));
         const client = Bun.spawn(
           [join(life.binDirectory, "psql"), "-Xc", "SELECT pg_sleep(3600)", conninfoOf(m1)],
@@ -99,6 +102,49 @@ describeLife(
         await Promise.all([...started.sessions, ...readers.sessions].map((session) => session.end()));
       },
     );
+
+    part("Q19: readers that fill their standby take nothing from writers", async (life) => {
+      await life.command("pooler", "set", "--reserve", "70");
+      const [m1, writersAreDone] = [life.cluster.member("m1"), Promise.withResolvers<void>()];
+      const ini = join(statePaths(m1.dataDirectory).poolerDirectory, INI_FILE);
+      await life.until("readers have the budget of 18", async () =>
+        readFileSync(ini, "utf8").includes("max_db_connections='18'"),
+      );
+      // Idle connections from before would serve readers beyond that.
+      await life.command("pooler", "reconnect");
+      const readers = Array.from({ length: 25 }, () => new OpenSession(m1, `${APP.database}_ro`));
+      const answers = readers.map(async (reader) => {
+        const answer = await reader.ask("SELECT 1");
+        await writersAreDone.promise;
+        await reader.end();
+        return answer;
+      });
+      await life.until("readers wait", async () =>
+        (await shown(life)).hosts.some(({ waiting }) => waiting === 25 - 18),
+      );
+      const writers = await openSessions(m1, 10);
+      expect(writers.errors).toEqual([]);
+      await Promise.all(writers.sessions.map((session) => session.end()));
+      writersAreDone.resolve();
+      expect(await Promise.all(answers)).toEqual(readers.map(() => "1"));
+    });
+
+    part("idle connections of roles that have left make room", async (life) => {
+      const primary = await life.primary();
+      const tenants = Array.from({ length: 40 }, (_, at) => `tenant${at}`);
+      await life.sql(
+        primary,
+        tenants.map((role) => `CREATE ROLE ${role} LOGIN PASSWORD '${APP.password}'`).join("; "),
+      );
+      const m1 = life.cluster.member("m1");
+      const worker = await openSessions(m1, 1);
+      for (const user of tenants) {
+        expect((await through(life, m1, "SELECT 1", { user })).stdout).toBe("1");
+        // A process outlives its connection for a moment.
+        expect(await heldBy(life, ...tenants)).toBeLessThanOrEqual(18 + 2);
+      }
+      await Promise.all(worker.sessions.map((session) => session.end()));
+    });
 
     part(
       "Q19: busy transaction pools make room for another and for sessions, also through a switchover, and no client gets an error",
@@ -120,6 +166,9 @@ describeLife(
         await life.until("they share the next primary", isShared);
         const { sessions, errors } = await openSessions(life.cluster.member("m3"), 24);
         expect(errors).toEqual([]);
+        const readers = await openSessions(life.cluster.member("m3"), 24, `${APP.database}_ro`);
+        expect(readers.errors).toEqual([]);
+        await Promise.all(readers.sessions.map((session) => session.end()));
         await life.until(
           "all are within the budget",
           async () => (await heldBy(life, APP.user, ...ROLES)) <= 36,

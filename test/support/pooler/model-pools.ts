@@ -88,7 +88,7 @@ export class ModelPools {
     }));
     const { available } = useOf(census, HOSTS.length);
     const server = { available, poolers: HOSTS.length, own, others: othersOf(census, held, SPEC) };
-    this.#shares.set(host, shareBudget([server], SPEC.poolSize));
+    this.#shares.set(host, shareBudget(server, SPEC.poolSize));
   }
 
   #census(asker: number): Census {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { budgetOf, sessionsFit } from "../../../../src/cluster/pooler/budget.ts";
 import { othersOf } from "../../../../src/cluster/pooler/census.ts";
 import { DEFAULT_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
-import { shareBudget } from "../../../../src/cluster/pooler/share-budget.ts";
+import { type OwnPool, shareBudget } from "../../../../src/cluster/pooler/share-budget.ts";
 import { poolLimits, sizeToPass } from "../../../../src/postgres/pooler/pool-limits.ts";
 import { type ModelPool, ModelPools } from "../../../support/pooler/model-pools.ts";
 import { SeededRandom } from "../../../support/seeded-random.ts";
@@ -74,35 +74,29 @@ test("without the reset idle connections keep their settings, until any host may
   const idleTime = (resets: boolean, heldElsewhere: number) => {
     const own = [{ isSession: false, hasClients: true, held: 20, busy: 0, waiting: 0 }];
     const others = [{ isSession: true, held: heldElsewhere, growth: 0 }];
-    const { size, isCrowded } = shareBudget([{ available: BUDGET, poolers: 3, own, others }], 20);
-    return [size, poolLimits(size, false, false, resets, isCrowded)["server_idle_timeout"]];
+    const share = shareBudget({ available: BUDGET, poolers: 3, own, others }, 20);
+    return [share.size, poolLimits(share, resets)["server_idle_timeout"]];
   };
   expect(idleTime(false, 40)).toEqual([20, "600"]);
   expect(idleTime(false, 55)).toEqual([20, "3"]);
   expect(idleTime(true, 0)).toEqual([20, "3"]);
 });
 
-test("readers count against their own server", () => {
-  const pool = (count: number) => ({
-    isSession: true,
-    hasClients: true,
-    held: count,
-    busy: count,
-    waiting: 0,
-  });
-  const server = { available: BUDGET, poolers: 3, others: [] };
-  const readers = { ...pool(30), waiting: 1 };
-  const apart = [
-    { ...server, own: [pool(BUDGET)] },
-    { ...server, own: [readers] },
+test("the last connection of a role that has left gives way when the budget is tight, and a new role still gets one", () => {
+  const limits = (heldElsewhere: number, ...own: Partial<OwnPool>[]) => {
+    const idle = { isSession: true, hasClients: false, held: 1, busy: 0, waiting: 0 };
+    const others = [{ isSession: true, held: heldElsewhere, growth: 0 }];
+    const server = { available: BUDGET, poolers: 3, others, own: own.map((pool) => ({ ...idle, ...pool })) };
+    const { max_db_connections: most, min_pool_size: kept } = poolLimits(shareBudget(server, 20));
+    return { most, kept };
+  };
+  expect(limits(10, {}, {})).toEqual({ most: "68", kept: "1" });
+  expect(limits(76, {}, {})).toEqual({ most: "2", kept: "0" });
+  const [busy, newcomer] = [
+    { hasClients: true, held: 8, busy: 8 },
+    { hasClients: true, held: 0, waiting: 5 },
   ];
-  expect(shareBudget(apart, 20)).toMatchObject({ admitsSessions: true, reason: "growing" });
-  const together = [{ ...server, own: [pool(48), readers] }];
-  expect(shareBudget(together, 20)).toMatchObject({
-    admitsSessions: false,
-    shortSessions: 1,
-    reason: "short",
-  });
+  expect(limits(70, busy, newcomer)).toEqual({ most: "9", kept: "1" });
 });
 
 test("quiet pools of other hosts count with the connection that they keep, and no more", () => {
@@ -113,28 +107,7 @@ test("quiet pools of other hosts count with the connection that they keep, and n
     DEFAULT_POOLER,
   );
   const own = [{ isSession: false, hasClients: true, held: 15, busy: 15, waiting: 5 }];
-  expect(shareBudget([{ available: BUDGET, poolers: 3, own, others }], 20).size).toBe(20);
-});
-
-test("a full primary does not hold back the readers of a host whose writers have their share", () => {
-  const pool = (busy: number, waiting: number) => ({
-    isSession: false,
-    hasClients: true,
-    held: busy,
-    busy,
-    waiting,
-  });
-  const server = { available: BUDGET, poolers: 3 };
-  const others = Array(25).fill({ isSession: false, held: 3, growth: 1 });
-  const sizeWith = (writers: ReturnType<typeof pool>) =>
-    shareBudget(
-      [
-        { ...server, others, own: [writers] },
-        { ...server, others: [], own: [pool(3, 17)] },
-      ],
-      20,
-    ).size;
-  expect([sizeWith(pool(1, 0)), sizeWith(pool(3, 9))]).toEqual([20, 3]);
+  expect(shareBudget({ available: BUDGET, poolers: 3, own, others }, 20).size).toBe(20);
 });
 
 test("a cancel and a login pass a pool that is beyond its size, and an application's query does not", () => {
