@@ -16,8 +16,12 @@ export function readerSetup(oid: number): string {
 /**
  * The parts of `DISCARD ALL`, which itself can share no message with the statement that makes a reader read-only again. Plans stay, as
  * no client can see them. PgBouncer ignores an error, so the `COMMIT` keeps a refused function from undoing the rest.
+ *
+ * Two settings outlast the reset: `RESET ALL` skips one that is at its default, and the `COMMIT` ends the `SET LOCAL`. Drivers send both,
+ * and PgBouncer sets them for each client whose values differ from the connection's. Clearing them would add that round trip to every transaction.
  */
 export const RESET_QUERY = [
+  ...["SET LOCAL application_name TO DEFAULT", "SET LOCAL TimeZone TO DEFAULT"],
   ...["RESET ALL", "SET SESSION AUTHORIZATION DEFAULT", "CLOSE ALL", "UNLISTEN *", "DISCARD TEMP"],
   ...["DISCARD SEQUENCES", "DEALLOCATE ALL", "BEGIN", "COMMIT"],
   `SELECT pg_catalog.pg_advisory_unlock_all(), CASE WHEN pg_catalog.current_setting('${READER}', true) IS NOT NULL THEN pg_catalog.set_config('default_transaction_read_only', 'on', false) END`,

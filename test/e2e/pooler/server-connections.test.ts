@@ -1,7 +1,10 @@
 /** A server connection of a pooler carries nothing from one client to the next, and does not outlive what it was made for. */
 
 import { expect } from "bun:test";
-import { type ClusterLife, describeLife } from "../../support/cluster-life.ts";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { LocalMember } from "../../../src/demo/local-cluster.ts";
+import { type ClusterLife, describeLife, stateDirectoryOf } from "../../support/cluster-life.ts";
 import { OpenSession } from "../../support/pooler/open-session.ts";
 import { whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
 import {
@@ -67,6 +70,14 @@ async function leftBehind(life: ClusterLife, keeper: OpenSession): Promise<strin
   return found;
 }
 
+const OWN_SETTINGS = "SELECT current_setting('application_name') || '@' || current_setting('TimeZone')";
+
+/** The messages in which a PgBouncer has given a server connection the settings of the open session. */
+function restorations(server: LocalMember): number {
+  const log = readFileSync(join(stateDirectoryOf(server), "postgresql.log"), "utf8");
+  return log.match(/statement: SET .*='(kept-open|Pacific\/Fiji)';/g)?.length ?? 0;
+}
+
 describeLife(
   "the server connections of poolers",
   () => makePooledCluster(),
@@ -98,7 +109,32 @@ describeLife(
           expect(await ask(life, LEFT_BEHIND)).toBe("f|f|f|f|f|f|app");
           expect(client.hasEnded).toBe(false);
         });
-        await life.command("pooler", "set", "--reset", "yes", "--pool-size", "20");
+        await life.command("pooler", "set", "--reset", "yes");
+      },
+    );
+
+    part(
+      "each client has its own name and time zone, which are not set before each transaction",
+      async (life) => {
+        const primary = await life.primary();
+        await run(life, "ALTER ROLE app SET log_statement = 'all'");
+        await untilAnswers(life, "SHOW log_statement", "all");
+        const zone = await ask(life, "SHOW TimeZone");
+        await withClient(life, APP.database, async (client) => {
+          expect(await client.ask("SET TIME ZONE 'Pacific/Fiji'")).toBe("");
+          for (const name of ["other", ""]) {
+            const login = { more: `application_name='${name}'` };
+            expect(await ask(life, OWN_SETTINGS, login)).toBe(`${name}@${zone}`);
+            expect(await client.ask(OWN_SETTINGS)).toBe("kept-open@Pacific/Fiji");
+          }
+          const before = restorations(primary);
+          expect(before).toBeGreaterThanOrEqual(2);
+          for (let round = 0; round < 50; round += 1) expect(await client.ask("SELECT 1")).toBe("1");
+          // The pool may be renewed meanwhile, and a new connection needs the settings once.
+          expect(restorations(primary) - before).toBeLessThan(5);
+        });
+        await run(life, "ALTER ROLE app RESET log_statement");
+        await life.command("pooler", "set", "--pool-size", "20");
       },
     );
 
