@@ -23,6 +23,7 @@ export const TRANSACTION_POOLING_BREAKS = [
   "pgJDBC loses its connection after a failed COPY, unless it has prepareThreshold=0.",
   "With every driver, nothing of a session lasts beyond a transaction: SET, LISTEN, advisory locks, temporary tables and SQL's PREPARE.",
   "After a migration that changes a type, a driver that keeps prepared statements can read wrong values: asyncpg needs statement_cache_size=0, and postgres.js needs prepare=false.",
+  "The reset after each transaction can double the CPU time of a short read. 'guacamole pooler set --reset no' is safe if no client leaves anything in its session, and you run 'guacamole pooler reconnect' after migrations.",
 ].join(" ");
 
 /** The supervisor's `ModeChange` ends the clients. */
