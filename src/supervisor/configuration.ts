@@ -21,16 +21,23 @@ import {
   withoutSources,
 } from "../cluster/managed-settings.ts";
 import type { ConfigDrift } from "../cluster/observation.ts";
+import { isOn } from "../cluster/parameters/check-parameters.ts";
 import type { Parameters } from "../cluster/parameters/parameters.ts";
 import type { LibraryAnswer } from "../cluster/parameters/server-settings.ts";
 import { mayCarrySecret } from "../cluster/spec/secrets.ts";
+import { FENCE_MARK, READ_ONLY } from "../cluster/status/read-only.ts";
 import { writeDurably, writeThenSync } from "../disk/durable-file.ts";
 import type { ReplicationConnection } from "../postgres/conninfo.ts";
 import { closeToOthers, isOpenToOthers, isToRecover } from "../postgres/data-directory.ts";
 import { renderHba, renderIdent } from "../postgres/hba/render-hba.ts";
 import { tryMajor } from "../postgres/major/try-major.ts";
 import { askLibraries, LIBRARIES_DEADLINE_MS } from "../postgres/parameters/ask-libraries.ts";
-import { AutoConfWatch, cleanAutoConf, valueInFile } from "../postgres/parameters/auto-conf.ts";
+import {
+  AutoConfWatch,
+  cleanAutoConf,
+  valueInAutoConf,
+  valueInFile,
+} from "../postgres/parameters/auto-conf.ts";
 import {
   type ConfigPlaces,
   hashSettings,
@@ -266,7 +273,7 @@ export class Configuration {
     // A restore that is still to be recovered has its target there.
     if (!existsSync(this.#paths.dataDirectory) || isToRecover(this.#paths.dataDirectory)) return;
     this.guard.keep();
-    const found = cleanAutoConf(this.#paths.dataDirectory, settledSettings(settings, places));
+    const found = cleanAutoConf(this.#paths.dataDirectory, this.#settled(settings));
     for (const name of found) this.#takenOut.add(name);
     if (found.length === 0) return;
     this.#options.log.warn("supervisor.alter-system.undone", { names: found.join(", ") });
@@ -362,9 +369,16 @@ export class Configuration {
     if (settings === null || !isAsWanted) return null;
     // Also beside a running server: its WAL receiver reads the key at each connection.
     if (this.#tls.secrets.some((file) => isOpenToOthers(file, 0o077))) return null;
-    const settled = settledSettings(settings, this.#places());
-    const isClean = this.#autoConf.find(this.#paths.dataDirectory, settled).length === 0;
+    const isClean = this.#autoConf.find(this.#paths.dataDirectory, this.#settled(settings)).length === 0;
     return isClean ? hashSettings(settings) : null;
+  }
+
+  /** A fence leaves a read-only default of ALTER SYSTEM in place, since the user's window must outlast the fence. */
+  #settled(settings: ManagedSettings): ReadonlySet<string> {
+    const settled = settledSettings(settings, this.#places());
+    if (settings.parameters?.[FENCE_MARK] === undefined) return settled;
+    const isUsers = isOn(valueInAutoConf(this.#paths.dataDirectory, READ_ONLY) ?? "off");
+    return isUsers ? settled.difference(new Set([READ_ONLY])) : settled;
   }
 
   /** As in `SupervisorReport`. */

@@ -22,6 +22,7 @@ import { POOLER_FEATURE_LEVEL, poolingOf } from "../../cluster/pooler/pooler-spe
 import { resets } from "../../cluster/pooler/reset-default.ts";
 import { poolersNeedNames } from "../../cluster/pooler/server-trust.ts";
 import { memberName } from "../../cluster/state.ts";
+import { FENCE_MARK_FEATURE_LEVEL } from "../../cluster/status/read-only.ts";
 import { dataMembers } from "../../decision/cluster-view.ts";
 import { upstreamOf } from "../../decision/desired-settings.ts";
 import { decidePooler, type PoolerDecision } from "../../decision/pooler/decide-pooler.ts";
@@ -206,6 +207,7 @@ export class PoolerLoop extends LoopBase<PoolerLoopOptions> implements SideLoop 
       standby,
       ...(avoidsNames ? { avoidsNames } : {}),
       ...(state.following == null ? {} : { isReadOnly: true }),
+      ...(state.featureLevel >= FENCE_MARK_FEATURE_LEVEL ? { marksFence: true } : {}),
       patienceMs: patienceOf(state.spec).hostMs,
       servers: isAlike ? dataMembers(state).map(({ id }) => this.#serverOf(id)) : [],
       peers: {

@@ -51,6 +51,8 @@ export interface PoolerSettings {
   readonly standby: PooledServer;
   /** The cluster follows a primary elsewhere, so `primary` is a standby too. Absent: it does not. */
   readonly isReadOnly?: true;
+  /** Every member sets `FENCE_MARK` when it is cut off. Absent: any read-only default may be a fence. */
+  readonly marksFence?: true;
   /** DNS fails, so PgBouncer is given the servers' `addresses`, and cannot verify their names. Absent: it looks the names up. */
   readonly avoidsNames?: true;
   /** A silence of a server for so long ends no client. Absent: an older release. */

@@ -31,7 +31,7 @@ interface Ground {
   readonly because: string;
   /** @param role as a shell takes it. */
   readonly wayOut: (role: string) => string;
-  /** Only the pooler objects, and it knows the password of connected clients already. So these stay, as on PostgreSQL's own port. */
+  /** Connected clients stay, as on PostgreSQL's own port. The pooler knows their password already. */
   readonly keepsClients?: true;
 }
 
@@ -82,6 +82,7 @@ export const GROUNDS = {
     holds: ({ validUntil }, now) => validUntil !== null && validUntil < now,
     because: "its password has expired (VALID UNTIL)",
     wayOut: (role) => `run 'guacamole role set ${role} --valid-until forever'`,
+    keepsClients: true,
   },
   powerful: {
     sql: `admitted IS NULL AND ${IS_POWERFUL}`,

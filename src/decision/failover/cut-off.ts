@@ -13,6 +13,7 @@
 import { patienceOf, quorumMsOf } from "../../cluster/failover/patience.ts";
 import type { ManagedSettings } from "../../cluster/managed-settings.ts";
 import type { ClusterState } from "../../cluster/state.ts";
+import { FENCE_MARK, FENCE_MARK_FEATURE_LEVEL, READ_ONLY } from "../../cluster/status/read-only.ts";
 import type { MemberView } from "../member-view.ts";
 import type { Plan } from "../plan.ts";
 import { needsLease } from "./quorum.ts";
@@ -33,7 +34,8 @@ const ANNOUNCED_MS = 1_000;
 export function settingsIfCutOff(view: MemberView, settings: ManagedSettings): ManagedSettings {
   const { leaderlessMs = null, unwitnessedMs = null, state } = view;
   if (leaderlessMs === null || unwitnessedMs === null || mayAcknowledge(state)) return settings;
-  const parameters = { ...settings.parameters, default_transaction_read_only: "on" };
+  const mark = state.featureLevel >= FENCE_MARK_FEATURE_LEVEL ? { [FENCE_MARK]: "on" } : {};
+  const parameters = { ...settings.parameters, [READ_ONLY]: "on", ...mark };
   const readOnly: ManagedSettings = { ...settings, parameters };
   // A member that has just started does not know for how long; it goes on with what the one before it found.
   const isReadOnly = view.settingsHash === view.hashSettings(readOnly);

@@ -26,6 +26,8 @@ export interface BudgetOptions {
   readonly settings: () => PoolerSettings | null;
   /** It is not paused, and no pause is wanted. */
   readonly isServing: () => boolean;
+  /** Some server connections cannot be replaced, so all get the long lifetime. */
+  readonly sparesConnections: () => boolean;
   /** The names that lead to the standby. */
   readonly readers: () => ReadonlyMap<string, string>;
   /** Changes when the primary has more or fewer processes. */
@@ -151,7 +153,7 @@ export class BudgetKeeper {
     const isWaiting = server.own.some(({ waiting }) => waiting > 0);
     if (share.admitsSessions || (isWaiting && share.size > (this.#share?.size ?? 0))) this.#grownAtMs = nowMs;
     this.#share = share;
-    await this.#limit(poolLimits(share, settings.resets));
+    await this.#limit(poolLimits(share, settings.resets === true && !this.#options.sparesConnections()));
     // A line has one size for the roles of both modes. So beside transaction pools, the readers' sessions pass the gate, too.
     const hasReadersAtGate = used
       .filter(isAtStandby)

@@ -2,10 +2,13 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/message-of.ts";
+import { parseJson } from "../../base/nesting.ts";
 import type { GroupMembers, GroupsQuestion } from "../../cluster/pooler/group-members.ts";
 import type { ListeningView, PoolerFailure } from "../../cluster/pooler/listening.ts";
 import type { PooledDatabase, PooledServer, PoolerSettings } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
+import type { Login } from "../../cluster/pooler/renewal.ts";
+import { FENCE_MARK, READ_ONLY } from "../../cluster/status/read-only.ts";
 import { groupQuery, parseGroups } from "../../postgres/pooler/group-query.ts";
 import {
   isRefusal,
@@ -16,8 +19,8 @@ import {
 import { PoolerSession, type Row } from "../../postgres/pooler/pooler-session.ts";
 import { loginEnvironment, OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
 import { psql } from "../../postgres/psql.ts";
-import { FenceWatch } from "./fence-watch.ts";
 import type { Logins } from "./login-watch.ts";
+import { ALL_LOGINS, ReadOnlyWatch } from "./read-only-watch.ts";
 
 const ANSWER_MS = 3_000;
 /** A load balancer that takes the pooler out ends its clients' connections, so a failover has time to be noticed first. */
@@ -25,23 +28,34 @@ const FAILING_MS = 5_000;
 /** After a silence, the check that was under way has to end and the next to begin. */
 const NEXT_CHECK_MS = ANSWER_MS + 1_000;
 
-const IS_WRITABLE = "pg_catalog.current_setting('transaction_read_only') OPERATOR(pg_catalog.=) 'off'";
+const isOn = (name: string) => `(pg_catalog.current_setting('${name}', true) IS NOT DISTINCT FROM 'on')`;
+const isFenced = ({ marksFence }: Pick<PoolerSettings, "marksFence">) =>
+  isOn(marksFence ? FENCE_MARK : READ_ONLY);
+
+/** The `Login`s that are read-only by default. This session's value counts only if it is the server's: one from its login may be outdated. */
+const READ_ONLY_LOGINS = `SELECT json_agg(login) FROM (
+  SELECT coalesce(pg_get_userbyid(nullif(setrole, 0)), '') AS role, coalesce(datname, '') AS database
+    FROM pg_db_role_setting LEFT JOIN pg_database ON oid = setdatabase, unnest(setconfig) AS setting
+    WHERE setting ~* '^${READ_ONLY}=(on|[ty1])'
+  UNION ALL SELECT '', '' FROM pg_settings
+    WHERE ${isOn(READ_ONLY)} AND name = '${READ_ONLY}' AND source = 'configuration file') AS login`;
+
 /** It fails if clients' logins would. PgBouncer may have restored an earlier default for this session, which would hide the server's. */
-const CHECK = `RESET default_transaction_read_only;
-  SELECT datname, oid, datallowconn, pg_catalog.pg_is_in_recovery() AS standby,
-    pg_catalog.current_setting('default_transaction_read_only') AS fence,
+const checkQuery = (fence: string) => `RESET ${READ_ONLY};
+  SELECT datname, oid, datallowconn, pg_catalog.pg_is_in_recovery() AS standby, ${fence} AS fence,
+    CASE WHEN row_number() OVER (ORDER BY datname) = 1 THEN (${READ_ONLY_LOGINS}) END AS read_only,
     (SELECT pg_catalog.obj_description('public'::pg_catalog.regnamespace, 'pg_namespace')) AS rules,
     to_regprocedure('${STANDING_SIGNATURE}') IS NOT NULL AS has_standing,
     (SELECT count(*) FROM pg_catalog.pg_stat_get_backend_idset()) AS processes
   FROM pg_catalog.pg_database
   WHERE EXISTS (SELECT FROM ${LOGIN_FUNCTION}('', '')) ORDER BY 1`;
 
-const READ_ONLY = "the server that it leads to is read-only";
+const TAKES_NO_WRITES = "the server that it leads to is read-only";
 const REFUSED = /authentication failed|certificate|unknown ca/;
 const CROWDED = /too many (clients|connections)|connection slots/;
 
 export class PoolerCheck {
-  readonly fence = new FenceWatch();
+  readonly readOnly = new ReadOnlyWatch();
   /** As in `shownRulesOf`. Null: no server has answered. */
   shownRules: string | null = null;
   /** How many the primary had at the last check. */
@@ -107,20 +121,18 @@ export class PoolerCheck {
    *
    * @returns the primary's databases. Null: there is no answer now.
    */
-  async run({
-    isReadOnly,
-    patienceMs = 0,
-  }: Pick<PoolerSettings, "isReadOnly" | "patienceMs">): Promise<readonly PooledDatabase[] | null> {
+  async run(settings: Partial<PoolerSettings>): Promise<readonly PooledDatabase[] | null> {
+    const { isReadOnly, patienceMs = 0 } = settings;
     if (this.#isUnderWay) return null;
     const [round, beganAtMs] = [this.#round, this.#clock.nowMs()];
     this.#isUnderWay = true;
     try {
-      const rows = await this.#session.query(CHECK, ANSWER_MS);
-      const { standby, fence, rules = "" } = rows[0] ?? {};
+      const rows = await this.#session.query(checkQuery(isFenced(settings)), ANSWER_MS);
+      const { standby, fence, rules = "", read_only: readOnly } = rows[0] ?? {};
       this.shownRules = rules;
-      if (fence === "on") this.fence.noteFenced(this.#clock.nowMs());
-      else this.fence.noteClear(beganAtMs);
-      if (!isReadOnly && (standby !== "f" || fence !== "off")) throw new Error(READ_ONLY);
+      const logins = parseJson(readOnly || "[]") as readonly Login[];
+      this.readOnly.note(fence === "t" ? [...logins, ALL_LOGINS] : logins, this.#clock.nowMs(), beganAtMs);
+      if (!isReadOnly && (standby !== "f" || fence !== "f")) throw new Error(TAKES_NO_WRITES);
       this.#hasPassed = true;
       this.#found = isReadOnly ? "read-only" : "serving";
       this.#failure = null;
@@ -196,19 +208,23 @@ export class PoolerCheck {
 
 /** PgBouncer passes on the server's words. */
 function kindOf(why: string): PoolerFailure["kind"] {
-  if (why.endsWith(READ_ONLY)) return "read-only";
+  if (why.endsWith(TAKES_NO_WRITES)) return "read-only";
   if (CROWDED.test(why)) return "crowded";
   return REFUSED.test(why) ? "refused" : "other";
 }
 
-/** Asks a server directly. `refuses`: it runs, and does not take the pooler's password, which changes when a member is removed. */
+/**
+ * Asks a server directly. `writable`: it is a primary without a fence. `refuses`: it runs, and does not take the pooler's password, which
+ * changes when a member is removed.
+ */
 export async function tryServer(
   settings: PoolerSettings,
   server: PooledServer,
   { directory, binDirectory }: { readonly directory: string; readonly binDirectory: string },
 ): Promise<"writable" | "refuses" | "other"> {
   const session = { kind: "pooler", login: loginEnvironment(settings, server, directory) } as const;
-  const ran = await psql({ binDirectory, session, script: [`SELECT ${IS_WRITABLE}`], deadlineMs: ANSWER_MS });
+  const script = [`SELECT NOT pg_catalog.pg_is_in_recovery() AND NOT ${isFenced(settings)}`];
+  const ran = await psql({ binDirectory, session, script, deadlineMs: ANSWER_MS });
   if (ran.ok) return ran.value.lines[0] === "t" ? "writable" : "other";
   return REFUSED.test(ran.error.message) ? "refuses" : "other";
 }

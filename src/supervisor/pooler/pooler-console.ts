@@ -265,21 +265,24 @@ export class PoolerConsole {
       }));
   }
 
-  /** The ids of some clients. @param withinMs only of those that have sent something so lately. */
+  /** The ids of some clients. `agoMs` tells when a client has connected, and when it has last sent something, to a second. */
   async clientsWhere(
-    isMeant: (role: string, database: string, hasPrepared: boolean) => boolean,
-    withinMs = Number.POSITIVE_INFINITY,
+    isMeant: (
+      role: string,
+      database: string,
+      hasPrepared: boolean,
+      agoMs: (event: "connect" | "request") => number,
+    ) => boolean,
   ): Promise<readonly string[]> {
     const rows = await this.#ask("SHOW CLIENTS");
     // The times are in PgBouncer's zone, and the latest is that of this question.
-    const sentMs = ({ request_time: time = "" }: Row) =>
-      Date.parse(`${time.slice(0, 19).replace(" ", "T")}Z`);
-    const nowMs = rows.reduce((latest, row) => Math.max(latest, sentMs(row)), 0);
+    const msOf = (time = "") => Date.parse(`${time.slice(0, 19).replace(" ", "T")}Z`);
+    const nowMs = rows.reduce((latest, row) => Math.max(latest, msOf(row["request_time"])), 0);
     return rows
-      .filter((row) => !(nowMs - sentMs(row) > withinMs))
       .filter(
-        ({ user = "", database = "", prepared_statements: count }) =>
-          isMeant(user, database, Number(count) > 0) && database !== "pgbouncer",
+        ({ user = "", database = "", prepared_statements: count, ...row }) =>
+          database !== "pgbouncer" &&
+          isMeant(user, database, Number(count) > 0, (event) => nowMs - msOf(row[`${event}_time`])),
       )
       .map(({ id = "" }) => id);
   }

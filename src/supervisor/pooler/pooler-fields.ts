@@ -65,6 +65,7 @@ export const poolerSettings: (value: unknown, name: string) => PoolerSettings = 
   standby: pooledServer,
   resets: flag,
   isReadOnly: flag,
+  marksFence: flag,
   avoidsNames: flag,
   patienceMs: optional(whole),
   servers: listOf(pooledServer),

@@ -26,6 +26,7 @@ import { PoolerFiles, type Start } from "./pooler-files.ts";
 import { PoolerPort } from "./pooler-port.ts";
 import { PoolerProcess } from "./pooler-process.ts";
 import { PoolerSteering } from "./pooler-steering.ts";
+import { ALL_LOGINS } from "./read-only-watch.ts";
 
 export interface PoolerKeeperOptions {
   readonly paths: StatePaths;
@@ -151,7 +152,8 @@ export class PoolerKeeper {
     if (settings !== undefined) this.#settings = settings;
     this.#settingsId = settingsId;
     this.#toldAtMs = this.#options.clock.nowMs();
-    if (isFenced === true && !this.#isFenced) this.#steering?.check.fence.noteFenced(this.#toldAtMs);
+    if (isFenced === true && !this.#isFenced)
+      this.#steering?.check.readOnly.note([ALL_LOGINS], this.#toldAtMs);
     [this.#others, this.#isFenced] = [others, isFenced === true];
     this.#pause.ask(pause);
     const { wanted } = this.#pause;

@@ -13,6 +13,8 @@ import {
 } from "../../cluster/pooler/pooler.ts";
 import { POOLER_ROLE } from "../../cluster/pooler/pooler-access.ts";
 import { modeOf } from "../../cluster/pooler/pooler-spec.ts";
+import { isAmong } from "../../cluster/pooler/renewal.ts";
+import { READ_ONLY } from "../../cluster/status/read-only.ts";
 import { type StartedProcess, signalProcess } from "../../outside/own-processes.ts";
 import { OWN_NAMES, type PooledName, readersOf } from "../../postgres/pooler/render-pooler.ts";
 import type { SupervisorRequest } from "../socket/protocol.ts";
@@ -27,6 +29,7 @@ import { PoolRenewal } from "./pool-renewal.ts";
 import { PoolerCheck } from "./pooler-check.ts";
 import { leadsTo, PoolerConsole, socketOf, takesConnections } from "./pooler-console.ts";
 import type { PoolerFiles } from "./pooler-files.ts";
+import { ALL_LOGINS } from "./read-only-watch.ts";
 import { WriterHold } from "./writer-hold.ts";
 
 export interface SteeringOptions {
@@ -51,6 +54,8 @@ const CONFIRM_MS = 2_000;
 const UNANSWERED_MAX = 4;
 /** Connections that hang on the old primary keep their pool from refusing queries, until it has one to the new primary. */
 const STRANDED_MS = 500;
+/** PgBouncer tells times in whole seconds. */
+const CONSOLE_TICK_MS = 1_000;
 
 export class PoolerSteering {
   readonly check: PoolerCheck;
@@ -80,6 +85,8 @@ export class PoolerSteering {
   #mark: string | undefined;
   /** A `SET` may have changed it since. */
   #isReloadOwed = true;
+  /** A role with an expired password has clients. PostgreSQL would give its pools no new connection. */
+  #hasExpiredClients = false;
   #isClosed = false;
 
   constructor(options: SteeringOptions) {
@@ -101,6 +108,7 @@ export class PoolerSteering {
     this.budget = new BudgetKeeper({
       ...{ process, socketPath, console: this.#console, clock, log: options.log },
       settings: () => this.leads,
+      sparesConnections: () => this.#hasExpiredClients,
       isServing: () => !this.isPaused && options.pause.wanted === null,
       readers: () => readersOf(options.files.names),
       primarySign: () => this.check.processes,
@@ -124,7 +132,7 @@ export class PoolerSteering {
         this.#inBackground(this.#runCheck());
         if (this.check.hasFailed) this.#inBackground(this.check.tryReaders());
         await this.#endStranded();
-        await this.#undoFence();
+        await this.#undoReadOnly();
       }
       this.pools = await this.#console.pools();
       this.budget.follow(this.pools);
@@ -186,11 +194,10 @@ export class PoolerSteering {
     return this.pools.some(({ database }) => readers.has(database));
   }
 
-  /** @param withinMs only those that have sent something so lately. */
-  async endWriters(why: string, withinMs = Number.POSITIVE_INFINITY): Promise<void> {
+  async endWriters(why: string): Promise<void> {
     const readers = readersOf(this.#options.files.names);
     const isWriter = (role: string, name: string) => role !== POOLER_ROLE && !readers.has(name);
-    await this.#endClients(await this.#console.clientsWhere(isWriter, withinMs), why);
+    await this.#endClients(await this.#console.clientsWhere(isWriter), why);
   }
 
   /** PgBouncer may go on, and is not left paused. */
@@ -329,7 +336,7 @@ export class PoolerSteering {
     const { names } = files;
     const databases = await this.check.run(this.leads ?? {});
     if (databases === null) return;
-    if (this.check.fence.isOver) wake();
+    if (this.check.readOnly.ended.length > 0) wake();
     if (names === this.#names && names === files.names && files.noteDatabases(databases)) wake();
     await this.#followRoles();
     if (await this.#readGroups()) wake();
@@ -365,6 +372,7 @@ export class PoolerSteering {
     const asked = new Set([...connected, ...tried, ...access.turnedAway.map(({ role }) => role)]);
     const logins = await this.check.logins([...asked]);
     access.note(logins, connected, tried, clock.nowMs());
+    this.#hasExpiredClients = connected.some((role) => logins.get(role)?.refusal === "expired");
     const outdated = this.#logins.note(logins);
     if (connected.some((role) => outdated.has(role)))
       await this.#endClients(
@@ -413,15 +421,27 @@ export class PoolerSteering {
   }
 
   /** New server connections give each pool a new greeting. Nothing but its end makes PgBouncer forget a client's setting. */
-  async #undoFence(): Promise<void> {
-    const { clock, wake } = this.#options;
-    const { fence } = this.check;
-    if (!fence.isOver) return;
+  async #undoReadOnly(): Promise<void> {
+    const { clock, wake, files } = this.#options;
+    const { ended } = this.check.readOnly;
+    if (ended.length === 0) return;
+    const [spec, readers] = [this.leads?.spec, readersOf(files.names)];
+    const pools = (await this.#console.pools()).filter((pool) => isAmong(ended, pool));
     await this.#finishLogins();
-    await this.#console.reconnect();
-    if (await this.#console.keepsForClients("default_transaction_read_only"))
-      await this.endWriters("PgBouncer would keep them read-only", fence.metWithinMs(clock.nowMs()));
-    fence.noteUndone();
+    await this.#console.reconnect(
+      isAmong(ended, ALL_LOGINS) ? undefined : pools.map(({ database }) => database),
+    );
+    if (await this.#console.keepsForClients(READ_ONLY)) {
+      const ids = await this.#console.clientsWhere((role, database, _, agoMs) => {
+        // A session keeps its server connection, so PgBouncer gives it no other setting than that of its greeting.
+        const metAtMs =
+          clock.nowMs() - agoMs(spec && modeOf(spec, role) === "session" ? "connect" : "request");
+        const met = ended.filter(({ sinceMs }) => !(metAtMs + CONSOLE_TICK_MS < sinceMs));
+        return role !== POOLER_ROLE && !readers.has(database) && isAmong(met, { role, database });
+      });
+      await this.#endClients(ids, "PgBouncer would keep them read-only");
+    }
+    this.check.readOnly.forget(ended);
     // For the reload that lets pools grow again.
     wake();
   }

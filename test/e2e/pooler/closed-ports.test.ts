@@ -10,7 +10,13 @@ import { NamespaceNetwork } from "../../support/hosts/network-namespaces.ts";
 import { asContainer } from "../../support/pooler/as-container.ts";
 import { OpenSession } from "../../support/pooler/open-session.ts";
 import { pgBouncerProgram, whyNoPgBouncer } from "../../support/pooler/pgbouncer.ts";
-import { bringUpPooled, makePooledCluster, through, untilPooled } from "../../support/pooler/pooled-life.ts";
+import {
+  APP,
+  bringUpPooled,
+  makePooledCluster,
+  through,
+  untilPooled,
+} from "../../support/pooler/pooled-life.ts";
 import { wording } from "../../support/wording/wording.ts";
 
 const refusal = NamespaceNetwork.refusal() ?? whyNoPgBouncer();
@@ -51,23 +57,27 @@ describeLife(
   makeCluster,
   (part) => {
     part(
-      "a read-only primary closes no port, and only clients that would stay read-only are ended",
+      "a read-only primary fails no pooler, and only clients that would stay read-only are ended",
       async (life) => {
         await bringUpPooled(life);
         const [m2, m3] = [life.cluster.member("m2"), life.cluster.member("m3")];
         const [plain, tracked, idle] = [new OpenSession(m2), new OpenSession(m3), new OpenSession(m3)];
-        await idle.ask("SELECT");
+        await life.sql(await life.primary(), `CREATE ROLE steady LOGIN PASSWORD '${APP.password}'`);
+        await life.command("pooler", "set", "--role", "steady", "--mode", "session");
+        const steady = new OpenSession(m3, APP.database, "steady");
+        for (const session of [idle, steady]) await session.ask("SELECT");
         // PgBouncer tells the time of a client's last query in seconds.
         await Bun.sleep(4_000);
         await life.command("config", "set", "default_transaction_read_only=on", "--yes");
-        await life.seen("all fail", ({ members }) =>
-          members.every(({ pooler }) => pooler?.state === "failing"),
-        );
         const first = { database: "postgres", more: "target_session_attrs=read-write" };
         for (const member of [m2, m3])
           expect((await through(life, member, WRITE, first)).stderr).toContain("read-only");
         for (const session of [plain, tracked]) await session.ask("SELECT");
-        await Bun.sleep(4_000);
+        expect(await steady.ask(WRITE)).toContain("read-only");
+        // A check that fails is borne for five seconds.
+        await Bun.sleep(8_000);
+        const { members } = await life.seen("the poolers' states", () => true);
+        expect(members.map(({ pooler }) => pooler?.state)).toEqual(["serving", "serving", "serving"]);
         await life.command("config", "reset", "default_transaction_read_only", "--yes");
         await life.until("the tracked client is ended", async () => tracked.hasEnded);
         for (const member of [m2, m3])
@@ -75,18 +85,38 @@ describeLife(
             "a new client writes",
             async () => (await through(life, member, WRITE, first)).exitCode === 0,
           );
-        expect([await plain.ask(WRITE), await idle.ask(WRITE), plain.hasEnded, idle.hasEnded]).toEqual([
-          "",
-          "",
-          false,
-          false,
-        ]);
+        for (const session of [plain, idle, steady])
+          expect([await session.ask(WRITE), session.hasEnded]).toEqual(["", false]);
         expect(
           life.cluster.members.map((each) => life.countEvents(each, "supervisor.pooler.port-closed")),
         ).toEqual([0, 0, 0]);
-        await Promise.all([plain.end(), tracked.end(), idle.end()]);
+        await Promise.all([plain.end(), tracked.end(), idle.end(), steady.end()]);
       },
     );
+
+    part("nor does a window by ALTER DATABASE or ALTER ROLE leave a client read-only", async (life) => {
+      const [primary, m2, m3] = [await life.primary(), life.cluster.member("m2"), life.cluster.member("m3")];
+      for (const scope of [`DATABASE ${APP.database}`, "ROLE ALL"]) {
+        await life.sql(primary, `ALTER ${scope} SET default_transaction_read_only = true`);
+        for (const member of [m2, m3])
+          await life.until("new clients only read", async () =>
+            (await through(life, member, WRITE)).stderr.includes("read-only"),
+          );
+        const [plain, tracked] = [new OpenSession(m2), new OpenSession(m3)];
+        const elsewhere = new OpenSession(m3, "postgres");
+        for (const session of [plain, tracked]) expect(await session.ask(WRITE)).toContain("read-only");
+        await elsewhere.ask("SELECT");
+        await life.sql(
+          primary,
+          `BEGIN READ WRITE; ALTER ${scope} RESET default_transaction_read_only; COMMIT`,
+        );
+        await life.until("the tracked client is ended", async () => tracked.hasEnded);
+        await life.until("the other writes", async () => (await plain.ask(WRITE)) === "");
+        await life.until("a new one writes", async () => (await through(life, m3, WRITE)).exitCode === 0);
+        expect([plain.hasEnded, elsewhere.hasEnded]).toEqual([false, scope === "ROLE ALL"]);
+        await Promise.all([plain.end(), tracked.end(), elsewhere.end()]);
+      }
+    });
 
     part(
       "a cut-off host that can serve nobody closes its port, says why, and listens again",
@@ -132,6 +162,35 @@ describeLife(
       expect(await reader.ask("SELECT pg_backend_pid()")).toBe(`${pid}`);
       expect(life.countEvents(m2, "supervisor.pooler.port-closed")).toBe(closures);
       await Promise.all([reader.end(), writer.end()]);
+    });
+
+    part("a fence is noticed inside a user's read-only window, which outlasts it", async (life) => {
+      const m1 = life.cluster.member("m1");
+      const [one, two, three] = network?.hosts ?? [];
+      if (one === undefined || two === undefined || three === undefined) throw new Error("no hosts");
+      const alterSystem = async (change: string) => {
+        for (const sql of [`ALTER SYSTEM ${change}`, "SELECT pg_reload_conf()"]) await life.sql(m1, sql);
+      };
+      await alterSystem("SET default_transaction_read_only = on");
+      for (const [from, to] of [
+        [one, two],
+        [one, three],
+        [two, three],
+      ] as const)
+        network?.cutBothWays(from, to);
+      await life.until(
+        "the primary's pooler lets writers pass on",
+        async () => (await through(life, m1, "SELECT", { more: "connect_timeout=2" })).exitCode !== 0,
+      );
+      expect(await life.sql(m1, "SHOW guacamole.cut_off")).toBe("on");
+      network?.mend();
+      await life.untilWhole();
+      await untilPooled(life);
+      expect(await life.sql(m1, "SHOW default_transaction_read_only")).toBe("on");
+      await alterSystem("RESET default_transaction_read_only");
+      if ((await life.primary()) !== m1) await life.command("switchover", "m1", "--yes");
+      for (const member of life.cluster.members)
+        await life.until("it takes writes", async () => (await through(life, member, WRITE)).exitCode === 0);
     });
 
     part(

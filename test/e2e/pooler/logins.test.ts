@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
+import { groundOf } from "../../../src/cluster/pooler/refusals.ts";
 import {
   type ClusterLife,
   describeLife,
@@ -160,6 +161,32 @@ describeLife(
       await setPassword(APP.password);
       await life.until("it comes again", async () => (await attempt(life)) === "in");
     });
+
+    part(
+      "an expired password refuses logins, and connected clients go on with what their pool has",
+      async (life) => {
+        const [idle, busy] = [new OpenSession(host(life)), new OpenSession(host(life))];
+        const pid = await busy.begin();
+        expect(await idle.ask("SELECT 'in'")).toBe("in");
+        await untilClients(life, 2);
+        await run(life, "ALTER ROLE app VALID UNTIL '2020-01-01'");
+        await untilWarned(life, groundOf("expired").because);
+        expect(await attempt(life)).toContain(WRONG);
+        expect([await busy.ask("SELECT pg_backend_pid()"), await busy.ask("COMMIT")]).toEqual([`${pid}`, ""]);
+        // PostgreSQL would refuse a successor, so the connection has to outlive the usual minute.
+        const isOld = `SELECT coalesce(bool_or(now() - backend_start > '70 s'), true) FROM pg_stat_activity WHERE usename = 'app'`;
+        await life.until(
+          "a minute has passed",
+          async () => (await life.sql(await life.primary(), isOld)) === "t",
+        );
+        const answers = await Promise.all([idle, busy].map((each) => each.ask("SELECT 'in', pg_sleep(0.3)")));
+        expect([...answers, idle.hasEnded, busy.hasEnded]).toEqual(["in", "in", false, false]);
+        await run(life, "ALTER ROLE app VALID UNTIL 'infinity'");
+        await life.command("pooler", "reconnect");
+        expect([await idle.ask("SELECT 'in'"), idle.hasEnded]).toEqual(["in", false]);
+        await Promise.all([idle.end(), busy.end()]);
+      },
+    );
 
     part("a role that gains power keeps its clients, is named, and can be admitted", async (life) => {
       const session = new OpenSession(host(life));

@@ -8,9 +8,9 @@ export class OpenSession {
   /** It was connected, and is not any more. */
   hasEnded = false;
 
-  constructor({ host, poolerPort }: LocalMember, database: string = APP.database) {
+  constructor({ host, poolerPort }: LocalMember, database: string = APP.database, user: string = APP.user) {
     this.#sql = postgres({
-      ...{ ...APP, database, host: host.address, port: poolerPort ?? 0, ssl: "prefer", max: 1 },
+      ...{ ...APP, database, user, host: host.address, port: poolerPort ?? 0, ssl: "prefer", max: 1 },
       connection: { application_name: "kept-open" },
       fetch_types: false,
       onclose: () => {

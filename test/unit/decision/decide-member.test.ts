@@ -4,7 +4,8 @@ import { type PostgresStatus, REPLAYING_OWN_WAL } from "../../../src/cluster/obs
 import { type ClusterSpec, DEFAULT_FAILOVER, DEFAULT_SPEC } from "../../../src/cluster/spec/spec.ts";
 import type { ClusterState } from "../../../src/cluster/state.ts";
 import { decideMember } from "../../../src/decision/decide-member.ts";
-import { mustSendClientsAway } from "../../../src/decision/failover/cut-off.ts";
+import { primarySettings } from "../../../src/decision/desired-settings.ts";
+import { mustSendClientsAway, settingsIfCutOff } from "../../../src/decision/failover/cut-off.ts";
 import type { MemberView } from "../../../src/decision/member-view.ts";
 import { decideHandOver } from "../../../src/decision/members/planned-stops.ts";
 import type { Plan } from "../../../src/decision/plan.ts";
@@ -647,6 +648,19 @@ describe("a primary that is cut off", () => {
     expect(decide({ leaderlessMs: 1_600, unwitnessedMs: 2_000 })).toBe(CLOSES);
     expect(decide({ leaderlessMs: 1_600, unwitnessedMs: 1_999 })).toBe("serving");
     expect(decide({ leaderlessMs: 1_599, unwitnessedMs: 2_000 })).toBe("serving");
+  });
+
+  test("marks its fence once all members know the mark, and takes no setting of a user for one", () => {
+    const parameters = { default_transaction_read_only: "on" };
+    const writable = { ...primarySettings(view(primary(1, []), clusterState(), own)), parameters };
+    const parametersAt = (featureLevel: number, silence: Partial<MemberView>) => {
+      const hashes = { hashSettings: JSON.stringify, settingsHash: JSON.stringify(writable) };
+      const seen = view(primary(1, []), clusterState({ featureLevel }), { ...own, ...hashes, ...silence });
+      return settingsIfCutOff(seen, writable).parameters;
+    };
+    expect(parametersAt(8, LONG)).toEqual({ ...writable.parameters, "guacamole.cut_off": "on" });
+    expect(parametersAt(8, { leaderlessMs: 1, unwitnessedMs: 1 })).toBe(writable.parameters);
+    expect(parametersAt(7, LONG)).toEqual(writable.parameters);
   });
 
   test("disconnects its clients a second later, when load balancers have heard of it", () => {

@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { decideListening, type ListeningView } from "../../../../src/cluster/pooler/listening.ts";
 import { areRulesStale } from "../../../../src/cluster/pooler/shown-rules.ts";
 import { judgeOtherPoolers, type OtherPoolersView } from "../../../../src/decision/pooler/other-poolers.ts";
-import { FenceWatch } from "../../../../src/supervisor/pooler/fence-watch.ts";
+import { ALL_LOGINS, ReadOnlyWatch } from "../../../../src/supervisor/pooler/read-only-watch.ts";
 
 const FAILURE = { sinceMs: 0, borneMs: 5_000, kind: "other" } as const;
 const FAILED: ListeningView = {
@@ -120,14 +120,21 @@ test("the rules from before a reset, which the primary still shows, are not late
   ]);
 });
 
-test("a fence is over by a check that began after it, and counts from the last one before it", () => {
-  const fence = new FenceWatch();
-  fence.noteClear(1_000);
-  fence.noteFenced(1_500);
-  fence.noteClear(1_400);
-  expect(fence.isOver).toBe(false);
-  fence.noteClear(2_000);
-  expect([fence.isOver, fence.metWithinMs(2_100)]).toEqual([true, 2_100]);
-  fence.noteUndone();
-  expect(fence.isOver).toBe(false);
+test("a read-only window is over by a check that began after it, and counts from the last one before it", () => {
+  const [watch, shop] = [new ReadOnlyWatch(), { role: "", database: "shop" }];
+  watch.note([], 1_010, 1_000);
+  watch.note([ALL_LOGINS], 1_500);
+  watch.note([], 1_600, 1_400);
+  expect(watch.ended).toEqual([]);
+  watch.note([shop], 2_010, 2_000);
+  expect(watch.ended).toMatchObject([{ ...ALL_LOGINS, sinceMs: 1_000 }]);
+  watch.forget(watch.ended);
+  watch.note([], 3_010, 3_000);
+  const { ended } = watch;
+  expect(ended).toMatchObject([{ ...shop, sinceMs: 1_400 }]);
+  // It opens again while its traces are removed.
+  watch.note([shop], 4_010, 4_000);
+  watch.forget(ended);
+  watch.note([], 5_010, 5_000);
+  expect(watch.ended).toMatchObject([shop]);
 });
