@@ -353,6 +353,8 @@ export class PoolerKeeper {
   #primaryLost(): void {
     const settings = this.#settings;
     if (settings === null || this.#isResting || this.#pause.wanted !== null) return;
+    // A pooler that serves only readers has long lost the primary. A pause would end its hold, and writers would get errors again.
+    if (this.#port.holdsWriters) return;
     this.#pause.askOwn();
     this.#steering?.pauseAtOnce();
     this.#wake();
