@@ -187,7 +187,11 @@ describeLife(
       await life.untilWhole();
       await untilPooled(life);
       expect(await life.sql(m1, "SHOW default_transaction_read_only")).toBe("on");
+      const tracked = new OpenSession(life.cluster.member("m3"));
+      await tracked.ask("SELECT");
       await alterSystem("RESET default_transaction_read_only");
+      await life.until("the tracked client is ended", async () => tracked.hasEnded);
+      await tracked.end();
       if ((await life.primary()) !== m1) await life.command("switchover", "m1", "--yes");
       for (const member of life.cluster.members)
         await life.until("it takes writes", async () => (await through(life, member, WRITE)).exitCode === 0);
