@@ -403,10 +403,11 @@ export class MemberLoop {
     const silence = this.#cutOff.look(leaderId !== null, postgres, nowMs);
     if (postgres.kind !== "primary" || leaderId !== null) return silence;
     const voters = state.members.filter(({ id }) => id !== selfId && voterIds.includes(id));
-    // A server that ends closes its stream. So while a silent one is left, refusals come from a firewall, behind which the others may run.
+    // Programs that end close their connections in order. After a reset, or beside a silent stream, a refusal may come from a firewall.
+    const ended = voters.filter(({ id }) => consensus.observations.get(id)?.hasHungUp === true);
     const names = new Set(state.members.map(({ id }) => standbyNameOf(state, id)));
     const hasStreams = [...postgres.standbys, ...this.#watch.gone].some(({ name }) => names.has(name));
-    if (!hasStreams && this.#reason !== "cut-off") this.#voterPorts.ask(voters);
+    if (!hasStreams && this.#reason !== "cut-off") this.#voterPorts.ask(ended);
     return { ...silence, otherVoters: this.#voterPorts.seen(voters, nowMs) };
   }
 

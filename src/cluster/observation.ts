@@ -593,6 +593,8 @@ export interface Observation {
   readonly isConnected: boolean;
   /** The connection broke after this status, so the process may have restarted since. Absent: it did not. */
   readonly isPast?: boolean;
+  /** The member has closed its connection in order, and has opened none since. Absent: it has not. */
+  readonly hasHungUp?: true;
 }
 
 /**

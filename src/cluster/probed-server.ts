@@ -33,7 +33,7 @@ export interface CheckQuestion {
 
 /** What a disk in trouble may do to the clients of a primary. */
 export interface ClientTrouble {
-  /** The statements that wait for a disk now, or for a process that may be waiting for one. Each has the same name at every check. */
+  /** The statements and logins that wait for a disk now, or for a process that may be waiting for one. Each has the same name at every check. */
   readonly waiting: readonly string[];
   /** How many transactions the server has rolled back. */
   readonly rollbacks: number;

@@ -437,6 +437,7 @@ export class ConsensusWorker {
         onOtherDisk: (told) => this.#guard(() => this.#retire(otherDiskMessage(told, this.#asNamed()))),
         onHeard: (from) => this.#exchange.board.heard(from, this.#ports.nowMs()),
         onConnected: (id, isConnected) => this.#guard(() => this.#onConnected(id, isConnected)),
+        onHungUp: (id) => this.#exchange.board.noteHangUp(id),
       },
     });
   }

@@ -27,7 +27,7 @@ export interface SecureEvents {
 
 type Raw = Bun.Socket<SecureSocket>;
 
-const CLOSED_BY_OTHER = "closed by the other side";
+export const CLOSED_BY_OTHER = "closed by the other side";
 
 export class SecureSocket {
   readonly #raw: Raw;

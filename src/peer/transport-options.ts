@@ -45,6 +45,8 @@ export interface TransportEvents {
   onHeard(from: MemberId): void;
   /** The member can be reached, or not any more. Called at once after a reset or a refused connection. */
   onConnected(id: MemberId, isConnected: boolean): void;
+  /** The member has closed its connection in order, as the kernel does for a process that ends. A firewall only resets or drops. */
+  onHungUp?(id: MemberId): void;
 }
 
 export interface TransportOptions {

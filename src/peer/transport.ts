@@ -35,7 +35,13 @@ import {
   tellOtherDisk,
 } from "./other-disk.ts";
 import { PeerError } from "./peer-error.ts";
-import { type Credentials, listenSecurely, type SecureListener, type SecureSocket } from "./secure-socket.ts";
+import {
+  CLOSED_BY_OTHER,
+  type Credentials,
+  listenSecurely,
+  type SecureListener,
+  type SecureSocket,
+} from "./secure-socket.ts";
 import type { AgedStatus, Ages, DigestEntry } from "./status-codec.ts";
 import { strangerAt } from "./stranger.ts";
 import type { PeerProof, TransportOptions } from "./transport-options.ts";
@@ -402,6 +408,7 @@ export class PeerTransport implements Transport {
     if (link === undefined || this.#isClosed) return;
     link.isDoubtful = true;
     this.#tell(link);
+    if (reason === CLOSED_BY_OTHER) this.#options.events.onHungUp?.(peerId);
     link.outgoing?.ping();
   }
 

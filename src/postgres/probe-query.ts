@@ -191,24 +191,34 @@ export const FREE_REPLAY_QUERY = `
 /**
  * Ends the sessions of clients that must find another primary, once the last reload has made this one read-only. Those are the ones that
  * were there before, and have been in use since. A session that listens for notifications or holds an advisory lock is in use without a
- * statement. A later session knows that it only reads, and is ended only if it commits all the same.
+ * statement. PostgreSQL does not show who listens, so after a minute the idle ones go, too. A later session knows that it only reads, and is
+ * ended only if it commits all the same.
  *
- * Sessions whose commits wait for a standby are ended if `$1` is true, and otherwise returned. Whoever looks after this host stays: the
- * superuser and members on its Unix socket, and break-glass access. So do standbys, which are no `client backend`.
+ * Sessions whose commits wait for a standby are returned instead, unless `$1` is true. But none is spared where three quarters of a limit
+ * on connections are taken: libpq tries no other host after "too many connections".
+ *
+ * Whoever looks after this host stays: the superuser and members on its Unix socket, and break-glass access. So do standbys, which are no
+ * `client backend`.
  */
 export const END_CLIENTS_QUERY = `
-  WITH leaving AS MATERIALIZED (
-    SELECT pid, wait_event IS NOT DISTINCT FROM 'SyncRep' AS is_waiting
-    FROM pg_stat_activity LEFT JOIN pg_roles ON pg_roles.oid = usesysid
+  WITH clients AS MATERIALIZED (
+    SELECT pid, wait_event IS NOT DISTINCT FROM 'SyncRep' AS is_waiting, backend_start < pg_conf_load_time() AS is_earlier,
+      state IS DISTINCT FROM 'idle' OR state_change > pg_conf_load_time() OR query ~* '^[[:space:]]*listen[[:space:]]'
+        OR pid IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory') AS is_in_use,
+      0.75 <= greatest(
+        count(*) OVER () / current_setting('max_connections')::float8,
+        count(*) OVER (PARTITION BY usesysid) / nullif(rolconnlimit, 0)::float8,
+        count(*) OVER (PARTITION BY datid) / nullif(datconnlimit, 0)::float8) AS is_crowded
+    FROM pg_stat_activity LEFT JOIN pg_roles ON pg_roles.oid = usesysid LEFT JOIN pg_database ON pg_database.oid = datid
     WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()
       AND NOT (client_addr IS NULL AND (rolsuper OR rolname = '${REPLICATION_ROLE}'))
       AND NOT starts_with(coalesce(rolname, ''), '${BREAK_GLASS_PREFIX}')
-      AND (wait_event = 'SyncRep' OR backend_start < pg_conf_load_time() AND (
-        state IS DISTINCT FROM 'idle' OR state_change > pg_conf_load_time() OR query ~* '^[[:space:]]*listen[[:space:]]'
-        OR pid IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory')))
   )
-  SELECT pid FROM leaving
-  WHERE CASE WHEN is_waiting AND NOT $1::text::boolean THEN true ELSE pg_terminate_backend(pid) IS NULL END`;
+  SELECT pid FROM clients WHERE CASE
+    WHEN is_waiting AND NOT is_crowded AND NOT $1::text::boolean THEN true
+    WHEN is_waiting OR is_earlier AND (is_in_use OR is_crowded OR pg_conf_load_time() < now() - interval '1 minute')
+      THEN pg_terminate_backend(pid) IS NULL
+  END`;
 
 /** Those that began with the certificates of members with these common names, or these WAL senders. */
 export type Sessions = readonly string[] | { readonly senderPids: readonly number[] };

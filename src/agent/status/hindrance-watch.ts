@@ -17,7 +17,8 @@ interface Spell {
   waitingSinceMs: ReadonlyMap<string, number>;
   /** As of the last test while the disk refused writes. */
   rollbacks: number | null;
-  rolledBackAtMs: number | null;
+  /** When that count was first seen to rise, and when last. Null: it was not. */
+  rolledBack: { readonly firstAtMs: number; readonly lastAtMs: number } | null;
 }
 
 export class HindranceWatch {
@@ -42,14 +43,16 @@ export class HindranceWatch {
     spell.isRefusing = ailing.some(({ isFull, isRefusing }) => isFull || isRefusing === true);
     // On a busy server some statement waits at any moment, so one counts only once a later test has seen it again.
     const waitsSinceMs = [...spell.waitingSinceMs.values()].filter((sinceMs) => sinceMs < spell.passedAtMs);
-    const signs: readonly (readonly [Hindrance["sign"], number | null])[] = [
-      ["test", spell.isPassing ? null : spell.passedAtMs],
-      ...waitsSinceMs.map((sinceMs) => ["waits", sinceMs] as const),
-      ["rollbacks", spell.rolledBackAtMs],
-    ];
-    const [longest = null] = signs
-      .flatMap(([sign, sinceMs]) => (sinceMs === null ? [] : { sign, forMs: Math.round(nowMs - sinceMs) }))
-      .sort((one, other) => other.forMs - one.forMs);
+    const { rolledBack } = spell;
+    const signs: Hindrance[] = waitsSinceMs.map((sinceMs) => ({
+      sign: "waits",
+      forMs: Math.round(nowMs - sinceMs),
+    }));
+    if (!spell.isPassing) signs.push({ sign: "test", forMs: Math.round(nowMs - spell.passedAtMs) });
+    // A single rollback says little, so they count only for as long as they have gone on.
+    if (rolledBack !== null)
+      signs.push({ sign: "rollbacks", forMs: Math.round(rolledBack.lastAtMs - rolledBack.firstAtMs) });
+    const [longest = null] = signs.sort((one, other) => other.forMs - one.forMs);
     return { hindrance: longest };
   }
 
@@ -63,7 +66,8 @@ export class HindranceWatch {
     spell.waitingSinceMs = new Map(clients.waiting.map((name) => [name, before.get(name) ?? askedAtMs]));
     // Many applications roll back each reading transaction, so rollbacks say nothing beside a disk that only hangs.
     if (!spell.isRefusing) return;
-    if (clients.rollbacks > (spell.rollbacks ?? clients.rollbacks)) spell.rolledBackAtMs ??= askedAtMs;
+    if (clients.rollbacks > (spell.rollbacks ?? clients.rollbacks))
+      spell.rolledBack = { firstAtMs: spell.rolledBack?.firstAtMs ?? askedAtMs, lastAtMs: askedAtMs };
     spell.rollbacks = clients.rollbacks;
   }
 }
@@ -75,6 +79,6 @@ function newSpell(beganAtMs: number): Spell {
     isPassing: false,
     waitingSinceMs: new Map(),
     rollbacks: null,
-    rolledBackAtMs: null,
+    rolledBack: null,
   };
 }

@@ -22,6 +22,8 @@ interface Row {
   isConnectedThere: boolean | null;
   /** The connection broke after this status. */
   isPast: boolean;
+  /** As in `Observation`. */
+  hasHungUp: boolean;
   /** Earlier processes of the member. Their statuses do not count any more. */
   readonly pastBootIds: Set<string>;
 }
@@ -178,10 +180,17 @@ export class ObservationBoard {
     const row = this.#row(id);
     if (row.isConnectedHere === isConnected) return;
     row.isConnectedHere = isConnected;
-    if (!isConnected) row.isPast = true;
+    if (isConnected) row.hasHungUp = false;
+    else row.isPast = true;
     this.#version += 1;
     this.#news += 1;
     if (id === this.#leaderId && !isConnected) this.#forgetLeadersView();
+  }
+
+  noteHangUp(id: MemberId): void {
+    const row = this.#row(id);
+    this.#version += Number(!row.hasHungUp);
+    row.hasHungUp = true;
   }
 
   /** The observations of all members with a status, this one included. */
@@ -197,6 +206,7 @@ export class ObservationBoard {
         heardAtMs: isOwn ? nowMs : row.heardAtMs,
         isConnected: isOwn || this.#isConnected(id, row),
         ...(row.isPast ? { isPast: true } : {}),
+        ...(row.hasHungUp ? { hasHungUp: true } : {}),
       });
     }
     return observations;
@@ -256,6 +266,7 @@ export class ObservationBoard {
         isConnectedHere: false,
         isConnectedThere: null,
         isPast: false,
+        hasHungUp: false,
         pastBootIds: new Set(),
       };
       this.#rows.set(id, row);

@@ -27,7 +27,7 @@ export function noteStalledDisk(status: MemberStatus, diskMs: number, name: stri
 
 const HINDRANCES = {
   test: "PostgreSQL has passed no test of a login and a commit",
-  waits: "a client's statement has been waiting for the disk",
+  waits: "a client's statement or login has been waiting",
   rollbacks: "transactions have been failing",
 } as const;
 

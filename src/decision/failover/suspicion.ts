@@ -198,7 +198,12 @@ function judgeMute(view: ClusterView, reign: Reign, status: MemberStatus): Judge
   // A restart that cures the refusal needs no successor, and there may be none: the server refuses standbys, too.
   const refusal = judgeRefusal(view, reign, status);
   if (refusal?.kind === "lost") return refusal;
-  const unseen = judgeUnseen(view, reign, status, name);
+  // A stalled disk silences the supervisor, while SQL still shows the primary.
+  const served = servedAs(status.postgres);
+  const unseen =
+    served.kind === "primary"
+      ? judgeCommits(view, reign, status, served, name)
+      : judgeUnseen(view, reign, status, name);
   if (unseen !== null) return withSuccessor(view, reign, unseen);
   return (
     refusal ?? noteStalledDisk(status, diskMs, name) ?? suspect("primary-not-answering", detailOf(status))
@@ -212,7 +217,7 @@ function judgeUnseen(
   { unansweredMs = 0, postgres, disks = [] }: MemberStatus,
   name: string,
 ): Lost | null {
-  if (servedAs(postgres).kind === "primary" || unansweredMs < silenceMsMax(view)) return null;
+  if (unansweredMs < silenceMsMax(view)) return null;
   if (streamingFrom(view, reign, view.state.spec.timing.suspectMs).length > 0) return null;
   // A disk has a limit of its own.
   if (disks.some(({ place, pendingMs }) => place !== "state" && (pendingMs ?? 0) >= unansweredMs / 2))

@@ -1,29 +1,52 @@
 /** Asks a primary whose disk is in trouble how its clients fare. */
 import type postgres from "postgres";
 import type { ClientTrouble } from "../../cluster/probed-server.ts";
-import { processStat } from "../../outside/own-processes.ts";
+import { childIdsOf, processStat, readProcess } from "../../outside/own-processes.ts";
 import { OWN_NAME } from "../own-session.ts";
 
-/** A lightweight lock or a buffer is held for microseconds, unless its holder waits for a disk. `BufferIO` is `BufferIo` since 17. */
+/**
+ * Besides I/O itself, these waits are for a process that may be waiting for the disk: one that holds a lightweight lock, a buffer or a
+ * table, or a WAL sender. `BufferIO` is `BufferIo` since 17.
+ */
 const CLIENTS_QUERY = `
-  SELECT
+  SELECT pg_backend_pid() AS pid,
     (SELECT coalesce(sum(xact_rollback), 0)::float8 FROM pg_stat_database) AS rollbacks,
-    (SELECT json_agg(json_build_object(
-        'pid', pid, 'name', concat_ws(' ', pid, backend_xid, query_start, wait_event), 'isWaiting', wait_event IS NOT NULL))
-      FROM pg_stat_activity
-      WHERE backend_type IN ('client backend', 'parallel worker') AND application_name <> '${OWN_NAME}'
-        AND (wait_event IS NULL OR wait_event_type IN ('IO', 'LWLock') OR lower(wait_event) = 'bufferio')) AS statements`;
+    json_agg(json_build_object(
+      'pid', pid,
+      'name', concat_ws(' ', pid, backend_xid, query_start, wait_event),
+      'isOfClient', backend_type ~ '^(client backend|(parallel|logical replication.*) worker)$' AND application_name <> '${OWN_NAME}',
+      'isWaiting', wait_event_type IN ('IO', 'LWLock') OR lower(wait_event) IN ('bufferio', 'extend', 'relation', 'syncrep')
+    )) AS processes
+  FROM pg_stat_activity`;
 
 interface ClientsRow {
+  readonly pid: number;
   readonly rollbacks: number;
-  readonly statements:
-    | readonly { readonly pid: number; readonly name: string; readonly isWaiting: boolean }[]
-    | null;
+  readonly processes: readonly {
+    readonly pid: number;
+    readonly name: string;
+    readonly isOfClient: boolean;
+    /** Null: PostgreSQL shows no wait at all. */
+    readonly isWaiting: boolean | null;
+  }[];
 }
 
 export async function readClientTrouble(sql: postgres.Sql): Promise<ClientTrouble> {
   const [row] = await sql.unsafe<ClientsRow[]>(CLIENTS_QUERY);
-  // PostgreSQL shows no wait while it creates a file or writes its log. The kernel shows such a process in uninterruptible sleep.
-  const waiting = row?.statements?.filter(({ pid, isWaiting }) => isWaiting || processStat(pid)?.[0] === "D");
-  return { waiting: waiting?.map(({ name }) => name) ?? [], rollbacks: row?.rollbacks ?? 0 };
+  if (row === undefined) throw new Error("a query for one row answers with none");
+  // PostgreSQL shows no wait while it creates a file or writes its log, so the kernel says whether such a process runs.
+  const statements = row.processes.filter(
+    ({ pid, isOfClient, isWaiting }) => isOfClient && (isWaiting ?? processStat(pid)?.[0] !== "R"),
+  );
+  const waiting = [...statements.map(({ name }) => name), ...loginsBeside(row).map(String)];
+  return { waiting, rollbacks: row.rollbacks };
+}
+
+/** The postmaster's children that `pg_stat_activity` lacks are logins under way, except for the log collector. */
+function loginsBeside({ pid, processes }: ClientsRow): readonly number[] {
+  const known = new Set(processes.map((each) => each.pid));
+  const children = childIdsOf(Number(processStat(pid)?.[1] ?? 0)) ?? [];
+  return children.filter(
+    (child) => !known.has(child) && !/: logger\W*$/.test(readProcess(child, "cmdline") ?? ""),
+  );
 }

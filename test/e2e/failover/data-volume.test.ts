@@ -87,6 +87,19 @@ describeLife(
       expect(await lastReason(life)).toBe("disk-stalled");
     });
 
+    part("is replaced once logins to one database hang there, while the member's own work", async (life) => {
+      const primary = await life.primary();
+      // The first login to a new database writes its cache of catalogs.
+      await life.sql(primary, "create database fresh template template0");
+      let login: Promise<unknown> = Promise.resolve();
+      await whileFrozen(primary, async () => {
+        login = Promise.allSettled([life.sql(primary, "select", "fresh")]);
+        await life.successorOf(primary);
+      });
+      await login;
+      await life.untilWhole();
+    });
+
     part("stays on a full volume while it needs no room, and is replaced once inserts fail", async (life) => {
       const primary = await life.primary();
       await life.sql(primary, "vacuum full counter");

@@ -187,6 +187,9 @@ export class ModelConsensus implements Consensus {
       if (other === this.#host) continue;
       const isThere = other.isUp && other.process !== null && this.#world.reaches(this.#host, other);
       this.#process.board.setConnected(other.id, isThere);
+      const hasEnded = other.process === null && this.#world.network.connects(this.#host.name, other.name);
+      if (other.isUp && (hasEnded || (!isThere && this.#world.hasRefusingFirewalls)))
+        this.#process.board.noteHangUp(other.id);
     }
     this.#missLeader();
     this.#keepMembers();

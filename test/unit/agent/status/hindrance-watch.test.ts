@@ -51,11 +51,12 @@ test("only a statement that waits at every test counts, and not a new one each t
 });
 
 test("rollbacks count beside a disk that refuses writes, and not beside one that hangs", () => {
-  const failing = [passed([], 7), passed([], 8), passed([], 8)];
+  const failing = [7, 8, 8, 9, 9].map((count) => passed([], count));
   expect(after(FULL, failing)).toEqual({ sign: "rollbacks", forMs: 2_000 });
   expect(after({ ...STALLED, isRefusing: true }, failing)?.sign).toBe("rollbacks");
   expect(after(STALLED, failing)).toBeNull();
   expect(after(FULL, [passed([], 7), passed([], 7)])).toBeNull();
+  expect(after(FULL, failing.slice(0, 3))?.forMs).toBe(0);
 });
 
 test("a disk that has recovered begins the next trouble with nothing against it", () => {

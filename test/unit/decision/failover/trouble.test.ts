@@ -208,6 +208,11 @@ describe("a primary that is heard, but in trouble", () => {
       expect(verdict({ m3: unfed(2_999) })).toStartWith("hold");
     });
 
+    test("is replaced also while its supervisor waits for a disk", () => {
+      const unknown = { kind: "unknown", detail: "no answer", bySql: idle } as const;
+      expect(verdict({ m1: primaryWith({}, unknown) })).toBe("fence commits-stalled");
+    });
+
     test("stays while a standby is busy with something else, and may yet get through", () => {
       expect(verdict({ m3: unfed(60_000, "fetching-wal") })).toStartWith("hold");
     });
