@@ -44,10 +44,15 @@ export function hostFields({ host, addresses }: Upstream): {
   readonly host: string;
   readonly hostaddr?: string;
 } {
-  return addresses === undefined
-    ? { host }
-    : { host: addresses.map(() => host).join(), hostaddr: addresses.join() };
+  if (addresses === undefined) return { host };
+  const fitting = addresses.filter(
+    (address, at) => at === 0 || (at + 1) * (host.length + address.length + 2) <= HOSTS_LENGTH_MAX,
+  );
+  return { host: fitting.map(() => host).join(), hostaddr: fitting.join() };
 }
+
+/** PostgreSQL cuts `primary_conninfo` off after 1,024 bytes, of which the other fields take about 600. */
+const HOSTS_LENGTH_MAX = 330;
 
 function render(connection: ReplicationConnection, limits: readonly (readonly [string, string])[]): string {
   const { outside } = connection;

@@ -129,9 +129,10 @@ export class LocalData {
 
   /** Like `distrust`, but also reports it at once, not only in the next supervisor. */
   giveUpOn(reason: string, directory: DataDirectory): void {
-    this.distrust(reason, directory);
     this.#needsClone = reason;
     this.other = null;
+    // This comes last because it fails on a disk that a rewind has filled. The mark from before that rewind stands then.
+    this.distrust(reason, directory);
   }
 
   /** The data is complete again, and other data than before. */

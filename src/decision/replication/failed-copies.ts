@@ -11,6 +11,7 @@ import type { Upstream } from "../../cluster/managed-settings.ts";
 import type { Observation } from "../../cluster/observation.ts";
 import { copyWayOut, type FailedCopy, NO_ROOM_FOR_REWIND } from "../../cluster/replication/copies.ts";
 import { type ClusterState, isNamedByReign, memberName, type Operation } from "../../cluster/state.ts";
+import { isWritable } from "../../cluster/status/writable.ts";
 import type { MemberView } from "../member-view.ts";
 import { type Plan, wait } from "../plan.ts";
 
@@ -42,12 +43,24 @@ export function spentCopy(view: MemberView, kind: FailedCopy["kind"], source: Up
 
 /**
  * What follows once a rewind's source is spent. A rewind that was refused for lack of space is tried again after each pause, also between
- * clones that fail. A member that commits may wait for tries a clone without delay, because its clone never removes the data first.
+ * clones that fail. A member that commits may wait for tries a clone without delay.
  */
 export function afterSpentRewind(view: MemberView, spent: FailedCopy): "rewind" | "wait" | "clone" {
   if (!spent.why.includes(NO_ROOM_FOR_REWIND)) return "clone";
-  if (spent.agoMs >= FIRST_PAUSE_MS) return "rewind";
-  return spent.count < ROOM_TRIES && !isNamedByReign(view.state, view.selfId) ? "wait" : "clone";
+  const isCloneDue = spent.count >= ROOM_TRIES || mayCommitsWait(view);
+  const hasCloneFailed =
+    view.failedCopies?.some(({ kind, agoMs }) => kind === "clone" && agoMs <= spent.agoMs) === true;
+  // The start after a refused rewind may outlast the pause, so a clone that is due has its turn first.
+  if (spent.agoMs >= FIRST_PAUSE_MS && (!isCloneDue || hasCloneFailed)) return "rewind";
+  return isCloneDue ? "clone" : "wait";
+}
+
+/** After a failover between two servers no rule names the former primary, and yet no commit succeeds without it. */
+function mayCommitsWait({ state, selfId, primary }: MemberView): boolean {
+  const theirs = primary?.status;
+  const lacksStandbys =
+    theirs?.postgres.kind === "primary" && !isWritable(state, theirs.memberId, theirs.postgres);
+  return lacksStandbys || isNamedByReign(state, selfId);
 }
 
 /** As a clause. */

@@ -1,7 +1,7 @@
 /** The TCP connection of one of PostgreSQL's processes, as the kernel has it. It takes no session and no disk. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { isGoneOrHidden } from "../../outside/own-processes.ts";
-import { endConnectionOf } from "./libc.ts";
+import { endConnectionOf, keepOpen } from "./libc.ts";
 
 export interface ClientSocket {
   /** Bytes that the other host has not acknowledged. */
@@ -36,6 +36,12 @@ export function closeConnectionsOf(pid: number): boolean {
   return socketsOf(pid).filter(({ descriptor }) => endConnectionOf(pid, descriptor)).length > 0;
 }
 
+/** Lets the connections of a process outlive it for a while. @returns false if the kernel does not hand them out. */
+export function keepConnectionsOf(pid: number, durationMs: number): boolean {
+  const sockets = socketsOf(pid);
+  return sockets.length > 0 && sockets.every(({ descriptor }) => keepOpen(pid, descriptor, durationMs));
+}
+
 /** The files that a process has open, each with its path. */
 export function openFilesOf(pid: number): readonly { readonly descriptor: number; readonly path: string }[] {
   return orNothing(() => readdirSync(`/proc/${pid}/fd`), []).map((name) => ({
@@ -45,7 +51,7 @@ export function openFilesOf(pid: number): readonly { readonly descriptor: number
 }
 
 /** All its sockets, whatever their family. */
-export function socketsOf(pid: number): readonly { readonly descriptor: number; readonly inode: string }[] {
+function socketsOf(pid: number): readonly { readonly descriptor: number; readonly inode: string }[] {
   return openFilesOf(pid).flatMap(({ descriptor, path }) => {
     const inode = /^socket:\[(\d+)\]$/.exec(path)?.[1];
     return inode === undefined ? [] : [{ descriptor, inode }];

@@ -1,23 +1,20 @@
 /**
- * Tells in a shutdown that a logical consumer has every change, although it has not confirmed them. No session can ask by then.
+ * Tells in a shutdown that a logical consumer was sent every change, although it has not confirmed them. No session can ask by then.
  *
  * A quiet sender is no evidence: it may be decoding, or waiting for a standby or for room in its socket. But a sender that has sent the last
  * change of a shutdown does not sleep. It opens the last WAL segment and reads one page of it, again and again, until the consumer confirms.
  */
 import { statSync } from "node:fs";
 import { readProcess } from "../../outside/own-processes.ts";
-import { clientSocketOf, openFilesOf, socketsOf } from "./client-socket.ts";
+import { keepConnectionsOf, openFilesOf } from "./client-socket.ts";
 import { counter } from "./headway-watch.ts";
-import { unreadByPeer } from "./unix-socket.ts";
 
 const WAL_SEGMENT = /\/[0-9A-F]{24}$/;
 const PAGE_BYTES = 8_192;
 /** Decoding also reads pages of catalogs. A sender that only waits reads this much in some hundredths of a second. */
 const CATALOG_BYTES_MAX = 64 * 1024 * 1024;
-/** The size of one keepalive message, with TLS. */
-const KEEPALIVE_BYTES_MAX = 52;
-/** The first keepalive also goes to a consumer that is behind. */
-const ANSWERS_MIN = 2;
+/** So long a consumer has to read what was sent. A shutdown that waits for it gives it less. */
+const READING_MS = 10_000;
 
 interface Reading {
   readonly segment: string;
@@ -30,17 +27,21 @@ export class ConsumerWatch {
   readonly #pid: number;
   #since: Reading | null = null;
   #hasSentAll = false;
-  #answers = 0;
 
   constructor(pid: number) {
     this.#pid = pid;
   }
 
-  /** Each call adds a look. */
-  hasEverything(): boolean {
-    if (this.#keepsUp()) this.#answers += 1;
-    this.#hasSentAll ||= this.#isRereading();
-    return this.#hasSentAll && this.#answers >= ANSWERS_MIN;
+  /**
+   * Adds a look. Nothing shows whether the consumer has read what was sent, and once its connection is closed, its next status message
+   * fails, and its driver drops the rest. So the connection is kept open beyond the sender's end.
+   *
+   * @returns true once, when the sender may be ended.
+   */
+  release(): boolean {
+    if (this.#hasSentAll) return false;
+    this.#hasSentAll = this.#isRereading();
+    return this.#hasSentAll && keepConnectionsOf(this.#pid, READING_MS);
   }
 
   /** The sender has read far more than its one segment holds, in whole pages. Changes that were spilled to disk are read in other sizes. */
@@ -64,18 +65,5 @@ export class ConsumerWatch {
       if (segment !== undefined) return segment;
     }
     return undefined;
-  }
-
-  /**
-   * A consumer that has read the last change answers the keepalive behind it, and gets the next one at once. Over TCP that one is then the only
-   * data on its way. For a Unix socket the kernel tells what the consumer has not read.
-   */
-  #keepsUp(): boolean {
-    const socket = clientSocketOf(this.#pid);
-    if (socket !== null)
-      return socket.muteMs === 0 && socket.unsentBytes > 0 && socket.unsentBytes <= KEEPALIVE_BYTES_MAX;
-    // The sender may also have a socket to syslog.
-    const sockets = socketsOf(this.#pid);
-    return sockets.length > 0 && sockets.every(({ inode }) => unreadByPeer(Number(inode)) === 0);
   }
 }

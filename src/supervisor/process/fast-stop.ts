@@ -193,7 +193,7 @@ export class FastStop {
     for (const sender of senders.filter(isForeign)) {
       const watch = this.#consumers.get(sender.pid) ?? new ConsumerWatch(sender.pid);
       this.#consumers.set(sender.pid, watch);
-      if (watch.hasEverything()) signalOwn(sender, "SIGTERM");
+      if (watch.release()) signalOwn(sender, "SIGTERM");
     }
   }
 

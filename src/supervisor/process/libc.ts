@@ -166,7 +166,7 @@ export function hasDeadChild(): boolean {
   return found === 0 && siginfo[0] !== 0;
 }
 
-export const AF_UNIX = 1;
+const AF_UNIX = 1;
 const SOCK_DGRAM = 2;
 const SOCK_CLOEXEC = 0o2000000;
 const MSG_DONTWAIT = 0x40;
@@ -296,20 +296,30 @@ export function endConnection(file: number): void {
   libc.symbols.shutdown(file, SHUT_RDWR);
 }
 
-/**
- * Ends a TCP connection of another process, through a copy of its descriptor. False: it is none, the kernel is older than 5.6, or it does not
- * let this process trace the other, as under the default seccomp profile of containers.
- */
+/** Ends a TCP connection of another process. False: it is none, or there is no copy of its descriptor. */
 export function endConnectionOf(pid: number, theirs: number): boolean {
-  const handle = openProcess(pid);
-  if (handle === null) return false;
-  const copy = Number(libc.symbols.syscall(BigInt(SYS_PIDFD_GETFD), BigInt(handle), BigInt(theirs), 0n));
-  closeSync(handle);
-  if (copy < 0) return false;
+  const copy = copyDescriptor(pid, theirs);
+  if (copy === null) return false;
   const isTcp = tcpConnection(copy) !== null;
   if (isTcp) endConnection(copy);
   closeSync(copy);
   return isTcp;
+}
+
+/** Keeps another process's file open for a while, also after that process has ended. False: there is no copy of its descriptor. */
+export function keepOpen(pid: number, theirs: number, durationMs: number): boolean {
+  const copy = copyDescriptor(pid, theirs);
+  if (copy !== null) setTimeout(() => closeSync(copy), durationMs).unref();
+  return copy !== null;
+}
+
+/** Null: the kernel is older than 5.6, or does not let this process trace the other, as under the default seccomp profile of containers. */
+function copyDescriptor(pid: number, theirs: number): number | null {
+  const handle = openProcess(pid);
+  if (handle === null) return null;
+  const copy = Number(libc.symbols.syscall(BigInt(SYS_PIDFD_GETFD), BigInt(handle), BigInt(theirs), 0n));
+  closeSync(handle);
+  return copy < 0 ? null : copy;
 }
 
 function whyNot(code = errorNumber()): string {
@@ -319,13 +329,4 @@ function whyNot(code = errorNumber()): string {
 function errorNumber(): number {
   const at = libc.symbols.__errno_location();
   return at === null ? 0 : read.i32(at, 0);
-}
-
-const AF_NETLINK = 16;
-const NETLINK_SOCK_DIAG = 4;
-
-/** A descriptor for questions about sockets, as in sock_diag(7). Null: this process may not have one. */
-export function openSocketDiagnostics(): number | null {
-  const file = libc.symbols.socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
-  return file < 0 ? null : file;
 }

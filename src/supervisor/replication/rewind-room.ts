@@ -12,12 +12,12 @@ import { RequestRefused } from "../socket/refused.ts";
 const LISTING_MS_MAX = 10_000;
 const MB = 2 ** 20;
 
-/** The query uses only functions that `pg_rewind` needs too. It lists WAL first, so the limit can only leave out files of tables. */
+/** The query uses only functions that `pg_rewind` needs too. It lists level by level, so the limit can only leave out files of tables. */
 const SOURCE_FILES = `WITH RECURSIVE files (path, size, isdir) AS (
-  VALUES ('pg_wal', 0::bigint, true), ('base', 0, true), ('pg_tblspc', 0, true)
+  VALUES ('.', 0::bigint, true)
   UNION ALL SELECT path || '/' || name, file.size, file.isdir
     FROM files, pg_ls_dir(CASE WHEN files.isdir THEN path END, true, false) AS name, pg_stat_file(path || '/' || name, true) AS file
-    WHERE name !~ '^pgsql_tmp'
+    WHERE name !~ '^pgsql_tmp|^pg_(replslot|subtrans|dynshmem|notify|serial|snapshots|stat_tmp)$'
 ) SELECT size, path FROM files WHERE NOT isdir AND size > 0 LIMIT 100000`;
 
 /**
@@ -42,7 +42,7 @@ export async function requireRoomForRewind(
   if (!listed.ok) return log.warn("supervisor.rewind.room-unknown", { why: listed.error.why });
   const growth = new Map<string, number>();
   for (const line of listed.value.lines) {
-    const [, size, path = "", top = ""] = /^(\d+)\|((pg_tblspc\/\d+|\w+)\/.*)/.exec(line) ?? [];
+    const [, size, path = "", top = ""] = /^(\d+)\|\.\/((pg_tblspc\/\d+|pg_wal|base|).*)/.exec(line) ?? [];
     const own = await unlessMissing(stat(join(paths.dataDirectory, path)));
     const more = Number(size) - (own?.size ?? 0);
     if (more > 0) growth.set(top, (growth.get(top) ?? 0) + more);

@@ -50,6 +50,13 @@ async function startConsumer(server: TestServer, way: "TCP" | "a Unix socket") {
     socket: connection.stream,
     ended,
     rows: () => rows,
+    /** Sends a status message. @returns its error. */
+    report: () => {
+      const message = Buffer.concat([Buffer.from("d\0\0\0\x26r"), Buffer.alloc(33)]);
+      return new Promise((resolve) =>
+        connection.stream.write(message, (error?: Error | null) => resolve(error ?? null)),
+      );
+    },
     confirmAll: () => {
       isConfirming = true;
     },
@@ -90,7 +97,7 @@ describePrimary((primary) => {
       expect([await consumer.ended, consumer.rows()]).toEqual(["cut off", 501]);
     });
 
-    test(`a consumer over ${way} is waited for while its last changes lie unread in its socket`, async () => {
+    test(`a consumer over ${way} that reports its position gets the changes that lay unread when the server ended`, async () => {
       using consumer = await startConsumer(primary.server, way);
       consumer.socket.pause();
       // A paused stream goes on reading until its own buffer is full.
@@ -98,10 +105,10 @@ describePrimary((primary) => {
       primary.server.sql(`SELECT pg_logical_emit_message(true, 'filler', repeat('x', ${bytes}))`);
       await untilTrue("the consumer reads no more", () => consumer.socket.readableLength >= bytes);
       insert(20);
-      const stopping = primary.server.ask(STOP);
-      expect(await isStillStopping(stopping)).toBe(true);
+      await startAgain(primary.server.ask(STOP));
+      // A closed connection would answer the first with a reset, and fail the second.
+      for (const _ of [1, 2]) expect(await consumer.report()).toBeNull();
       consumer.socket.resume();
-      await startAgain(stopping);
       await consumer.ended;
       expect(consumer.rows()).toBe(20);
     });

@@ -184,7 +184,7 @@ const FORKED = {
     timeline: timeline(1),
   }),
   promises: promises({ pledgedEpoch: epoch(1) }),
-  primary: observation("m1", { postgres: primary(1, ["m3"]), promises: { walEpoch: epoch(2) } }),
+  primary: observation("m1", { postgres: primary(1, ["guacamole:m3"]), promises: { walEpoch: epoch(2) } }),
 };
 
 test("a rewind that has changed nothing is repeated before it becomes a clone", async () => {
@@ -216,6 +216,14 @@ test("a member that commits may wait for tries a clone between rewinds without s
   expect(await turns(state, 3)).toEqual(["rewind m1:5432", "rewind m1:5432", "clone m1:5432"]);
   time.nowMs += 10_000;
   expect(await turns(state, 1)).toEqual(["rewind m1:5432"]);
+});
+
+test("a clone has its turn where commits lack a standby, also if the start after a rewind outlasts the pause", async () => {
+  const state = { ...STATE, reign: reign({ epoch: epoch(2), cohort: cohort(1) }) };
+  const { time, turns } = failingMember(NO_ROOM_FOR_REWIND, FORKED);
+  await turns(state, 2);
+  time.nowMs += 11_000;
+  expect(await turns(state, 1)).toEqual(["clone m1:5432"]);
 });
 
 test("the second clone without a stream in between is a warning", async () => {
