@@ -49,6 +49,7 @@ const PATIENT_CONNECT_SECONDS = 30;
 const WRITE_MS_MAX = 1_500;
 /** A connection that was given up is kept this long: what still arrives on it is news, too. */
 const LATE_ANSWER_MS_MAX = 15_000;
+const DISK_FULL = "53100";
 const SILENT: Sighting = { role: "silent", timeline: 0 };
 
 export const TIMELINE = "('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::int";
@@ -173,11 +174,12 @@ export class Recorder {
         this.acknowledged.push({ writer, count, ...row, sentMs, answeredMs: performance.now() });
         return true;
       },
-      () => {
+      (error: { code?: string }) => {
         // Refused, broken or thrown away: nobody promised anything.
         isAnswered = true;
         this.unknownCount += 1;
-        return false;
+        // A full disk fails the statement, and leaves the session. A new connection for each try would use up the server's.
+        return error.code === DISK_FULL;
       },
     );
     const waiting = this.#waitFor(() => isAnswered || this.#isOver || !isRightPlace());
