@@ -169,7 +169,9 @@ describeLife(
       const [one, two, three] = network?.hosts ?? [];
       if (one === undefined || two === undefined || three === undefined) throw new Error("no hosts");
       const alterSystem = async (change: string) => {
-        for (const sql of [`ALTER SYSTEM ${change}`, "SELECT pg_reload_conf()"]) await life.sql(m1, sql);
+        for (const member of life.cluster.members)
+          for (const sql of [`ALTER SYSTEM ${change}`, "SELECT pg_reload_conf()"])
+            await life.sql(member, sql);
       };
       await alterSystem("SET default_transaction_read_only = on");
       for (const [from, to] of [
