@@ -7,7 +7,6 @@ import type { Backend, FailedDeallocate } from "../../cluster/pooler/failed-deal
 import { hasPoolers } from "../../cluster/pooler/pooler-access.ts";
 import { CHOICE_FEATURE_LEVEL, type PoolerSpec } from "../../cluster/pooler/pooler-spec.ts";
 import {
-  arePoolersUsed,
   excessOf,
   hindranceOf,
   pooledFailures,
@@ -71,8 +70,6 @@ const RECORD_MS = 10_000;
 const KEEP_MS = 60_000;
 /** The log's settings are read again after so long, and sooner when lines are to be understood by them. */
 const SETTINGS_MS = { idle: 300_000, inUse: 3_000 };
-/** A server connection that is a minute old is closed right after its transaction, so it has to be known before. */
-const POOLED_MS = 25_000;
 /** The question needs a new login, which takes seconds on a busy primary. */
 const DEADLINE_MS = 5_000;
 const GAP_TOLD_MS = 3_600_000;
@@ -92,8 +89,6 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
   #changed = { generation: 0, atMs: 0 };
   #gapAtMs = Number.NEGATIVE_INFINITY;
   #isMissing = false;
-  /** The poolers' sessions, as last seen. */
-  #pooled: { readonly backends: readonly Backend[]; readonly atMs: number } | null = null;
   /** As they were at the last look. */
   #specs: readonly PoolerSpec[] = [];
   /** By role: the failures that the cluster state lacks, and when it last got some. */
@@ -155,25 +150,15 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
   }
 
   async #look(signed: LogNews["texts"], sinceMs: number): Promise<void> {
-    const { clock } = this.options;
+    const { backends: ask, clock } = this.options;
     const prefix = this.#settings === null ? "" : prefixOf(this.#settings);
     const failures = signed.flatMap(({ text, format }) => failuresIn(text, format, prefix));
-    const isDue = this.#pooled === null || clock.nowMs() - this.#pooled.atMs >= POOLED_MS;
-    if (failures.length === 0 && !(isDue && arePoolersUsed(snapshotOf(this.options)))) return;
-    const backends = await this.#backends(failures.flatMap(({ pid }) => pid ?? []));
+    if (failures.length === 0) return;
+    const pids = failures.flatMap(({ pid }) => pid ?? []);
+    const backends = (servesWrites(this.options) ? await ask(pids).catch(this.#unanswered) : null) ?? [];
     const sighting = { failures, backends, sinceMs, formerSpecs: this.#specs };
     for (const failure of pooledFailures(snapshotOf(this.options), sighting, clock.wallMs()))
       this.#owed.set(failure.role, { ...failure, sinceMs: this.#owed.get(failure.role)?.sinceMs ?? sinceMs });
-  }
-
-  /** With the poolers' sessions that have ended lately, which are all that is known if PostgreSQL does not answer. */
-  async #backends(pids: readonly number[]): Promise<readonly Backend[]> {
-    const { backends: ask, clock } = this.options;
-    const [before, atMs] = [this.#pooled, clock.nowMs()];
-    const running = (servesWrites(this.options) ? await ask(pids).catch(this.#unanswered) : null) ?? [];
-    this.#pooled = { backends: running.filter(({ isPooled }) => isPooled), atMs };
-    const former = before !== null && atMs - before.atMs < 2 * POOLED_MS ? before.backends : [];
-    return [...former, ...running];
   }
 
   async #readSettings(isInUse: boolean): Promise<void> {

@@ -37,17 +37,9 @@ export function poolsTransactions(snapshot: ClusterSnapshot): boolean {
   );
 }
 
-/** Whether a pooler has clients, or server connections for them. */
-export function arePoolersUsed(snapshot: ClusterSnapshot): boolean {
-  return snapshot.state.members.some(({ id }) => {
-    const { clients = 0, budget } = statusOf(snapshot, id)?.pooler ?? {};
-    return clients + (budget?.used ?? 0) > 0;
-  });
-}
-
 export interface Sighting {
   readonly failures: readonly LoggedFailure[];
-  /** Those of their processes that are known; of two with one id, the later counts. */
+  /** Those of their processes that still run. */
   readonly backends: readonly Backend[];
   /** The log was read up to them at this time. */
   readonly sinceMs: number;

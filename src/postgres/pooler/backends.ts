@@ -5,7 +5,7 @@ import { queriesWithin, type SuperuserHome, type SuperuserServer } from "../own-
 
 const DEADLINE_MS = 5_000;
 
-/** Those of them that still run, and all of the poolers. A pooler is known by the name in its certificate, which no client can choose. */
+/** Those of them that still run. A pooler is known by the name in its certificate, which no client can choose. */
 export function readBackends(
   server: SuperuserServer,
   home: SuperuserHome,
@@ -16,6 +16,6 @@ export function readBackends(
       1000 * extract(epoch FROM now() - backend_start)::float8 AS "ageMs"
     FROM pg_stat_get_activity(NULL) JOIN pg_roles ON oid = usesysid,
       coalesce(starts_with(ssl_client_dn, '/CN=${POOLER_ROLE}/'), false) AS is_pooled
-    WHERE is_pooled OR pid = ANY ('{${pids.filter(Number.isSafeInteger).join()}}'::bigint[])`;
+    WHERE pid = ANY ('{${pids.filter(Number.isSafeInteger).join()}}'::bigint[])`;
   return queriesWithin(server, home, DEADLINE_MS)<Backend>(home.database, query);
 }

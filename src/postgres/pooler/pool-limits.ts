@@ -14,17 +14,14 @@ export const GATE_SHUT = { reserve_pool_timeout: "0" } as const;
 const GIVES_BACK = { server_idle_timeout: "3" } as const;
 
 /**
- * The short lifetime is for the changes that the supervisor misses: it may be away, and a change may be undone between two of its looks.
- * Without the reset, an application that has a pool to itself keeps its `SET` for as long as the connections live. They then have
- * PgBouncer's own times, as in release 0.4.0.
+ * These are PgBouncer's own times, except that idle connections are soon closed where they are reset anyway. Without the reset, an
+ * application that has a pool to itself keeps its `SET` for as long as the connections live.
  */
 export function unhurried(resets: boolean): PoolLimits {
-  return resets
-    ? { server_lifetime: "60", ...GIVES_BACK }
-    : { server_lifetime: "3600", server_idle_timeout: "600" };
+  return { server_lifetime: "3600", ...(resets ? GIVES_BACK : { server_idle_timeout: "600" }) };
 }
 
-/** No pool begins a login. The limit for each role also holds the readers' pools, which have a size of their own. */
+/** No pool begins a login. The limit for each role also holds the pools that have a size of their own. */
 export const NO_GROWTH = {
   default_pool_size: "1",
   max_user_connections: "1",
@@ -46,25 +43,12 @@ export function sizeInFile(spec: PoolerSpec): number {
   return hasTransactions ? spec.poolSize : Math.max(spec.poolSize, spec.maxClients);
 }
 
-/** The pooler's own queries are short, so a longer wait is behind one that hangs on a dead server. */
-const OWN_WAIT_MS = 500;
-
-interface BlockedPool {
-  /** Of the pooler's own role. Clients' logins wait in it. */
-  readonly isOwn: boolean;
-  readonly servers: number;
-  /** Requests to cancel a query that wait for a connection. */
-  readonly cancels: number;
-  readonly longestWaitMs: number;
-}
-
 /**
- * The size at which a pool opens a connection that the budget must not hold back. 0: it waits for none. A request to cancel gets one only
- * while its pool has less than twice the size, and keeps the pool's waiting clients from getting any.
+ * The size at which a pool with so many connections opens one for a request to cancel a query. PgBouncer does that only while the pool has
+ * less than twice the size, and until then the request keeps the pool's waiting clients from getting any.
  */
-export function sizeToPass({ isOwn, servers, cancels, longestWaitMs }: BlockedPool, size: number): number {
-  if (cancels > 0) return Math.floor(servers / 2) + 1;
-  return isOwn && longestWaitMs >= OWN_WAIT_MS ? Math.min(servers, size) + 1 : 0;
+export function sizeForCancel(servers: number): number {
+  return Math.floor(servers / 2) + 1;
 }
 
 /**

@@ -169,12 +169,8 @@ function databaseLines(settings: Rendered, names: readonly PooledName[]): string
   });
   const [primary, standby] = [placed(settings.primary), placed(settings.standby)];
   const writing = { auth_dbname: holdsWriters === true ? OWN_NAMES.mark : OWN_NAMES.primary };
-  // However small the budget makes the pools, these keep a connection that `sizeToPass` has got them, and keep it for long.
-  const spared = {
-    reserve_pool_size: String(spec.poolSize),
-    server_lifetime: "3600",
-    max_db_connections: String(UNLIMITED),
-  };
+  // The budget does not limit these, so that a login gets a new connection beside those that hang on a dead server.
+  const spared = { pool_size: "20", server_lifetime: "3600", max_db_connections: String(UNLIMITED) };
   const own = { dbname: POOLER_DATABASE, pool_mode: "transaction", ...spared };
   // The supervisor steers the general limits by the primary. Readers on a standby have fixed ones, so neither server limits the other.
   const fixed =

@@ -26,8 +26,6 @@ export interface BudgetOptions {
   readonly settings: () => PoolerSettings | null;
   /** It is not paused, and no pause is wanted. */
   readonly isServing: () => boolean;
-  /** Some server connections cannot be replaced, so all get the long lifetime. */
-  readonly sparesConnections: () => boolean;
   /** The names that lead to the standby. */
   readonly readers: () => ReadonlyMap<string, string>;
   /** Changes when the primary has more or fewer processes. */
@@ -153,7 +151,7 @@ export class BudgetKeeper {
     const isWaiting = server.own.some(({ waiting }) => waiting > 0);
     if (share.admitsSessions || (isWaiting && share.size > (this.#share?.size ?? 0))) this.#grownAtMs = nowMs;
     this.#share = share;
-    await this.#limit(poolLimits(share, settings.resets === true && !this.#options.sparesConnections()));
+    await this.#limit(poolLimits(share, settings.resets));
     // A line has one size for the roles of both modes. So beside transaction pools, the readers' sessions pass the gate, too.
     const hasReadersAtGate = used
       .filter(isAtStandby)
@@ -162,7 +160,7 @@ export class BudgetKeeper {
           modeOf(spec, role) === "session" && waitingClients > 0 && servers >= sizeInFile(spec),
       );
     if (share.admitsSessions || (hasReadersAtGate && share.waiting === 0)) await console.admitSessions();
-    if (await console.passBlocked()) this.#grownAtMs = nowMs;
+    if (await console.passCancels()) this.#grownAtMs = nowMs;
     if (nowMs - this.#grownAtMs < GROWING_MS) return LOOK_MS.growing;
     if (share.reason !== "roomy" || hasReadersAtGate) return LOOK_MS.tight;
     const isNear = ({ isSession, busy, held }: OwnPool) =>

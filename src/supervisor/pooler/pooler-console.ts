@@ -12,7 +12,7 @@ import {
   GATE_SHUT,
   NO_GROWTH,
   type PoolLimits,
-  sizeToPass,
+  sizeForCancel,
 } from "../../postgres/pooler/pool-limits.ts";
 import { PoolerSession, type Row, type SessionPlace } from "../../postgres/pooler/pooler-session.ts";
 import { OWN_NAMES } from "../../postgres/pooler/render-pooler.ts";
@@ -58,7 +58,7 @@ export class PoolerConsole {
   #limits: PoolLimits = {};
   readonly #told = new Map<string, string>();
   #isFinishingLogins = false;
-  /** As `loads` has last seen them, until `passBlocked`. */
+  /** As `loads` has last seen them, until `passCancels`. */
   #pools: readonly Row[] = [];
   #lastAnswer: Promise<unknown> = Promise.resolve();
 
@@ -114,26 +114,18 @@ export class PoolerConsole {
   }
 
   /**
-   * Raises the size for a moment, in which each pool that waits begins one connection.
+   * Raises the size for a moment if a request to cancel needs that. Each pool that waits begins one connection meanwhile.
    *
    * @returns whether a pool has needed that.
    */
-  async passBlocked(): Promise<boolean> {
+  async passCancels(): Promise<boolean> {
     const { default_pool_size: size } = this.#limits;
     if (this.#isFinishingLogins || size === undefined) return false;
-    const needs = this.#pools.map((row) =>
-      sizeToPass(
-        {
-          isOwn: row["user"] === POOLER_ROLE,
-          servers: serversOf(row) + Number(row["sv_active_cancel"]),
-          cancels: Number(row["cl_waiting_cancel_req"]),
-          longestWaitMs: longestWaitOf(row),
-        },
-        Number(size),
-      ),
-    );
+    const needs = this.#pools
+      .filter((row) => Number(row["cl_waiting_cancel_req"]) > 0)
+      .map((row) => sizeForCancel(serversOf(row) + Number(row["sv_active_cancel"])));
     this.#pools = [];
-    const needed = needs.reduce((most, each) => Math.max(most, each), 0);
+    const needed = Math.max(0, ...needs);
     if (needed <= Number(size)) return false;
     await Promise.all([
       this.#set({ default_pool_size: String(needed) }),

@@ -85,8 +85,6 @@ export class PoolerSteering {
   #mark: string | undefined;
   /** A `SET` may have changed it since. */
   #isReloadOwed = true;
-  /** A role with an expired password has clients. PostgreSQL would give its pools no new connection. */
-  #hasExpiredClients = false;
   #isClosed = false;
 
   constructor(options: SteeringOptions) {
@@ -108,7 +106,6 @@ export class PoolerSteering {
     this.budget = new BudgetKeeper({
       ...{ process, socketPath, console: this.#console, clock, log: options.log },
       settings: () => this.leads,
-      sparesConnections: () => this.#hasExpiredClients,
       isServing: () => !this.isPaused && options.pause.wanted === null,
       readers: () => readersOf(options.files.names),
       primarySign: () => this.check.processes,
@@ -372,7 +369,6 @@ export class PoolerSteering {
     const asked = new Set([...connected, ...tried, ...access.turnedAway.map(({ role }) => role)]);
     const logins = await this.check.logins([...asked]);
     access.note(logins, connected, tried, clock.nowMs());
-    this.#hasExpiredClients = connected.some((role) => logins.get(role)?.refusal === "expired");
     const outdated = this.#logins.note(logins);
     if (connected.some((role) => outdated.has(role)))
       await this.#endClients(

@@ -173,12 +173,6 @@ describeLife(
         await untilWarned(life, groundOf("expired").because);
         expect(await attempt(life)).toContain(WRONG);
         expect([await busy.ask("SELECT pg_backend_pid()"), await busy.ask("COMMIT")]).toEqual([`${pid}`, ""]);
-        // PostgreSQL would refuse a successor, so the connection has to outlive the usual minute.
-        const isOld = `SELECT coalesce(bool_or(now() - backend_start > '70 s'), true) FROM pg_stat_activity WHERE usename = 'app'`;
-        await life.until(
-          "a minute has passed",
-          async () => (await life.sql(await life.primary(), isOld)) === "t",
-        );
         const answers = await Promise.all([idle, busy].map((each) => each.ask("SELECT 'in', pg_sleep(0.3)")));
         expect([...answers, idle.hasEnded, busy.hasEnded]).toEqual(["in", "in", false, false]);
         await run(life, "ALTER ROLE app VALID UNTIL 'infinity'");

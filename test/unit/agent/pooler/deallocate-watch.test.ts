@@ -137,17 +137,7 @@ test("a pooled client's failure moves its role, and is a warning until it is con
   expect(warnings()).toEqual([]);
 });
 
-test("a server connection that is closed for its age right after the failure is still known", async () => {
-  const { cluster, given, look, roles } = await watching();
-  cluster.report("m2", { pooler: { state: "serving", address: "", clients: 1, waiting: 0 } });
-  for (let second = 0; second < 30; second += 1) await look();
-  expect(given.asked).toBe(2);
-  given.backends = [];
-  await look(linesOf(APP));
-  expect(roles()).toEqual({ app: { mode: "session" } });
-});
-
-test("a new server connection that is closed with its transaction is a warning without a role", async () => {
+test("a server connection that is closed with its transaction is a warning without a role", async () => {
   const { look, roles, warnings } = await watching();
   await look(linesOf(GONE));
   expect([roles(), warnings()]).toEqual([undefined, [expect.stringContaining(wording("role-is-not-known"))]]);

@@ -3,7 +3,7 @@ import { budgetOf, sessionsFit } from "../../../../src/cluster/pooler/budget.ts"
 import { othersOf } from "../../../../src/cluster/pooler/census.ts";
 import { DEFAULT_POOLER } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { type OwnPool, shareBudget } from "../../../../src/cluster/pooler/share-budget.ts";
-import { poolLimits, sizeToPass } from "../../../../src/postgres/pooler/pool-limits.ts";
+import { poolLimits, sizeForCancel } from "../../../../src/postgres/pooler/pool-limits.ts";
 import { type ModelPool, ModelPools } from "../../../support/pooler/model-pools.ts";
 import { SeededRandom } from "../../../support/seeded-random.ts";
 
@@ -110,11 +110,8 @@ test("quiet pools of other hosts count with the connection that they keep, and n
   expect(shareBudget({ available: BUDGET, poolers: 3, own, others }, 20).size).toBe(20);
 });
 
-test("a cancel and a login pass a pool that is beyond its size, and an application's query does not", () => {
-  const pool = { isOwn: false, servers: 60, cancels: 0, longestWaitMs: 900 };
-  const own = { ...pool, isOwn: true, servers: 1 };
-  const pools = [pool, { ...pool, cancels: 1 }, own, { ...own, longestWaitMs: 5 }];
-  expect(pools.map((each) => sizeToPass(each, 20))).toEqual([0, 31, 2, 0]);
+test("a cancel passes a pool once the size is more than half of its connections", () => {
+  expect([60, 61, 0].map(sizeForCancel)).toEqual([31, 31, 1]);
 });
 
 test("this host's connections are not counted twice after its certificate was renewed, and those without a client still count", () => {
