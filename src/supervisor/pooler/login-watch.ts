@@ -24,7 +24,7 @@ export function canBeAskedFor(role: string): boolean {
 }
 
 export class LoginWatch {
-  /** Of the roles that were asked for at the last look, and whose clients could stay. */
+  /** Of the roles that had clients at the last look, and whose clients could stay. */
   #before: Logins = new Map();
 
   /** Those that have clients. */
@@ -34,7 +34,7 @@ export class LoginWatch {
   }
 
   /** @returns the roles that are locked, and those whose name has gone to another role. */
-  note(logins: Logins): ReadonlySet<string> {
+  note(logins: Logins, connected: readonly string[]): ReadonlySet<string> {
     const kept = new Map(
       [...logins].filter(
         ([role, { oid, refusal }]) =>
@@ -42,7 +42,7 @@ export class LoginWatch {
           (this.#before.get(role)?.oid ?? oid) === oid,
       ),
     );
-    this.#before = kept;
+    this.#before = new Map([...kept].filter(([role]) => connected.includes(role)));
     return new Set([...logins.keys()].filter((role) => !kept.has(role)));
   }
 }

@@ -369,7 +369,7 @@ export class PoolerSteering {
     const asked = new Set([...connected, ...tried, ...access.turnedAway.map(({ role }) => role)]);
     const logins = await this.check.logins([...asked]);
     access.note(logins, connected, tried, clock.nowMs());
-    const outdated = this.#logins.note(logins);
+    const outdated = this.#logins.note(logins, connected);
     if (connected.some((role) => outdated.has(role)))
       await this.#endClients(
         await this.#console.clientsWhere((role) => outdated.has(role)),

@@ -127,6 +127,7 @@ describeLife(
     });
 
     part("a new role does not get the connections of a dropped one of its name", async (life) => {
+      await untilClients(life, 0);
       await run(life, "DROP ROLE bob; CREATE ROLE bob LOGIN PASSWORD 'three'");
       const seen = await through(life, host(life), "SELECT current_user", { user: "bob", password: "three" });
       expect(seen).toMatchObject({ stdout: "bob", stderr: "" });
