@@ -195,7 +195,7 @@ export const FREE_REPLAY_QUERY = `
  * ended only if it commits all the same.
  *
  * Sessions whose commits wait for a standby are returned instead, unless `$1` is true. But none is spared where three quarters of a limit
- * on connections are taken: libpq tries no other host after "too many connections".
+ * on connections are taken, because libpq tries no other host after "too many connections". The idle ones go first then.
  *
  * Whoever looks after this host stays: the superuser and members on its Unix socket, and break-glass access. So do standbys, which are no
  * `client backend`.
@@ -215,7 +215,8 @@ export const END_CLIENTS_QUERY = `
       AND NOT starts_with(coalesce(rolname, ''), '${BREAK_GLASS_PREFIX}')
   )
   SELECT pid FROM clients WHERE CASE
-    WHEN is_waiting AND NOT is_crowded AND NOT $1::text::boolean THEN true
+    WHEN is_waiting AND NOT $1::text::boolean
+      AND (NOT is_crowded OR EXISTS (SELECT FROM clients WHERE is_earlier AND NOT is_waiting)) THEN true
     WHEN is_waiting OR is_earlier AND (is_in_use OR is_crowded OR pg_conf_load_time() < now() - interval '1 minute')
       THEN pg_terminate_backend(pid) IS NULL
   END`;

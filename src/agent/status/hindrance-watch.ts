@@ -63,7 +63,9 @@ export class HindranceWatch {
     if (spell.isPassing) spell.passedAtMs = askedAtMs;
     if (clients === undefined) return;
     const before = spell.waitingSinceMs;
-    spell.waitingSinceMs = new Map(clients.waiting.map((name) => [name, before.get(name) ?? askedAtMs]));
+    // A disk that refuses writes makes nobody wait, so a wait has another cause then.
+    const waiting = spell.isRefusing ? [] : clients.waiting;
+    spell.waitingSinceMs = new Map(waiting.map((name) => [name, before.get(name) ?? askedAtMs]));
     // Many applications roll back each reading transaction, so rollbacks say nothing beside a disk that only hangs.
     if (!spell.isRefusing) return;
     if (clients.rollbacks > (spell.rollbacks ?? clients.rollbacks))

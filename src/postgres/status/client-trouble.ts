@@ -34,6 +34,9 @@ interface ClientsRow {
 export async function readClientTrouble(sql: postgres.Sql): Promise<ClientTrouble> {
   const [row] = await sql.unsafe<ClientsRow[]>(CLIENTS_QUERY);
   if (row === undefined) throw new Error("a query for one row answers with none");
+  // From another container the processes cannot be seen, so a client may hang unnoticed. The disk's own test then has to decide.
+  if (readProcess(row.pid, "comm")?.trim() !== "postgres")
+    return { waiting: ["unseen"], rollbacks: row.rollbacks };
   // PostgreSQL shows no wait while it creates a file or writes its log, so the kernel says whether such a process runs.
   const statements = row.processes.filter(
     ({ pid, isOfClient, isWaiting }) => isOfClient && (isWaiting ?? processStat(pid)?.[0] !== "R"),
@@ -42,11 +45,14 @@ export async function readClientTrouble(sql: postgres.Sql): Promise<ClientTroubl
   return { waiting, rollbacks: row.rollbacks };
 }
 
-/** The postmaster's children that `pg_stat_activity` lacks are logins under way, except for the log collector. */
+/** A client's address in a title, which a background worker's lacks. */
+const CLIENT_TITLE = /\S\(\d+\)|\[local\]/;
+
+/** The logins that are under way, which `pg_stat_activity` does not show yet. */
 function loginsBeside({ pid, processes }: ClientsRow): readonly number[] {
   const known = new Set(processes.map((each) => each.pid));
   const children = childIdsOf(Number(processStat(pid)?.[1] ?? 0)) ?? [];
   return children.filter(
-    (child) => !known.has(child) && !/: logger\W*$/.test(readProcess(child, "cmdline") ?? ""),
+    (child) => !known.has(child) && CLIENT_TITLE.test(readProcess(child, "cmdline") ?? ""),
   );
 }

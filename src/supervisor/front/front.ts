@@ -211,7 +211,9 @@ export class Front {
       void this.#guard.backUp(request, () => isAnswered);
     if (request.kind !== "stop" && this.#waiting >= WAITING_MAX)
       return { ok: false, code: "unavailable", message: "too many requests wait for the supervisor's disk" };
-    const response = await this.#forward(request, line);
+    // This process ends with its host, and could not keep a consumer's connection open (`consumer-watch.ts`).
+    const isLastStop = request.kind === "stop" && this.#ending !== null;
+    const response = await this.#forward(isLastStop ? { ...request, awaitsConsumers: true } : request, line);
     isAnswered = true;
     return response?.ok ? { ...response, ...answer } : response;
   }

@@ -27,7 +27,7 @@ export interface StopLimit {
   readonly hasRowsAtStake?: (() => boolean) | undefined;
   /** With `whileAdvancing`, for the end of a host: until its checkpoint is written it gets this time, however long it stands still. */
   readonly cleanWithinMs?: number | undefined;
-  /** A logical consumer that has every change still gets the stop's time to confirm them, because `pg_upgrade` demands that. */
+  /** A logical consumer that has every change still gets the stop's time to confirm them, as `pg_upgrade` and the end of a host need. */
   readonly awaitsConsumers?: true | undefined;
 }
 
@@ -141,7 +141,9 @@ export class FastStop {
       .map((own) => ({ ...own, title: processTitle(own.pid) ?? "" }));
     const senders = titled.filter(({ title }) => title.includes(": walsender "));
     const isSending = this.#endSenders(senders, nowMs);
-    if (!this.isWritten && this.#options.awaitsConsumers !== true) this.#endServedConsumers(senders);
+    const awaitsConsumers =
+      this.#options.awaitsConsumers === true || this.#options.cleanWithinMs !== undefined;
+    if (!this.isWritten && !awaitsConsumers) this.#endServedConsumers(senders);
     if (whileAdvancing !== true || headway === null) return false;
     this.#commitsNoMore ||= this.#options.cleanWithinMs !== undefined && isPastCommits(titled);
     const sessions = titled.filter(
@@ -180,7 +182,9 @@ export class FastStop {
       const stillMs = Math.max(muteMs, this.#stillMs(sender.pid, unsentBytes, nowMs));
       const isOfMember = isOf(sender, REPLICATION_ROLE);
       const isNeeded = isAwaited && isOfMember && stillMs < SENDERS_GRACE_MS;
-      const isToEnd = (isOver && !isNeeded) || (isFull && stillMs >= SENDER_STUCK_MS);
+      // Nothing leaves a consumer's socket while it works through its own buffer, so it has until `#release`.
+      const mayBeReading = this.#options.whileAdvancing === true && isForeign(sender);
+      const isToEnd = (isOver && !isNeeded) || (isFull && !mayBeReading && stillMs >= SENDER_STUCK_MS);
       if (isToEnd) signalOwn(sender, "SIGTERM");
       return isOfMember && !isToEnd;
     });

@@ -26,6 +26,7 @@ const SYMBOLS = {
   getsockname: { args: [FFIType.i32, FFIType.ptr, FFIType.ptr], returns: FFIType.i32 },
   getpeername: { args: [FFIType.i32, FFIType.ptr, FFIType.ptr], returns: FFIType.i32 },
   shutdown: { args: [FFIType.i32, FFIType.i32], returns: FFIType.i32 },
+  recv: { args: [FFIType.i32, FFIType.ptr, FFIType.u64, FFIType.i32], returns: FFIType.i64 },
   send: { args: [FFIType.i32, FFIType.ptr, FFIType.u64, FFIType.i32], returns: FFIType.i64 },
   __errno_location: { args: [], returns: FFIType.ptr },
 } as const;
@@ -261,6 +262,7 @@ function isSocket(file: number): boolean {
 
 const AF_INET = 2;
 const AF_INET6 = 10;
+const SHUT_WR = 1;
 const SHUT_RDWR = 2;
 /** More than a `sockaddr_in6` takes. */
 const socketAddress = Buffer.alloc(128);
@@ -306,11 +308,28 @@ export function endConnectionOf(pid: number, theirs: number): boolean {
   return isTcp;
 }
 
-/** Keeps another process's file open for a while, also after that process has ended. False: there is no copy of its descriptor. */
+const KEPT_LOOK_MS = 50;
+const MSG_TRUNC_DONTWAIT = 0x20 | 0x40;
+
+/**
+ * Keeps another process's socket open for a while. Once that process has ended, a TCP connection gets its end of file, and what still arrives
+ * is discarded, so that the other side never blocks. False: there is no copy of its descriptor.
+ */
 export function keepOpen(pid: number, theirs: number, durationMs: number): boolean {
   const copy = copyDescriptor(pid, theirs);
-  if (copy !== null) setTimeout(() => closeSync(copy), durationMs).unref();
-  return copy !== null;
+  if (copy === null) return false;
+  const [isTcp, owner] = [tcpConnection(copy) !== null, openProcess(pid)];
+  const looks = setInterval(() => {
+    if (!isTcp || (owner !== null && !hasProcessEnded(owner))) return;
+    libc.symbols.shutdown(copy, SHUT_WR);
+    libc.symbols.recv(copy, null, 1n << 30n, MSG_TRUNC_DONTWAIT);
+  }, KEPT_LOOK_MS).unref();
+  setTimeout(() => {
+    clearInterval(looks);
+    closeSync(copy);
+    if (owner !== null) closeSync(owner);
+  }, durationMs).unref();
+  return true;
 }
 
 /** Null: the kernel is older than 5.6, or does not let this process trace the other, as under the default seccomp profile of containers. */

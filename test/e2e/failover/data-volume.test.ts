@@ -57,6 +57,8 @@ describeLife(
       const { members } = life.cluster;
       for (const member of members) giveVolume(member);
       await life.bringUp();
+      // Its worker is a child of the postmaster that `pg_stat_activity` lacks, like a login that hangs.
+      await life.command("config", "set", "shared_preload_libraries=pg_prewarm");
       for (const member of members) {
         await life.cluster.killEverything(member);
         const [inside, outside] = [join(member.dataDirectory, "pg_wal"), join(member.directory, "wal")];

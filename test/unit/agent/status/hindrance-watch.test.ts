@@ -48,6 +48,7 @@ test("only a statement that waits at every test counts, and not a new one each t
   expect(after(STALLED, busy)).toBeNull();
   const stuck = [passed(["a"]), passed(["a", "b"]), passed(["a"])];
   expect(after(STALLED, stuck)).toEqual({ sign: "waits", forMs: 3_000 });
+  expect(after(FULL, stuck)).toBeNull();
 });
 
 test("rollbacks count beside a disk that refuses writes, and not beside one that hangs", () => {
