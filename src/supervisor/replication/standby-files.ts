@@ -106,7 +106,12 @@ export class StandbyFiles {
     // A recovery target holds until the next start, whatever the files say by now.
     const isLate =
       this.#settings?.late !== undefined || / recovery_target_time=\d/.test(processTitle(server.pid) ?? "");
-    const segmentLsn = await openSegment(startup.pid, control.walSegmentBytes);
+    // Replay reads ahead, and may have closed its segment before it comes to wait for a query. Its title still names that segment.
+    const [, heldAt = ""] = / recovering (\w{24}) waiting\s*$/.exec(processTitle(startup.pid) ?? "") ?? [];
+    const segmentLsn =
+      (await openSegment(startup.pid, control.walSegmentBytes)) ??
+      parseWalSegment(heldAt, control.walSegmentBytes)?.startLsn ??
+      null;
     const isAsleep = processStat(startup.pid)?.[0] === "S";
     const isLast = async (lsn: Lsn) =>
       (await this.#withPages(control, (pages) => pages.at(lsn + control.walSegmentBytes))) === null;
