@@ -9,6 +9,7 @@ import { CHOICE_FEATURE_LEVEL, type PoolerSpec } from "../../cluster/pooler/pool
 import {
   excessOf,
   hindranceOf,
+  type PooledFailure,
   pooledFailures,
   poolsTransactions,
   specsInUse,
@@ -92,7 +93,7 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
   /** As they were at the last look. */
   #specs: readonly PoolerSpec[] = [];
   /** By role: the failures that the cluster state lacks, and when it last got some. */
-  readonly #owed = new Map<string | null, FailedDeallocate>();
+  readonly #owed = new Map<string | null, PooledFailure>();
   readonly #recordedAtMs = new Map<string | null, number>();
 
   get #unwatched(): string | null {
@@ -157,8 +158,14 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
     const pids = failures.flatMap(({ pid }) => pid ?? []);
     const backends = (servesWrites(this.options) ? await ask(pids).catch(this.#unanswered) : null) ?? [];
     const sighting = { failures, backends, sinceMs, formerSpecs: this.#specs };
-    for (const failure of pooledFailures(snapshotOf(this.options), sighting, clock.wallMs()))
-      this.#owed.set(failure.role, { ...failure, sinceMs: this.#owed.get(failure.role)?.sinceMs ?? sinceMs });
+    for (const failure of pooledFailures(snapshotOf(this.options), sighting, clock.wallMs())) {
+      const owed = this.#owed.get(failure.role) ?? failure;
+      this.#owed.set(failure.role, {
+        ...failure,
+        sinceMs: owed.sinceMs,
+        mayMove: owed.mayMove || failure.mayMove,
+      });
+    }
   }
 
   async #readSettings(isInUse: boolean): Promise<void> {
@@ -195,10 +202,14 @@ export class DeallocateWatch extends LoopBase<DeallocateWatchOptions> implements
   }
 
   /** A pooler that does not answer does not hold the move up: each moment costs commits. */
-  async #decide(failure: FailedDeallocate): Promise<{ moves: boolean; failure: FailedDeallocate }> {
+  async #decide({
+    mayMove,
+    ...failure
+  }: PooledFailure): Promise<{ moves: boolean; failure: FailedDeallocate }> {
     const { consensus, ask } = this.options;
     const { role } = failure;
-    if (role === null || hindranceOf(consensus.state.spec, role) !== null) return { moves: false, failure };
+    if (!mayMove || role === null || hindranceOf(consensus.state.spec, role) !== null)
+      return { moves: false, failure };
     const hosts = consensus.state.members.filter(({ hasPooler }) => hasPooler === true);
     const answers = await Promise.all(hosts.map(({ id }) => ask(id, DESCRIBE_POOLER, {})));
     const pools = answers.flatMap((answer) => (answer.ok ? (answer.value?.pools ?? []) : []));

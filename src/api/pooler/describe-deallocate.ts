@@ -55,10 +55,12 @@ function describeNow(snapshot: ClusterSnapshot, { role, excess, isMoved }: Faile
   }
   const hindrance = hindranceOf(spec, role);
   const tooMany = `its ${excess?.clients} clients do not fit the ${excess?.room} connections that the poolers' budget has left`;
+  const unmoved =
+    isMoved === true ? "its mode was taken out of the spec" : "the log shows no write to a local table";
   const why = {
     "mode-chosen": "transaction pooling was chosen for it",
     "name-unwritable": "PgBouncer has no mode for a single role of such a name",
-    none: excess === undefined ? "its mode was taken out of the spec" : tooMany,
+    none: excess === undefined ? unmoved : tooMany,
   }[hindrance ?? "none"];
   const command =
     hindrance === "name-unwritable"

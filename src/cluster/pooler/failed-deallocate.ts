@@ -27,6 +27,8 @@ export interface LoggedFailure {
   readonly statement: string;
   /** A refused login can write such lines under its own process id, so they count only if the process is a pooler's session. */
   readonly needsSession: boolean;
+  /** The log shows no transaction id, so at most a write to a foreign table or a notification was rolled back. */
+  readonly mayBeHarmless: boolean;
 }
 
 /** A session of PostgreSQL. */

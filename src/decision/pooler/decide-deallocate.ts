@@ -47,6 +47,9 @@ export interface Sighting {
   readonly formerSpecs: readonly PoolerSpec[];
 }
 
+/** A failure, and whether the log has left open that a transaction had written: only then is its role moved. */
+export type PooledFailure = FailedDeallocate & { readonly mayMove: boolean };
+
 /**
  * One for each role that has transaction pooling. A failure of an unknown session counts too, unless a refused login could have
  * written it: a pause, a renewal and a tight budget all close a server connection with its transaction.
@@ -55,21 +58,22 @@ export function pooledFailures(
   snapshot: ClusterSnapshot,
   { failures, backends, sinceMs, formerSpecs }: Sighting,
   nowMs: number,
-): readonly FailedDeallocate[] {
+): readonly PooledFailure[] {
   const lateMs = nowMs - sinceMs;
   const trusted = backends.filter(({ ageMs }) => lateMs < SAME_PID_MS || ageMs >= lateMs);
   const byPid = new Map<number | null, Backend>(trusted.map((each) => [each.pid, each]));
   const specs = [...formerSpecs, ...specsInUse(snapshot)];
-  const found = new Map<string | null, FailedDeallocate>();
+  const found = new Map<string | null, PooledFailure>();
   // The last failures before a move are read after it, and belong to the time in the warning.
   const mayFail = (role: string) =>
     specs.some((spec) => modeOf(spec, role) === "transaction") ||
     failedDeallocates(snapshot.state).some((each) => each.role === role);
-  for (const { pid, statement, needsSession } of failures) {
+  for (const { pid, statement, needsSession, mayBeHarmless } of failures) {
     const backend = byPid.get(pid);
     const role = backend?.role ?? null;
+    const mayMove = !mayBeHarmless || found.get(role)?.mayMove === true;
     if (backend === undefined ? !needsSession : backend.isPooled && mayFail(backend.role))
-      found.set(role, { role, statement, sinceMs, untilMs: nowMs });
+      found.set(role, { role, statement, sinceMs, untilMs: nowMs, mayMove });
   }
   return [...found.values()];
 }

@@ -101,11 +101,11 @@ const LOCATION = /^\w+, prepare\.c:\d+$/;
 function ofLines([line, second, third]: readonly (Line | null)[], loginNames: number): LoggedFailure | null {
   const statement = DEALLOCATE.exec(line?.text ?? "")?.[1];
   const error = LOCATION.test(second?.text ?? "") ? third : second;
-  if (line == null || statement === undefined || error?.pid !== line.pid || line.xid === "0") return null;
+  if (line == null || statement === undefined || error?.pid !== line.pid) return null;
   // A colon would be that of a refused login's own message, which makes an imitated line longer than the names are.
   if (!error.text.includes(statement) || error.text.includes(":")) return null;
   if (Buffer.byteLength(error.text) + line.bytes < loginNames * IMITATED_BYTES_PER_NAME) return null;
-  return { pid: line.pid, statement, needsSession: loginNames > 0 };
+  return { pid: line.pid, statement, needsSession: loginNames > 0, mayBeHarmless: line.xid === "0" };
 }
 
 /** After the severity. French has the second form. */
@@ -186,7 +186,7 @@ function ofJson(line: string): LoggedFailure | null {
 /** Of an error that says, in any language, that a prepared statement does not exist. */
 function ofFields(pid: number, xid: number, query: unknown): LoggedFailure | null {
   const statement = DEALLOCATE.exec(String(query))?.[1];
-  return statement === undefined || xid === 0 ? null : { pid, statement, needsSession: false };
+  return statement === undefined ? null : { pid, statement, needsSession: false, mayBeHarmless: xid === 0 };
 }
 
 function settingOf({ settings }: LogSettings, name: string): string {

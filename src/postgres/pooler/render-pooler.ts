@@ -173,10 +173,9 @@ function databaseLines(settings: Rendered, names: readonly PooledName[]): string
   const spared = { pool_size: "20", server_lifetime: "3600", max_db_connections: String(UNLIMITED) };
   const own = { dbname: POOLER_DATABASE, pool_mode: "transaction", ...spared };
   // The supervisor steers the general limits by the primary. Readers on a standby have fixed ones, so neither server limits the other.
-  const fixed =
-    settings.standby.member === settings.primary.member
-      ? {}
-      : { pool_size: String(sizeInFile(spec)), max_db_connections: String(Math.max(1, budget)) };
+  const poolSize = String(Math.max(1, Math.min(sizeInFile(spec), budget)));
+  const isApart = settings.standby.member !== settings.primary.member;
+  const fixed = isApart ? { pool_size: poolSize, max_db_connections: String(UNLIMITED) } : {};
   return [
     `${OWN_NAMES.primary} = ${target(primary, own)}`,
     `${OWN_NAMES.watch} = ${target(primary, { ...own, pool_mode: "session" })}`,

@@ -21,6 +21,8 @@ export function readerSetup(oid: number): string {
  * and PgBouncer sets them for each client whose values differ from the connection's. Clearing them would add that round trip to every transaction.
  */
 export const RESET_QUERY = [
+  // A standby refuses most statements in a session that a client has made serializable.
+  "SET TRANSACTION ISOLATION LEVEL READ COMMITTED",
   ...["SET LOCAL application_name TO DEFAULT", "SET LOCAL TimeZone TO DEFAULT"],
   ...["RESET ALL", "SET SESSION AUTHORIZATION DEFAULT", "CLOSE ALL", "UNLISTEN *", "DISCARD TEMP"],
   ...["DISCARD SEQUENCES", "DEALLOCATE ALL", "BEGIN", "COMMIT"],

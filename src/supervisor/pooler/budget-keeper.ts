@@ -13,7 +13,13 @@ import {
   shareBudget,
 } from "../../cluster/pooler/share-budget.ts";
 import type { StartedProcess } from "../../outside/own-processes.ts";
-import { GATE_OPEN, type PoolLimits, poolLimits, sizeInFile } from "../../postgres/pooler/pool-limits.ts";
+import {
+  GATE_OPEN,
+  type PoolLimits,
+  poolLimits,
+  sizeInFile,
+  UNLIMITED,
+} from "../../postgres/pooler/pool-limits.ts";
 import { DeadMan } from "./dead-man.ts";
 import type { PoolerConsole, PoolLoad } from "./pooler-console.ts";
 import { ServerCount } from "./server-count.ts";
@@ -157,7 +163,10 @@ export class BudgetKeeper {
       .filter(isAtStandby)
       .some(
         ({ role, waitingClients, servers }) =>
-          modeOf(spec, role) === "session" && waitingClients > 0 && servers >= sizeInFile(spec),
+          modeOf(spec, role) === "session" &&
+          waitingClients > 0 &&
+          servers >= sizeInFile(spec) &&
+          servers < (this.use?.connections ?? UNLIMITED),
       );
     if (share.admitsSessions || (hasReadersAtGate && share.waiting === 0)) await console.admitSessions();
     if (await console.passCancels()) this.#grownAtMs = nowMs;

@@ -315,6 +315,8 @@ export class PoolerSteering {
       pause.endOwn();
       this.#watch.close();
       this.check.beginAnew();
+      if (this.leads !== null && settings.isReadOnly !== true)
+        this.#inBackground(this.#endPromotedReaders(settings));
     }
     const { primary, standby } = this.leads ?? {};
     if (primary?.member !== settings.primary.member || standby?.member !== settings.standby.member)
@@ -325,6 +327,19 @@ export class PoolerSteering {
     await this.#writers.follow(holdsWriters, () => this.endWriters("this pooler serves only readers"));
     this.leads = settings;
     this.#names = names;
+  }
+
+  /** Readers' sessions would stay on a standby that has become the primary, and take the connections that its writers need. */
+  async #endPromotedReaders({ primary, spec }: PoolerSettings): Promise<void> {
+    const [isPrimary, readers] = [await leadsTo(primary), readersOf(this.#options.files.names)];
+    const links = await this.#console.links((at, name) => readers.has(name) && isPrimary(at));
+    const ending = links.filter(
+      ({ role }) => spec.readFallback === "none" || modeOf(spec, role) === "session",
+    );
+    await this.#endClients(
+      ending.map(({ clientId }) => clientId),
+      "their standby has become the primary",
+    );
   }
 
   /** It begins only after PgBouncer has read the last names, so that one that was left out has lost its clients. */
@@ -399,11 +414,6 @@ export class PoolerSteering {
       await idsAt((at, name) => !readers.has(name) && !isPrimary(at)),
       "their server is not the primary",
     );
-    if (this.leads.spec.readFallback === "none" && this.leads.isReadOnly !== true)
-      await this.#endClients(
-        await idsAt((at, name) => readers.has(name) && isPrimary(at)),
-        "their standby has become the primary",
-      );
     const former = await this.#console.links((at, name) => readers.has(name) && !isStandby(at));
     const endIfDead = async (server: string): Promise<void> => {
       if (await takesConnections(server, clock)) return;

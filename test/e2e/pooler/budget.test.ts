@@ -108,7 +108,7 @@ describeLife(
       const [m1, writersAreDone] = [life.cluster.member("m1"), Promise.withResolvers<void>()];
       const ini = join(statePaths(m1.dataDirectory).poolerDirectory, INI_FILE);
       await life.until("readers have the budget of 18", async () =>
-        readFileSync(ini, "utf8").includes("max_db_connections='18'"),
+        readFileSync(ini, "utf8").includes("pool_size='18'"),
       );
       // Idle connections from before would serve readers beyond that.
       await life.command("pooler", "reconnect");
@@ -128,6 +128,21 @@ describeLife(
       writersAreDone.resolve();
       expect(await Promise.all(answers)).toEqual(readers.map(() => "1"));
     });
+
+    part(
+      "readers' sessions leave a standby that is promoted, so that writers get its connections",
+      async (life) => {
+        const m1 = life.cluster.member("m1");
+        const readers = await openSessions(m1, 18, `${APP.database}_ro`);
+        const standby = (await shown(life)).hosts.find(({ member }) => member === m1.name)?.standby;
+        await life.command("switchover", standby ?? "", "--yes");
+        await life.until("they have ended", async () => readers.sessions.every(({ hasEnded }) => hasEnded));
+        const writers = await openSessions(m1, 10);
+        expect(writers.errors).toEqual([]);
+        await Promise.all([...readers.sessions, ...writers.sessions].map((session) => session.end()));
+        await life.untilWhole();
+      },
+    );
 
     part("idle connections of roles that have left make room", async (life) => {
       const primary = await life.primary();

@@ -90,14 +90,14 @@ describeLife(
       const holder = php(life, HOLDS);
       const said = holder.stdout.getReader();
       await said.read();
-      const lost = await commit(life);
-      // With libpq 17, later releases of PHP free their statements without SQL.
-      if (lost === "5 5") await php(life, FAILS).exited;
-      await life.until("all poolers have moved the role", async () =>
-        regex`${wording("describe-deallocate-pooled-client-of-role", "app")} .* ${wording("session-pooling", wording("has-moved-role-to"), wording("which-ends-such-failures"))}`.test(
+      await commit(life);
+      await life.until("all poolers have moved the role", async () => {
+        // A renewal may close the connection before it is looked up. And with libpq 17, later releases of PHP free their statements without SQL.
+        await php(life, FAILS).exited;
+        return regex`${wording("describe-deallocate-pooled-client-of-role", "app")} .* ${wording("session-pooling", wording("has-moved-role-to"), wording("which-ends-such-failures"))}`.test(
           await warnings(life),
-        ),
-      );
+        );
+      });
       holder.stdin.write("\n");
       await holder.stdin.end();
       expect(new TextDecoder().decode((await said.read()).value)).toBe("error");
@@ -115,7 +115,7 @@ describeLife(
     });
 
     part(
-      "it is seen under other prefixes, in CSV and in JSON, only in a transaction where the log shows that, and a log without errors is told of",
+      "it is seen under other prefixes, in CSV and in JSON, moves only for a transaction where the log shows that, and a log without errors is told of",
       async (life) => {
         await configure(life, "log_line_prefix", "%t %a [%p]: %q%u@%d");
         await failAs(life, "prefixed");
@@ -136,7 +136,8 @@ describeLife(
           await failOutside();
           await failAs(life, format);
         }
-        expect(await warnings(life)).not.toContain("harmless");
+        const { roles } = JSON.parse(await life.command("pooler", "show", "--output", "json")).settings;
+        expect([roles.harmless, roles.jsonlog]).toEqual([undefined, { mode: "session" }]);
         await configure(life, "log_min_messages", "fatal");
         await life.until("it is said", async () =>
           JSON.stringify((await life.seenByAny())?.advice).includes("log_min_messages"),
