@@ -1,7 +1,7 @@
 /** Whose failed `DEALLOCATE`s may have lost commits, and whether such a role is moved to session pooling. */
 
 import { failedDeallocates } from "../../cluster/pooler/apply-deallocate.ts";
-import { budgetOf, budgetUseOf, sessionsFit } from "../../cluster/pooler/budget.ts";
+import { budgetUseOf, sessionsFit } from "../../cluster/pooler/budget.ts";
 import {
   type Backend,
   type FailedDeallocate,
@@ -86,14 +86,11 @@ export function hindranceOf(spec: ClusterSpec, role: string): Hindrance | null {
   return new RegExp(WRITABLE_NAME).test(role) ? null : "name-unwritable";
 }
 
-/** PostgreSQL's defaults, for as long as neither a pooler nor the primary has said more. */
-const USUAL_SLOTS = { maxConnections: 100, privileged: 3 };
-
 /**
  * Whether each of the role's clients can have a server connection of its own. Once they were too many, a quiet moment moves nobody.
  *
  * @param pools of all hosts that have answered.
- * @returns why not. Null: they can.
+ * @returns why not. Null: they can, or no pooler has counted, and waiting for that would cost commits.
  */
 export function excessOf(
   snapshot: ClusterSnapshot,
@@ -102,23 +99,16 @@ export function excessOf(
 ): NonNullable<FailedDeallocate["excess"]> | null {
   const { state } = snapshot;
   const own = pools.filter((pool) => roleOfLogin(state.spec, pool.role) === roleOfLogin(state.spec, role));
-  const sum = (all: readonly Pool[], of: (pool: Pool) => number) =>
-    all.reduce((total, pool) => total + of(pool), 0);
-  const serversOf = (pool: Pool) => pool.activeServers + pool.idleServers;
+  const sum = (of: (pool: Pool) => number) => own.reduce((total, pool) => total + of(pool), 0);
   const before = failedDeallocates(state).find((each) => each.role === role)?.excess?.clients ?? 0;
   const clients = Math.max(
     1,
     before,
-    sum(own, (pool) => pool.activeClients + pool.waitingClients),
+    sum((pool) => pool.activeClients + pool.waitingClients),
   );
   const poolers = state.members.flatMap(({ id }) => statusOf(snapshot, id)?.pooler ?? []);
-  const { maxConnections: usual } = USUAL_SLOTS;
-  const maxConnections = snapshot.selfStatus?.limits?.max_connections.running ?? usual;
-  const use = budgetUseOf(poolers) ?? {
-    available: budgetOf({ ...USUAL_SLOTS, maxConnections }, poolers.length).connections,
-    used: sum(pools, serversOf),
-  };
-  const held = sum(own, serversOf);
-  if (sessionsFit(use, clients, held)) return null;
+  const use = budgetUseOf(poolers);
+  const held = sum((pool) => pool.activeServers + pool.idleServers);
+  if (use === null || sessionsFit(use, clients, held)) return null;
   return { clients, room: Math.max(0, use.available - Math.max(0, use.used - held)) };
 }

@@ -143,14 +143,10 @@ export class BudgetKeeper {
     const readers = this.#options.readers();
     const isAtStandby = ({ database }: Pool) => readers.has(database) && standby.member !== primary.member;
     const used = pools.filter((pool) => pool.activeClients + pool.waitingClients + pool.servers > 0);
-    const server = isServing()
-      ? await this.#count(
-          settings,
-          used.filter((pool) => !isAtStandby(pool)),
-        )
-      : null;
+    const atPrimary = used.filter((pool) => !isAtStandby(pool));
+    const server = isServing() ? await this.#count(settings, atPrimary) : null;
     if (this.#isClosed) return null;
-    if (server === null || !isServing()) return await this.#rest();
+    if (server === null || !isServing()) return this.#rest();
     const share = shareBudget(server, spec.poolSize);
     const nowMs = clock.nowMs();
     this.#note(settings, share, nowMs);
@@ -159,15 +155,10 @@ export class BudgetKeeper {
     this.#share = share;
     await this.#limit(poolLimits(share, settings.resets));
     // A line has one size for the roles of both modes. So beside transaction pools, the readers' sessions pass the gate, too.
-    const hasReadersAtGate = used
-      .filter(isAtStandby)
-      .some(
-        ({ role, waitingClients, servers }) =>
-          modeOf(spec, role) === "session" &&
-          waitingClients > 0 &&
-          servers >= sizeInFile(spec) &&
-          servers < (this.use?.connections ?? UNLIMITED),
-      );
+    const [least, most] = [sizeInFile(spec), this.use?.connections ?? UNLIMITED];
+    const isAtGate = ({ role, waitingClients, servers }: PoolLoad) =>
+      modeOf(spec, role) === "session" && waitingClients > 0 && servers >= least && servers < most;
+    const hasReadersAtGate = used.filter(isAtStandby).some(isAtGate);
     if (share.admitsSessions || (hasReadersAtGate && share.waiting === 0)) await console.admitSessions();
     if (await console.passCancels()) this.#grownAtMs = nowMs;
     if (nowMs - this.#grownAtMs < GROWING_MS) return LOOK_MS.growing;
@@ -177,12 +168,10 @@ export class BudgetKeeper {
     return isWaiting || server.own.some(isNear) ? LOOK_MS.near : null;
   }
 
-  /** In a pause all clients wait, and for no budget. The size stays, for the next primary. */
-  async #rest(): Promise<null> {
+  /** In a pause all clients wait, and for no budget. The limits stay, for the next primary. */
+  #rest(): null {
     this.#shortSinceMs = null;
     if (this.use !== null) this.use = { ...this.use, waiting: 0 };
-    const calm = { takesBack: false, isCrowded: false, hasLeftovers: false };
-    if (this.#share !== null) await this.#limit(poolLimits({ ...this.#share, ...calm }));
     return null;
   }
 
@@ -205,12 +194,8 @@ export class BudgetKeeper {
     const own = new Map<string, number>();
     for (const { role, servers, logins } of pools) own.set(role, (own.get(role) ?? 0) + servers - logins);
     const isWaiting = pools.some(({ waitingClients }) => waitingClients > 0);
-    const sign = [
-      primary.member,
-      primarySign(),
-      [...own],
-      isWaiting && Math.floor(clock.nowMs() / LOOK_MS.near),
-    ];
+    const period = isWaiting ? Math.floor(clock.nowMs() / LOOK_MS.near) : null;
+    const sign = [primary.member, primarySign(), [...own], period];
     await Promise.race([this.#primary.count(own, JSON.stringify(sign)), clock.sleep(COUNT_MS)]);
     const [{ last }, poolers] = [this.#primary, poolersOf(settings)];
     return {

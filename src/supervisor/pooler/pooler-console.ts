@@ -35,6 +35,9 @@ export interface Link {
   readonly transaction: PooledTransaction;
 }
 
+/** Says which server connections are meant, by their host:port and the name of their pool. */
+export type IsAt = (server: string, database: string) => boolean;
+
 interface ServerConnection {
   readonly id: string;
   readonly database: string;
@@ -224,8 +227,7 @@ export class PoolerConsole {
     }
   }
 
-  /** @param isAt says by host:port which servers are meant. */
-  async links(isAt: (server: string, database: string) => boolean): Promise<readonly Link[]> {
+  async links(isAt: IsAt): Promise<readonly Link[]> {
     const serverOf = ({ addr, port }: Row) => `${addr}:${port}`;
     const servers = (await this.#ask("SHOW SERVERS")).filter(
       (row) => row["state"] === "active" && isAt(serverOf(row), row["database"] ?? ""),

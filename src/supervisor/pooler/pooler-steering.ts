@@ -27,7 +27,7 @@ import { ModeChange } from "./mode-change.ts";
 import type { PauseClock } from "./pause-clock.ts";
 import { PoolRenewal } from "./pool-renewal.ts";
 import { PoolerCheck } from "./pooler-check.ts";
-import { leadsTo, PoolerConsole, socketOf, takesConnections } from "./pooler-console.ts";
+import { type IsAt, leadsTo, PoolerConsole, socketOf, takesConnections } from "./pooler-console.ts";
 import type { PoolerFiles } from "./pooler-files.ts";
 import { ALL_LOGINS } from "./read-only-watch.ts";
 import { WriterHold } from "./writer-hold.ts";
@@ -315,8 +315,7 @@ export class PoolerSteering {
       pause.endOwn();
       this.#watch.close();
       this.check.beginAnew();
-      if (this.leads !== null && settings.isReadOnly !== true)
-        this.#inBackground(this.#endPromotedReaders(settings));
+      if (settings.isReadOnly !== true) this.#inBackground(this.#endPromotedReaders(settings));
     }
     const { primary, standby } = this.leads ?? {};
     if (primary?.member !== settings.primary.member || standby?.member !== settings.standby.member)
@@ -331,15 +330,12 @@ export class PoolerSteering {
 
   /** Readers' sessions would stay on a standby that has become the primary, and take the connections that its writers need. */
   async #endPromotedReaders({ primary, spec }: PoolerSettings): Promise<void> {
+    // A new supervisor does not know whether sessions on the primary came there for want of a standby.
+    if (this.leads === null && spec.readFallback !== "none") return;
     const [isPrimary, readers] = [await leadsTo(primary), readersOf(this.#options.files.names)];
-    const links = await this.#console.links((at, name) => readers.has(name) && isPrimary(at));
-    const ending = links.filter(
-      ({ role }) => spec.readFallback === "none" || modeOf(spec, role) === "session",
-    );
-    await this.#endClients(
-      ending.map(({ clientId }) => clientId),
-      "their standby has become the primary",
-    );
+    const mustLeave = (role: string) => spec.readFallback === "none" || modeOf(spec, role) === "session";
+    const isPromoted = (at: string, name: string) => readers.has(name) && isPrimary(at);
+    await this.#endLinks(isPromoted, "their standby has become the primary", mustLeave);
   }
 
   /** It begins only after PgBouncer has read the last names, so that one that was left out has lost its clients. */
@@ -406,21 +402,14 @@ export class PoolerSteering {
     if (this.leads === null || this.strandedAtMs === null || clock.nowMs() < this.strandedAtMs) return;
     const [isPrimary, isStandby] = [await leadsTo(this.leads.primary), await leadsTo(this.leads.standby)];
     const readers = readersOf(files.names);
-    const idsAt = async (isAt: (server: string, name: string) => boolean) =>
-      (await this.#console.links(isAt))
-        .filter(({ role }) => role !== POOLER_ROLE)
-        .map(({ clientId }) => clientId);
-    await this.#endClients(
-      await idsAt((at, name) => !readers.has(name) && !isPrimary(at)),
+    await this.#endLinks(
+      (at, name) => !readers.has(name) && !isPrimary(at),
       "their server is not the primary",
     );
     const former = await this.#console.links((at, name) => readers.has(name) && !isStandby(at));
     const endIfDead = async (server: string): Promise<void> => {
       if (await takesConnections(server, clock)) return;
-      await this.#endClients(
-        await idsAt((at, name) => readers.has(name) && at === server),
-        "their server does not answer",
-      );
+      await this.#endLinks((at, name) => readers.has(name) && at === server, "their server does not answer");
     };
     for (const server of new Set(former.map((link) => link.server))) this.#inBackground(endIfDead(server));
     this.strandedAtMs = null;
@@ -450,6 +439,15 @@ export class PoolerSteering {
     this.check.readOnly.forget(ended);
     // For the reload that lets pools grow again.
     wake();
+  }
+
+  /** Ends the applications' clients that have a connection to some servers. */
+  async #endLinks(isAt: IsAt, why: string, isMeant = (_role: string) => true): Promise<void> {
+    const links = await this.#console.links(isAt);
+    const ids = links.flatMap(({ role, clientId }) =>
+      role !== POOLER_ROLE && isMeant(role) ? clientId : [],
+    );
+    await this.#endClients(ids, why);
   }
 
   async #endClients(ids: readonly string[], why: string): Promise<void> {

@@ -17,6 +17,7 @@ import { adviceOnUnwatched, describeLostCommits } from "../../../../src/api/pool
 import type { Generation } from "../../../../src/base/ids.ts";
 import { ok } from "../../../../src/base/result.ts";
 import type { Ask } from "../../../../src/cluster/host-calls.ts";
+import { budgetOf } from "../../../../src/cluster/pooler/budget.ts";
 import type { Backend } from "../../../../src/cluster/pooler/failed-deallocate.ts";
 import { DEFAULT_POOLER, type PoolerSpec } from "../../../../src/cluster/pooler/pooler-spec.ts";
 import { LogFollower, READ_BYTES_MAX } from "../../../../src/main/pooler/log-follower.ts";
@@ -204,6 +205,13 @@ test.each<[string, Partial<PoolerSpec>, number, string]>([
 
 test("a role with too many clients stays, also in a quiet moment, and its failures cost few entries", async () => {
   const { cluster, given, look, roles, warnings } = await watching();
+  const budget = {
+    ...budgetOf({ maxConnections: 100, privileged: 3 }, 3),
+    available: 78,
+    used: 0,
+    waiting: 0,
+  };
+  cluster.report("m2", { pooler: { state: "serving", address: "", clients: 40, waiting: 0, budget } });
   given.clients = 40;
   await look(linesOf(APP));
   given.clients = 1;
