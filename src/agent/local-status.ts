@@ -122,7 +122,7 @@ export interface ReadOptions {
 /** What one look does not tell. */
 export type WatchPrimary = (
   look: Extract<ProbedStatus, { kind: "primary" }>,
-) => Pick<PrimaryStatus, "synchronous" | "standbys" | "commitWaitMs">;
+) => Pick<PrimaryStatus, "synchronous" | "standbys" | "commitWaitMs" | "isEstablished">;
 
 const PROBE_DEADLINE_MS = 1_000;
 const FROZEN_DEADLINE_MS = 100;

@@ -6,15 +6,9 @@
  */
 
 import { messageOf } from "../base/message-of.ts";
-import { calmMsOf } from "../cluster/failover/patience.ts";
+import { calmMsOf, patienceOf } from "../cluster/failover/patience.ts";
 import { FEATURE_LEVEL } from "../cluster/feature-level.ts";
-import type {
-  FencingState,
-  MemberStatus,
-  Observation,
-  PrimaryStatus,
-  SpecInForce,
-} from "../cluster/observation.ts";
+import type { FencingState, MemberStatus, Observation, SpecInForce } from "../cluster/observation.ts";
 import type { ProbedStatus } from "../cluster/probed-server.ts";
 import { reignFollowedBy } from "../cluster/site/followed-reign.ts";
 import { type ClusterState, type CohortName, newestCohort, standbyNameOf } from "../cluster/state.ts";
@@ -432,12 +426,13 @@ export class MemberLoop {
     }
   }
 
-  #watchPrimary(
-    seen: Extract<ProbedStatus, { kind: "primary" }>,
-  ): Pick<PrimaryStatus, "synchronous" | "standbys" | "commitWaitMs"> {
+  #watchPrimary(seen: Extract<ProbedStatus, { kind: "primary" }>): ReturnType<WatchPrimary> {
+    const [{ spec }, nowMs] = [this.#options.consensus.state, this.#options.clock.nowMs()];
+    const isEstablished = this.#watch.servingMs(seen, nowMs) >= patienceOf(spec).commitsMs;
     return {
+      ...(isEstablished ? { isEstablished } : {}),
       synchronous: this.#synchronous.note(seen, this.#running?.plan.reason === "configuring"),
-      ...this.#watch.observe(seen, this.#options.clock.nowMs(), goneMsOf(this.#options.consensus.state.spec)),
+      ...this.#watch.observe(seen, nowMs, goneMsOf(spec)),
     };
   }
 

@@ -526,6 +526,8 @@ export interface PrimaryStatus extends PauseSeen {
   readonly isProvisioned: boolean;
   /** For how long the oldest commit has been waiting for standbys. Null: none is waiting. Absent: unknown. */
   readonly commitWaitMs?: number | null;
+  /** It has been primary for so long that standbys have had time to connect. Absent: it has not, or a release before 0.6.0. */
+  readonly isEstablished?: true;
   /**
    * The beginning of the oldest WAL that the primary still has. A standby that needs older WAL must be cloned.
    * Absent: unknown.

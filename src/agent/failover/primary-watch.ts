@@ -3,7 +3,7 @@ import type { Lsn } from "../../base/lsn.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import { REPLICATION_ROLE } from "../../cluster/hba/hba-own.ts";
 import { SITE_NAME_PREFIX } from "../../cluster/managed-settings.ts";
-import type { StandbyConnection, WalSender } from "../../cluster/observation.ts";
+import type { PrimaryStatus, StandbyConnection, WalSender } from "../../cluster/observation.ts";
 import type { ClusterSpec } from "../../cluster/spec/spec.ts";
 import { STALL_MS } from "../../decision/failover/decide-cohort.ts";
 import { NameRivals } from "./name-rivals.ts";
@@ -59,6 +59,8 @@ export class PrimaryWatch {
   /** When a standby was slow last. By its name, since a slow one may also lose its connection. */
   readonly #slowAtMs = new Map<string, number>();
   readonly #rivals = new NameRivals();
+  /** Names the server by its start and its timeline, which a promotion changes. */
+  #serving: { readonly server: string; readonly sinceMs: number } | null = null;
 
   /** The WAL senders that the last look left out. */
   get gone(): readonly WalSender[] {
@@ -105,6 +107,16 @@ export class PrimaryWatch {
       }),
       commitWaitMs: Number.isFinite(oldestMs) ? Math.round(nowMs - oldestMs) : null,
     };
+  }
+
+  /** For how long this server has been seen as primary. A look without an answer does not begin that anew. */
+  servingMs(
+    { startedAtMs, timeline }: Pick<PrimaryStatus, "startedAtMs" | "timeline">,
+    nowMs: number,
+  ): number {
+    const server = `${startedAtMs} ${timeline}`;
+    if (this.#serving?.server !== server) this.#serving = { server, sinceMs: nowMs };
+    return nowMs - this.#serving.sinceMs;
   }
 
   #withoutGone(senders: readonly WalSender[], nowMs: number, goneMs: number): readonly WalSender[] {

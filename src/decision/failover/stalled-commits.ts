@@ -3,7 +3,7 @@ import type { MemberId } from "../../base/ids.ts";
 import { patienceOf } from "../../cluster/failover/patience.ts";
 import type { MemberStatus, PrimaryStatus, StandbyStatus } from "../../cluster/observation.ts";
 import { memberName, type Reign, standbyNameOf } from "../../cluster/state.ts";
-import { cohortInForce } from "../../cluster/status/writable.ts";
+import { cohortInForce, MUTE_MS } from "../../cluster/status/writable.ts";
 import { type ClusterView, heardStandby, statusIfHeard } from "../cluster-view.ts";
 import { type Lost, lost } from "./judgement.ts";
 
@@ -41,7 +41,11 @@ export function judgeCommits(
       receiveNothing,
     ]);
   const needsStandbys = primary.synchronous.names !== "" && cohortInForce(view.state, reign, primary).k > 0;
-  const unreachedMs = needsStandbys && !keepsStandbysOut(status) ? triedInVainMs(view, reign, apart) : 0;
+  // Standbys try in vain all through a slow promotion or restart, which says nothing of the network.
+  const isOpenToThem = primary.isEstablished === true && !keepsStandbysOut(status);
+  // A standby's status may be older than its return, so the primary has to miss it, too.
+  const isAnyHeard = standbys.some(({ state, stuckMs = 0 }) => state === "streaming" && stuckMs < MUTE_MS);
+  const unreachedMs = needsStandbys && isOpenToThem && !isAnyHeard ? triedInVainMs(view, reign, apart) : 0;
   if (unreachedMs < commitsMs) return null;
   return lost("commits-stalled", unreachedMs, [
     `commits on ${name} need a standby, and none has reached it for ${unreachedMs} ms`,

@@ -285,11 +285,14 @@ export class ModelSupervisorPort implements SupervisorPort {
   }
 }
 
+const REPEATED_MS = 2_000;
+
 export class ModelProbePort implements ProbePort {
   readonly #world: World;
   readonly #invariants: Invariants;
   readonly #host: Host;
   readonly #process: MemberProcess;
+  #endedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(world: World, invariants: Invariants, host: Host, process: MemberProcess) {
     this.#world = world;
@@ -385,7 +388,10 @@ export class ModelProbePort implements ProbePort {
   }
 
   async endClients(_waiting: string, deadlineMs: number): Promise<readonly number[]> {
-    this.#world.observer?.acts(this.#host, { kind: "end-sessions" });
+    // The member repeats it at each look, which a scenario tells once.
+    if (this.#world.nowMs - this.#endedAtMs > REPEATED_MS)
+      this.#world.observer?.acts(this.#host, { kind: "end-sessions" });
+    this.#endedAtMs = this.#world.nowMs;
     await this.#work(deadlineMs, () => this.#invariants.letClientsGo(this.#host));
     return [];
   }

@@ -195,7 +195,12 @@ describe("a primary that is heard, but in trouble", () => {
   });
 
   describe("that no standby reaches, and on which no commit waits", () => {
-    const idle = { ...primary(1, ["m2", "m3"]), standbys: [], commitWaitMs: null };
+    const idle = {
+      ...primary(1, ["m2", "m3"]),
+      standbys: [],
+      commitWaitMs: null,
+      isEstablished: true,
+    } as const;
     const unfed = (unfedMs: number, reason = "connecting") => ({
       postgres: standby({ walReceiver: null, unfedMs }),
       more: { reason },
@@ -211,6 +216,16 @@ describe("a primary that is heard, but in trouble", () => {
     test("is replaced also while its supervisor waits for a disk", () => {
       const unknown = { kind: "unknown", detail: "no answer", bySql: idle } as const;
       expect(verdict({ m1: primaryWith({}, unknown) })).toBe("fence commits-stalled");
+    });
+
+    test("stays just after a slow promotion, during which they could only try in vain", () => {
+      const { isEstablished: _, ...young } = idle;
+      expect(verdict({ m1: primaryWith({}, young) })).toStartWith("hold");
+    });
+
+    test("stays once it hears a standby again, whatever that one has said last", () => {
+      const heard = { ...idle, standbys: primary(1, ["m2"]).standbys };
+      expect(verdict({ m1: primaryWith({}, heard) })).not.toStartWith("fence");
     });
 
     test("stays while a standby is busy with something else, and may yet get through", () => {
