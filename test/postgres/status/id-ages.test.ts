@@ -41,7 +41,11 @@ test.each(postgresMajors().map((installation) => [installation.major, installati
       server.sql("DROP DATABASE dropped");
 
       const session = server.sqlInBackground("SELECT txid_current(), pg_sleep(3600)");
-      const holder = await until("a session holds an ID", async () => (await ages()).holder);
+      // Until then, one of PostgreSQL's own processes may have a snapshot for a moment.
+      const holder = await until("a session holds an ID", async () => {
+        const found = (await ages()).holder;
+        return found?.role == null ? null : found;
+      });
       const { name: pid } = holder;
       expect(holder).toMatchObject({ kind: "session", role: "postgres", database: "postgres" });
       expect(server.sql(`SELECT pg_terminate_backend(${pid}, 3600000)`)).toBe("t");
