@@ -289,7 +289,14 @@ describeLife(
       await untilListed(life, "copy");
       expect(await attempt(life, { database: "brief" })).toBe("in");
       await life.command("database", "drop", "brief", "--yes");
-      expect(await attempt(life, { database: "brief" })).toContain("FATAL");
+      // PgBouncer can leave a login unanswered if a reload removes the name of its database
+      // while the password is looked up, so this login has a limit and is tried again.
+      const dropped = { database: "brief", more: "connect_timeout=10" };
+      await life.until("the login is refused", async () => {
+        const answer = await attempt(life, dropped);
+        expect(answer).not.toBe("in");
+        return answer.includes("FATAL");
+      });
     });
 
     part("it needs no database postgres, gets its own back, and is not logged", async (life) => {
