@@ -140,7 +140,10 @@ const HANDLERS: { readonly [Method in HostMethod]: Handler<RequestOf<Method>, An
   },
 
   "drain-pooler": async ({ pooler }, request) => (await pooler?.drain(request)) ?? [],
-  "describe-pooler": async ({ pooler }) => pooler?.report ?? null,
+  "describe-pooler": async (called, { isFresh }) =>
+    isFresh === true && called.pooler !== null
+      ? (await askSupervisor(called, { kind: "describe-pooler", isFresh })).pooler
+      : (called.pooler?.report ?? null),
   "judge-roles": ({ local, consensus }, question, deadlineMs) =>
     within(judgeHere(requirePostgres(local), consensus.state, question), deadlineMs - WAY_BACK_MS, {
       clock: systemClock,

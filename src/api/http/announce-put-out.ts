@@ -49,7 +49,9 @@ export async function announcePutOut(
   const hosts = state.members.filter(({ hasPooler }) => hasPooler === true);
   const reports = await Promise.all(
     hosts.map(async ({ id }) => {
-      const answer = isUnreachable(snapshot, id) ? null : await ports.ask(id, DESCRIBE_POOLER, {});
+      const answer = isUnreachable(snapshot, id)
+        ? null
+        : await ports.ask(id, DESCRIBE_POOLER, { isFresh: true });
       return answer?.ok === true ? answer.value : null;
     }),
   );

@@ -40,11 +40,11 @@ export const RESUME_POOLER = hostCall({
   answer: trusted<object>,
 });
 
-/** What the host's supervisor has said of its pooler lately. Null: nothing. */
+/** What the host's supervisor has said of its pooler lately; its pools can be two seconds old, unless `isFresh` is set. Null: nothing. */
 export const DESCRIBE_POOLER = hostCall({
   method: "describe-pooler",
   deadlineMs: 1_000,
-  request: trusted<object>,
+  request: trusted<{ readonly isFresh?: true }>,
   answer: trusted<PoolerReport | null>,
   answerField: "report",
 });

@@ -2,8 +2,8 @@
  * Finds the drivers' failed `DEALLOCATE`s in PostgreSQL's log, in any format and language. Clients choose much of the log's text, so only
  * an error together with its statement counts, and a process id is taken only from where PostgreSQL has put it.
  *
- * A failure with the transaction id 0 is left out, because nothing had been written that it could roll back. Without that id the log does
- * not show whether a transaction was open: the `COMMIT` that ends an aborted one logs nothing. Such a failure counts.
+ * A failure with the transaction id 0 warns and moves no role: nothing had been written here, but a write through a foreign table has no
+ * id. Without `%x` the log does not show whether a transaction was open, since the `COMMIT` that ends an aborted one logs nothing.
  */
 import { parseJson } from "../../base/nesting.ts";
 import type { LogFormat } from "../../cluster/monitoring/server-messages.ts";

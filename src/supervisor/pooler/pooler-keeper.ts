@@ -162,6 +162,11 @@ export class PoolerKeeper {
     if (settings !== undefined || wanted !== null || before !== null) this.#wake();
   }
 
+  /** The report then has the clients that came since the last turn, too. */
+  async readPools(): Promise<void> {
+    await this.#steering?.readPools();
+  }
+
   /** As `PoolerSteering.drain`. Nothing runs through a PgBouncer that does not. */
   async drain(question: SupervisorRequest<"drain-pooler">): Promise<readonly PooledTransaction[]> {
     return (await this.#steering?.drain(question)) ?? [];

@@ -131,7 +131,7 @@ export class PoolerSteering {
         await this.#endStranded();
         await this.#undoReadOnly();
       }
-      this.pools = await this.#console.pools();
+      await this.readPools();
       this.budget.follow(this.pools);
       // A pause closes all server connections, and must not wait.
       if (pause.wanted === null) await this.#renew();
@@ -142,6 +142,10 @@ export class PoolerSteering {
       this.budget.follow(null);
       throw error;
     }
+  }
+
+  async readPools(): Promise<void> {
+    this.pools = await this.#console.pools();
   }
 
   /** In a failover each millisecond before the pause costs queries. The next step does the rest. */

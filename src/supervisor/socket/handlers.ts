@@ -257,7 +257,10 @@ export const HANDLERS = {
     pooler.keep(request);
     return { pooler: pooler.report };
   },
-  "describe-pooler": async ({ pooler }) => ({ pooler: pooler.report }),
+  "describe-pooler": async ({ pooler }, { isFresh }) => {
+    if (isFresh === true) await pooler.readPools();
+    return { pooler: pooler.report };
+  },
   "drain-pooler": async ({ pooler }, request) => ({ running: await pooler.drain(request) }),
   "reconnect-pooler": async ({ pooler }, { database }) => ({
     connections: (await pooler.renewal?.reconnect(database)) ?? NONE_ENDED,

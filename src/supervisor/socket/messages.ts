@@ -550,7 +550,7 @@ export const MESSAGES = {
     answer: pooler,
     deadlineMs: 1_000,
   }),
-  "describe-pooler": message({ answer: pooler, deadlineMs: 1_000 }),
+  "describe-pooler": message({ request: { isFresh: flag }, answer: pooler, deadlineMs: 1_000 }),
   /** Waits until the pooler has left a server: by that pause, or else for another standby. */
   "drain-pooler": message({
     request: DRAIN,

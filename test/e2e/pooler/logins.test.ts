@@ -184,11 +184,11 @@ describeLife(
     );
 
     part("a role that gains power keeps its clients, is named, and can be admitted", async (life) => {
-      const session = new OpenSession(host(life));
-      const pid = await session.begin();
-      await untilClients(life, 1);
       await life.command("role", "set", "readers");
       await life.command("role", "set", "app", "--member-of", "readers");
+      // The command counts a client that came just before it.
+      const session = new OpenSession(host(life));
+      const pid = await session.begin();
       const granted = await life.ask(host(life), "role", "set", "readers", "--member-of", "pg_read_all_data");
       expect(granted.stderr).toContain(
         wording("this-puts-out-of-poolers", "app", wording("announce-put-out-connected-client", "1")),

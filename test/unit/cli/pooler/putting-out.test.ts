@@ -50,7 +50,8 @@ beforeEach(() => {
   fake.commands.length = 0;
   for (const id of [M1, M2, M3]) setPooler(fake, id);
   const pools = REPORT.pools.flatMap((pool) => [pool, { ...pool, role: "bö€" }]);
-  fake.hosts["describe-pooler"] = () => ok({ ...REPORT, pools });
+  // The report of the last turn does not have these clients yet.
+  fake.hosts["describe-pooler"] = (_id, { isFresh }) => ok({ ...REPORT, pools: isFresh ? pools : [] });
   fake.hosts["judge-roles"] = (_id, question) => {
     const observed = { now: "2026-01-01T00:00:00.000Z", major: 18, roles: ROLES, databases: DATABASES };
     const { spec, generation } = fake.state ?? stateOf();
