@@ -1,5 +1,6 @@
 /** Reads a file's values as the types that their places ask for: templates put numbers in quotes, and SQL has taught people capitals. */
 import { isRecord, mapValues, own } from "../../base/records.ts";
+import { EMPTY } from "./read-spec.ts";
 
 /** The part of JSON Schema that says which values fit. */
 interface Schema {
@@ -19,7 +20,8 @@ export type Path = readonly string[];
 /** Gives the text for `{file: PATH}` at this place. */
 export type ReadReference = (file: string, path: Path) => string;
 
-const NUMBER = /^[+-]?(0|[1-9]\d*)(\.\d+)?$/;
+/** These are the forms of YAML 1.2, in which 010 is ten. */
+const NUMBER = /^(?:[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|0x[\da-f]+|0o[0-7]+)$/;
 const BOOLEANS: Readonly<Record<string, boolean>> = {
   true: true,
   yes: true,
@@ -29,40 +31,45 @@ const BOOLEANS: Readonly<Record<string, boolean>> = {
   off: false,
 };
 
-/** A value that fits as it is, or in no way, stays. */
-export function asMeant(value: unknown, schema: object, read: ReadReference): unknown {
-  return meant(value, optionsOf(schema), [], read);
-}
-
-function meant(value: unknown, options: readonly Schema[], path: Path, read: ReadReference): unknown {
-  const inside = (each: unknown, key: string, pick: (option: Schema) => Schema | undefined) =>
-    meant(
-      each,
-      options.flatMap((option) => optionsOf(pick(option))),
-      [...path, key],
-      read,
+/**
+ * A value that fits as it is, or in no way, stays. An empty one becomes null.
+ *
+ * @param onEmpty hears of each empty value in a place where null removes something.
+ */
+export function asMeant(
+  whole: unknown,
+  schema: object,
+  read: ReadReference,
+  onEmpty?: (path: Path) => void,
+): unknown {
+  const meant = (value: unknown, options: readonly Schema[], path: Path): unknown => {
+    const inside = (each: unknown, key: string, pick: (option: Schema) => Schema | undefined) =>
+      meant(each, options.map(pick).flatMap(optionsOf), [...path, key]);
+    if (value === EMPTY) {
+      if (options.some(({ type }) => type === "null")) onEmpty?.(path);
+      return null;
+    }
+    if (Array.isArray(value)) return value.map((each, at) => inside(each, String(at), ({ items }) => items));
+    if (!isRecord(value)) return meantScalar(value, options);
+    const { file, ...rest } = value;
+    const isReference = typeof file === "string" && Object.keys(rest).length === 0;
+    if (isReference && options.some(isFreeText) && !options.some(({ type }) => type === "object"))
+      return read(file, path);
+    return mapValues(value, (each, key) =>
+      inside(
+        each,
+        key,
+        (option) => own(option.properties, key) ?? Object.values(option.patternProperties ?? {})[0],
+      ),
     );
-  if (options.length === 0) return value;
-  if (Array.isArray(value)) return value.map((each, at) => inside(each, String(at), ({ items }) => items));
-  if (!isRecord(value)) return meantScalar(value, options);
-  const { file, ...rest } = value;
-  const isReference = typeof file === "string" && Object.keys(rest).length === 0;
-  if (isReference && options.some(isFreeText) && !options.some(({ type }) => type === "object"))
-    return read(file, path);
-  return mapValues(value, (each, key) =>
-    inside(
-      each,
-      key,
-      (option) => own(option.properties, key) ?? Object.values(option.patternProperties ?? {})[0],
-    ),
-  );
+  };
+  return meant(whole, optionsOf(schema), []);
 }
 
 function meantScalar(value: unknown, options: readonly Schema[]): unknown {
   const takes = (...types: readonly string[]) => options.some(({ type = "" }) => types.includes(type));
   const takesNumbers = takes("number", "integer");
-  // Only whole numbers are sure to be written as they were typed.
-  if (Number.isSafeInteger(value) && !takesNumbers && takes("string")) return String(value);
+  if (typeof value === "number" && !takesNumbers && takes("string")) return String(value);
   if (typeof value !== "string" || options.some(isFreeText)) return value;
   const words = options.flatMap((option) => option.enum ?? [option.const]);
   if (words.includes(value)) return value;

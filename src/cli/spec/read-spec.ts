@@ -11,7 +11,7 @@ import {
   LineCounter,
   type Node,
   Parser,
-  parseDocument,
+  parseAllDocuments,
   Scalar,
 } from "yaml";
 import { SPEC_BYTES_MAX } from "../../api/http/spec-size.ts";
@@ -23,11 +23,15 @@ import { nameOfFile, readText } from "../client/read-text.ts";
 
 export type SpecSections = Readonly<Record<string, unknown>>;
 
+/** Stands for a key with nothing after its colon. YAML calls that null, but it is more often a slip than a wish to remove something. */
+export const EMPTY = Symbol("empty");
+
 export interface SpecFile {
   /** For messages. */
   readonly name: string;
   /** Where its relative paths begin. */
   readonly directory: string;
+  /** A number that would print otherwise than it is written is text here. `asMeant` gives each value its type. */
   readonly content: SpecSections;
   /** The line of a path of keys and indexes, or of its beginning, and how many of its parts are not written there. */
   find(path: readonly string[]): { readonly line: number; readonly lacking: number };
@@ -71,7 +75,7 @@ function place(lines: LineCounter, offset: number): string {
   return `: line ${line}, column ${col}:`;
 }
 
-/** Stops at the first level too many. `parseDocument` has no limit: it builds the whole tree, and then recurses. */
+/** Stops at the first level too many. `parseAllDocuments` has no limit: it builds the whole tree, and then recurses. */
 function requireShallow(text: string): void {
   const lines = new LineCounter();
   lines.addNewLine(0);
@@ -106,18 +110,22 @@ class SpecReader {
   read(): Pick<SpecFile, "content" | "find"> {
     requireShallow(this.#text);
     // Duplicate keys are found below: the parser's own check takes quadratic time.
-    const document = parseDocument(this.#text, { lineCounter: this.#lines, uniqueKeys: false });
-    const [first] = [...document.errors, ...document.warnings];
+    const documents = parseAllDocuments(this.#text, { lineCounter: this.#lines, uniqueKeys: false });
+    const [first] = documents.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
     // After its first line the message quotes the file, which may have passwords.
     if (first !== undefined)
       throw new SpecFault(`: ${first.message.replace(/:?\n.*/s, "")}`, this.#hiddenNear(first.pos[0]));
-    const root = document.contents;
+    const [root, second] = documents.map(({ contents }) => contents).filter((each) => !isEmpty(each));
+    if (second !== undefined)
+      throw new SpecFault(`${this.#at(second)} a second document begins`, "Remove the '---' before it.");
     if (!isMap(root))
       throw new SpecFault(
         " is not a spec: it has no sections",
         "'guacamole spec export' writes a valid one.",
       );
-    const content = this.#readNode(root, []).value as SpecSections;
+    // As in Compose files, a key that begins with `x-` only holds anchors.
+    const written = Object.entries(this.#readNode(root).value as SpecSections);
+    const content = Object.fromEntries(written.filter(([key]) => !key.startsWith("x-")));
     return { content, find: (path) => this.#find(root, root, path) };
   }
 
@@ -131,10 +139,10 @@ class SpecReader {
     return { line: this.#lines.linePos(named.range?.[0] ?? 0).line, lacking: path.length };
   }
 
-  #readNode(part: Node | null, path: readonly string[]): Read {
-    if (part === null) return { value: null, size: 4, depth: 0 };
+  #readNode(part: Node | null): Read {
+    if (part === null) return { value: EMPTY, size: 4, depth: 0 };
     if (isAlias(part)) return this.#readAlias(part);
-    const read = this.#readPlain(part, path);
+    const read = this.#readPlain(part);
     if (read.depth > DEPTH_MAX) throw tooDeep(this.#at(part));
     if (read.size > SPEC_BYTES_MAX)
       throw new SpecFault(
@@ -144,24 +152,24 @@ class SpecReader {
     return read;
   }
 
-  #readPlain(part: Node, path: readonly string[]): Read {
-    if (isScalar(part)) return this.#readScalar(part, path);
+  #readPlain(part: Node): Read {
+    if (isScalar(part)) return this.#readScalar(part);
     if (isSeq(part)) {
-      const items = part.items.map((item) => this.#readNode(item as Node, path));
+      const items = part.items.map((item) => this.#readNode(item as Node));
       return { value: items.map(({ value }) => value), size: sizeOf(items), depth: 1 + depthOf(items) };
     }
-    if (isMap(part)) return this.#readMap(part.items as readonly YamlPair[], path);
+    if (isMap(part)) return this.#readMap(part.items as readonly YamlPair[]);
     throw new SpecFault(`${this.#at(part)} this does not belong in a spec`);
   }
 
-  #readMap(pairs: readonly YamlPair[], path: readonly string[]): Read {
+  #readMap(pairs: readonly YamlPair[]): Read {
     const merged: Read[] = [];
     const named = new Map<string, Read>();
     for (const { key, value } of pairs) {
-      if (isScalar(key) && key.source === "<<" && key.type === Scalar.PLAIN && isAlias(value)) {
-        const read = this.#readAlias(value);
-        if (!isRecord(read.value))
-          throw new SpecFault(`${this.#at(key)} '<<' takes what *${value.source} holds, which is not a map`);
+      if (isScalar(key) && key.source === "<<" && key.type === Scalar.PLAIN) {
+        const read = this.#readNode(value);
+        if (![read.value].flat().every(isRecord))
+          throw new SpecFault(`${this.#at(key)} '<<' takes a map or a list of maps`);
         merged.push(read);
         continue;
       }
@@ -170,10 +178,12 @@ class SpecReader {
         throw new SpecFault(
           `${this.#at(key)} '${name.slice(0, 80)}' is used twice, and names must be unique`,
         );
-      named.set(name, this.#readNode(value, [...path, name]));
+      named.set(name, this.#readNode(value));
     }
     const own = [...named].map(([name, { value }]) => [name, value] as const);
-    const others = merged.toReversed().flatMap(({ value }) => Object.entries(value ?? {}));
+    // Of the merged maps, an earlier one counts more.
+    const maps = merged.flatMap(({ value }) => value as SpecSections | SpecSections[]);
+    const others = maps.toReversed().flatMap((map) => Object.entries(map));
     const size = named.keys().reduce((sum, name) => sum + name.length, sizeOf(merged));
     const parts = [...named.values()];
     const depth = Math.max(depthOf(merged), 1 + depthOf(parts));
@@ -187,19 +197,9 @@ class SpecReader {
     return key.type === Scalar.PLAIN ? (key.source ?? String(key.value)) : String(key.value);
   }
 
-  #readScalar(part: Scalar, path: readonly string[]): Read {
-    const { value, source = "" } = part;
-    const size = source.length + 2;
+  #readScalar(part: Scalar): Read {
     this.#requireSeen(part);
-    if (typeof value !== "number" || String(value) === source) return { value, size, depth: 0 };
-    // PostgreSQL reads 0440 as octal, and 1.10 may be a version, so parameters keep their spelling.
-    if (isParameterValue(path)) return { value: source, size, depth: 0 };
-    if (!Number.isFinite(value) || /^[+-]?0\d/.test(source))
-      throw new SpecFault(
-        `${this.#at(part)} '${source}' may be a number or a name`,
-        "Put a name in quotes, or write a number without leading zeros.",
-      );
-    return { value, size, depth: 0 };
+    return { value: scalarValue(part), size: (part.source ?? "").length + 2, depth: 0 };
   }
 
   /** Refuses invisible characters at the end of a word, unless it is in quotes. */
@@ -236,10 +236,18 @@ interface YamlPair {
   readonly value: Node | null;
 }
 
-function isParameterValue(path: readonly string[]): boolean {
-  const [section, group, , field] = path[0] === "sites" ? path.slice(2) : path;
-  if (section === "postgres") return group === "parameters";
-  return section === "declared" && (field === "settings" || field === "databaseSettings");
+function isEmpty(part: Node | null): boolean {
+  return part === null || (isScalar(part) && part.value === null && part.source === "");
+}
+
+function scalarValue(part: Scalar): unknown {
+  const { value, source, type } = part;
+  if (isEmpty(part)) return EMPTY;
+  // PostgreSQL reads 0440 as octal, 1.10 may be a version, and +2024 a group.
+  if (typeof value === "number" && String(value) !== source) return source;
+  // A block of one line stands for a long value. One of several lines, such as a certificate, keeps its end.
+  const isBlock = type === Scalar.BLOCK_FOLDED || type === Scalar.BLOCK_LITERAL;
+  return isBlock ? String(value).replace(/^([^\n]*)\n$/, "$1") : value;
 }
 
 function depthOf(parts: readonly Read[]): number {

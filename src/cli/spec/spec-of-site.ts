@@ -9,9 +9,9 @@ import { MASK } from "../../cluster/spec/secrets.ts";
 import { CliError, EXIT } from "../client/exit-code.ts";
 import { readTextFile } from "../client/read-text.ts";
 import { readSource } from "../site/read-source.ts";
-import { asMeant, type Path } from "./as-meant.ts";
+import { asMeant, type Path, type ReadReference } from "./as-meant.ts";
 import { pathOfField, pathsNamedIn } from "./find-line.ts";
-import type { SpecFile, SpecSections } from "./read-spec.ts";
+import { EMPTY, type SpecFile, type SpecSections } from "./read-spec.ts";
 
 export interface SiteSpec {
   /** The body of `PUT /v1/spec`. Empty: there is nothing to send. */
@@ -65,6 +65,7 @@ const API_PORT = 8008;
 const SECRET_LENGTH_MIN = 20;
 const SITES_MAX = 20;
 const FLAWS_SHOWN = 20;
+const NOT_EMPTY = "Write its value ({} for an entry without settings) to keep it, or null to remove it.";
 const NO_PASSWORD = "Put it into a file of its own, and write {file: PATH} here.";
 
 /** Whether `specOfSite` needs the cluster's name. */
@@ -121,7 +122,7 @@ function siteNames(file: SpecFile, cluster: string): readonly string[] {
   if (!isRecord(sites)) throw wrong([], "sites must be a map", form);
   const names = Object.keys(sites);
   if (names.length > SITES_MAX) throw wrong([], `a file has at most ${SITES_MAX} sites`, "Split it.");
-  const odd = names.find((name) => sites[name] !== null && !isRecord(sites[name]));
+  const odd = names.find((name) => (sites[name] ?? EMPTY) !== EMPTY && !isRecord(sites[name]));
   if (odd !== undefined) throw wrong([odd], `sites.${odd} must be a map`, form);
   if (names.includes(cluster)) return names;
   throw wrong(
@@ -172,16 +173,21 @@ class Site {
   /** With the references' own paths in place of their texts, which only the site's hosts need to have. */
   readonly #unread: SpecSections;
   readonly #references: Path[] = [];
+  readonly #empties: Path[] = [];
 
   constructor(file: SpecFile, form: SpecForm, name: string) {
     const { sites, ...common } = file.content;
     [this.#file, this.#form, this.name] = [file, form, name];
-    this.#written = laidOver(common, (isRecord(sites) ? own(sites, name) : null) ?? {}) as SpecSections;
-    this.#unread = asMeant(this.#written, form.schema, (reference, path) => {
+    const block = valueAt(sites, [name]);
+    this.#written = laidOver(common, isRecord(block) ? block : {}) as SpecSections;
+    const note: ReadReference = (reference, path) => {
       this.#references.push(path);
       this.referred.push(resolve(file.directory, reference));
       return reference;
-    }) as SpecSections;
+    };
+    this.#unread = asMeant(this.#written, form.schema, note, (path) =>
+      this.#empties.push(path),
+    ) as SpecSections;
   }
 
   get follow(): SiteSpec["follow"] {
@@ -249,6 +255,10 @@ class Site {
 
   /** @throws {CliError} */
   requireForm(withSections: boolean): void {
+    const [empty, ...moreEmpty] = this.#empties
+      .slice(0, FLAWS_SHOWN)
+      .map((path) => `${this.#at([path])}: ${path.join(".")} has no value, which would remove it`);
+    if (empty !== undefined) throw new CliError(EXIT.refused, empty, NOT_EMPTY, null, moreEmpty);
     const { initialize, follow } = this.#unread;
     const checked = withSections ? this.#unread : { initialize, follow };
     const unread = this.#references.map((path) => path.join("."));
@@ -303,6 +313,12 @@ class Site {
   #read(file: string, path: Path): string {
     const read = readTextFile(resolve(this.#file.directory, file));
     const text = read.ok ? read.value.replace(/\n\s*$/, "") : "";
+    if (path.at(-1) === "password" && /[\r\n]/.test(text))
+      throw new CliError(
+        EXIT.usage,
+        `${this.#at([path])}: ${file} has several lines, and a password has one`,
+        "Leave only the password in it. Is the file still encrypted, or was a long password wrapped?",
+      );
     if (text.trim() !== "") return text;
     throw new CliError(
       EXIT.usage,

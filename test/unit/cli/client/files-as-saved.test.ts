@@ -100,7 +100,7 @@ describe("a spec", () => {
     );
   });
 
-  test("keeps parameter values as they are written, and says where a number may be meant as a name", () => {
+  test("keeps parameter values as they are written", () => {
     const { postgres, declared } = read(
       "postgres: {parameters: {cluster: {log_file_mode: 0440, app.version: 1.10, work_mem: 4096}}}\ndeclared: {roles: {a: {connectionLimit: 5, settings: {x.y: 007}}}}",
     );
@@ -108,9 +108,6 @@ describe("a spec", () => {
       parameters: { cluster: { log_file_mode: "0440", "app.version": "1.10", work_mem: 4096 } },
     });
     expect(declared).toEqual({ roles: { a: { connectionLimit: 5, settings: { "x.y": "007" } } } });
-    expect(() => read("access:\n  rules: [{users: [0815]}]")).toThrow(
-      `spec.yaml${wording("may-be-number-or-name", at(2, 20), "0815")}`,
-    );
   });
 
   test("can use its anchors any number of times, also for merging", () => {
@@ -127,7 +124,7 @@ describe("a spec", () => {
 
   test("has its errors reported in words for people", () => {
     expect(() => read("a: !vault x")).toThrow("spec.yaml: ");
-    expect(() => read("a: &n 5\nb: {<<: *n}")).toThrow(wording("takes-what-holds", at(2, 5), "n"));
+    expect(() => read("a: &n 5\nb: {<<: *n}")).toThrow(wording("takes-map-or-list", at(2, 5)));
     expect(() => read("timing:\n  leaseMs: 5\n\u00a0 suspectMs: 2")).toThrow(
       `spec.yaml${wording("stands-there", at(3, 1), `${wording("no-break-space")} (U+00A0)`)}`,
     );
