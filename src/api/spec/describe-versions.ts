@@ -64,7 +64,9 @@ interface ShownChange extends Omit<SpecChangeDocument, "path"> {
 function describeChange({ path, at, before, after }: SpecChange, hides: Hides): readonly ShownChange[] {
   const described = (of: readonly string[], from: number | null, was: unknown, is: unknown): ShownChange => {
     const place = placeAt(SPEC_PLACE, of, hides);
-    return { path: of, at: from, before: masked(was, place, hides), after: masked(is, place, hides) };
+    const shown = { path: of, at: from, before: masked(was, place, hides), after: masked(is, place, hides) };
+    if (of[0] !== "declared" || is != null) return shown;
+    return { ...shown, absence: is === null ? "removed" : "undeclared" };
   };
   if (before === undefined)
     return shownLeaves(after, path).map((leaf) => described(leaf.path, null, undefined, leaf.value));

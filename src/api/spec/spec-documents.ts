@@ -7,6 +7,11 @@ const SpecChangeSchema = t.Object({
   at: orNull(t.Integer({ description: "In a list: the index of the first change" })),
   before: t.Unknown({ description: "Null: it did not exist. In a list: the removed elements" }),
   after: t.Unknown({ description: "Null: it no longer exists. In a list: the added elements" }),
+  absence: t.Optional(
+    t.Union([t.Literal("removed"), t.Literal("undeclared")], {
+      description: "Why `after` is null, in `declared`: it is declared as null, or is no longer declared",
+    }),
+  ),
 });
 export type SpecChangeDocument = Static<typeof SpecChangeSchema>;
 

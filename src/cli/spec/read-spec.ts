@@ -182,7 +182,7 @@ class SpecReader {
     }
     const own = [...named].map(([name, { value }]) => [name, value] as const);
     // Of the merged maps, an earlier one counts more.
-    const maps = merged.flatMap(({ value }) => value as SpecSections | SpecSections[]);
+    const maps = merged.flatMap(({ value }) => [value].flat() as SpecSections[]);
     const others = maps.toReversed().flatMap((map) => Object.entries(map));
     const size = named.keys().reduce((sum, name) => sum + name.length, sizeOf(merged));
     const parts = [...named.values()];

@@ -22,11 +22,14 @@ function renderVersion(version: SpecVersionDocument) {
   return `${withoutControls(head)}\n${renderChanges(changes, "    ")}`;
 }
 
+const ABSENCES = { removed: "removed", undeclared: "no longer declared" } as const;
+
 export function renderChanges(changes: readonly SpecChangeDocument[], indent: string): string {
   return changes
-    .map(({ path, at, before, after }) => {
+    .map(({ path, at, before, after, absence }) => {
       const place = at === null ? path : `${path}[${at}…]`;
-      return `${withoutControls(`${indent}${place}: ${textOf(before)} -> ${textOf(after)}`)}\n`;
+      const result = absence === undefined ? textOf(after) : ABSENCES[absence];
+      return `${withoutControls(`${indent}${place}: ${textOf(before)} -> ${result}`)}\n`;
     })
     .join("");
 }

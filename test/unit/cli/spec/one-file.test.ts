@@ -133,6 +133,19 @@ describe("a secret in a file of its own", () => {
     expect(await apply(ROLE, "--dry-run")).toStartWith("7 ");
   });
 
+  test("is removed only by null, which the list of changes tells from a password that is left out", async () => {
+    write("app", "secret");
+    await apply(ROLE);
+    const before = verifier();
+    expect(await apply(ROLE.replace("{file: app}", ""))).toMatch(/^3 .*line 3: /);
+    expect(verifier()).toBe(before);
+    const [removed, left] = [ROLE.replace("{file: app}", "null"), ROLE.replace(/, password.*\}/, "}")];
+    expect(await apply(removed, "--dry-run")).toContain("app.password: *** -> removed\n");
+    expect(await apply(left, "--dry-run")).toContain(
+      `app.password: *** -> ${wording("no-longer-declared")}\n`,
+    );
+  });
+
   test("must exist, must not be empty, and lets no password into the spec", async () => {
     expect(await apply(ROLE)).toMatch(regex`^2 .*line 3: ${wording("read-text-cannot-be-read", "app")}`);
     write("app", "\n");
